@@ -52,11 +52,12 @@ impl Cluster {
     }
 }
 
-/// The setup of a chiplog broker.
+/// The setup of a chiplog broker that is never the controller.
 fn member(zookeeper: &ZooKeeper) -> Setup {
     Setup::new()
         .of(Target::Chiplog)
         .set("broker.id", "2")
+        .set("chiplog.controller.enable", "false")
         .set(SESSION_TIMEOUT.0, SESSION_TIMEOUT.1)
         .set(
             "zookeeper.connect",

@@ -23,6 +23,7 @@ const SETTINGS: &[(&str, &str)] = &[
         "listener.security.protocol.map",
         "PLAINTEXT:PLAINTEXT,BROKERS:PLAINTEXT",
     ),
+    ("chiplog.controller.enable", "false"),
     ("default.replication.factor", "3"),
     ("min.insync.replicas", "2"),
     ("offsets.topic.replication.factor", "3"),
