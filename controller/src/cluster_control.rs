@@ -19,6 +19,7 @@
 //!   broker is therefore never sent a state from before its restart.
 //! - Each change by the controller raises the leader epoch, also when only the ISR shrinks. Changes
 //!   that leaders propose do not.
+//! - A replica that started uncleanly leads only after its log was compared with others.
 //! - Every write has to be fenced with the version of `/controller_epoch`. The term ends when that
 //!   check fails.
 
@@ -38,8 +39,8 @@ mod tests;
 
 pub use batch::{ClusterMetadata, DeletedPartition, PartitionInfo, Requests, Role, StoppedReplica};
 pub use event::{
-    Action, AlterPartition, Attempt, Event, FoundTopic, NoDeletion, RequestId, RequestedDeletions,
-    Stored, TopicKey, TopicPartition, WriteOutcome,
+    Action, AlterPartition, Attempt, Event, FoundReassignments, FoundTopic, LogEndQuery,
+    NoDeletion, RequestId, RequestedDeletions, Stored, TopicKey, TopicPartition, WriteOutcome,
 };
 pub use leader_choice::{Candidates, Elected, Election, choose};
 pub use membership::Broker;

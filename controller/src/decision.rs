@@ -75,6 +75,12 @@ impl Messages {
     }
 }
 
+/// Up to 1,000 items for an error message, separated by commas. A request may have millions.
+pub(crate) fn listed(items: impl IntoIterator<Item = impl ToString>) -> String {
+    let items = items.into_iter().take(1_000).map(|item| item.to_string());
+    items.collect::<Vec<_>>().join(", ")
+}
+
 /// A source of randomness: the operating system's in the server, a seeded one in simulations.
 pub trait Draw {
     /// 64 uniformly distributed bits.

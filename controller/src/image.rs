@@ -99,6 +99,11 @@ impl Image {
         self.features.get(name).copied()
     }
 
+    /// Whether this is the image of a cluster with ZooKeeper: every metadata log has a version.
+    pub(crate) fn is_of_zookeeper(&self) -> bool {
+        self.feature(METADATA_VERSION).is_none()
+    }
+
     /// All finalized features with their levels, sorted by name.
     pub fn features(&self) -> impl Iterator<Item = (&str, i16)> {
         self.features.iter().map(|(name, level)| (&**name, *level))

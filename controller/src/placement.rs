@@ -2,12 +2,17 @@
 //!
 //! Replicas are spread over racks, and the first one is on an unfenced broker. The first partition
 //! starts at a random broker and each next one at the following broker, so that leaders are spread
-//! evenly.
+//! evenly. Clusters with ZooKeeper have their own pattern, in `planner`.
+
+mod planner;
+
+use std::sync::Arc;
 
 use protocol::ids::BrokerId;
 
 use crate::decision::Draw;
-use crate::image::Image;
+use crate::image::{Broker, Image};
+pub(crate) use planner::Planner;
 
 /// Returns the replicas of each new partition, or Kafka's error message.
 pub fn place(
@@ -21,7 +26,7 @@ pub fn place(
             "Invalid replication factor {replication_factor}: the replication factor must be positive."
         ));
     }
-    let brokers = by_turns(image);
+    let brokers: Vec<_> = by_turns(image.brokers()).iter().map(|it| it.id).collect();
     let is_unfenced = |id: &BrokerId| image.broker(*id).is_some_and(|broker| !broker.fenced);
     if !brokers.iter().any(is_unfenced) {
         return Err("All brokers are currently fenced.".into());
@@ -51,14 +56,14 @@ pub fn place(
     Ok(placed.collect())
 }
 
-/// All brokers, alternating between racks: a, b, c, a, b, a for racks of three, two and one.
-fn by_turns(image: &Image) -> Vec<BrokerId> {
-    let mut racks: std::collections::BTreeMap<Option<&str>, Vec<BrokerId>> = Default::default();
-    for broker in image.brokers() {
+/// The brokers, alternating between racks: a, b, c, a, b, a for racks of three, two and one.
+fn by_turns<'a>(brokers: impl Iterator<Item = &'a Arc<Broker>>) -> Vec<&'a Broker> {
+    let mut racks: std::collections::BTreeMap<Option<&str>, Vec<&Broker>> = Default::default();
+    for broker in brokers {
         racks
             .entry(broker.rack.as_deref())
             .or_default()
-            .push(broker.id);
+            .push(broker);
     }
     let deepest = racks.values().map(Vec::len).max().unwrap_or(0);
     (0..deepest)

@@ -5,16 +5,28 @@ use std::collections::BTreeMap;
 
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
-use crate::bootstrap::{Registration, Stage, advance, register};
+use crate::bootstrap::{METADATA_VERSION_LEVEL, Registration, Stage, advance, register};
 use crate::config_source::Sources;
-use crate::image::{Endpoint, Image, Overrides};
-use crate::record::Record;
+use crate::image::{Endpoint, Image, METADATA_VERSION, Overrides};
+use crate::record::{FeatureLevelRecord, Record};
 use crate::topics::create::{Defaults, NewTopic};
 
 /// An image with `brokers` active brokers, numbered from 0.
 pub fn image_with(brokers: i32) -> Image {
+    let racks = (0..brokers as usize).map(|id| Some(["rack-0", "rack-1"][id % 2]));
+    let mut image = member_image(&racks.collect::<Vec<_>>());
+    let version = FeatureLevelRecord {
+        name: METADATA_VERSION.into(),
+        feature_level: METADATA_VERSION_LEVEL,
+    };
+    apply(&mut image, &[Record::FeatureLevel(version)]);
+    image
+}
+
+/// The image of a cluster with ZooKeeper whose brokers, numbered from 0, are in these racks.
+pub fn member_image(racks: &[Option<&str>]) -> Image {
     let mut image = Image::new("cluster");
-    for id in 0..brokers {
+    for (id, rack) in (0..).zip(racks) {
         let epoch = BrokerEpoch(i64::from(id));
         let endpoint = Endpoint {
             name: "PLAINTEXT".into(),
@@ -27,7 +39,7 @@ pub fn image_with(brokers: i32) -> Image {
             epoch,
             incarnation: Uuid([1; 16]),
             endpoints: vec![endpoint],
-            rack: Some(format!("rack-{}", id % 2)),
+            rack: rack.map(str::to_owned),
             log_dirs: vec![Uuid([7; 16])],
         };
         apply(

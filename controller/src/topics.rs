@@ -7,6 +7,7 @@ pub mod grow;
 pub mod internal;
 #[cfg(test)]
 mod tests;
+mod with_zookeeper;
 
 use protocol::ids::{BrokerId, Uuid};
 
@@ -48,7 +49,7 @@ fn new_partition(
         topic_id: topic,
         replicas: raw(replicas),
         isr: raw(isr),
-        leader: isr[0].0,
+        leader: isr.first().map_or(-1, |id| id.0),
         leader_epoch: 0,
         partition_epoch: 0,
         directories: replicas.iter().map(directory).collect(),

@@ -187,6 +187,7 @@ fn begin_reassignment(cluster: &Cluster, topic: &str) {
         features: vec![],
         jmx_port: -1,
         registered_at: TimestampMs(0),
+        is_unclean_start: false,
     };
     cluster.write(&Znode::Broker(absent), &registration);
     let reassignment = PartitionReassignment {
@@ -279,6 +280,8 @@ fn kafka_understands_the_znodes_written_here() {
         isr: vec![KAFKA],
         recovery: RecoveryState::Recovered,
         controller_epoch: ControllerEpoch(41),
+        eligible: Vec::new(),
+        unclean: Vec::new(),
     };
     let cluster_id = ClusterId("AAAAAAAAAAAAAAAAAAAAAQ".into());
     cluster.write(&Znode::ClusterId, &cluster_id);

@@ -7,6 +7,7 @@ use protocol::ids::BrokerId;
 
 use super::event::{Action, RequestId, Stored, TopicPartition};
 use super::partition::Ended;
+use crate::decision::Refusal;
 
 /// The place of a result in the answer to a request.
 #[derive(Clone, Copy, Debug)]
@@ -33,6 +34,7 @@ pub(super) type ElectionResult = Result<BrokerId, ErrorCode>;
 pub(super) struct Answers {
     alterations: BTreeMap<RequestId, Results<AlterResult>>,
     elections: BTreeMap<RequestId, (Vec<TopicPartition>, Results<ElectionResult>)>,
+    reassignments: BTreeMap<RequestId, Results<Result<(), Refusal>>>,
     shutdowns: Vec<Shutdown>,
 }
 
@@ -120,6 +122,29 @@ impl Answers {
         let (partitions, _) = self.elections.remove(&request)?;
         let results = partitions.into_iter().zip(results).collect();
         Some(Action::AnswerElectLeaders(request, results))
+    }
+
+    /// Begins the answer to an AlterPartitionReassignments request for this number of partitions.
+    pub fn begin_reassignments(&mut self, request: RequestId, partitions: usize) -> Option<Action> {
+        self.reassignments.insert(request, Results::new(partitions));
+        self.complete_reassignments(request)
+    }
+
+    /// Adds the result of a reassignment. Returns the answer once it is complete.
+    pub fn record_reassignment(
+        &mut self,
+        place: Place,
+        result: Result<(), Refusal>,
+    ) -> Option<Action> {
+        let results = self.reassignments.get_mut(&place.request)?;
+        results.record(place.position, result);
+        self.complete_reassignments(place.request)
+    }
+
+    fn complete_reassignments(&mut self, request: RequestId) -> Option<Action> {
+        let results = self.reassignments.get_mut(&request)?.take()?;
+        self.reassignments.remove(&request);
+        Some(Action::AnswerReassign(request, results))
     }
 
     /// Adds the errors of requests that concern a deleted topic.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Uuid};
 
-use super::event::{Action, Stored, TopicPartition};
+use super::event::{Action, LogEndQuery, Stored, TopicPartition};
 use super::membership::{Broker, Membership};
 use crate::zookeeper::ReplicaAssignment;
 
@@ -86,6 +86,7 @@ pub(super) struct Batch {
     partitions: Vec<Arc<PartitionInfo>>,
     deleted: Vec<DeletedPartition>,
     stopped: BTreeMap<BrokerId, Vec<StoppedReplica>>,
+    log_ends: BTreeMap<BrokerId, Vec<(TopicPartition, LeaderEpoch)>>,
 }
 
 impl Batch {
@@ -111,6 +112,12 @@ impl Batch {
         self.stopped.entry(broker).or_default().push(replica);
     }
 
+    /// Asks a broker where its log ends in this leader epoch.
+    pub fn ask_log_end(&mut self, broker: BrokerId, partition: TopicPartition, epoch: LeaderEpoch) {
+        let asked = self.log_ends.entry(broker).or_default();
+        asked.push((partition, epoch));
+    }
+
     /// The process that was to stop replicas ended.
     pub fn forget_stopped(&mut self, broker: BrokerId) {
         self.stopped.remove(&broker);
@@ -131,6 +138,13 @@ impl Batch {
             };
             if metadata.is_some() || !requests.stopped.is_empty() {
                 actions.push(Action::Send(requests));
+            }
+            if let Some(partitions) = self.log_ends.remove(&broker.id) {
+                actions.push(Action::AskLogEnds(LogEndQuery {
+                    broker: broker.id,
+                    broker_epoch: broker.epoch,
+                    partitions,
+                }));
             }
         }
     }

@@ -5,13 +5,16 @@ use std::fmt;
 use std::sync::Arc;
 
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerEpoch, BrokerId, PartitionEpoch, PartitionIndex, Uuid};
+use protocol::ids::{
+    BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, Uuid,
+};
 
 use super::batch::Requests;
 use super::membership::Broker;
 use super::partition::Demand;
 use super::proposal::Proposal;
-use crate::zookeeper::{PartitionState, TopicAssignment};
+use crate::decision::Refusal;
+use crate::zookeeper::{PartitionState, Reassignments, TopicAssignment};
 
 /// A partition, by the name of its topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -56,6 +59,32 @@ pub struct FoundTopic {
     pub created_at: i64,
     /// Its own setting `unclean.leader.election.enable`.
     pub unclean_election: Option<bool>,
+    /// Its own setting `min.insync.replicas`.
+    pub min_insync_replicas: Option<usize>,
+    /// The version of the znode.
+    pub version: i32,
+}
+
+/// `/admin/reassign_partitions` as ZooKeeper has it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FoundReassignments {
+    /// The content; empty if it cannot be parsed, which has the znode deleted.
+    pub requested: Reassignments,
+    /// The czxid of the znode.
+    pub created_at: i64,
+    /// The version of the znode.
+    pub version: i32,
+}
+
+/// Asks a broker where its logs of partitions without a leader end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogEndQuery {
+    /// The broker.
+    pub broker: BrokerId,
+    /// The epoch of the broker that it is meant for.
+    pub broker_epoch: BrokerEpoch,
+    /// The partitions. The leader epochs identify late answers, and are not sent.
+    pub partitions: Vec<(TopicPartition, LeaderEpoch)>,
 }
 
 /// The topics below `/admin/delete_topics`, each with the czxid of its znode there. A topic that was
@@ -77,6 +106,26 @@ pub enum Event {
     TopicUncleanElection(Arc<str>, Option<bool>),
     /// `unclean.leader.election.enable` of this broker, for topics without the setting.
     UncleanElection(bool),
+    /// `min.insync.replicas` of a topic was changed, or removed.
+    TopicMinInsyncReplicas(Arc<str>, Option<usize>),
+    /// `min.insync.replicas` of this broker, for topics without the setting.
+    MinInsyncReplicas(usize),
+    /// An AlterPartitionReassignments request.
+    Reassign {
+        /// The request.
+        request: RequestId,
+        /// The new replicas of each partition; `None` cancels its reassignment.
+        partitions: Vec<(TopicPartition, Option<Vec<BrokerId>>)>,
+    },
+    /// `/admin/reassign_partitions`, read after it was created, changed or deleted, and after each
+    /// [`Action::WriteReassignments`]; `None` if it does not exist.
+    Reassignments(Option<FoundReassignments>),
+    /// The end of an [`Action::WriteTopic`]: the topic as it was read afterwards, `None` if it has no
+    /// znode. It may overtake an [`Event::Topic`], or be overtaken by one.
+    TopicWritten(Arc<str>, Option<FoundTopic>),
+    /// The end of an [`Action::AskLogEnds`]: the query, and the log end offset of each of its
+    /// partitions in its order; `None` where the broker answered with an error.
+    LogEnds(LogEndQuery, Vec<Option<Offset>>),
     /// An election that is requested, for which nobody waits.
     Elect(TopicPartition, Demand),
     /// A client's request to elect leaders.
@@ -98,6 +147,9 @@ pub enum Event {
     Written(TopicPartition, Attempt, WriteOutcome),
     /// The end of an [`Action::Read`]; `None` if the partition has no state.
     Read(TopicPartition, Attempt, Option<Stored>),
+    /// A partition's state, read after `/isr_change_notification` named it: leaders before Kafka 2.7
+    /// write it themselves.
+    StateChanged(TopicPartition, Stored),
     /// A leader's request to change the ISR.
     AlterPartition(AlterPartition),
     /// A broker's request to move leaders away before it stops.
@@ -194,6 +246,30 @@ pub enum Action {
     /// Read a partition's state after this write, repeatedly until that succeeds, then report
     /// [`Event::Read`].
     Read(TopicPartition, Attempt),
+    /// Write a topic's znode once. Whatever the outcome, then read the topic, repeatedly until that
+    /// succeeds, and report [`Event::TopicWritten`]. A write without effect is requested again at
+    /// once, so pause after an error other than a wrong version.
+    WriteTopic {
+        /// The topic.
+        topic: Arc<str>,
+        /// The new content.
+        assignment: TopicAssignment,
+        /// The expected version of the znode.
+        expected: i32,
+    },
+    /// Write `/admin/reassign_partitions` once, or delete it if nothing remains. Then read it as after
+    /// [`Action::WriteTopic`], and report [`Event::Reassignments`].
+    WriteReassignments {
+        /// The new content.
+        remaining: Reassignments,
+        /// The expected version of the znode.
+        expected: i32,
+    },
+    /// Send ListOffsets (replica id -2, which followers answer too; timestamp -1; leader epoch -1)
+    /// after the requests of earlier actions, repeatedly until it is answered or the broker's
+    /// registration ends, and report [`Event::LogEnds`]. The partitions have no leader until then:
+    /// their in-sync replicas started uncleanly, and the longest log is elected.
+    AskLogEnds(LogEndQuery),
     /// Remove a topic whose replicas are deleted, repeatedly until that succeeds: first its settings
     /// and what is below its znode, then the znode and the requested deletion in one step. Nobody can
     /// then create a topic of this name that is taken for the old one.
@@ -219,6 +295,9 @@ pub enum Action {
         RequestId,
         Vec<(TopicPartition, Result<BrokerId, ErrorCode>)>,
     ),
+    /// Answer an AlterPartitionReassignments request: the result for each partition in the request's
+    /// order.
+    AnswerReassign(RequestId, Vec<Result<(), Refusal>>),
     /// End this term: a later controller has written a state.
     Resign,
 }

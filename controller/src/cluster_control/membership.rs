@@ -32,6 +32,8 @@ pub(super) struct Membership {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Difference {
     pub gone: Vec<BrokerId>,
+    /// Those that are gone without a controlled shutdown.
+    pub died: Vec<BrokerId>,
     pub arrived: Vec<BrokerId>,
     /// Whether any registration differs.
     pub has_changes: bool,
@@ -51,13 +53,13 @@ impl Membership {
                 .collect::<Vec<_>>()
         };
         let gone = only_in(&before, &self.live);
-        for id in &gone {
-            self.shutting_down.remove(id);
-        }
+        let mut died = gone.clone();
+        died.retain(|id| !self.shutting_down.remove(id));
         self.failed.retain(|(id, _)| !gone.contains(id));
         Difference {
             arrived: only_in(&self.live, &before),
             gone,
+            died,
             has_changes: before != self.live,
         }
     }
@@ -91,6 +93,17 @@ impl Membership {
     /// The epoch of a registered broker.
     pub fn epoch(&self, broker: BrokerId) -> Option<BrokerEpoch> {
         self.live.get(&broker).map(|broker| broker.epoch)
+    }
+
+    /// Whether a broker is registered and not shutting down.
+    pub fn is_staying(&self, broker: BrokerId) -> bool {
+        self.live.contains_key(&broker) && !self.shutting_down.contains(&broker)
+    }
+
+    /// Whether a broker's registration says that it may have lost records.
+    pub fn is_unclean_start(&self, broker: BrokerId) -> bool {
+        let broker = self.live.get(&broker);
+        broker.is_some_and(|broker| broker.registration.is_unclean_start)
     }
 
     /// Whether a replica can lead and follow.

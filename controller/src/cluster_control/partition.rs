@@ -1,13 +1,15 @@
 //! One partition: what is known about it, what waits for it, and its write in flight.
 
+mod longest_log;
 mod next_state;
+mod reassignment;
 mod removal;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerId, LeaderEpoch, PartitionEpoch};
+use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
 
 use super::answers::{AlterResult, ElectionResult, Place, Ticket};
 use super::event::{Attempt, Stored, TopicPartition};
@@ -15,6 +17,8 @@ use super::membership::Membership;
 use super::phases::{ReplicaPhase, ReplicaStep};
 use super::proposal::Verdict;
 use crate::zookeeper::{ControllerEpoch, PartitionState, ReplicaAssignment};
+use longest_log::LogEnd;
+use reassignment::Progress;
 use waiting::Waiting;
 
 /// A requested election. It has no effect if the partition does not need it, or if no replica is
@@ -36,8 +40,16 @@ pub(super) struct Surroundings<'a> {
     pub allows_unclean: bool,
     /// Whether the state has a field for unclean elections.
     pub has_recovery_state: bool,
+    /// `min.insync.replicas` of the topic.
+    pub min_insync_replicas: usize,
     /// The number of the next write.
     pub attempt: Attempt,
+}
+
+impl Surroundings<'_> {
+    fn is_online(&self, broker: BrokerId) -> bool {
+        self.membership.is_online(broker, self.name)
+    }
 }
 
 pub(super) use waiting::{Ended, Proposed};
@@ -49,9 +61,11 @@ pub(super) struct Partition {
     /// The last known content of the state's znode.
     pub stored: Option<Stored>,
     phases: BTreeMap<BrokerId, ReplicaPhase>,
-    /// Replicas whose broker ended since `stored` was decided. They leave the ISR, also if their
-    /// broker is back, unless the ISR has no other member.
-    crashed: BTreeSet<BrokerId>,
+    pending: Pending,
+    /// The ends of the candidates' logs, in the present leader epoch.
+    log_ends: BTreeMap<BrokerId, LogEnd>,
+    /// Whether the end of a reassignment has had its first write.
+    is_handed_over: bool,
     /// Replicas that have to be sent the state, and whether they may be new.
     uninformed: BTreeMap<BrokerId, bool>,
     /// Whether the brokers have `stored` in their metadata.
@@ -60,6 +74,29 @@ pub(super) struct Partition {
     is_deleted: bool,
     write: Option<Write>,
     waiting: Waiting,
+}
+
+/// What happened since the stored state was decided.
+#[derive(Debug, Default)]
+struct Pending {
+    /// Replicas whose broker ended. They leave the ISR, also if their broker is back, unless the ISR
+    /// has no other member.
+    crashed: BTreeSet<BrokerId>,
+    /// Replicas whose broker started uncleanly.
+    unclean: BTreeSet<BrokerId>,
+    /// Replicas whose broker may have restarted in this leader epoch. A proposal without broker epochs
+    /// may mean the earlier process (KIP-903).
+    unfenced: BTreeSet<BrokerId>,
+    needs_epoch: bool,
+}
+
+impl Pending {
+    fn extend(&mut self, other: Pending) {
+        self.crashed.extend(other.crashed);
+        self.unclean.extend(other.unclean);
+        self.unfenced.extend(other.unfenced);
+        self.needs_epoch |= other.needs_epoch;
+    }
 }
 
 /// A write in flight.
@@ -74,8 +111,9 @@ struct Write {
 enum Reason {
     /// The controller's own decision.
     Change {
-        /// The crashes that it takes into account.
-        crashed: BTreeSet<BrokerId>,
+        /// What it takes into account.
+        pending: Pending,
+        progress: Option<Progress>,
         recipients: Vec<BrokerId>,
     },
     Proposal(Proposed),
@@ -133,6 +171,14 @@ impl Partition {
             };
             partition.move_replica(broker, next);
         }
+        // The leader may not know the added replicas, and ignores an epoch that it knows.
+        partition.pending.needs_epoch = partition.assignment.is_reassigning();
+        for broker in partition.assignment.adding.clone() {
+            let state = partition.stored.as_ref().map(|stored| &stored.state);
+            if !state.is_some_and(|state| state.is_candidate(broker)) {
+                partition.inform_new(broker);
+            }
+        }
         partition
     }
 
@@ -146,7 +192,9 @@ impl Partition {
             phases: phases.collect(),
             assignment,
             stored,
-            crashed: BTreeSet::new(),
+            pending: Pending::default(),
+            log_ends: BTreeMap::new(),
+            is_handed_over: false,
             uninformed: BTreeMap::new(),
             is_published: false,
             is_deleted: false,
@@ -183,7 +231,9 @@ impl Partition {
 
     /// The process of a broker ended, and perhaps another one has begun.
     pub fn on_crash(&mut self, broker: BrokerId) {
-        self.crashed.insert(broker);
+        self.pending.crashed.insert(broker);
+        self.pending.unfenced.insert(broker);
+        self.log_ends.remove(&broker);
         if self.move_replica(broker, ReplicaPhase::Offline).is_none() {
             // Whether it was deleted is not known.
             self.move_replica(broker, ReplicaPhase::DeletionIneligible);
@@ -191,16 +241,55 @@ impl Partition {
     }
 
     /// A broker was registered.
-    pub fn on_arrival(&mut self, broker: BrokerId) {
+    pub fn on_arrival(&mut self, broker: BrokerId, membership: &Membership) {
+        if membership.is_unclean_start(broker) {
+            self.pending.unclean.insert(broker);
+        }
         if !self.goes(broker) {
             self.move_replica(broker, ReplicaPhase::Online);
         }
     }
 
-    /// Some processes ended before this controller was elected.
-    pub fn on_missed_crashes(&mut self, has_ended: impl Fn(BrokerId) -> bool) {
-        let isr = self.stored.iter().flat_map(|stored| &stored.state.isr);
-        self.crashed.extend(isr.filter(|id| has_ended(**id)));
+    /// Notes the processes that ended before this controller was elected. `written_at` is the mzxid of
+    /// the state: a broker that registered later is another process. That is missed only if a write
+    /// was in flight while it restarted.
+    pub fn on_missed_crashes(&mut self, written_at: i64, membership: &Membership) {
+        let Some(Stored { state, .. }) = &self.stored else {
+            return;
+        };
+        for id in &state.isr {
+            let has_ended = membership.epoch(*id).is_none_or(|it| it.0 > written_at);
+            if has_ended {
+                self.pending.crashed.insert(*id);
+            }
+            if (has_ended || state.leader.is_none()) && membership.is_unclean_start(*id) {
+                self.pending.unclean.insert(*id);
+            }
+        }
+        // ZooKeeper does not say when the leader epoch began.
+        let outside = self.phases.keys().filter(|id| !state.isr.contains(id));
+        self.pending.unfenced.extend(outside);
+    }
+
+    /// Has a leader begin another epoch, even if nothing else changes.
+    pub fn begin_epoch(&mut self) {
+        self.pending.needs_epoch = true;
+    }
+
+    /// The leader wrote this state. A write in flight finds it by itself.
+    pub fn on_changed(&mut self, found: Stored) {
+        let is_newer = self
+            .stored
+            .as_ref()
+            .is_some_and(|it| it.epoch < found.epoch);
+        if is_newer && self.is_at_rest() {
+            self.adopt(Some(found));
+        }
+    }
+
+    /// Whether no write is in flight.
+    pub fn is_at_rest(&self) -> bool {
+        self.write.is_none()
     }
 
     /// Whether this is the write in flight.
@@ -216,7 +305,14 @@ impl Partition {
         let is_new = self.stored.is_none();
         self.adopt(Some(stored.clone()));
         match reason {
-            Reason::Change { recipients, .. } => {
+            Reason::Change {
+                recipients,
+                progress,
+                ..
+            } => {
+                if let Some(progress) = progress {
+                    self.on_progress(progress);
+                }
                 for broker in recipients {
                     match is_new {
                         true => self.inform_new(broker),
@@ -239,7 +335,7 @@ impl Partition {
             return self.on_written(found.epoch);
         }
         match self.write.take()?.reason {
-            Reason::Change { crashed, .. } => self.crashed.extend(crashed),
+            Reason::Change { pending, .. } => self.pending.extend(pending),
             Reason::Proposal(proposed) => self.waiting.proposals.push_front(proposed),
         }
         if found != self.stored {
@@ -253,6 +349,7 @@ impl Partition {
 
     fn adopt(&mut self, stored: Option<Stored>) {
         self.stored = stored;
+        self.log_ends.clear();
         self.is_published = false;
         for phase in self.phases.values_mut() {
             if *phase == ReplicaPhase::New {
@@ -264,6 +361,8 @@ impl Partition {
     /// The replicas that have to be sent the state, and whether they may be new. `None` if no
     /// broker has to be sent anything.
     pub fn take_uninformed(&mut self) -> Option<BTreeMap<BrokerId, bool>> {
+        let replicas = &self.assignment.replicas;
+        self.uninformed.retain(|id, _| replicas.contains(id));
         let is_known = self.is_published && self.uninformed.is_empty();
         if is_known || self.stored.is_none() || self.is_deleted {
             return None;
@@ -275,7 +374,7 @@ impl Partition {
     /// Whether a broker has or had a replica.
     pub fn involves(&self, broker: BrokerId) -> bool {
         let stored = self.stored.as_ref();
-        self.assignment.replicas.contains(&broker)
+        self.phases.contains_key(&broker)
             || stored.is_some_and(|stored| stored.state.isr.contains(&broker))
     }
 
@@ -303,19 +402,24 @@ impl Partition {
         if self.is_deleted {
             return Step::Rest;
         }
-        if let Some((state, recipients)) = self.change(here) {
-            let crashed = std::mem::take(&mut self.crashed);
+        if let Some(change) = self.change(here) {
             let reason = Reason::Change {
-                crashed,
-                recipients,
+                pending: std::mem::take(&mut self.pending),
+                recipients: change.recipients,
+                progress: change.progress,
             };
-            return self.begin_write(here.attempt, state, reason);
+            return self.begin_write(here.attempt, change.state, reason);
         }
-        // Either they left the ISR, or it has no others.
-        self.crashed.clear();
-        let elections = self.end_elections(|id| here.membership.is_online(id, here.name));
-        if !elections.is_empty() {
-            return Step::Elected(elections);
+        // The state takes all of it into account, but no leader epoch has begun.
+        self.pending = Pending {
+            unfenced: std::mem::take(&mut self.pending.unfenced),
+            ..Pending::default()
+        };
+        if self.awaited_log_ends(here).is_empty() {
+            let elections = self.end_elections(|id| here.is_online(id));
+            if !elections.is_empty() {
+                return Step::Elected(elections);
+            }
         }
         let Some(proposed) = self.waiting.proposals.pop_front() else {
             return Step::Rest;
@@ -326,10 +430,20 @@ impl Partition {
         self.is_published = false;
         let Proposed { from, proposal, .. } = &proposed;
         let epoch = here.controller_epoch;
+        let is_ambiguous = |(id, epoch): &(BrokerId, BrokerEpoch)| {
+            *epoch == BrokerEpoch::NONE
+                && self.pending.unfenced.contains(id)
+                && !now.state.isr.contains(id)
+        };
         match proposal.check(*from, here.name, now, epoch, here.membership) {
             Verdict::Unchanged => Step::Answer(proposed.ticket, Ok(now.clone())),
             Verdict::Refused(code) => Step::Answer(proposed.ticket, Err(code)),
-            Verdict::Accepted(state) => {
+            Verdict::Accepted(_) if proposal.isr.iter().any(is_ambiguous) => {
+                self.begin_epoch();
+                Step::Answer(proposed.ticket, Err(ErrorCode::FencedLeaderEpoch))
+            }
+            Verdict::Accepted(mut state) => {
+                state.eligible = here.eligible(&now.state, &state.isr, &self.assignment.replicas);
                 self.begin_write(here.attempt, state, Reason::Proposal(proposed))
             }
         }

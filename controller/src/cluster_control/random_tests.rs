@@ -1,15 +1,17 @@
 //! A controller in a cluster where brokers, log directories, writes and controllers fail at random.
 
+mod settled;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::catch_unwind;
 
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
+use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 
-use super::tests::{Fault, RULES, TOPIC, Znodes, broker, name, topic};
+use super::tests::{Fault, RULES, TOPIC, Znodes, broker, name, started, topic};
 use super::*;
 use crate::image::RecoveryState;
-use crate::zookeeper::ControllerEpoch;
+use crate::zookeeper::{ControllerEpoch, PartitionReassignment, Reassignments, ReplicaAssignment};
 
 const PARTITIONS: [&[i32]; 4] = [&[1, 2, 3], &[2, 3, 1], &[3, 1], &[2]];
 
@@ -19,23 +21,19 @@ struct Process {
     /// The leader epochs of all partitions when it began.
     began_at: BTreeMap<TopicPartition, LeaderEpoch>,
     roles: BTreeMap<TopicPartition, (Option<BrokerId>, LeaderEpoch)>,
+    /// The replicas that it was sent with each role.
+    replicas: BTreeMap<TopicPartition, Vec<BrokerId>>,
     failed: BTreeSet<TopicPartition>,
     is_stopping: bool,
-}
-
-/// The znodes of the topic beside the states of its partitions.
-#[derive(Clone, Copy, Default)]
-struct TopicNodes {
-    /// The czxid of the topic; `None` if it does not exist.
-    created_at: Option<i64>,
-    /// The czxid of the requested deletion.
-    deletion_requested_at: Option<i64>,
 }
 
 struct World {
     random: u64,
     znodes: Znodes,
-    topic: TopicNodes,
+    /// The czxid of the requested deletion.
+    deletion_requested_at: Option<i64>,
+    /// The registrations after unclean starts.
+    unclean: Vec<BrokerEpoch>,
     /// The brokers that have a log of a partition, also while they are down.
     logs: BTreeSet<(BrokerId, TopicPartition)>,
     processes: BTreeMap<BrokerId, Process>,
@@ -54,7 +52,8 @@ impl World {
         let mut world = Self {
             random: seed,
             znodes: Znodes::default(),
-            topic: TopicNodes::default(),
+            deletion_requested_at: None,
+            unclean: Vec::new(),
             logs: BTreeSet::new(),
             processes: BTreeMap::new(),
             term,
@@ -68,33 +67,35 @@ impl World {
     }
 
     fn create_topic(&mut self) {
-        if self.topic.created_at.is_none() {
+        if self.znodes.topic.is_none() {
             assert!(self.logs.is_empty(), "old logs remain: {:?}", self.logs);
             self.znodes.zxid += 1;
-            self.topic.created_at = Some(self.znodes.zxid);
-            self.on(Event::Topic(self.found_topic().expect("it was created")));
+            let topic = FoundTopic {
+                created_at: self.znodes.zxid,
+                min_insync_replicas: Some(1 + self.below(3) as usize),
+                ..topic(&PARTITIONS)
+            };
+            self.znodes.topic = Some(topic.clone());
+            self.on(Event::Topic(topic));
         }
     }
 
     fn delete_topic(&mut self) {
-        let is_requested = self.topic.deletion_requested_at.is_some();
-        if self.topic.created_at.is_some() && !is_requested {
+        let is_requested = self.deletion_requested_at.is_some();
+        if self.znodes.topic.is_some() && !is_requested {
             self.znodes.zxid += 1;
-            self.topic.deletion_requested_at = Some(self.znodes.zxid);
+            self.deletion_requested_at = Some(self.znodes.zxid);
             self.on(Event::Deletions(self.deletions()));
         }
     }
 
-    fn found_topic(&self) -> Option<FoundTopic> {
-        let created_at = self.topic.created_at?;
-        Some(FoundTopic {
-            created_at,
-            ..topic(&PARTITIONS)
-        })
+    fn assignment(&self, name: &TopicPartition) -> &ReplicaAssignment {
+        let topic = self.znodes.topic.as_ref().expect("the topic exists");
+        &topic.assignment.partitions[name.index.0 as usize].1
     }
 
     fn deletions(&self) -> RequestedDeletions {
-        let requested_at = self.topic.deletion_requested_at;
+        let requested_at = self.deletion_requested_at;
         requested_at
             .map(|zxid| ("t".into(), zxid))
             .into_iter()
@@ -119,7 +120,7 @@ impl World {
     }
 
     fn step(&mut self) {
-        match self.below(20) {
+        match self.below(23) {
             0 => {
                 let id = self.any_broker();
                 self.processes.remove(&id);
@@ -133,6 +134,7 @@ impl World {
             10 if self.below(8) == 0 => self.delete_topic(),
             9..12 => self.propose(),
             12 => self.create_topic(),
+            13 => self.reassign(),
             _ => {
                 let count = 1 + self.below(3);
                 let ended = (0..count).filter_map(|_| {
@@ -155,15 +157,21 @@ impl World {
             epoch: BrokerEpoch(self.znodes.zxid),
             began_at: began_at.collect(),
             roles: BTreeMap::new(),
+            replicas: BTreeMap::new(),
             failed: BTreeSet::new(),
             is_stopping: false,
         };
+        if self.below(2) == 0 {
+            self.unclean.push(process.epoch);
+        }
         self.processes.insert(id, process);
     }
 
     fn registered(&self) -> Vec<Broker> {
         let processes = self.processes.iter();
-        processes.map(|(id, it)| broker(*id, it.epoch)).collect()
+        processes
+            .map(|(id, it)| started(broker(*id, it.epoch), &self.unclean))
+            .collect()
     }
 
     fn next_request(&mut self) -> RequestId {
@@ -209,6 +217,38 @@ impl World {
         self.on(event);
     }
 
+    fn reassign(&mut self) {
+        let name = self.any_partition();
+        let replicas = PARTITIONS[self.below(4) as usize]
+            .iter()
+            .copied()
+            .map(BrokerId)
+            .collect();
+        let event = match self.below(4) {
+            0 => {
+                let entry = PartitionReassignment {
+                    topic: "t".into(),
+                    partition: name.index,
+                    replicas,
+                };
+                self.znodes
+                    .request_reassignments(Reassignments(vec![entry]))
+            }
+            kind => Event::Reassign {
+                request: self.next_request(),
+                partitions: vec![(name, (kind > 1).then_some(replicas))],
+            },
+        };
+        self.on(event);
+    }
+
+    /// A replica that is removed while it is not available may keep its log.
+    fn forget_strays(&mut self) {
+        let mut logs = std::mem::take(&mut self.logs);
+        logs.retain(|(id, name)| self.assignment(name).replicas.contains(id));
+        self.logs = logs;
+    }
+
     fn fail_directory(&mut self) {
         let (id, partition) = (self.any_broker(), self.any_partition());
         if let Some(process) = self.processes.get_mut(&id) {
@@ -235,8 +275,7 @@ impl World {
             return;
         };
         let mut isr = vec![(leader, broker_epoch)];
-        for id in PARTITIONS[usize::try_from(partition.index.0).unwrap()] {
-            let id = BrokerId(*id);
+        for id in self.processes[&leader].replicas[&partition].clone() {
             let epoch = self.processes.get(&id).map(|process| process.epoch);
             if let Some(epoch) = epoch
                 && id != leader
@@ -272,13 +311,9 @@ impl World {
                 written_at < Some(process.epoch.0)
             });
         }
-        let states = self.znodes.states.iter();
-        let states = states.map(|(name, (stored, zxid))| (name.clone(), stored.clone(), *zxid));
         let found = Found {
-            brokers: self.registered(),
-            topics: self.found_topic().into_iter().collect(),
-            states: states.collect(),
             deletions: self.deletions(),
+            ..self.znodes.found(self.registered())
         };
         let (term, actions) = Term::begin(self.controller_epoch, RULES, found);
         self.term = term;
@@ -287,20 +322,8 @@ impl World {
 
     /// Carries out the first operation on ZooKeeper.
     fn operate(&mut self, fault: Fault) -> Option<Event> {
-        match self.operations.pop_front()? {
-            Action::Write {
-                partition,
-                attempt,
-                state,
-                expected,
-            } => {
-                let outcome = self.znodes.write(&partition, state, expected, fault);
-                Some(Event::Written(partition, attempt, outcome))
-            }
-            Action::Read(partition, attempt) => {
-                let found = self.znodes.read(&partition);
-                Some(Event::Read(partition, attempt, found))
-            }
+        let action = self.operations.pop_front()?;
+        match action {
             Action::RemoveTopic(topic) => {
                 if fault == Fault::LostRequest {
                     self.operations.push_back(Action::RemoveTopic(topic));
@@ -309,11 +332,17 @@ impl World {
                 self.znodes.forget_topic();
                 for process in self.processes.values_mut() {
                     process.began_at.clear();
+                    process.roles.clear();
                 }
-                self.topic = TopicNodes::default();
+                self.deletion_requested_at = None;
                 Some(Event::TopicGone(topic))
             }
-            other => panic!("{other:?} is no operation on ZooKeeper"),
+            Action::WriteTopic { .. } => {
+                let ended = self.znodes.operate(action, fault);
+                self.forget_strays();
+                Some(ended)
+            }
+            _ => Some(self.znodes.operate(action, fault)),
         }
     }
 
@@ -329,12 +358,25 @@ impl World {
     fn carry_out(&mut self, actions: Vec<Action>) {
         for action in actions {
             match action {
-                Action::Write { .. } | Action::Read(..) | Action::RemoveTopic(..) => {
+                Action::Write { .. }
+                | Action::Read(..)
+                | Action::RemoveTopic(..)
+                | Action::WriteTopic { .. }
+                | Action::WriteReassignments { .. } => {
                     self.operations.push_back(action);
                 }
                 Action::DropDeletion { why, .. } => panic!("the topic is to be deleted: {why:?}"),
                 Action::Send(requests) => self.deliver(requests),
-                Action::AnswerAlterPartition(request, _)
+                Action::AskLogEnds(query) => {
+                    let ends = query
+                        .partitions
+                        .iter()
+                        .map(|_| Some(Offset(self.below(3) as i64)))
+                        .collect();
+                    self.on(Event::LogEnds(query, ends));
+                }
+                Action::AnswerReassign(request, _)
+                | Action::AnswerAlterPartition(request, _)
                 | Action::AnswerShutdown(request, _)
                 | Action::AnswerElectLeaders(request, _) => {
                     assert!(self.unanswered.remove(&request), "{request:?} waits");
@@ -365,6 +407,8 @@ impl World {
             let known = process.roles.get(partition);
             if known.is_none_or(|(_, known)| epoch > *known) {
                 process.roles.insert(partition.clone(), (leader, epoch));
+                let replicas = role.partition.assignment.replicas.clone();
+                process.replicas.insert(partition.clone(), replicas);
                 self.logs.insert((me, partition.clone()));
                 results.push((partition.clone(), ErrorCode::None));
             }
@@ -395,57 +439,6 @@ impl World {
                 broker_epoch: requests.broker_epoch,
                 results,
             });
-        }
-    }
-
-    /// Waits until nothing changes any more, and looks at the result.
-    fn settle(&mut self) {
-        self.processes.retain(|_, process| !process.is_stopping);
-        self.on(Event::Brokers(self.registered()));
-        while let Some(ended) = self.operate(Fault::None) {
-            self.on(ended);
-        }
-        assert!(self.unanswered.is_empty(), "{:?}", self.unanswered);
-        if self.topic.deletion_requested_at.is_some() || self.topic.created_at.is_none() {
-            return self.check_deletion();
-        }
-        for (index, replicas) in (0..).zip(PARTITIONS) {
-            let name = name(index);
-            let online = self.processes.iter().filter(|(id, process)| {
-                replicas.contains(&id.0) && !process.failed.contains(&name)
-            });
-            let online: BTreeMap<_, _> = online.collect();
-            let Some(Stored { state, .. }) = self.znodes.read(&name) else {
-                assert!(online.is_empty(), "{name} has no state");
-                continue;
-            };
-            let Some(leader) = state.leader else {
-                let is_lost = state.isr.iter().all(|id| !online.contains_key(id));
-                assert!(is_lost, "{name} has no leader: {state:?}");
-                continue;
-            };
-            let are_online = state.isr.iter().all(|id| online.contains_key(id));
-            assert!(are_online, "{name} has {state:?}");
-            for (id, process) in online {
-                let role = process.roles.get(&name);
-                let expected = (Some(leader), state.leader_epoch);
-                assert_eq!(role, Some(&expected), "{id} in {name}");
-            }
-        }
-    }
-
-    /// Only replicas that are not available hold the deletion up.
-    fn check_deletion(&self) {
-        for (id, process) in &self.processes {
-            for (broker, name) in &self.logs {
-                let is_left = broker == id && !process.failed.contains(name);
-                assert!(!is_left, "{id} still has {name}");
-            }
-        }
-        if self.logs.is_empty() && self.processes.len() == 3 {
-            let is_gone = self.topic.created_at.is_none();
-            let has_failed = self.processes.values().any(|it| !it.failed.is_empty());
-            assert!(is_gone || has_failed, "the topic remains");
         }
     }
 }

@@ -4,21 +4,27 @@
 mod broker_requests;
 mod deletion;
 mod elections;
+mod reassignment_znode;
+mod reassignments;
+mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use protocol::ids::{BrokerId, Uuid};
+use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
 use super::answers::Answers;
 use super::batch::{Batch, ClusterMetadata, PartitionInfo, Requests};
 use super::event::{
-    Action, Attempt, Event, FoundTopic, RequestedDeletions, Stored, TopicPartition, WriteOutcome,
+    Action, Attempt, Event, FoundReassignments, FoundTopic, RequestedDeletions, Stored,
+    TopicPartition, WriteOutcome,
 };
 use super::membership::{Broker, Membership};
 use super::partition::{Partition, Step, Surroundings};
 use crate::zookeeper::ControllerEpoch;
 use deletion::Deletion;
+use reassignment_znode::ReassignmentZnode;
+use reassignments::TopicZnode;
 
 /// The cluster's settings that decisions depend on.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +36,8 @@ pub struct Rules {
     pub has_recovery_state: bool,
     /// `delete.topic.enable` of this broker.
     pub deletes_topics: bool,
+    /// `min.insync.replicas` of this broker.
+    pub min_insync_replicas: usize,
 }
 
 /// What a new controller reads.
@@ -43,6 +51,8 @@ pub struct Found {
     pub states: Vec<(TopicPartition, Stored, i64)>,
     /// The topics to delete.
     pub deletions: RequestedDeletions,
+    /// `/admin/reassign_partitions`, if it exists.
+    pub reassignments: Option<FoundReassignments>,
 }
 
 /// The term of a controller.
@@ -55,6 +65,7 @@ pub struct Term {
     topics: BTreeMap<Arc<str>, Topic>,
     topic_names: BTreeMap<Uuid, Arc<str>>,
     deletions: RequestedDeletions,
+    requested_by_znode: ReassignmentZnode,
     answers: Answers,
     /// The number of writes so far.
     attempts: u64,
@@ -66,6 +77,8 @@ struct Topic {
     id: Option<Uuid>,
     created_at: i64,
     unclean_election: Option<bool>,
+    min_insync_replicas: Option<usize>,
+    znode: TopicZnode,
     deletion: Option<Deletion>,
 }
 
@@ -89,6 +102,7 @@ impl Term {
             topics: BTreeMap::new(),
             topic_names: BTreeMap::new(),
             deletions: RequestedDeletions::default(),
+            requested_by_znode: ReassignmentZnode::default(),
             answers: Answers::default(),
             attempts: 0,
         };
@@ -106,12 +120,9 @@ impl Term {
                 let is_online = |id| term.membership.is_online(id, &name);
                 let mut partition = Partition::found(replicas, stored, is_online);
                 if let Some(written_at) = written_at {
-                    // A broker that registered later is another process. That is missed only if a
-                    // write was in flight while it restarted.
-                    let epoch = |id| term.membership.epoch(id);
-                    partition.on_missed_crashes(|id| epoch(id).is_none_or(|it| it.0 > written_at));
+                    partition.on_missed_crashes(written_at, &term.membership);
                 }
-                term.partitions.insert(name, partition);
+                term.add_partition(name, partition);
             }
         }
         let mut next = Consequences::default();
@@ -119,6 +130,7 @@ impl Term {
         term.announce_brokers(&[], &mut next.actions);
         next.concerned = term.partitions.keys().cloned().collect();
         term.on_deletions(found.deletions, &mut next);
+        term.on_reassignments(found.reassignments, &mut next);
         let actions = term.conclude(next);
         (term, actions)
     }
@@ -133,6 +145,18 @@ impl Term {
         self.conclude(next)
     }
 
+    /// The id that a topic had when it was last reported with one. `created_at` is the czxid of its
+    /// znode: an earlier topic of this name has another one.
+    pub fn topic_id(&self, name: &str, created_at: i64) -> Option<Uuid> {
+        let topic = self.topics.get(name);
+        topic.filter(|topic| topic.created_at == created_at)?.id
+    }
+
+    /// The epoch of a registered broker.
+    pub fn broker_epoch(&self, broker: BrokerId) -> Option<BrokerEpoch> {
+        self.membership.epoch(broker)
+    }
+
     fn on_event(&mut self, event: Event, next: &mut Consequences) {
         match event {
             Event::Brokers(brokers) => self.on_brokers(brokers, next),
@@ -140,20 +164,34 @@ impl Term {
             Event::TopicGone(topic) => self.on_topic_gone(&topic, next),
             Event::Deletions(requested) => self.on_deletions(requested, next),
             Event::TopicUncleanElection(topic, allowed) => {
-                if let Some(known) = self.topics.get_mut(&topic) {
-                    known.unclean_election = allowed;
-                    next.concerned.extend(self.of_topic(&topic));
-                }
+                self.with_topic(&topic, next, |it| it.unclean_election = allowed);
+            }
+            Event::TopicMinInsyncReplicas(topic, count) => {
+                self.with_topic(&topic, next, |it| it.min_insync_replicas = count);
+            }
+            Event::MinInsyncReplicas(count) => {
+                self.rules.min_insync_replicas = count;
+                next.concerned.extend(self.partitions.keys().cloned());
             }
             Event::UncleanElection(allowed) => {
                 self.rules.unclean_election = allowed;
                 next.concerned.extend(self.partitions.keys().cloned());
             }
+            Event::Reassign {
+                request,
+                partitions,
+            } => self.on_reassign(request, partitions, next),
+            Event::Reassignments(found) => self.on_reassignments(found, next),
+            Event::TopicWritten(topic, found) => self.on_topic_written(&topic, found, next),
+            Event::LogEnds(query, ends) => self.on_log_ends(query, &ends, next),
+            Event::StateChanged(_, found) if found.state.controller_epoch > self.epoch => {
+                next.actions.push(Action::Resign);
+            }
+            Event::StateChanged(name, found) => {
+                self.with_partition(name, next, |it| it.on_changed(found));
+            }
             Event::Elect(name, demand) => {
-                if let Some(partition) = self.partitions.get_mut(&name) {
-                    partition.on_demand(demand, None);
-                    next.concerned.insert(name);
-                }
+                self.with_partition(name, next, |it| it.on_demand(demand, None));
             }
             Event::ElectLeaders {
                 request,
@@ -190,11 +228,22 @@ impl Term {
             Event::DirectoryFailed(broker) => {
                 // The broker answers which replicas are concerned.
                 for name in self.involving(broker) {
-                    let partition = self.partitions.get_mut(&name);
-                    partition.expect("it was found").inform(broker);
-                    next.concerned.insert(name);
+                    self.with_partition(name, next, |it| it.inform(broker));
                 }
             }
+        }
+    }
+
+    /// Passes an event to a partition, if it is known.
+    fn with_partition(
+        &mut self,
+        name: TopicPartition,
+        next: &mut Consequences,
+        change: impl FnOnce(&mut Partition),
+    ) {
+        if let Some(partition) = self.partitions.get_mut(&name) {
+            change(partition);
+            next.concerned.insert(name);
         }
     }
 
@@ -215,9 +264,15 @@ impl Term {
                     is_concerned = true;
                 }
             }
+            // Also outside the ISR: fetches of the dead process, and proposals to add it, may still be on
+            // their way (KIP-903).
+            let replicas = &partition.assignment.replicas;
+            if difference.died.iter().any(|id| replicas.contains(id)) {
+                partition.begin_epoch();
+            }
             for broker in &difference.arrived {
                 if partition.involves(*broker) {
-                    partition.on_arrival(*broker);
+                    partition.on_arrival(*broker, &self.membership);
                     is_concerned = true;
                 }
             }
@@ -233,61 +288,16 @@ impl Term {
         let complete = (!arrived.is_empty()).then(|| {
             let partitions = self.partitions.iter();
             let partitions = partitions.filter_map(|(name, it)| self.info(name, it).map(Arc::new));
-            ClusterMetadata::new(&self.membership, partitions.collect(), Vec::new())
+            ClusterMetadata::new(
+                &self.membership,
+                partitions.collect(),
+                self.deleted_partitions(),
+            )
         });
         for broker in self.membership.live() {
             let complete = complete.as_ref().filter(|_| arrived.contains(&broker.id));
             let metadata = complete.unwrap_or(&without_partitions).clone();
             actions.push(Action::Send(Requests::metadata(broker, metadata)));
-        }
-    }
-
-    fn on_topic(&mut self, topic: FoundTopic, next: &mut Consequences) {
-        let known = self.topics.get(&topic.name);
-        if known.is_some_and(|known| known.created_at != topic.created_at) {
-            // It was deleted and created again.
-            self.forget(&topic.name, next);
-        }
-        let known = self.set_topic(&topic);
-        if known.deletion.is_some() {
-            return;
-        }
-        let found = topic.name;
-        for (index, replicas) in topic.assignment.partitions {
-            let topic = found.clone();
-            let name = TopicPartition { topic, index };
-            if !self.partitions.contains_key(&name) {
-                self.partitions
-                    .insert(name.clone(), Partition::new(replicas));
-                next.concerned.insert(name);
-            }
-        }
-        self.delete_if_requested(&found, next);
-    }
-
-    fn set_topic(&mut self, topic: &FoundTopic) -> &mut Topic {
-        let known = self.topics.entry(topic.name.clone()).or_default();
-        known.created_at = topic.created_at;
-        known.unclean_election = topic.unclean_election;
-        // Old tools remove the id when they change a topic.
-        if let Some(id) = topic.assignment.topic_id {
-            known.id = Some(id);
-            self.topic_names.insert(id, topic.name.clone());
-        }
-        known
-    }
-
-    fn forget(&mut self, topic: &Arc<str>, next: &mut Consequences) {
-        let known = self.topics.remove(topic);
-        if let Some(id) = known.and_then(|known| known.id) {
-            self.topic_names.remove(&id);
-        }
-        self.membership.forget(topic);
-        for name in self.of_topic(topic) {
-            self.answers.on_rest(&name);
-            let mut partition = self.partitions.remove(&name).expect("it was found");
-            next.actions
-                .extend(self.answers.end(partition.end_requests()));
         }
     }
 
@@ -338,16 +348,24 @@ impl Term {
     }
 
     /// Decides about all concerned partitions, and gathers the requests for brokers.
-    fn conclude(&mut self, next: Consequences) -> Vec<Action> {
-        let Consequences {
-            mut actions,
-            mut batch,
-            concerned,
-        } = next;
-        for name in &concerned {
-            self.decide(name, &mut actions, &mut batch);
+    fn conclude(&mut self, mut next: Consequences) -> Vec<Action> {
+        loop {
+            let mut topics = BTreeSet::new();
+            for name in std::mem::take(&mut next.concerned) {
+                self.decide(&name, &mut next.actions, &mut next.batch);
+                topics.insert(name.topic);
+            }
+            std::mem::take(&mut next.batch).send(&self.membership, &mut next.actions);
+            for topic in &topics {
+                self.write_topic(topic, &mut next.actions);
+                self.resume_deletion(topic, &mut next);
+            }
+            if next.concerned.is_empty() {
+                break;
+            }
         }
-        batch.send(&self.membership, &mut actions);
+        let mut actions = next.actions;
+        self.write_reassignments(&mut actions);
         for (request, broker) in self.answers.take_finished() {
             let led = self.partitions.iter().filter(|(_, partition)| {
                 partition.leader() == Some(broker) && partition.can_move()
@@ -364,12 +382,14 @@ impl Term {
         };
         let topic = self.topics.get(&name.topic);
         let unclean = topic.and_then(|topic| topic.unclean_election);
+        let min_insync = topic.and_then(|topic| topic.min_insync_replicas);
         let here = Surroundings {
             name,
             membership: &self.membership,
             controller_epoch: self.epoch,
             allows_unclean: unclean.unwrap_or(self.rules.unclean_election),
             has_recovery_state: self.rules.has_recovery_state,
+            min_insync_replicas: min_insync.unwrap_or(self.rules.min_insync_replicas),
             attempt: Attempt(self.attempts + 1),
         };
         loop {
@@ -395,6 +415,9 @@ impl Term {
                 }
                 Step::Rest => break,
             }
+        }
+        for broker in partition.ask_log_ends(&here) {
+            batch.ask_log_end(broker, name.clone(), partition.leader_epoch());
         }
         self.answers.on_rest(name);
         self.delete_replicas(name, actions, batch);

@@ -5,19 +5,22 @@ use std::sync::Arc;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{
-    BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex, TimestampMs, Uuid,
+    BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TimestampMs, Uuid,
 };
 
 use super::*;
 use crate::image::RecoveryState;
 use crate::zookeeper::{
-    ControllerEpoch, PartitionState, Registration, ReplicaAssignment, TopicAssignment,
+    ControllerEpoch, PartitionState, Reassignments, Registration, ReplicaAssignment,
+    TopicAssignment,
 };
 
 mod brokers;
 mod deletion;
 mod elections;
+mod losses;
 mod proposals;
+mod reassignments;
 mod shutdowns;
 mod writes;
 
@@ -33,10 +36,12 @@ pub(super) enum Fault {
     Resent,
 }
 
-/// The states of partitions in ZooKeeper. Panics if a write breaks an invariant.
+/// The znodes of a topic. Panics if a write breaks an invariant.
 #[derive(Default)]
 pub(super) struct Znodes {
     pub states: BTreeMap<TopicPartition, (Stored, i64)>,
+    pub topic: Option<FoundTopic>,
+    pub reassignments: Option<FoundReassignments>,
     /// The number of writes and registrations so far.
     pub zxid: i64,
     leaders: BTreeMap<(TopicPartition, LeaderEpoch), Option<BrokerId>>,
@@ -72,9 +77,79 @@ impl Znodes {
         }
     }
 
-    /// The znodes of all partitions are removed.
+    /// Carries out a write or a read, and returns its end.
+    pub fn operate(&mut self, action: Action, fault: Fault) -> Event {
+        let arrives = fault != Fault::LostRequest;
+        match action {
+            Action::Write {
+                partition,
+                attempt,
+                state,
+                expected,
+            } => {
+                let outcome = self.write(&partition, state, expected, fault);
+                Event::Written(partition, attempt, outcome)
+            }
+            Action::Read(partition, attempt) => {
+                let found = self.read(&partition);
+                Event::Read(partition, attempt, found)
+            }
+            Action::WriteTopic {
+                topic,
+                assignment,
+                expected,
+            } => {
+                let found = self.topic.as_mut().expect("a removed topic is not written");
+                if arrives && found.version == expected {
+                    (found.assignment, found.version) = (assignment, expected + 1);
+                }
+                Event::TopicWritten(topic, self.topic.clone())
+            }
+            Action::WriteReassignments {
+                remaining,
+                expected,
+            } => {
+                let found = self
+                    .reassignments
+                    .take_if(|it| arrives && it.version == expected);
+                if let Some(mut found) = found.filter(|_| !remaining.0.is_empty()) {
+                    (found.requested, found.version) = (remaining, expected + 1);
+                    self.reassignments = Some(found);
+                }
+                Event::Reassignments(self.reassignments.clone())
+            }
+            other => panic!("{other:?} is no operation on ZooKeeper"),
+        }
+    }
+
+    /// Creates `/admin/reassign_partitions`, unless it exists.
+    pub fn request_reassignments(&mut self, requested: Reassignments) -> Event {
+        self.zxid += 1;
+        self.reassignments.get_or_insert(FoundReassignments {
+            requested,
+            created_at: self.zxid,
+            version: 0,
+        });
+        Event::Reassignments(self.reassignments.clone())
+    }
+
+    /// What a new controller reads, without requested deletions.
+    pub fn found(&self, brokers: Vec<Broker>) -> Found {
+        let states = self.states.iter();
+        let states = states.map(|(name, (stored, zxid))| (name.clone(), stored.clone(), *zxid));
+        Found {
+            brokers,
+            topics: self.topic.iter().cloned().collect(),
+            states: states.collect(),
+            deletions: RequestedDeletions::new(),
+            reassignments: self.reassignments.clone(),
+        }
+    }
+
+    /// The znodes of the topic are removed.
     pub fn forget_topic(&mut self) {
         self.zxid += 1;
+        self.topic = None;
         self.states.clear();
         self.leaders.clear();
     }
@@ -98,7 +173,7 @@ fn check_change(name: &TopicPartition, before: Option<&Stored>, next: &Partition
     }
     assert_eq!(next.leader_epoch, before.leader_epoch.next(), "{name}");
     let is_unclean = next.recovery == RecoveryState::Recovering;
-    let is_smaller = next.isr.iter().all(|id| before.isr.contains(id));
+    let is_smaller = next.isr.iter().all(|id| before.is_candidate(*id));
     assert!(is_unclean || is_smaller, "{name}: {before:?} to {next:?}");
 }
 
@@ -108,6 +183,7 @@ pub(super) const RULES: Rules = Rules {
     unclean_election: false,
     has_recovery_state: true,
     deletes_topics: true,
+    min_insync_replicas: 1,
 };
 
 pub(super) fn ids(raw: &[i32]) -> Vec<BrokerId> {
@@ -128,12 +204,19 @@ pub(super) fn broker(id: BrokerId, epoch: BrokerEpoch) -> Broker {
         features: Vec::new(),
         jmx_port: -1,
         registered_at: TimestampMs(0),
+        is_unclean_start: false,
     };
     Broker {
         id,
         epoch,
         registration: Arc::new(registration),
     }
+}
+
+/// Marks a registration if it is among the `unclean` ones.
+pub(super) fn started(mut broker: Broker, unclean: &[BrokerEpoch]) -> Broker {
+    Arc::make_mut(&mut broker.registration).is_unclean_start = unclean.contains(&broker.epoch);
+    broker
 }
 
 /// The topic `t` with these replicas.
@@ -153,6 +236,8 @@ pub(super) fn topic(partitions: &[&[i32]]) -> FoundTopic {
         },
         created_at: 0,
         unclean_election: None,
+        min_insync_replicas: None,
+        version: 0,
     }
 }
 
@@ -161,6 +246,11 @@ struct Cluster {
     term: Term,
     znodes: Znodes,
     brokers: BTreeMap<BrokerId, BrokerEpoch>,
+    /// The registrations after unclean starts.
+    unclean: Vec<BrokerEpoch>,
+    log_ends: BTreeMap<BrokerId, Offset>,
+    /// The controller dies when it begins one more write.
+    writes_left: usize,
     /// What happens to the next writes.
     faults: VecDeque<Fault>,
     /// What brokers answer when they are asked to delete replicas.
@@ -177,6 +267,9 @@ impl Cluster {
             term,
             znodes: Znodes::default(),
             brokers: BTreeMap::new(),
+            unclean: Vec::new(),
+            log_ends: BTreeMap::new(),
+            writes_left: usize::MAX,
             faults: VecDeque::new(),
             deletion_result: ErrorCode::None,
             sent: Vec::new(),
@@ -188,6 +281,9 @@ impl Cluster {
     }
 
     fn on(&mut self, event: Event) {
+        if let Event::Topic(topic) = &event {
+            self.znodes.topic = Some(topic.clone());
+        }
         self.sent.clear();
         self.answers.clear();
         let actions = self.term.on([event]);
@@ -198,19 +294,21 @@ impl Cluster {
         let mut actions = VecDeque::from(actions);
         while let Some(action) = actions.pop_front() {
             let event = match action {
-                Action::Write {
-                    partition,
-                    attempt,
-                    state,
-                    expected,
-                } => {
+                Action::Write { .. }
+                | Action::WriteTopic { .. }
+                | Action::WriteReassignments { .. } => {
+                    let Some(left) = self.writes_left.checked_sub(1) else {
+                        return;
+                    };
+                    self.writes_left = left;
                     let fault = self.faults.pop_front().unwrap_or(Fault::None);
-                    let outcome = self.znodes.write(&partition, state, expected, fault);
-                    Event::Written(partition, attempt, outcome)
+                    self.znodes.operate(action, fault)
                 }
-                Action::Read(partition, attempt) => {
-                    let found = self.znodes.read(&partition);
-                    Event::Read(partition, attempt, found)
+                Action::Read(..) => self.znodes.operate(action, Fault::None),
+                Action::AskLogEnds(query) => {
+                    let ends =
+                        vec![self.log_ends.get(&query.broker).copied(); query.partitions.len()];
+                    Event::LogEnds(query, ends)
                 }
                 Action::Send(requests) => {
                     let deleted = requests.stopped.iter().filter(|it| it.is_deleted);
@@ -251,7 +349,15 @@ impl Cluster {
 
     fn registered(&self) -> Vec<Broker> {
         let brokers = self.brokers.iter();
-        brokers.map(|(id, epoch)| broker(*id, *epoch)).collect()
+        let brokers = brokers.map(|(id, epoch)| started(broker(*id, *epoch), &self.unclean));
+        brokers.collect()
+    }
+
+    fn fail_over(&mut self) {
+        let found = self.znodes.found(self.registered());
+        let (term, actions) = Term::begin(ControllerEpoch(2), RULES, found);
+        (self.term, self.writes_left) = (term, usize::MAX);
+        self.carry_out(actions);
     }
 
     fn shut_down(&mut self, id: i32) {

@@ -7,6 +7,7 @@ use protocol::ids::{BrokerId, Uuid};
 
 use super::{
     Mode, RECORDS_PER_REQUEST_MAX, active, all_fenced, check_assignment, new_partition, too_large,
+    with_zookeeper,
 };
 use crate::config_source::{ConfigEntry, Sources};
 use crate::decision::{Decision, Draw, Refusal, draw_uuid};
@@ -134,7 +135,11 @@ fn create_one(
 ) -> Result<(Created, Vec<Record>), Refusal> {
     check_name(image, &topic.name)?;
     let overrides = check_configs(defaults, &topic.configs)?;
-    let partitions = if topic.assignments.is_empty() {
+    let partitions = if image.is_of_zookeeper() {
+        let placed = with_zookeeper::of_new_topic(image, defaults, topic, draw)?;
+        let with_isr = |replicas: &Vec<_>| (replicas.clone(), active(image, replicas));
+        placed.iter().map(with_isr).collect()
+    } else if topic.assignments.is_empty() {
         place_partitions(image, defaults, topic, draw)?
     } else {
         assigned_partitions(image, topic)?

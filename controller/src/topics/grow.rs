@@ -7,6 +7,7 @@ use protocol::ids::BrokerId;
 
 use super::{
     Mode, RECORDS_PER_REQUEST_MAX, active, all_fenced, check_assignment, new_partition, too_large,
+    with_zookeeper,
 };
 use crate::decision::{Decision, Draw, Refusal};
 use crate::image::{Image, Topic};
@@ -67,6 +68,9 @@ fn grow_one(
     increase: &PartitionIncrease,
     draw: &mut dyn Draw,
 ) -> Result<Vec<Record>, Refusal> {
+    if image.is_of_zookeeper() {
+        return grow_with_zookeeper(image, increase);
+    }
     let topic = image
         .topic(&increase.name)
         .ok_or(Refusal::silent(ErrorCode::UnknownTopicOrPartition))?;
@@ -101,6 +105,23 @@ fn grow_one(
         Ok(new_partition(image, topic.id, index, &replicas, &isr))
     });
     records.collect()
+}
+
+fn grow_with_zookeeper(
+    image: &Image,
+    increase: &PartitionIncrease,
+) -> Result<Vec<Record>, Refusal> {
+    let Some(topic) = image.topic(&increase.name) else {
+        let text = format!("The topic '{}' does not exist.", increase.name);
+        return Err(Refusal::new(ErrorCode::UnknownTopicOrPartition, text));
+    };
+    let placed = with_zookeeper::of_increase(image, topic, increase)?;
+    let records = (topic.partitions.len() as i32..)
+        .zip(placed)
+        .map(|(index, replicas)| {
+            new_partition(image, topic.id, index, &replicas, &active(image, &replicas))
+        });
+    Ok(records.collect())
 }
 
 /// The number of partitions to add.

@@ -22,6 +22,19 @@ pub struct PartitionState {
     pub recovery: RecoveryState,
     /// The epoch of the controller that wrote this state.
     pub controller_epoch: ControllerEpoch,
+    /// Replicas that left the ISR and had every committed record, because the ISR has been smaller
+    /// than `min.insync.replicas` since (KIP-966). Kafka ignores the key, and drops it when it writes.
+    pub eligible: Vec<BrokerId>,
+    /// In-sync replicas of a partition without a leader that started uncleanly. Kafka ignores and drops
+    /// this key too.
+    pub unclean: Vec<BrokerId>,
+}
+
+impl PartitionState {
+    /// Whether a replica is in sync or eligible: it has every committed record, unless a crash lost some.
+    pub fn is_candidate(&self, broker: BrokerId) -> bool {
+        self.isr.contains(&broker) || self.eligible.contains(&broker)
+    }
 }
 
 const NO_LEADER: i32 = -1;
@@ -36,6 +49,10 @@ struct Json {
     leader_recovery_state: Option<i8>,
     leader_epoch: i32,
     isr: Vec<i32>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    chiplog_eligible: Vec<i32>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    chiplog_unclean: Vec<i32>,
 }
 
 impl Content for PartitionState {
@@ -51,6 +68,8 @@ impl Content for PartitionState {
             isr: broker_ids(&json.isr),
             recovery,
             controller_epoch: ControllerEpoch(json.controller_epoch),
+            eligible: broker_ids(&json.chiplog_eligible),
+            unclean: broker_ids(&json.chiplog_unclean),
         })
     }
 
@@ -63,6 +82,8 @@ impl Content for PartitionState {
             leader_recovery_state: (!is_recovered).then_some(self.recovery as i8),
             leader_epoch: self.leader_epoch.0,
             isr: raw_ids(&self.isr),
+            chiplog_eligible: raw_ids(&self.eligible),
+            chiplog_unclean: raw_ids(&self.unclean),
         })
     }
 }

@@ -25,6 +25,10 @@ pub struct Registration {
     pub jmx_port: i32,
     /// The time of the registration.
     pub registered_at: TimestampMs,
+    /// Whether the broker may have lost records: it did not stop cleanly, or a log directory is new or
+    /// empty. A process sets it until a controller has sent it a LeaderAndIsr request; registrations in
+    /// its later sessions are without it. Kafka neither writes nor reads the key.
+    pub is_unclean_start: bool,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -41,6 +45,8 @@ struct Json {
     host: Option<String>,
     version: i32,
     timestamp: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    chiplog_unclean_start: bool,
 }
 
 impl Content for Registration {
@@ -65,6 +71,7 @@ impl Content for Registration {
             features: features.iter().map(feature).collect::<Result<_, _>>()?,
             jmx_port: json.jmx_port,
             registered_at: timestamp(json.timestamp.as_deref()),
+            is_unclean_start: json.chiplog_unclean_start,
         })
     }
 
@@ -94,6 +101,7 @@ impl Content for Registration {
                 .filter(|host| !host.is_empty()),
             version: VERSION,
             timestamp: Some(self.registered_at.to_string()),
+            chiplog_unclean_start: self.is_unclean_start,
         })
     }
 }

@@ -196,6 +196,7 @@ fn registrations_have_kafkas_text() {
         rack: None,
         features: vec![],
         jmx_port: 9999,
+        is_unclean_start: false,
         registered_at: TimestampMs(1_797_617_177_107),
     };
     same(
@@ -216,8 +217,9 @@ fn registrations_have_kafkas_text() {
         },
     );
     same(
-        r#"{"features":{},"listener_security_protocol_map":{"IN":"SASL_SSL"},"endpoints":["IN://h:1"],"jmx_port":-1,"port":-1,"host":null,"version":5,"timestamp":"0"}"#,
+        r#"{"features":{},"listener_security_protocol_map":{"IN":"SASL_SSL"},"endpoints":["IN://h:1"],"jmx_port":-1,"port":-1,"host":null,"version":5,"timestamp":"0","chiplog_unclean_start":true}"#,
         Registration {
+            is_unclean_start: true,
             endpoints: vec![endpoint("IN", "h", 1, 3)],
             jmx_port: -1,
             registered_at: TimestampMs(0),
@@ -309,7 +311,17 @@ fn partition_states_have_kafkas_text() {
         isr: ids([1, 2]),
         recovery: RecoveryState::Recovered,
         controller_epoch: ControllerEpoch(7),
+        eligible: Vec::new(),
+        unclean: Vec::new(),
     };
+    same(
+        r#"{"controller_epoch":7,"leader":1,"version":1,"leader_epoch":5,"isr":[1,2],"chiplog_eligible":[3],"chiplog_unclean":[2]}"#,
+        PartitionState {
+            eligible: ids([3]),
+            unclean: ids([2]),
+            ..state.clone()
+        },
+    );
     same(
         r#"{"controller_epoch":7,"leader":1,"version":1,"leader_epoch":5,"isr":[1,2]}"#,
         state.clone(),

@@ -29,6 +29,56 @@ pub struct ReplicaAssignment {
     pub removing: Vec<BrokerId>,
 }
 
+impl ReplicaAssignment {
+    /// Whether a reassignment is in progress.
+    pub fn is_reassigning(&self) -> bool {
+        !self.adding.is_empty() || !self.removing.is_empty()
+    }
+
+    /// The replicas before the reassignment.
+    pub(crate) fn origin(&self) -> Vec<BrokerId> {
+        except(&self.replicas, &self.adding)
+    }
+
+    /// The replicas after the reassignment.
+    pub(crate) fn target(&self) -> Vec<BrokerId> {
+        except(&self.replicas, &self.removing)
+    }
+
+    /// The replicas that a cancelled or replaced reassignment added.
+    pub(crate) fn abandoned(&self) -> Vec<BrokerId> {
+        except(&self.adding, &self.target())
+    }
+
+    /// The assignment on the way to `target`. Abandoned replicas stay, as both added and removed: they
+    /// may be the only ones in sync.
+    pub(crate) fn reassigned(&self, target: &[BrokerId]) -> Self {
+        let removing = except(&self.replicas, target);
+        let replicas = [target, &removing].concat();
+        Self {
+            adding: except(&replicas, &self.origin()),
+            replicas,
+            removing,
+        }
+    }
+
+    /// The assignment without some replicas.
+    pub(crate) fn without(&self, brokers: &[BrokerId]) -> Self {
+        Self {
+            replicas: except(&self.replicas, brokers),
+            adding: except(&self.adding, brokers),
+            removing: except(&self.removing, brokers),
+        }
+    }
+}
+
+fn except(all: &[BrokerId], some: &[BrokerId]) -> Vec<BrokerId> {
+    all.iter()
+        .copied()
+        .filter(|id| !some.contains(id))
+        .collect()
+}
+
 /// Broker ids by partition.
 type Replicas = Members<Vec<i32>>;
 

@@ -144,6 +144,7 @@ impl Joining {
             features: Vec::new(),
             jmx_port: -1,
             registered_at: clock::now_ms(),
+            is_unclean_start: false,
         };
         let id = config.node_id;
         let session = self.session.clone();

@@ -2,15 +2,19 @@
 
 use protocol::ids::{BrokerId, LeaderEpoch};
 
+use super::reassignment::Progress;
 use super::{Demand, Partition, Surroundings};
-use crate::cluster_control::event::Stored;
 use crate::cluster_control::leader_choice::{Candidates, Elected, Election, choose};
 use crate::cluster_control::phases::{PartitionPhase, PartitionStep};
 use crate::image::RecoveryState;
 use crate::zookeeper::PartitionState;
 
 /// A new state with the replicas that are sent it.
-type Change = (PartitionState, Vec<BrokerId>);
+pub(super) struct Change {
+    pub state: PartitionState,
+    pub recipients: Vec<BrokerId>,
+    pub progress: Option<Progress>,
+}
 
 impl Partition {
     /// The next change; `None` if the state is as it should be.
@@ -18,13 +22,18 @@ impl Partition {
         match self.phase(here).enter(PartitionPhase::Online)? {
             PartitionStep::Nothing => None,
             PartitionStep::Create => self.first_state(here),
-            PartitionStep::Elect => self.next_state(here, self.stored.as_ref()?),
+            PartitionStep::Elect => {
+                let now = &self.stored.as_ref()?.state;
+                self.next_state(here, now)
+                    .or_else(|| self.reduce(here, now))
+                    .or_else(|| self.renew(here, now))
+            }
         }
     }
 
     fn phase(&self, here: &Surroundings<'_>) -> PartitionPhase {
         let is_available =
-            |id| !self.crashed.contains(&id) && here.membership.is_online(id, here.name);
+            |id| !self.pending.crashed.contains(&id) && here.membership.is_online(id, here.name);
         match (&self.stored, self.leader()) {
             (None, _) => PartitionPhase::New,
             (Some(_), Some(leader)) if is_available(leader) => PartitionPhase::Online,
@@ -43,13 +52,21 @@ impl Partition {
             isr: isr.clone(),
             recovery: RecoveryState::Recovered,
             controller_epoch: here.controller_epoch,
+            eligible: Vec::new(),
+            unclean: Vec::new(),
         };
-        Some((state, isr))
+        Some(Change {
+            state,
+            recipients: isr,
+            progress: None,
+        })
     }
 
-    fn next_state(&self, here: &Surroundings<'_>, now: &Stored) -> Option<Change> {
-        let now = &now.state;
-        let intact = now.isr.iter().filter(|id| !self.crashed.contains(id));
+    fn next_state(&self, here: &Surroundings<'_>, now: &PartitionState) -> Option<Change> {
+        let intact = now
+            .isr
+            .iter()
+            .filter(|id| !self.pending.crashed.contains(id));
         let mut isr: Vec<BrokerId> = intact.copied().collect();
         let leader = now.leader.filter(|leader| isr.contains(leader));
         if isr.is_empty() {
@@ -69,21 +86,17 @@ impl Partition {
             shutting_down: &shutting_down,
         };
         let elected = self.elect(here, leader, now, among);
-        let next = |leader, isr, recovery| PartitionState {
-            leader,
-            leader_epoch: now.leader_epoch.next(),
-            isr,
-            recovery,
-            controller_epoch: here.controller_epoch,
-        };
         match elected {
             Some(elected) => {
-                let recovery = match elected.is_unclean && here.has_recovery_state {
-                    true => RecoveryState::Recovering,
-                    false => now.recovery,
-                };
-                let state = next(Some(elected.leader), elected.isr, recovery);
-                Some((state, elected.recipients))
+                let mut change = self.change_to(here, now, Some(elected.leader), elected.isr);
+                change.recipients = elected.recipients;
+                if elected.is_unclean {
+                    change.state.eligible.clear();
+                    if here.has_recovery_state {
+                        change.state.recovery = RecoveryState::Recovering;
+                    }
+                }
+                Some(change)
             }
             // The leader stays as it is.
             None if leader
@@ -91,12 +104,59 @@ impl Partition {
             {
                 None
             }
-            None => now.leader.map(|_| {
-                let recipients = self.assignment.replicas.iter().copied();
-                let recipients = recipients.filter(|id| online.contains(id));
-                (next(None, isr, now.recovery), recipients.collect())
-            }),
+            None => now.leader.map(|_| self.change_to(here, now, None, isr)),
         }
+    }
+
+    /// The same leader and ISR in another epoch, if that is needed.
+    fn renew(&self, here: &Surroundings<'_>, now: &PartitionState) -> Option<Change> {
+        let change = self.change_to(here, now, now.leader, now.isr.clone());
+        let is_needed = (self.pending.needs_epoch && now.leader.is_some())
+            || change.state.eligible != now.eligible
+            || change.state.unclean != now.unclean;
+        is_needed.then_some(change)
+    }
+
+    /// The next leader epoch, with this leader and ISR.
+    pub(super) fn change_to(
+        &self,
+        here: &Surroundings<'_>,
+        now: &PartitionState,
+        leader: Option<BrokerId>,
+        isr: Vec<BrokerId>,
+    ) -> Change {
+        let is_unclean = |id: &BrokerId| leader.is_none() && self.started_uncleanly(*id, now);
+        let state = PartitionState {
+            leader,
+            leader_epoch: now.leader_epoch.next(),
+            eligible: here.eligible(now, &isr, &self.assignment.replicas),
+            unclean: isr.iter().copied().filter(is_unclean).collect(),
+            isr,
+            recovery: now.recovery,
+            controller_epoch: here.controller_epoch,
+        };
+        Change {
+            state,
+            recipients: self.recipients(here, leader),
+            progress: None,
+        }
+    }
+
+    /// The replicas that are online, and the leader, which may be shutting down.
+    pub(super) fn recipients(
+        &self,
+        here: &Surroundings<'_>,
+        leader: Option<BrokerId>,
+    ) -> Vec<BrokerId> {
+        let replicas = self.assignment.replicas.iter().copied();
+        replicas
+            .filter(|id| here.is_online(*id) || leader == Some(*id))
+            .collect()
+    }
+
+    /// Whether having a leader matters more than having all committed records.
+    pub(super) fn accepts_loss(&self, here: &Surroundings<'_>) -> bool {
+        here.allows_unclean || self.has_demand(Demand::Unclean)
     }
 
     /// Chooses the leader and the ISR; `None` if they stay, or if no replica can lead. `leader` is the
@@ -116,18 +176,40 @@ impl Partition {
                 let elected = choose(Election::ControlledShutdown, among);
                 elected.or_else(|| self.shrink(leader, now, among))
             }
-            _ => {
-                let unclean = here.allows_unclean || self.has_demand(Demand::Unclean);
-                // A replica that restarted is the next best: without a leader no log has grown, and
-                // an unclean election might lose more.
-                let isr = match now.leader {
-                    Some(_) if !unclean => among.isr,
-                    _ => &now.isr,
-                };
-                let clean = choose(Election::Offline { unclean: false }, among);
-                clean.or_else(|| choose(Election::Offline { unclean }, Candidates { isr, ..among }))
-            }
+            _ => self.replace_leader(here, now, among),
         }
+    }
+
+    /// Elects the replica that is most certain to have all committed records.
+    fn replace_leader(
+        &self,
+        here: &Surroundings<'_>,
+        now: &PartitionState,
+        among: Candidates<'_>,
+    ) -> Option<Elected> {
+        let unclean = self.accepts_loss(here);
+        let of_clean = |isr: &[BrokerId]| {
+            let mut isr = isr.to_vec();
+            isr.retain(|id| !self.started_uncleanly(*id, now));
+            choose(
+                Election::Offline { unclean: false },
+                Candidates { isr: &isr, ..among },
+            )
+        };
+        let elected = of_clean(among.isr);
+        // A replica that restarted is the next best: without a leader no log has grown, and an unclean
+        // election might lose more.
+        let admits_restarted = now.leader.is_none() || unclean || among.isr == now.isr;
+        if elected.is_some() || !admits_restarted {
+            return elected;
+        }
+        of_clean(&now.isr).or_else(|| match &self.compared(here, now)[..] {
+            [] => choose(
+                Election::Offline { unclean },
+                Candidates { isr: &[], ..among },
+            ),
+            compared => self.longest_log(here, now, compared),
+        })
     }
 
     /// Removes replicas that are not available from the ISR; `None` if all are.

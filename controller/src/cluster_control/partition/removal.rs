@@ -46,13 +46,22 @@ impl Partition {
             _ => ReplicaPhase::DeletionIneligible,
         };
         let is_asked = self.phases.get(&broker) == Some(&ReplicaPhase::DeletionStarted);
-        is_asked && self.move_replica(broker, next).is_some()
+        if is_asked {
+            self.move_replica(broker, next);
+            if !self.assignment.replicas.contains(&broker)
+                && self.move_replica(broker, ReplicaPhase::NonExistent) == Some(ReplicaStep::Forget)
+            {
+                self.phases.remove(&broker);
+            }
+        }
+        is_asked
     }
 
-    /// Whether all replicas are deleted.
+    /// Whether all replicas are deleted. Those that a reassignment removed do not count: their
+    /// brokers may be gone for ever.
     pub fn has_no_replicas(&self) -> bool {
-        let mut phases = self.phases.values();
-        phases.all(|phase| *phase == ReplicaPhase::DeletionSuccessful)
+        let mut phases = self.assignment.replicas.iter().map(|id| self.phases[id]);
+        phases.all(|phase| phase == ReplicaPhase::DeletionSuccessful)
     }
 
     /// Whether a replica has to be deleted.

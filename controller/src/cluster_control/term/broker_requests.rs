@@ -1,15 +1,17 @@
 //! What brokers send to their controller: AlterPartition, ControlledShutdown, and the answers to
-//! LeaderAndIsr.
+//! LeaderAndIsr and ListOffsets.
 
 use std::collections::BTreeSet;
 
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerEpoch, BrokerId};
+use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 
 use super::{Consequences, Term};
 use crate::cluster_control::answers::{Place, Ticket};
 use crate::cluster_control::batch::{Batch, StoppedReplica};
-use crate::cluster_control::event::{Action, AlterPartition, RequestId, TopicKey, TopicPartition};
+use crate::cluster_control::event::{
+    Action, AlterPartition, LogEndQuery, RequestId, TopicKey, TopicPartition,
+};
 use crate::cluster_control::partition::Proposed;
 use crate::cluster_control::phases::{ReplicaPhase, ReplicaStep};
 
@@ -108,7 +110,12 @@ impl Term {
                 continue;
             };
             match code {
-                ErrorCode::None if self.membership.restore_replica(broker, &name) => {
+                // A replica that knows the epoch already has its log too.
+                ErrorCode::None | ErrorCode::StaleControllerEpoch
+                    if self.membership.restore_replica(broker, &name) =>
+                {
+                    // It was sent StopReplica, and fetches again only in a new epoch.
+                    partition.begin_epoch();
                     partition.move_replica(broker, ReplicaPhase::Online);
                 }
                 ErrorCode::KafkaStorageError if self.membership.fail_replica(broker, &name) => {
@@ -118,6 +125,21 @@ impl Term {
                 _ => continue,
             }
             next.concerned.insert(name);
+        }
+    }
+
+    pub(super) fn on_log_ends(
+        &mut self,
+        query: LogEndQuery,
+        ends: &[Option<Offset>],
+        next: &mut Consequences,
+    ) {
+        if self.membership.epoch(query.broker) != Some(query.broker_epoch) {
+            return;
+        }
+        for (position, (name, epoch)) in query.partitions.into_iter().enumerate() {
+            let end = ends.get(position).copied().flatten();
+            self.with_partition(name, next, |it| it.on_log_end(query.broker, epoch, end));
         }
     }
 

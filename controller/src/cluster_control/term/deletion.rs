@@ -1,6 +1,7 @@
 //! The deletion of topics: brokers delete their replicas, and then the topic's znodes are removed.
 //! Replicas whose broker or log directory is not available are deleted when it is back. Until then the
-//! topic's name stays in use, so that a new topic never meets an old log.
+//! topic's name stays in use, so that a new topic never meets an old log. A deletion begins only
+//! after the reassignments of its topic have ended.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,6 +24,31 @@ pub(super) struct Deletion {
 }
 
 impl Term {
+    /// Whether a topic is being deleted, or will be after its reassignments.
+    pub fn is_deleting(&self, topic: &str) -> bool {
+        self.topics.get(topic).is_some_and(|known| {
+            let is_requested = self.deletions.get(topic) >= Some(&known.created_at);
+            known.deletion.is_some() || (is_requested && self.rules.deletes_topics)
+        })
+    }
+
+    /// Begins a deletion that waited for reassignments, if they have ended.
+    pub(super) fn resume_deletion(&mut self, topic: &Arc<str>, next: &mut Consequences) {
+        if self.is_deleting(topic) && self.topics[topic].deletion.is_none() {
+            self.delete_if_requested(topic, next);
+        }
+    }
+
+    /// The partitions that are being deleted.
+    pub(super) fn deleted_partitions(&self) -> Vec<DeletedPartition> {
+        let deleted = self.partitions.iter().filter(|(_, it)| it.is_deleted());
+        let deleted = deleted.map(|(name, _)| DeletedPartition {
+            partition: name.clone(),
+            topic_id: self.topics[&name.topic].id,
+        });
+        deleted.collect()
+    }
+
     pub(super) fn on_deletions(&mut self, requested: RequestedDeletions, next: &mut Consequences) {
         self.deletions = requested;
         for topic in self.deletions.keys().cloned().collect::<Vec<_>>() {
@@ -54,6 +80,9 @@ impl Term {
         }
         if !self.rules.deletes_topics {
             return self.drop_deletion(topic, NoDeletion::Disabled, next);
+        }
+        if self.has_moves(topic) {
+            return;
         }
         let is_new = known.deletion.is_none();
         let partitions = self.of_topic(topic);

@@ -162,5 +162,24 @@ fn a_failed_log_directory_ends_only_its_replicas() {
     // A restarted broker may have the directory again.
     cluster.change_brokers(&[1], &[1]);
     cluster.change_brokers(&[2], &[]);
-    assert_eq!(cluster.state(0), (-1, 2, vec![2]));
+    assert_eq!(cluster.state(0), (-1, 3, vec![2]));
+}
+
+#[test]
+fn a_replica_whose_log_is_back_is_online_at_once() {
+    for code in [ErrorCode::None, ErrorCode::StaleControllerEpoch] {
+        let mut cluster = Cluster::new(&[&[2, 1], &[1]]);
+        for code in [ErrorCode::KafkaStorageError, code] {
+            cluster.on(Event::DirectoryFailed(BrokerId(1)));
+            assert_eq!(cluster.roles().len(), 2);
+            cluster.on(Event::RolesAnswered {
+                broker: BrokerId(1),
+                broker_epoch: cluster.brokers[&BrokerId(1)],
+                results: vec![(name(0), code), (name(1), code)],
+            });
+        }
+        assert_eq!(cluster.state(0), (2, 2, vec![2]));
+        assert_eq!(cluster.state(1), (1, 2, vec![1]));
+        assert!(cluster.propose(&[2, 1], |_| ()).is_ok());
+    }
 }

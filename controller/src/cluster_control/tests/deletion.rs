@@ -87,6 +87,7 @@ fn replicas_that_are_not_available_are_deleted_later() {
     assert_eq!((cluster.state(0), cluster.roles()), (state, Vec::new()));
     cluster.change_brokers(&[], &[2]);
     assert_eq!(asked(&cluster), [(2, 0), (2, 1)]);
+    assert_eq!(cluster.sent[1].metadata.as_ref().unwrap().deleted.len(), 2);
     assert_eq!(cluster.answers, [removed()]);
 }
 
@@ -139,6 +140,7 @@ fn a_later_controller_continues_the_deletion() {
         topics: vec![topic(&[&[1, 2], &[4]])],
         states: states.collect(),
         deletions: [("t".into(), 100), ("u".into(), 100)].into(),
+        reassignments: None,
     };
     let (term, actions) = Term::begin(ControllerEpoch(2), RULES, found);
     cluster.term = term;

@@ -31,3 +31,16 @@ fn a_later_controller_ends_the_term() {
     cluster.change_brokers(&[1], &[]);
     assert_eq!(cluster.answers, [Action::Resign]);
 }
+
+#[test]
+fn a_state_that_an_old_leader_wrote_is_published() {
+    let mut cluster = Cluster::new(&[&[1, 2]]);
+    let before = cluster.znodes.read(&name(0)).unwrap();
+    let mut stored = before.clone();
+    (stored.state.isr, stored.epoch) = (ids(&[1]), PartitionEpoch(1));
+    cluster.on(Event::StateChanged(name(0), stored.clone()));
+    let metadata = cluster.sent[0].metadata.as_ref().unwrap();
+    assert_eq!(metadata.partitions[0].stored, stored);
+    cluster.on(Event::StateChanged(name(0), before));
+    assert_eq!(cluster.sent, []);
+}

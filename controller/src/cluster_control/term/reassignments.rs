@@ -1,0 +1,290 @@
+//! Requested reassignments (KIP-455), and the writes of topics' znodes that begin and end them.
+//!
+//! Invariant: the znode has every replica that brokers are sent. It gains replicas before the
+//! partition does, and loses them afterwards. A topic has at most one write in flight.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use protocol::error::ErrorCode;
+use protocol::ids::{BrokerId, PartitionIndex};
+
+use super::{Consequences, Term};
+use crate::cluster_control::answers::Place;
+use crate::cluster_control::event::{Action, FoundTopic, RequestId, TopicPartition};
+use crate::decision::{Messages, Refusal, listed};
+use crate::zookeeper::{ReplicaAssignment, TopicAssignment};
+
+/// A topic's znode, and the changes of it.
+#[derive(Debug, Default)]
+pub(super) struct TopicZnode {
+    pub version: i32,
+    pub partitions: BTreeMap<PartitionIndex, ReplicaAssignment>,
+    /// The partitions that are or were reassigned in this term. Their replicas are written again if a
+    /// tool that adds partitions puts older ones back.
+    pub moves: BTreeMap<TopicPartition, Move>,
+    is_writing: bool,
+}
+
+/// The requests to reassign one partition.
+#[derive(Debug, Default)]
+pub(super) struct Move {
+    /// Requests that the znode does not have yet, in order.
+    requested: Vec<Requested>,
+    /// The assignment in the write in flight, and the number of requests that it fulfils.
+    writing: Option<(ReplicaAssignment, usize)>,
+    /// Fulfilled requests. They are answered after the steps that need no broker, so that a cancelled
+    /// reassignment is no longer listed.
+    written: Vec<Place>,
+}
+
+#[derive(Debug)]
+pub(super) struct Requested {
+    /// The new replicas; `None` cancels.
+    pub target: Option<Vec<BrokerId>>,
+    /// The place of the result; `None` for `/admin/reassign_partitions`.
+    pub place: Option<Place>,
+}
+
+impl Move {
+    /// Applies the requests to `assignment`. Removes and returns those that have nothing to cancel.
+    fn plan(&mut self, mut assignment: ReplicaAssignment) -> Vec<Place> {
+        let mut refused = Vec::new();
+        self.requested.retain(|requested| {
+            assignment = match &requested.target {
+                Some(target) => assignment.reassigned(target),
+                None if assignment.is_reassigning() => assignment.reassigned(&assignment.origin()),
+                None => {
+                    refused.extend(requested.place);
+                    return false;
+                }
+            };
+            true
+        });
+        self.writing = (!self.requested.is_empty()).then_some((assignment, self.requested.len()));
+        refused
+    }
+}
+
+impl Term {
+    /// The partitions that are being reassigned, in order, for ListPartitionReassignments. Other
+    /// partitions that such a request names are left out of its answer.
+    pub fn reassignments(&self) -> impl Iterator<Item = (&TopicPartition, &ReplicaAssignment)> {
+        let moved = self.topics.values().flat_map(|topic| {
+            let names = topic.znode.moves.keys();
+            names.filter_map(|name| Some((name, topic.znode.partitions.get(&name.index)?)))
+        });
+        moved.filter(|(_, assignment)| assignment.is_reassigning())
+    }
+
+    pub(super) fn on_reassign(
+        &mut self,
+        request: RequestId,
+        partitions: Vec<(TopicPartition, Option<Vec<BrokerId>>)>,
+        next: &mut Consequences,
+    ) {
+        let answer = self.answers.begin_reassignments(request, partitions.len());
+        next.actions.extend(answer);
+        let mut messages = Messages::default();
+        for (position, (name, target)) in partitions.into_iter().enumerate() {
+            let place = Place { request, position };
+            let checked = match &target {
+                Some(target) => check_replicas(target)
+                    .and_then(|()| self.check_alive(&name, target))
+                    .and_then(|()| self.check_exists(&name)),
+                // Also for a topic whose deletion waits, which Kafka refuses: nothing else ends a
+                // reassignment to a broker that is lost.
+                None if self.is_moving(&name) => Ok(()),
+                None => Err(nothing_to_cancel()),
+            };
+            if checked.is_ok() {
+                self.requested_by_znode.replace(&name);
+                let place = Some(place);
+                self.request_move(name, Requested { target, place }, next);
+            } else {
+                let answer = self
+                    .answers
+                    .record_reassignment(place, messages.admit(checked));
+                next.actions.extend(answer);
+            }
+        }
+    }
+
+    fn check_alive(&self, name: &TopicPartition, target: &[BrokerId]) -> Result<(), Refusal> {
+        let partition = self.partitions.get(name);
+        let origin = partition.map_or(Vec::new(), |it| it.assignment.origin());
+        let is_possible = |id: &BrokerId| origin.contains(id) || self.membership.is_staying(*id);
+        if target.iter().all(is_possible) {
+            return Ok(());
+        }
+        let live = self.membership.live().map(|broker| broker.id);
+        let live: Vec<_> = live.filter(|id| self.membership.is_staying(*id)).collect();
+        let mut adding = target.to_vec();
+        adding.retain(|id| !origin.contains(id));
+        invalid(format!(
+            "Replica assignment has brokers that are not alive. Replica list: ArrayBuffer({}), \
+             live broker list: Set({})",
+            listed(&adding),
+            listed(&live)
+        ))
+    }
+
+    pub(super) fn check_exists(&self, name: &TopicPartition) -> Result<(), Refusal> {
+        match self.partitions.contains_key(name) && !self.is_deleting(&name.topic) {
+            true => Ok(()),
+            false => Err(no_partition()),
+        }
+    }
+
+    pub(super) fn request_move(
+        &mut self,
+        name: TopicPartition,
+        requested: Requested,
+        next: &mut Consequences,
+    ) {
+        let topic = self.topics.get_mut(&name.topic).expect("it was checked");
+        let known = topic.znode.moves.entry(name.clone()).or_default();
+        known.requested.push(requested);
+        next.concerned.insert(name);
+    }
+
+    pub(super) fn on_topic_written(
+        &mut self,
+        topic: &Arc<str>,
+        found: Option<FoundTopic>,
+        next: &mut Consequences,
+    ) {
+        if !self.topics.get(topic).is_some_and(|it| it.znode.is_writing) {
+            return;
+        }
+        let Some(mut found) = found else {
+            return self.on_topic_gone(topic, next);
+        };
+        let known = &self.topics[topic];
+        if known.created_at == found.created_at {
+            // A change of the settings may have overtaken this event.
+            found.unclean_election = known.unclean_election;
+            found.min_insync_replicas = known.min_insync_replicas;
+        }
+        self.on_topic(found, next);
+        let znode = &mut self.topics.get_mut(topic).expect("it was found").znode;
+        znode.is_writing = false;
+        for (name, known) in &mut znode.moves {
+            if let Some((assignment, count)) = known.writing.take()
+                && znode.partitions.get(&name.index) == Some(&assignment)
+            {
+                let fulfilled = known.requested.drain(..count);
+                known.written.extend(fulfilled.filter_map(|it| it.place));
+                let partition = self.partitions.get_mut(name).expect("it is known");
+                partition.reassign(assignment);
+            }
+            next.concerned.insert(name.clone());
+        }
+    }
+
+    /// Writes a topic's znode if reassignments begin or have advanced, and answers requests.
+    pub(super) fn write_topic(&mut self, name: &Arc<str>, actions: &mut Vec<Action>) {
+        let topic = self.topics.get_mut(name);
+        let Some(topic) = topic.filter(|it| !it.znode.is_writing && it.deletion.is_none()) else {
+            return;
+        };
+        let znode = &mut topic.znode;
+        let mut changed = BTreeMap::new();
+        for (name, known) in &mut znode.moves {
+            let partition = &self.partitions[name];
+            if znode.partitions.get(&name.index) != Some(&partition.assignment) {
+                changed.insert(name.index, partition.assignment.clone());
+            } else if partition.is_at_rest() {
+                for place in known.written.drain(..) {
+                    actions.extend(self.answers.record_reassignment(place, Ok(())));
+                }
+            }
+            if known.requested.is_empty() || self.requested_by_znode.is_replaced(name) {
+                continue;
+            }
+            for place in known.plan(partition.assignment.clone()) {
+                actions.extend(
+                    self.answers
+                        .record_reassignment(place, Err(nothing_to_cancel())),
+                );
+            }
+            if let Some((assignment, _)) = &known.writing {
+                changed.insert(name.index, assignment.clone());
+            }
+        }
+        if changed.is_empty() {
+            return;
+        }
+        let mut partitions = znode.partitions.clone();
+        partitions.append(&mut changed);
+        znode.is_writing = true;
+        actions.push(Action::WriteTopic {
+            topic: name.clone(),
+            assignment: TopicAssignment {
+                topic_id: topic.id,
+                partitions: partitions.into_iter().collect(),
+            },
+            expected: znode.version,
+        });
+    }
+
+    /// Refuses the requests about a topic that does not exist any more.
+    pub(super) fn end_moves(&mut self, znode: TopicZnode, actions: &mut Vec<Action>) {
+        for known in znode.moves.into_values() {
+            let requested = known.requested.into_iter().filter_map(|it| it.place);
+            for place in requested.chain(known.written) {
+                actions.extend(self.answers.record_reassignment(place, Err(no_partition())));
+            }
+        }
+    }
+
+    /// Whether anything remains to be done for a reassignment of the topic.
+    pub(super) fn has_moves(&self, topic: &str) -> bool {
+        let znode = &self.topics[topic].znode;
+        znode.is_writing || znode.moves.keys().any(|name| self.is_moving(name))
+    }
+
+    /// Whether anything remains to be done for a reassignment of the partition.
+    pub(super) fn is_moving(&self, name: &TopicPartition) -> bool {
+        let topic = self.topics.get(&name.topic);
+        let Some(topic) = topic.filter(|topic| topic.deletion.is_none()) else {
+            return false;
+        };
+        topic.znode.moves.get(name).is_some_and(|known| {
+            let assignment = &self.partitions[name].assignment;
+            assignment.is_reassigning()
+                || topic.znode.partitions.get(&name.index) != Some(assignment)
+                || !known.requested.is_empty()
+                || !known.written.is_empty()
+        })
+    }
+}
+
+/// Checks the new replicas of a partition. The messages are Kafka's, with Scala's names of lists.
+pub(super) fn check_replicas(target: &[BrokerId]) -> Result<(), Refusal> {
+    let problem = if target.is_empty() {
+        return invalid("Empty replica list specified in partition reassignment.".into());
+    } else if target.iter().collect::<BTreeSet<_>>().len() < target.len() {
+        "Duplicate replica ids in partition reassignment replica list"
+    } else if target.iter().any(|id| id.0 < 0) {
+        "Invalid broker id in replica list"
+    } else {
+        return Ok(());
+    };
+    invalid(format!("{problem}: ArrayBuffer({})", listed(target)))
+}
+
+fn invalid(text: String) -> Result<(), Refusal> {
+    Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, text))
+}
+
+fn nothing_to_cancel() -> Refusal {
+    Refusal::standard(ErrorCode::NoReassignmentInProgress)
+}
+
+fn no_partition() -> Refusal {
+    Refusal::new(
+        ErrorCode::UnknownTopicOrPartition,
+        "The partition does not exist.",
+    )
+}

@@ -1,0 +1,205 @@
+//! Reassignments, by request and by znode.
+
+use super::*;
+use crate::zookeeper::{PartitionReassignment, Reassignments};
+
+fn request(index: i32, target: Option<&[i32]>) -> Event {
+    Event::Reassign {
+        request: RequestId(7),
+        partitions: vec![(name(index), target.map(ids))],
+    }
+}
+
+impl Cluster {
+    fn reassign(&mut self, index: i32, target: Option<&[i32]>) -> Result<(), ErrorCode> {
+        self.on(request(index, target));
+        let Some(Action::AnswerReassign(_, results)) = self.answers.first() else {
+            panic!("expected an answer: {:?}", self.answers);
+        };
+        results[0].clone().map_err(|refusal| refusal.code)
+    }
+
+    fn reassign_by_znode(&mut self, entries: &[(i32, &[i32])]) {
+        let entries = entries
+            .iter()
+            .map(|(index, replicas)| PartitionReassignment {
+                topic: "t".into(),
+                partition: PartitionIndex(*index),
+                replicas: ids(replicas),
+            });
+        let created = self
+            .znodes
+            .request_reassignments(Reassignments(entries.collect()));
+        self.on(created);
+    }
+
+    /// The replicas of partition 0 in the znode, with those that are added and removed.
+    fn replicas(&self) -> String {
+        let (_, found) = &self.znodes.topic.as_ref().unwrap().assignment.partitions[0];
+        let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
+        format!(
+            "{:?} +{:?} -{:?}",
+            raw(&found.replicas),
+            raw(&found.adding),
+            raw(&found.removing)
+        )
+    }
+
+    /// The brokers that were asked to delete a replica.
+    fn deleted(&self) -> Vec<i32> {
+        let deletes = |it: &&Requests| it.stopped.iter().any(|it| it.is_deleted);
+        self.sent
+            .iter()
+            .filter(deletes)
+            .map(|it| it.broker.0)
+            .collect()
+    }
+}
+
+#[test]
+fn replicas_leave_after_the_new_ones_are_in_sync() {
+    for fault in [Fault::None, Fault::LostRequest, Fault::LostAnswer] {
+        let mut cluster = Cluster::new(&[&[1, 2]]);
+        cluster.faults.extend([fault, Fault::None].repeat(8));
+        assert_eq!(cluster.reassign(0, Some(&[3, 2])), Ok(()));
+        assert_eq!(cluster.replicas(), "[3, 2, 1] +[3] -[1]");
+        assert_eq!(cluster.state(0), (1, 1, vec![1, 2]));
+        assert_eq!(
+            cluster.roles(),
+            [(1, 1, false), (2, 1, false), (3, 1, true)]
+        );
+        assert_eq!(cluster.term.reassignments().count(), 1);
+        cluster.propose(&[1, 2, 3], |_| ()).unwrap();
+        assert_eq!(cluster.replicas(), "[3, 2] +[] -[]");
+        assert_eq!(cluster.state(0), (3, 3, vec![2, 3]));
+        assert_eq!(cluster.roles(), [(2, 3, false), (3, 3, false)]);
+        assert_eq!(cluster.deleted(), [1]);
+        assert_eq!(cluster.term.reassignments().count(), 0);
+    }
+}
+
+#[test]
+fn invalid_reassignments_are_refused() {
+    let mut cluster = Cluster::new(&[&[1, 2]]);
+    for target in [&[][..], &[1, 1], &[-1], &[1, 4]] {
+        assert_eq!(
+            cluster.reassign(0, Some(target)),
+            Err(ErrorCode::InvalidReplicaAssignment)
+        );
+    }
+    assert_eq!(
+        cluster.reassign(1, Some(&[1])),
+        Err(ErrorCode::UnknownTopicOrPartition)
+    );
+    assert_eq!(
+        cluster.reassign(0, None),
+        Err(ErrorCode::NoReassignmentInProgress)
+    );
+    // Only added replicas have to be alive.
+    cluster.change_brokers(&[2], &[]);
+    assert_eq!(cluster.reassign(0, Some(&[2, 1])), Ok(()));
+    assert_eq!(cluster.replicas(), "[2, 1] +[] -[]");
+}
+
+#[test]
+fn reassignments_are_repeated_replaced_and_cancelled() {
+    let mut cluster = Cluster::new(&[&[1]]);
+    for (target, replicas, deleted) in [
+        (Some(&[2][..]), "[2, 1] +[2] -[1]", &[][..]),
+        (Some(&[2]), "[2, 1] +[2] -[1]", &[]),
+        (Some(&[3]), "[3, 1] +[3] -[1]", &[2]),
+        (None, "[1] +[] -[]", &[3]),
+    ] {
+        assert_eq!(cluster.reassign(0, target), Ok(()));
+        assert_eq!(cluster.replicas(), replicas);
+        assert_eq!(cluster.deleted(), deleted);
+    }
+    assert_eq!(cluster.state(0), (1, 4, vec![1]));
+}
+
+#[test]
+fn a_cancellation_keeps_the_only_replica_in_sync() {
+    let mut cluster = Cluster::new(&[&[1]]);
+    cluster.reassign(0, Some(&[2, 3])).unwrap();
+    cluster.propose(&[1, 2], |_| ()).unwrap();
+    cluster.change_brokers(&[1], &[1]);
+    cluster.reassign(0, None).unwrap();
+    assert_eq!(cluster.replicas(), "[1, 2] +[2] -[2]");
+    cluster.propose(&[2, 1], |_| ()).unwrap();
+    assert_eq!(cluster.replicas(), "[1] +[] -[]");
+    assert_eq!((cluster.state(0).0, cluster.deleted()), (1, vec![2]));
+}
+
+#[test]
+fn a_later_controller_continues_after_every_write() {
+    for writes in 0..8 {
+        let mut cluster = Cluster::new(&[&[1, 2, 3]]);
+        cluster.writes_left = writes;
+        cluster.reassign_by_znode(&[(0, &[3])]);
+        cluster.fail_over();
+        assert_eq!(cluster.replicas(), "[3] +[] -[]", "{writes}");
+        assert_eq!((cluster.state(0).0, cluster.state(0).2), (3, vec![3]));
+        assert!([1, 2].iter().all(|id| cluster.deleted().contains(id)));
+        assert_eq!(cluster.znodes.reassignments, None);
+    }
+    // The leader learns of added replicas only with a new epoch.
+    let mut cluster = Cluster::new(&[&[1]]);
+    cluster.writes_left = 1;
+    cluster.on(request(0, Some(&[2])));
+    cluster.fail_over();
+    assert_eq!(cluster.state(0), (1, 1, vec![1]));
+    assert_eq!(cluster.roles(), [(1, 1, false), (2, 1, true)]);
+}
+
+#[test]
+fn entries_of_the_znode_stay_until_they_end() {
+    let mut cluster = Cluster::new(&[&[1], &[1], &[1]]);
+    let left = |cluster: &Cluster| Some(cluster.znodes.reassignments.as_ref()?.requested.0.len());
+    cluster.reassign_by_znode(&[(0, &[4]), (1, &[2]), (2, &[]), (3, &[2])]);
+    assert_eq!(left(&cluster), Some(2));
+    cluster.reassign(1, Some(&[3])).unwrap();
+    assert_eq!(left(&cluster), Some(1));
+    cluster.change_brokers(&[], &[4]);
+    cluster.propose(&[1, 4], |_| ()).unwrap();
+    assert_eq!((left(&cluster), cluster.state(0).0), (None, 4));
+}
+
+#[test]
+fn added_partitions_and_reassignments_keep_each_other() {
+    let mut cluster = Cluster::new(&[&[1]]);
+    let grown = |version, partitions| FoundTopic {
+        version,
+        ..topic(partitions)
+    };
+    cluster.znodes.topic = Some(grown(1, &[&[1], &[2]]));
+    cluster.reassign(0, Some(&[2])).unwrap();
+    assert_eq!(cluster.state(1), (2, 0, vec![2]));
+    // An old tool writes what it read before the reassignment.
+    cluster.on(Event::Topic(grown(3, &[&[1], &[2], &[3]])));
+    assert_eq!(cluster.replicas(), "[2, 1] +[2] -[1]");
+    assert_eq!(cluster.znodes.topic.unwrap().assignment.partitions.len(), 3);
+}
+
+#[test]
+fn a_deletion_waits_for_reassignments_but_not_for_removed_replicas() {
+    let mut cluster = Cluster::new(&[&[1]]);
+    cluster.reassign(0, Some(&[2])).unwrap();
+    cluster.delete();
+    assert!(cluster.deleted().is_empty() && cluster.term.is_deleting("t"));
+    assert_eq!(
+        cluster.reassign(0, Some(&[3])),
+        Err(ErrorCode::UnknownTopicOrPartition)
+    );
+    cluster.change_brokers(&[2], &[]);
+    cluster.reassign(0, None).unwrap();
+    assert_eq!(cluster.answers[1..], [Action::RemoveTopic("t".into())]);
+}
+
+#[test]
+fn a_removed_replica_is_deleted_when_its_broker_is_back() {
+    let mut cluster = Cluster::new(&[&[1, 2]]);
+    cluster.change_brokers(&[2], &[]);
+    cluster.reassign(0, Some(&[1])).unwrap();
+    cluster.change_brokers(&[], &[2]);
+    assert_eq!((cluster.deleted(), cluster.roles()), (vec![2], vec![]));
+}
