@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use protocol::ids::Uuid;
 
@@ -14,25 +14,33 @@ use crate::partition::PartitionKey;
 /// See the module.
 #[derive(Default)]
 pub struct OfflinePartitions {
-    any: AtomicBool,
+    changes: AtomicU64,
     keys: Mutex<HashSet<PartitionKey>>,
 }
 
 impl OfflinePartitions {
     /// Adds a partition.
     pub fn add(&self, key: PartitionKey) {
-        self.keys.lock().expect("lock poisoned").insert(key);
-        self.any.store(true, Ordering::Release);
+        let mut keys = self.keys.lock().expect("lock poisoned");
+        let is_new = keys.insert(key);
+        self.changes.fetch_add(is_new.into(), Ordering::Release);
     }
 
     /// Removes a partition whose log is available again.
     pub fn remove(&self, key: &PartitionKey) {
-        self.keys.lock().expect("lock poisoned").remove(key);
+        let was_offline = self.keys.lock().expect("lock poisoned").remove(key);
+        self.changes
+            .fetch_add(was_offline.into(), Ordering::Release);
+    }
+
+    /// How often a partition went offline or came back.
+    pub fn changes(&self) -> u64 {
+        self.changes.load(Ordering::Acquire)
     }
 
     /// All unavailable partitions.
     pub fn keys(&self) -> Vec<PartitionKey> {
-        if !self.any.load(Ordering::Acquire) {
+        if self.changes() == 0 {
             return Vec::new();
         }
         let keys = self.keys.lock().expect("lock poisoned");
@@ -41,7 +49,7 @@ impl OfflinePartitions {
 
     /// Removes the partitions of a deleted topic.
     pub fn remove_topic(&self, topic_id: Uuid) {
-        if self.any.load(Ordering::Acquire) {
+        if self.changes() > 0 {
             let mut keys = self.keys.lock().expect("lock poisoned");
             keys.retain(|key| key.topic_id != topic_id);
         }
@@ -49,7 +57,7 @@ impl OfflinePartitions {
 
     /// Whether the partition's log is unavailable.
     pub fn contains(&self, key: &PartitionKey) -> bool {
-        self.any.load(Ordering::Acquire) && self.keys.lock().expect("lock poisoned").contains(key)
+        self.changes() > 0 && self.keys.lock().expect("lock poisoned").contains(key)
     }
 }
 
