@@ -187,7 +187,7 @@ pub const TOPIC_KEYS: &[TopicKey] = &[
     row("segment.ms", Long, "604800000", AtLeast(1), &[same("log.roll.ms"), hours("log.roll.hours")],
         "Age at which a segment is closed although it is not full."),
     row("unclean.leader.election.enable", Boolean, "false", Any, &[same("unclean.leader.election.enable")],
-        "Accepted without effect. Whether a replica that is not in sync may lead as the last resort, which loses records."),
+        "In a cluster: whether a replica that is not in sync may lead as the last resort, which loses records."),
 ];
 
 /// The row of a key; `None` if the key is unknown.

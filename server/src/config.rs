@@ -10,6 +10,7 @@
 //! validated; no later step refuses a value.
 
 pub mod connections;
+pub mod controlling;
 pub mod coordination;
 pub mod describe;
 pub mod dynamic;
@@ -35,6 +36,7 @@ use controller::topics::internal::InternalTopics;
 use protocol::ids::{BrokerId, Uuid};
 
 pub use connections::ConnectionSettings;
+pub use controlling::ControllerSettings;
 pub use coordination::{GroupSettings, TransactionSettings};
 pub use engine::config::Validation;
 pub use listeners::{Listener, SecurityProtocol};
@@ -138,6 +140,8 @@ pub struct ServerConfig {
     pub replica_alter_log_dirs_io_max_bytes_per_second: u64,
     /// The settings of replication between brokers.
     pub replication: ReplicationSettings,
+    /// The settings of a member as the controller.
+    pub controller: ControllerSettings,
 
     /// The metadata log and its snapshots.
     pub metadata_log: MetadataLogSettings,

@@ -376,6 +376,11 @@ impl Directories {
             .collect()
     }
 
+    /// Whether all directories were shut down cleanly before this start.
+    pub fn were_clean(&self) -> bool {
+        self.all.iter().all(LogDirectory::was_clean)
+    }
+
     /// Marks the directories as shut down cleanly, as the last step of a shutdown. Directories that
     /// failed are not marked, nor those with a log that could not be opened: that log is still
     /// unchecked.

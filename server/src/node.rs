@@ -118,7 +118,7 @@ impl Node {
             .collect()
     }
 
-    /// The node's place in a cluster whose controller is another broker; `None` if it is alone.
+    /// The node's place in a cluster with ZooKeeper; `None` if it is alone.
     pub fn member(&self) -> Option<&Member> {
         match &self.membership {
             Membership::Standalone => None,
@@ -134,6 +134,11 @@ impl Node {
                 .map_or(BrokerEpoch(-1), |broker| broker.epoch),
             Membership::Member(member) => member.epoch(),
         }
+    }
+
+    /// Whether this node is the controller. A standalone node always is.
+    pub fn is_controller(&self) -> bool {
+        self.member().is_none_or(Member::is_elected)
     }
 
     /// The broker that is the controller, if it is known.

@@ -295,6 +295,10 @@ fn parts(
             .with(ChangeQueue::new(store)),
         None => parts,
     };
+    let parts = match joined.and_then(|joined| joined.controller.clone()) {
+        Some(thread) => parts.with(thread),
+        None => parts,
+    };
     match joined {
         Some(joined) => parts
             .with(joined.control_lane())

@@ -1,12 +1,12 @@
-//! What a broker writes to ZooKeeper for the records of a decision. Everything else is the
-//! controller's task.
+//! What a broker writes to ZooKeeper for the records of a decision. Leaders and in-sync replicas are
+//! written by [`crate::cluster_control`].
 
 use std::collections::BTreeMap;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
-use super::client_settings::quota_text;
+use super::client_settings::{credential_text, quota_text};
 use super::cluster::ProducerIdBlock;
 use super::config_entity::ConfigEntity;
 use super::content::broker_ids;
@@ -16,6 +16,7 @@ use super::topic_assignment::{ReplicaAssignment, TopicAssignment};
 use crate::decision::Refusal;
 use crate::image::{Image, ResourceType};
 use crate::record::{PartitionChangeRecord, Record};
+use crate::scram_formatter::ScramMechanism;
 
 /// New values of settings by key; `None` removes a setting.
 pub type SettingChanges = Vec<(String, Option<String>)>;
@@ -27,13 +28,17 @@ pub struct Writes {
     pub settings: Vec<(ConfigEntity, SettingChanges)>,
     /// New topics.
     pub topics: Vec<(String, TopicAssignment)>,
+    /// New partitions of existing topics.
+    pub partitions: BTreeMap<String, Vec<(PartitionIndex, ReplicaAssignment)>>,
+    /// Topics whose deletion is requested.
+    pub deletions: Vec<String>,
     /// A new block of producer ids.
     pub producer_ids: Option<ProducerIdBlock>,
 }
 
 impl Writes {
-    /// The writes for the records of a decision on `image`. Refuses those that only the controller
-    /// may make, with its error code NOT_CONTROLLER.
+    /// The writes for the records of a decision on `image`. Refuses those that have no place in
+    /// ZooKeeper with NOT_CONTROLLER.
     pub fn of(image: &Image, records: &[Record]) -> Result<Writes, Refusal> {
         let mut writes = Writes::default();
         let mut names: BTreeMap<Uuid, usize> = BTreeMap::new();
@@ -70,14 +75,29 @@ impl Writes {
                     };
                     writes.topics.push((record.name.to_string(), topic));
                 }
-                Record::Partition(record) if names.contains_key(&record.topic_id) => {
+                Record::Partition(record) => {
                     let assignment = ReplicaAssignment {
                         replicas: broker_ids(&record.replicas),
                         ..ReplicaAssignment::default()
                     };
                     let index = PartitionIndex(record.partition_id);
-                    let (_, topic) = &mut writes.topics[names[&record.topic_id]];
-                    topic.partitions.push((index, assignment));
+                    let partitions = match names.get(&record.topic_id) {
+                        Some(at) => &mut writes.topics[*at].1.partitions,
+                        None => writes
+                            .partitions
+                            .entry(name_of(image, record.topic_id)?)
+                            .or_default(),
+                    };
+                    partitions.push((index, assignment));
+                }
+                Record::RemoveTopic(record) => {
+                    writes.deletions.push(name_of(image, record.topic_id)?)
+                }
+                Record::UserScramCredential(it) => {
+                    writes.set_credential(&it.name, it.mechanism, Some(credential_text(it)));
+                }
+                Record::RemoveUserScramCredential(it) => {
+                    writes.set_credential(&it.name, it.mechanism, None)
                 }
                 Record::ProducerIds(record) => {
                     writes.producer_ids = Some(ProducerIdBlock {
@@ -90,6 +110,15 @@ impl Writes {
             }
         }
         Ok(writes)
+    }
+
+    fn set_credential(&mut self, user: &str, mechanism: i8, text: Option<String>) {
+        let mechanism = ScramMechanism::from_wire(mechanism).expect("the decision has checked it");
+        self.set(
+            ConfigEntity::User(Some(user.to_owned())),
+            mechanism.name(),
+            text,
+        );
     }
 
     fn set(&mut self, entity: ConfigEntity, key: &str, value: Option<String>) {
@@ -113,6 +142,11 @@ impl Settings {
             }
         }
     }
+}
+
+fn name_of(image: &Image, topic: Uuid) -> Result<String, Refusal> {
+    let name = image.topic_by_id(topic).map(|topic| topic.name.to_string());
+    name.ok_or(Refusal::silent(ErrorCode::UnknownTopicOrPartition))
 }
 
 /// Whether the record is of interest to this broker only: ZooKeeper has no log directories, and a
@@ -225,10 +259,8 @@ mod tests {
             leader: 1,
             ..PartitionChangeRecord::default()
         });
-        for record in [partition(TOPIC), elected] {
-            let refusal = Writes::of(&Image::new("cluster"), &[record]).unwrap_err();
-            assert_eq!(refusal.code, ErrorCode::NotController);
-        }
+        let refusal = Writes::of(&Image::new("cluster"), &[elected]).unwrap_err();
+        assert_eq!(refusal.code, ErrorCode::NotController);
     }
 
     #[test]

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::Image;
-use controller::image::Endpoint;
 use controller::zookeeper::{ActiveController, Content, Registration, Znode, broker_record};
 use protocol::ids::{BrokerEpoch, BrokerId};
 use ring::event::{First, first_of};
 use ring::signal::Signal;
 
 use super::control::ControlLane;
+use super::controller::ControllerThread;
 use super::identity;
 use super::live_image::LiveImage;
 use super::reading::Reader;
@@ -22,8 +22,8 @@ use super::store::ZooKeeperStore;
 use super::zookeeper::control_thread::ControlThread;
 use super::zookeeper::session::{ConnectError, Session};
 use super::zookeeper::{SessionId, ZooKeeper, ZooKeeperError};
-use crate::clock;
 use crate::config::{ServerConfig, ZooKeeperSettings};
+use crate::node::Node;
 
 /// Why the node cannot join the cluster.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -65,6 +65,8 @@ pub struct Joined {
     pub live: Arc<LiveImage>,
     /// The settings of the session.
     pub settings: ZooKeeperSettings,
+    /// The thread that takes part in the controller's election.
+    pub controller: Option<ControllerThread>,
 }
 
 impl Joining {
@@ -73,7 +75,7 @@ impl Joining {
         settings: &ZooKeeperSettings,
         interface: ring::Interface,
     ) -> Result<Joining, JoinError> {
-        let control = ControlThread::start(interface);
+        let control = ControlThread::start("zookeeper", interface);
         let control = control.map_err(|error| JoinError::Thread(error.to_string()))?;
         let of_session = settings.clone();
         let (session, cluster_id) = run(&control, async move || {
@@ -135,17 +137,9 @@ impl Joining {
     pub fn register(
         self,
         config: &ServerConfig,
-        endpoints: Vec<Endpoint>,
+        mut registration: Registration,
         live: Arc<LiveImage>,
     ) -> Result<(Joined, BrokerEpoch, Option<BrokerId>), JoinError> {
-        let mut registration = Registration {
-            endpoints,
-            rack: config.rack.clone(),
-            features: Vec::new(),
-            jmx_port: -1,
-            registered_at: clock::now_ms(),
-            is_unclean_start: false,
-        };
         let id = config.node_id;
         let session = self.session.clone();
         let patience = patience(&self.settings);
@@ -175,12 +169,26 @@ impl Joining {
             registration,
             live,
             settings: self.settings,
+            controller: None,
         };
         Ok((joined, epoch, controller))
     }
 }
 
 impl Joined {
+    /// Takes part in the controller's election from now on, unless the settings forbid it.
+    pub fn stand_for_election(
+        &mut self,
+        node: &Arc<Node>,
+        interface: ring::Interface,
+    ) -> Result<(), JoinError> {
+        if node.config.controller.is_enabled {
+            let thread = ControllerThread::start(node.clone(), self.session.clone(), interface);
+            self.controller = Some(thread.map_err(|error| JoinError::Thread(error.to_string()))?);
+        }
+        Ok(())
+    }
+
     /// The lane for the controller's requests.
     pub fn control_lane(&self) -> ControlLane {
         let session = self.session.clone();

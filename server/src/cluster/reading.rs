@@ -17,7 +17,7 @@ use controller::zookeeper::{
     setting_records, topic_records,
 };
 use controller::{Image, Record};
-use protocol::ids::{BrokerEpoch, Uuid};
+use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
 
 use super::live_image::LiveImage;
 use super::zookeeper::{Stored, ZooKeeper, ZooKeeperError, read_all};
@@ -54,7 +54,7 @@ impl Reader<'_> {
         self.read_all_settings().await
     }
 
-    /// Reads topics. Those that the image has are not changed: the controller may have sent newer
+    /// Reads topics. Partitions that the image has are not changed: the controller may have sent newer
     /// assignments.
     pub async fn read_topics(
         &self,
@@ -73,10 +73,14 @@ impl Reader<'_> {
                 match read::<TopicAssignment>(znode, &stored.data) {
                     Ok(topic) => self.change(|image| {
                         let id = topic.topic_id.unwrap_or_else(|| substitute_id(name));
-                        Ok(match image.topic_by_id(id) {
-                            Some(_) => Vec::new(),
-                            None => topic_records(name, id, &topic),
-                        })
+                        let mut records = topic_records(name, id, &topic);
+                        if let Some(known) = image.topic_by_id(id) {
+                            let is_new = |index| known.partition(PartitionIndex(index)).is_none();
+                            records.retain(
+                                |it| matches!(it, Record::Partition(it) if is_new(it.partition_id)),
+                            );
+                        }
+                        Ok(records)
                     }),
                     Err(error) => invalid = Some(error),
                 }

@@ -212,7 +212,7 @@ pub async fn register(
                 }
             },
         }
-        let Ok((found, deleted)) = zookeeper.watch(&znode).await else {
+        let Ok((Some(found), deleted)) = zookeeper.watch(&znode).await else {
             ring::timer::sleep(RETRY_AFTER).await; // Deleted by now, or ZooKeeper is away.
             continue;
         };

@@ -1,5 +1,5 @@
-//! The store of a member of a ZooKeeper cluster: decisions about settings, quotas, new topics and
-//! producer ids are written to znodes. Everything else is refused, since only the controller may do it.
+//! The store of a member of a ZooKeeper cluster: decisions about settings, quotas, credentials, topics and
+//! producer ids are written to znodes. The controller reads them there, and elects the leaders.
 //!
 //! A write replaces the versions of the znodes that the decision was made on. If another broker was
 //! first, the live image is brought up to date, and the decision is made again.
@@ -109,9 +109,9 @@ impl ZooKeeperStore {
         if writes.producer_ids.is_some() {
             reader.read_producer_ids().await?;
         }
-        let topics = writes.topics.iter();
+        let topics = writes.topics.iter().map(|(name, _)| name);
         reader
-            .read_topics(topics.map(|(name, _)| name.clone()))
+            .read_topics(topics.chain(writes.partitions.keys()).cloned())
             .await?;
         result
     }
@@ -188,8 +188,8 @@ mod tests {
     use controller::zookeeper::{ConfigEntity, Content, Settings, Znode};
     use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
+    use super::super::zookeeper::Step;
     use super::super::zookeeper::in_memory::InMemory;
-    use super::plan::put;
     use super::*;
 
     fn store() -> (InMemory, ZooKeeperStore) {
@@ -271,7 +271,7 @@ mod tests {
             let (zookeeper, store) = store();
             assert_eq!(store.write(&creation()).await, Ok(Written::Stored));
             let other = Settings(vec![("retention.ms".into(), "5".into())]);
-            let theirs = put(
+            let theirs = Step::put(
                 Znode::Config(ConfigEntity::Topic("t".into())),
                 other.to_bytes(),
                 Some(0),
@@ -328,12 +328,30 @@ mod tests {
     }
 
     #[test]
-    fn what_only_the_controller_may_do_is_refused() {
+    fn a_partition_is_added_once() {
+        run(async {
+            let (zookeeper, store) = store();
+            store.write(&creation()).await.unwrap();
+            let [_, _, Record::Partition(mut second)] = creation() else {
+                unreachable!("the last record is a partition");
+            };
+            second.partition_id = 1;
+            let second = [Record::Partition(second)];
+            assert_eq!(store.write(&second).await, Ok(Written::Stored));
+            assert_eq!(store.image().topic("t").unwrap().partitions.len(), 2);
+            let written = zookeeper.contents();
+            assert_eq!(store.write(&second).await, Ok(Written::Outdated));
+            assert_eq!(zookeeper.contents(), written);
+        });
+    }
+
+    #[test]
+    fn unknown_topics_and_a_closed_store_refuse_changes() {
         run(async {
             let (_, store) = store();
             let [_, _, partition] = creation();
             let refusal = store.write(&[partition]).await.unwrap_err();
-            assert_eq!(refusal.code, ErrorCode::NotController);
+            assert_eq!(refusal.code, ErrorCode::UnknownTopicOrPartition);
             let stopped =
                 bootstrap::advance(BrokerId(1), BrokerEpoch(1), bootstrap::Stage::Stopped);
             assert_eq!(store.write(&[stopped]).await, Ok(Written::Stored));

@@ -18,6 +18,9 @@ use std::time::Duration;
 use controller::zookeeper::{InvalidZnode, Notifications, Znode};
 use protocol::ids::TimestampMs;
 
+/// The largest size of a write. ZooKeeper closes the connection on requests of 1 MiB.
+pub const WRITE_BYTES_MAX: usize = 1_000_000;
+
 /// A pending answer of ZooKeeper. The request is sent when the future is created.
 pub type Answer<T> = Pin<Box<dyn Future<Output = Result<T, ZooKeeperError>> + Send>>;
 
@@ -79,6 +82,8 @@ pub struct Stored {
     pub version: i32,
     /// The transaction that created it. Of a broker's registration it is the epoch.
     pub created_by: i64,
+    /// The transaction that wrote its content.
+    pub written_by: i64,
     /// The time of its creation.
     pub created_at: TimestampMs,
     /// The session with which it ends, if it is ephemeral.
@@ -108,22 +113,50 @@ pub enum Step {
     },
     /// Deletes a znode without children.
     Delete(Znode),
+    /// Changes nothing, and is refused unless the znode has this version.
+    Check(Znode, i32),
     /// Creates a notification, whose number ZooKeeper chooses.
     Notify(Notifications, Vec<u8>),
 }
 
 impl Step {
+    /// Replaces this version of a znode, or creates it.
+    pub fn put(znode: Znode, data: Vec<u8>, version: Option<i32>) -> Step {
+        match version {
+            Some(_) => Step::Replace {
+                znode,
+                data,
+                version,
+            },
+            None => Step::Create {
+                znode,
+                data,
+                lifetime: Lifetime::Persistent,
+            },
+        }
+    }
+
     /// About the size of the step in a request.
     pub fn bytes(&self) -> usize {
         const FIXED: usize = 64;
-        let (path, data) = match self {
-            Self::Create { znode, data, .. } | Self::Replace { znode, data, .. } => {
-                (znode.to_string().len(), data.len())
+        let data = match self {
+            Self::Create { data, .. } | Self::Replace { data, .. } | Self::Notify(_, data) => {
+                data.len()
             }
-            Self::Delete(znode) => (znode.to_string().len(), 0),
-            Self::Notify(kind, data) => (kind.path_prefix().len(), data.len()),
+            Self::Delete(_) | Self::Check(..) => 0,
         };
-        FIXED + path + data
+        FIXED + self.path().len() + data
+    }
+
+    /// The path of its znode; of a notification without the number.
+    pub fn path(&self) -> String {
+        match self {
+            Self::Create { znode, .. }
+            | Self::Replace { znode, .. }
+            | Self::Delete(znode)
+            | Self::Check(znode, _) => znode.to_string(),
+            Self::Notify(kind, _) => kind.path_prefix().to_owned(),
+        }
     }
 }
 
@@ -148,8 +181,8 @@ pub trait ZooKeeper: Send + Sync {
     /// Reads a znode; `None` if it does not exist.
     fn read(&self, znode: &Znode) -> Answer<Option<Stored>>;
 
-    /// Reads a znode that exists, and watches it.
-    fn watch(&self, znode: &Znode) -> Answer<(Stored, Changed)>;
+    /// Reads a znode, and watches whether it is created, replaced or deleted.
+    fn watch(&self, znode: &Znode) -> Answer<(Option<Stored>, Changed)>;
 
     /// Returns the children of a znode; none if it does not exist.
     fn children(&self, znode: &Znode) -> Answer<Vec<Znode>>;
@@ -181,20 +214,33 @@ pub async fn read_all(
     znodes: Vec<Znode>,
     mut take: impl FnMut(&Znode, Stored),
 ) -> Result<(), ZooKeeperError> {
+    let existing = |znode: Znode, found| {
+        if let Some(stored) = found {
+            take(&znode, stored);
+        }
+    };
+    ask_all(at_once, znodes, |znode| zookeeper.read(znode), existing).await
+}
+
+/// Sends a request for each znode, `at_once` of them at the same time, and passes the answers to `take`.
+pub async fn ask_all<T>(
+    at_once: usize,
+    znodes: Vec<Znode>,
+    ask: impl Fn(&Znode) -> Answer<T>,
+    mut take: impl FnMut(Znode, T),
+) -> Result<(), ZooKeeperError> {
     let mut pending = VecDeque::new();
     let mut left = znodes.into_iter();
     loop {
         while pending.len() < at_once.max(1)
             && let Some(znode) = left.next()
         {
-            let answer = zookeeper.read(&znode);
+            let answer = ask(&znode);
             pending.push_back((znode, answer));
         }
         let Some((znode, answer)) = pending.pop_front() else {
             return Ok(());
         };
-        if let Some(stored) = answer.await? {
-            take(&znode, stored);
-        }
+        take(znode, answer.await?);
     }
 }

@@ -17,8 +17,8 @@ use super::coordination::{self, GroupSettings, TransactionSettings};
 use super::file::{self, ServerProperties};
 use super::listeners::{self, Listener, SecurityProtocol};
 use super::{
-    MetadataLogSettings, ReplicationSettings, ServerConfig, Validation, Values, ZooKeeperSettings,
-    keys, replication, supported,
+    ControllerSettings, MetadataLogSettings, ReplicationSettings, ServerConfig, Validation, Values,
+    ZooKeeperSettings, keys, replication, supported,
 };
 
 /// Why the configuration is invalid, in one line.
@@ -455,6 +455,7 @@ fn build(
             v,
             "replica.alter.log.dirs.io.max.bytes.per.second",
         ),
+        controller: ControllerSettings::of(v, &replication.inter_broker_listener),
         replication,
         groups: GroupSettings::of(v),
         transactions: TransactionSettings::of(v),

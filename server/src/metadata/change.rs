@@ -69,7 +69,7 @@ impl<T: Send + 'static> Question for Change<T> {
     type Answer = Result<T, Refusal>;
 
     fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Self::Answer>) {
-        if self.is_of_controller && shard.node.member().is_some() {
+        if self.is_of_controller && !shard.node.is_controller() {
             done.put(Err(Refusal::silent(ErrorCode::NotController)));
             return;
         }

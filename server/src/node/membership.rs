@@ -1,7 +1,7 @@
 //! Who assigns the roles of this node's partitions.
 
 use std::borrow::Cow;
-use std::sync::atomic::{AtomicI32, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, Ordering};
 
 use controller::image::{Partition, PartitionEpoch, RecoveryState};
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
@@ -11,7 +11,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 pub enum Membership {
     /// The node is a cluster of its own: its partitions have the roles that the image says.
     Standalone,
-    /// The node is in a cluster whose controller is another broker: its partitions have the roles of
+    /// The node is in a cluster with ZooKeeper: its partitions have the roles of
     /// the controller's LeaderAndIsr requests, whatever the image says.
     Member(Member),
 }
@@ -31,6 +31,7 @@ impl Membership {
 pub struct Member {
     epoch: AtomicI64,
     controller: AtomicI32,
+    is_elected: AtomicBool,
 }
 
 const NO_CONTROLLER: i32 = -1;
@@ -41,6 +42,7 @@ impl Member {
         Member {
             epoch: AtomicI64::new(epoch.0),
             controller: AtomicI32::new(NO_CONTROLLER),
+            is_elected: AtomicBool::new(false),
         }
     }
 
@@ -60,7 +62,22 @@ impl Member {
         (id != NO_CONTROLLER).then_some(BrokerId(id))
     }
 
-    /// Another broker is the controller.
+    /// Whether this broker is the controller.
+    pub fn is_elected(&self) -> bool {
+        self.is_elected.load(Ordering::Acquire)
+    }
+
+    /// This broker is the controller.
+    pub fn begin_term(&self) {
+        self.is_elected.store(true, Ordering::Release);
+    }
+
+    /// This broker is no longer the controller.
+    pub fn end_term(&self) {
+        self.is_elected.store(false, Ordering::Release);
+    }
+
+    /// A controller has made itself known.
     pub fn follow_controller(&self, id: BrokerId) {
         self.controller.store(id.0, Ordering::Relaxed);
     }

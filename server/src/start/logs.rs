@@ -63,6 +63,11 @@ pub fn load(
 }
 
 impl LoadedLogs {
+    /// Whether the log of a partition was loaded.
+    pub fn has(&self, partition: &TopicPartition) -> bool {
+        self.logs.contains_key(partition)
+    }
+
     /// Assigns the logs of this node's replicas in the image, and creates missing ones.
     pub fn assign_replicas(mut self, node: &Node, image: &Image) -> Vec<Vec<AssignedLog>> {
         let mut assigned = empty(node);

@@ -3,15 +3,18 @@
 
 use std::sync::Arc;
 
+use controller::Image;
+use controller::zookeeper::Registration;
 use engine::TopicPartition;
-use protocol::ids::Uuid;
+use protocol::ids::{BrokerId, Uuid};
 use ring::net::Listener;
 
-use super::logs::{self, is_of_topic};
+use super::logs::{self, LoadedLogs, is_of_topic};
 use super::{Prepared, ServeError};
+use crate::clock;
 use crate::cluster::joining::Joining;
 use crate::config::{ServerConfig, ZooKeeperSettings};
-use crate::directories::MemberOpening;
+use crate::directories::{Directories, MemberOpening};
 use crate::listeners::advertised;
 use crate::node::Node;
 use crate::node::membership::{Member, Membership};
@@ -34,17 +37,44 @@ pub fn prepare(
         is_of_topic(&image, partition, topic_id)
     };
     let found = logs::load(&config, &directories, &image, &is_own)?;
-    let endpoints = advertised::endpoints(&config, listeners);
-    let (joined, epoch, controller) = joining.register(&config, endpoints, live)?;
+    let registration = Registration {
+        endpoints: advertised::endpoints(&config, listeners),
+        rack: config.rack.clone(),
+        features: Vec::new(),
+        jmx_port: -1,
+        registered_at: clock::now_ms(),
+        is_unclean_start: may_have_lost_records(id, &image, &directories, &found),
+    };
+    let (mut joined, epoch, controller) = joining.register(&config, registration, live)?;
     let member = Member::new(epoch);
     if let Some(controller) = controller {
         member.follow_controller(controller);
     }
     let node = Node::new(config, Membership::Member(member), directories, &image);
+    let logs = found.assign_all(&node, &image);
+    let node = Arc::new(node);
+    joined.stand_for_election(&node, interface)?;
     Ok(Prepared {
-        logs: found.assign_all(&node, &image),
-        node: Arc::new(node),
+        logs,
+        node,
         store: Box::new(joined.store()),
         joined: Some(joined),
+    })
+}
+
+/// Whether a replica of this broker was not closed in order, or has no log (KIP-966).
+fn may_have_lost_records(
+    me: BrokerId,
+    image: &Image,
+    directories: &Directories,
+    found: &LoadedLogs,
+) -> bool {
+    let were_clean = directories.were_clean();
+    image.topics().any(|topic| {
+        let mut own = topic
+            .partitions
+            .iter()
+            .filter(|(_, it)| it.replicas.contains(&me));
+        own.any(|(index, _)| !were_clean || !found.has(&TopicPartition::new(&topic.name, *index)))
     })
 }

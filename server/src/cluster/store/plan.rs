@@ -4,19 +4,18 @@
 use std::collections::HashMap;
 
 use controller::zookeeper::{
-    ConfigChange, ConfigEntity, Content, Notifications, ProducerIdBlock, SettingChanges, Settings,
-    TopicAssignment, Writes, Znode, setting_records,
+    ConfigChange, ConfigEntity, Content, Notifications, ProducerIdBlock, ReplicaAssignment,
+    SettingChanges, Settings, TopicAssignment, Writes, Znode, read, setting_records,
 };
 use controller::{Image, Refusal};
 use protocol::error::ErrorCode;
+use protocol::ids::PartitionIndex;
 
 use crate::cluster::reading::Reader;
-use crate::cluster::zookeeper::{Lifetime, Step, Stored, read_all};
+use crate::cluster::zookeeper::{Step, Stored, WRITE_BYTES_MAX, ZooKeeperError, read_all};
 
-/// The size at which a request is complete. ZooKeeper closes the connection on requests of 1 MiB.
+/// The size at which a request is complete.
 const REQUEST_BYTES: usize = 512 << 10;
-/// The largest size of steps that belong together.
-const STEPS_BYTES_MAX: usize = 1_000_000;
 
 /// The writes of a decision.
 #[derive(Default)]
@@ -33,7 +32,7 @@ pub struct Planner<'a> {
     reader: &'a Reader<'a>,
     image: &'a Image,
     writes: &'a Writes,
-    /// The settings that ZooKeeper has.
+    /// What ZooKeeper has of the znodes that are written.
     stored: HashMap<Znode, Stored>,
 }
 
@@ -41,7 +40,7 @@ impl Plan {
     /// Adds steps that are carried out together.
     fn add(&mut self, steps: Vec<Step>) -> Result<(), Refusal> {
         let bytes: usize = steps.iter().map(Step::bytes).sum();
-        if bytes > STEPS_BYTES_MAX {
+        if bytes > WRITE_BYTES_MAX {
             let text = "ZooKeeper cannot store this: it is larger than 1 MB";
             return Err(Refusal::new(ErrorCode::InvalidRequest, text));
         }
@@ -75,7 +74,18 @@ impl<'a> Planner<'a> {
         for (name, topic) in &self.writes.topics {
             self.create_topic(name, topic, &mut plan)?;
         }
+        for name in &self.writes.deletions {
+            let znode = Znode::DeletedTopic(name.clone());
+            if !self.stored.contains_key(&znode) {
+                plan.add(vec![Step::put(znode, Vec::new(), None)])?;
+            }
+        }
         let mut outdated = Vec::new();
+        for (name, added) in &self.writes.partitions {
+            if !self.add_partitions(name, added, &mut plan).await? {
+                return Ok(Err(outdated));
+            }
+        }
         for (entity, changes) in &self.writes.settings {
             if self.is_new_topic(entity) {
                 continue;
@@ -104,6 +114,14 @@ impl<'a> Planner<'a> {
             znodes.push(Znode::Config(ConfigEntity::Topic(name.clone())));
             znodes.push(Znode::DeletedTopic(name.clone()));
         }
+        znodes.extend(self.writes.partitions.keys().cloned().map(Znode::Topic));
+        znodes.extend(
+            self.writes
+                .deletions
+                .iter()
+                .cloned()
+                .map(Znode::DeletedTopic),
+        );
         let stored = &mut self.stored;
         let take = |znode: &Znode, found| drop(stored.insert(znode.clone(), found));
         let Reader {
@@ -140,9 +158,38 @@ impl<'a> Planner<'a> {
         let left = self.stored.get(&znode).map(|left| left.version);
         plan.entities.push(entity);
         plan.add(vec![
-            put(znode, settings.to_bytes(), left),
-            put(Znode::Topic(name.to_owned()), topic.to_bytes(), None),
+            Step::put(znode, settings.to_bytes(), left),
+            Step::put(Znode::Topic(name.to_owned()), topic.to_bytes(), None),
         ])
+    }
+
+    /// Returns false if the topic has more partitions than the image. The live image has them then. The
+    /// replicas of existing partitions are those in ZooKeeper, since a reassignment may just have ended.
+    async fn add_partitions(
+        &self,
+        name: &str,
+        added: &[(PartitionIndex, ReplicaAssignment)],
+        plan: &mut Plan,
+    ) -> Result<bool, Refusal> {
+        let znode = Znode::Topic(name.to_owned());
+        let stored = self.stored.get(&znode);
+        let stored = stored.ok_or(Refusal::silent(ErrorCode::UnknownTopicOrPartition))?;
+        let mut topic: TopicAssignment =
+            read(&znode, &stored.data).map_err(ZooKeeperError::from)?;
+        let next = PartitionIndex(topic.partitions.len() as i32);
+        if added.first().is_some_and(|(first, _)| *first != next) {
+            self.reader
+                .read_topics([name.to_owned()].into_iter())
+                .await?;
+            return Ok(false);
+        }
+        topic.partitions.extend_from_slice(added);
+        plan.add(vec![Step::put(
+            znode,
+            topic.to_bytes(),
+            Some(stored.version),
+        )])?;
+        Ok(true)
     }
 
     /// Returns false if the settings are not those of the image.
@@ -169,7 +216,7 @@ impl<'a> Planner<'a> {
         let change = ConfigChange(entity.clone()).to_bytes();
         plan.entities.push(entity.clone());
         plan.add(vec![
-            put(znode, settings.to_bytes(), version),
+            Step::put(znode, settings.to_bytes(), version),
             Step::Notify(Notifications::ConfigChanges, change),
         ])?;
         Ok(true)
@@ -188,23 +235,7 @@ impl<'a> Planner<'a> {
             return Ok(false);
         }
         let version = stored.map(|stored| stored.version);
-        plan.add(vec![put(znode, block.to_bytes(), version)])?;
+        plan.add(vec![Step::put(znode, block.to_bytes(), version)])?;
         Ok(true)
-    }
-}
-
-/// Replaces this version of a znode, or creates it.
-pub fn put(znode: Znode, data: Vec<u8>, version: Option<i32>) -> Step {
-    match version {
-        Some(_) => Step::Replace {
-            znode,
-            data,
-            version,
-        },
-        None => Step::Create {
-            znode,
-            data,
-            lifetime: Lifetime::Persistent,
-        },
     }
 }

@@ -1,5 +1,5 @@
-//! The thread on which the session with ZooKeeper lives. It has no other work, so that the session is
-//! kept alive while logs are recovered and while shards are busy.
+//! A thread with one job beside the shards. The session with ZooKeeper has one, so that it is kept alive
+//! while logs are recovered and while shards are busy. The controller has another.
 
 use std::future::Future;
 use std::sync::mpsc;
@@ -30,7 +30,7 @@ impl Spawn for OnThisThread {
 
 impl ControlThread {
     /// Starts the thread.
-    pub fn start(interface: ring::Interface) -> io::Result<ControlThread> {
+    pub fn start(name: &str, interface: ring::Interface) -> io::Result<ControlThread> {
         let (jobs, mut received) = channel::<Job>(JOBS_MAX);
         let (started, start) = mpsc::channel();
         let run = move || {
@@ -56,14 +56,23 @@ impl ControlThread {
                 while received.recv_batch(&mut waiting).await > 0 {
                     waiting.drain(..).for_each(|job| job());
                 }
-                // The node has started. The session's own tasks go on.
+                // The node has started. The tasks go on.
                 std::future::pending::<()>().await;
             });
         };
-        let thread = thread::Builder::new().name("zookeeper".into());
+        let thread = thread::Builder::new().name(name.into());
         thread.spawn(run)?;
         start.recv().expect("the thread reports its start")?;
         Ok(ControlThread { jobs })
+    }
+
+    /// Runs a future on the thread.
+    pub fn spawn<F>(&self, create: impl FnOnce() -> F + Send + 'static)
+    where
+        F: Future<Output = ()> + 'static,
+    {
+        let sent = self.jobs.try_send(Box::new(move || ring::spawn(create())));
+        assert!(sent.is_ok(), "few jobs run at the same time");
     }
 
     /// Runs a future on the thread, and blocks until it has ended.
@@ -73,16 +82,10 @@ impl ControlThread {
         F: Future<Output = T> + 'static,
     {
         let (ended, end) = mpsc::channel();
-        let job = Box::new(move || {
-            let future = create();
-            ring::spawn(async move {
-                let result = future.await;
-                // The receiver waits for it.
-                let _ = ended.send(result);
-            });
+        self.spawn(async move || {
+            // The receiver waits for it.
+            let _ = ended.send(create().await);
         });
-        let sent = self.jobs.try_send(job);
-        assert!(sent.is_ok(), "few jobs run at the same time");
         end.recv().expect("the thread runs each job to its end")
     }
 }

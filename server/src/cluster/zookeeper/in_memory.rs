@@ -124,6 +124,11 @@ impl Tree {
                 } => next
                     .replace(&znode, data, version)
                     .map(|it| replaced.push(it)),
+                Step::Check(znode, version) => match next.by_path.get(&znode.to_string()) {
+                    Some(known) if known.version == version => Ok(()),
+                    Some(_) => Err(Refused::Changed),
+                    None => Err(Refused::Missing),
+                },
                 Step::Delete(znode) => match next.by_path.remove(&znode.to_string()) {
                     Some(_) => Ok(()),
                     None => Err(Refused::Missing),
@@ -154,6 +159,7 @@ impl Znodes {
             data,
             version: 0,
             created_by: self.last_transaction,
+            written_by: self.last_transaction,
             created_at: TimestampMs(0),
             owner,
         };
@@ -174,6 +180,7 @@ impl Znodes {
         }
         known.data = data;
         known.version += 1;
+        known.written_by = self.last_transaction;
         Ok(known.clone())
     }
 
@@ -214,17 +221,11 @@ impl ZooKeeper for InMemory {
             .cloned()))
     }
 
-    fn watch(&self, znode: &Znode) -> Answer<(Stored, Changed)> {
+    fn watch(&self, znode: &Znode) -> Answer<(Option<Stored>, Changed)> {
         let path = znode.to_string();
         let found = self.lock().znodes.by_path.get(&path).cloned();
-        let Some(found) = found else {
-            return ready(Err(ZooKeeperError::Refused {
-                step: 0,
-                why: Refused::Missing,
-            }));
-        };
         let before = found.clone();
-        let changed = self.watch_for(move |znodes| znodes.by_path.get(&path) == Some(&before));
+        let changed = self.watch_for(move |znodes| znodes.by_path.get(&path) == before.as_ref());
         ready(Ok((found, changed)))
     }
 

@@ -8,6 +8,7 @@
 use std::cell::RefCell;
 use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use controller::zookeeper::Znode;
@@ -309,11 +310,29 @@ impl ZooKeeper for Session {
         })
     }
 
-    fn watch(&self, znode: &Znode) -> Answer<(Stored, Changed)> {
-        self.ask(znode, |client, path| async move {
-            let (data, stat, watcher) = client.get_and_watch_data(&path).await?;
-            Ok((stored(data, &stat), changed(watcher)))
-        })
+    fn watch(&self, znode: &Znode) -> Answer<(Option<Stored>, Changed)> {
+        let mut answer = self.ask(znode, |client, path| async move {
+            loop {
+                match client.get_and_watch_data(&path).await {
+                    Ok((data, stat, watcher)) => {
+                        return Ok((Some(stored(data, &stat)), changed(watcher)));
+                    }
+                    Err(Error::NoNode) => {}
+                    Err(error) => return Err(error),
+                }
+                if let (None, watcher) = client.check_and_watch_stat(&path).await? {
+                    return Ok((None, changed(watcher)));
+                }
+            }
+        });
+        // Polling sends the request, so that several can be under way.
+        match answer
+            .as_mut()
+            .poll(&mut Context::from_waker(Waker::noop()))
+        {
+            Poll::Ready(result) => Box::pin(std::future::ready(result)),
+            Poll::Pending => answer,
+        }
     }
 
     fn children(&self, znode: &Znode) -> Answer<Vec<Znode>> {
@@ -347,14 +366,14 @@ impl ZooKeeper for Session {
             let mut writer = client.new_multi_writer();
             for (index, step) in steps.iter().enumerate() {
                 let added = add(&mut writer, step, &security);
-                added.map_err(|error| failed(index, &path(step), error))?;
+                added.map_err(|error| failed(index, &step.path(), error))?;
             }
             let results = writer.commit().await.map_err(|error| {
                 let (index, source) = match error {
                     MultiWriteError::OperationFailed { index, source } => (index, source),
                     MultiWriteError::RequestFailed { source } => (0, source),
                 };
-                let path = steps.get(index).map(path).unwrap_or_default();
+                let path = steps.get(index).map(Step::path).unwrap_or_default();
                 failed(index, &path, source)
             })?;
             let replaced = results.into_iter().filter_map(|result| match result {
@@ -378,17 +397,8 @@ impl ZooKeeper for Session {
     }
 }
 
-fn path(step: &Step) -> String {
-    match step {
-        Step::Create { znode, .. } | Step::Replace { znode, .. } | Step::Delete(znode) => {
-            znode.to_string()
-        }
-        Step::Notify(kind, _) => kind.path_prefix().to_owned(),
-    }
-}
-
 fn add(writer: &mut MultiWriter<'_>, step: &Step, security: &Security) -> Result<(), Error> {
-    let path = &path(step);
+    let path = &step.path();
     let acls = security.acls(path);
     match step {
         Step::Create { data, lifetime, .. } => {
@@ -400,6 +410,7 @@ fn add(writer: &mut MultiWriter<'_>, step: &Step, security: &Security) -> Result
         }
         Step::Replace { data, version, .. } => writer.add_set_data(path, data, *version),
         Step::Delete(_) => writer.add_delete(path, None),
+        Step::Check(_, version) => writer.add_check_version(path, *version),
         Step::Notify(_, data) => {
             let mode = CreateMode::PersistentSequential.with_acls(acls);
             writer.add_create(path, data, &mode)
@@ -412,6 +423,7 @@ fn stored(data: Vec<u8>, stat: &Stat) -> Stored {
         data,
         version: stat.version,
         created_by: stat.czxid,
+        written_by: stat.mzxid,
         created_at: TimestampMs(stat.ctime),
         owner: (stat.ephemeral_owner != 0).then_some(SessionId(stat.ephemeral_owner)),
     }

@@ -2,7 +2,7 @@
 
 use controller::config_key::Check::{Any, AtLeast, OneOf};
 use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{Int, List, String as Text};
+use controller::config_key::ConfigType::{Boolean, Int, List, String as Text};
 
 use super::{READ_ONLY, row};
 
@@ -16,4 +16,6 @@ pub(super) const KEYS: &[ConfigKey] = &[
         "What is checked of a produced batch: `none` only lengths, `relaxed` header, CRC and counts, `strict` every record too."),
     row("chiplog.lost.log.dirs", List, Some(""), Any, READ_ONLY,
         "Ids of log directories whose records are lost: their partitions are created again, empty."),
+    row("chiplog.controller.enable", Boolean, Some("true"), Any, READ_ONLY,
+        "Whether this broker of a ZooKeeper cluster may be elected as its controller. At least one broker must."),
 ];

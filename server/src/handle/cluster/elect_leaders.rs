@@ -10,6 +10,7 @@ use protocol::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
 };
 
+use crate::cluster::controller::administration;
 use crate::handle::refusal::{code_of, message_of};
 use crate::metadata::change::Change;
 use crate::request::Outcome;
@@ -37,9 +38,12 @@ pub async fn elect_leaders(shard: Rc<Shard>, request: Request) -> Outcome {
         }
     };
     let elected = match election {
+        Ok(election) if shard.node.member().is_some() => {
+            administration::elect(&shard, election, asked).await
+        }
         Ok(election) => {
             let change = Change::new(move |image| elect(image, election, &asked));
-            shard.ask(METADATA_SHARD, change.by_controller()).await
+            shard.ask(METADATA_SHARD, change).await
         }
         Err(refusal) => Err(refusal),
     };

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 
 use controller::reassignments::{RequestedReplicas, in_progress, reassign};
+use controller::zookeeper::ReplicaAssignment;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::alter_partition_reassignments::{
@@ -15,6 +16,7 @@ use protocol::messages::list_partition_reassignments::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 
+use crate::cluster::controller::administration::{self, ByTopic};
 use crate::handle::refusal::{code_of, message_of};
 use crate::metadata::change::Change;
 use crate::request::Outcome;
@@ -39,8 +41,14 @@ pub async fn alter_partition_reassignments(shard: Rc<Shard>, request: Request) -
             (topic.name.to_string(), requests.collect())
         })
         .collect();
-    let change = Change::new(move |image| reassign(image, &requests));
-    let response = match shard.ask(METADATA_SHARD, change.by_controller()).await {
+    let results = match shard.node.member() {
+        Some(_) => administration::reassign(&shard, requests).await,
+        None => {
+            let change = Change::new(move |image| reassign(image, &requests));
+            shard.ask(METADATA_SHARD, change).await
+        }
+    };
+    let response = match results {
         Err(refusal) => AlterPartitionReassignmentsResponse {
             error_code: refusal.code.code(),
             error_message: refusal.message.map(Cow::Owned),
@@ -74,25 +82,23 @@ pub async fn list_partition_reassignments(shard: Rc<Shard>, request: Request) ->
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    if shard.node.member().is_some() {
-        let response = ListPartitionReassignmentsResponse {
-            error_code: ErrorCode::NotController.code(),
-            ..Default::default()
-        };
-        return request.reply(&response, ListPartitionReassignmentsResponse::encode);
-    }
     let asked: Option<Vec<(String, Vec<i32>)>> = body.topics.as_ref().map(|topics| {
         let topics = topics.iter();
         topics
             .map(|topic| (topic.name.to_string(), topic.partition_indexes.clone()))
             .collect()
     });
-    let image = shard.image();
+    let found = match shard.node.member() {
+        Some(_) => administration::reassignments(&shard, asked).await,
+        None => Ok(of_standalone_node(&shard, asked.as_deref())),
+    };
+    let error_code = found.as_ref().err().unwrap_or(&ErrorCode::None).code();
     let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
-    let topics = in_progress(&image, asked.as_deref())
+    let topics = found
+        .unwrap_or_default()
         .into_iter()
         .map(|(name, partitions)| OngoingTopicReassignment {
-            name: Cow::Borrowed(name),
+            name: Cow::Owned(name),
             partitions: partitions
                 .into_iter()
                 .map(
@@ -106,8 +112,30 @@ pub async fn list_partition_reassignments(shard: Rc<Shard>, request: Request) ->
                 .collect(),
         });
     let response = ListPartitionReassignmentsResponse {
+        error_code,
         topics: topics.collect(),
         ..Default::default()
     };
     request.reply(&response, ListPartitionReassignmentsResponse::encode)
+}
+
+fn of_standalone_node(
+    shard: &Shard,
+    asked: Option<&[(String, Vec<i32>)]>,
+) -> ByTopic<ReplicaAssignment> {
+    let image = shard.image();
+    let topics = in_progress(&image, asked)
+        .into_iter()
+        .map(|(name, partitions)| {
+            let partitions = partitions.into_iter().map(|(index, partition)| {
+                let replicas = ReplicaAssignment {
+                    replicas: partition.replicas.clone(),
+                    adding: partition.adding.clone(),
+                    removing: partition.removing.clone(),
+                };
+                (index, replicas)
+            });
+            (name.to_owned(), partitions.collect())
+        });
+    topics.collect()
 }

@@ -1,40 +1,197 @@
-//! AlterPartition, AllocateProducerIds and ControlledShutdown: brokers send them to the controller. A
-//! member of a cluster is not the controller, and says so as Kafka's other brokers do.
+//! AlterPartition, AllocateProducerIds and ControlledShutdown: brokers send them to the controller.
 
+use std::ops::Range;
 use std::rc::Rc;
 
+use controller::cluster_control::{Action, AlterPartition, Event, Proposal, Stored, TopicKey};
+use controller::image::RecoveryState;
+use controller::producer_ids::next_block;
 use protocol::error::ErrorCode;
-use protocol::messages::allocate_producer_ids::AllocateProducerIdsResponse;
-use protocol::messages::alter_partition::AlterPartitionResponse;
-use protocol::messages::controlled_shutdown::ControlledShutdownResponse;
+use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex};
+use protocol::messages::allocate_producer_ids::{
+    AllocateProducerIdsRequest, AllocateProducerIdsResponse,
+};
+use protocol::messages::alter_partition::{
+    AlterPartitionRequest, AlterPartitionResponse, RequestPartitionData, ResponsePartitionData,
+    ResponseTopicData,
+};
+use protocol::messages::controlled_shutdown::{
+    ControlledShutdownRequest, ControlledShutdownResponse, RemainingPartition,
+};
 
+use crate::cluster::controller::requests::{decide, inspect};
+use crate::metadata::change::Change;
 use crate::request::Outcome;
 use crate::request::Request;
-use crate::shard::Shard;
+use crate::shard::{METADATA_SHARD, Shard};
 
-/// Answers an AlterPartition request.
-pub async fn alter_partition(_shard: Rc<Shard>, request: Request) -> Outcome {
-    let response = AlterPartitionResponse {
-        error_code: ErrorCode::NotController.code(),
-        ..Default::default()
+/// The first version of AlterPartition that identifies topics by id.
+const BY_ID_SINCE: i16 = 2;
+
+/// Answers an AlterPartition request (KIP-497).
+pub async fn alter_partition(shard: Rc<Shard>, request: Request) -> Outcome {
+    let decoded = request.body_from_peer(|decoder, version| {
+        Ok(AlterPartitionRequest::decode(decoder, version)?.into_owned())
+    });
+    let body = match decoded.await {
+        Ok(body) => body,
+        Err(outcome) => return outcome,
     };
+    let mut response = AlterPartitionResponse::default();
+    match altered(&shard, &body, request.version()).await {
+        Err(error) => response.error_code = error.code(),
+        Ok(results) => {
+            let mut results = results.into_iter();
+            for topic in body.topics {
+                let partitions = topic.partitions.iter().zip(&mut results);
+                response.topics.push(ResponseTopicData {
+                    topic_name: topic.topic_name,
+                    topic_id: topic.topic_id,
+                    partitions: partitions
+                        .map(|(asked, result)| described(asked.partition_index, result))
+                        .collect(),
+                });
+            }
+        }
+    }
     request.reply(&response, AlterPartitionResponse::encode)
 }
 
-/// Answers an AllocateProducerIds request.
-pub async fn allocate_producer_ids(_shard: Rc<Shard>, request: Request) -> Outcome {
-    let response = AllocateProducerIdsResponse {
-        error_code: ErrorCode::NotController.code(),
-        ..Default::default()
+async fn altered(
+    shard: &Rc<Shard>,
+    body: &AlterPartitionRequest<'_>,
+    version: i16,
+) -> Result<Vec<Result<Stored, ErrorCode>>, ErrorCode> {
+    let mut partitions = Vec::new();
+    for topic in &body.topics {
+        let key = match version {
+            ..BY_ID_SINCE => TopicKey::Name((*topic.topic_name).into()),
+            _ => TopicKey::Id(topic.topic_id),
+        };
+        for partition in &topic.partitions {
+            partitions.push((
+                key.clone(),
+                PartitionIndex(partition.partition_index),
+                proposal(partition)?,
+            ));
+        }
+    }
+    let (broker, broker_epoch) = (BrokerId(body.broker_id), BrokerEpoch(body.broker_epoch));
+    let event = move |request| {
+        Event::AlterPartition(AlterPartition {
+            request,
+            broker,
+            broker_epoch,
+            partitions,
+        })
     };
+    match decide(shard, event).await? {
+        Action::AnswerAlterPartition(_, results) => results,
+        other => unreachable!("{other:?} does not answer AlterPartition"),
+    }
+}
+
+fn proposal(partition: &RequestPartitionData) -> Result<Proposal, ErrorCode> {
+    // A version has one of the two lists.
+    let without_epochs = partition
+        .new_isr
+        .iter()
+        .map(|id| (BrokerId(*id), BrokerEpoch::NONE));
+    let with_epochs = partition.new_isr_with_epochs.iter();
+    let with_epochs = with_epochs.map(|it| (BrokerId(it.broker_id), BrokerEpoch(it.broker_epoch)));
+    Ok(Proposal {
+        leader_epoch: LeaderEpoch(partition.leader_epoch),
+        partition_epoch: PartitionEpoch(partition.partition_epoch),
+        isr: without_epochs.chain(with_epochs).collect(),
+        recovery: RecoveryState::from_wire(partition.leader_recovery_state)
+            .ok_or(ErrorCode::InvalidRequest)?,
+    })
+}
+
+fn described(partition_index: i32, result: Result<Stored, ErrorCode>) -> ResponsePartitionData {
+    match result {
+        Ok(Stored { state, epoch }) => ResponsePartitionData {
+            partition_index,
+            error_code: ErrorCode::None.code(),
+            leader_id: state.leader.unwrap_or(BrokerId::NONE).0,
+            leader_epoch: state.leader_epoch.0,
+            isr: state.isr.iter().map(|id| id.0).collect(),
+            leader_recovery_state: state.recovery as i8,
+            partition_epoch: epoch.0,
+        },
+        Err(error) => ResponsePartitionData {
+            partition_index,
+            error_code: error.code(),
+            ..Default::default()
+        },
+    }
+}
+
+/// Answers an AllocateProducerIds request (KIP-730).
+pub async fn allocate_producer_ids(shard: Rc<Shard>, request: Request) -> Outcome {
+    let body = match request.body(AllocateProducerIdsRequest::decode) {
+        Ok(body) => body,
+        Err(outcome) => return outcome,
+    };
+    let mut response = AllocateProducerIdsResponse::default();
+    match allocated(
+        &shard,
+        BrokerId(body.broker_id),
+        BrokerEpoch(body.broker_epoch),
+    )
+    .await
+    {
+        Ok(ids) => {
+            response.producer_id_start = ids.start;
+            response.producer_id_len = (ids.end - ids.start) as i32;
+        }
+        Err(error) => response.error_code = error.code(),
+    }
     request.reply(&response, AllocateProducerIdsResponse::encode)
 }
 
+async fn allocated(
+    shard: &Rc<Shard>,
+    broker: BrokerId,
+    epoch: BrokerEpoch,
+) -> Result<Range<i64>, ErrorCode> {
+    let registered = inspect(shard, move |term| term.broker_epoch(broker)).await?;
+    if registered.ok_or(ErrorCode::BrokerIdNotRegistered)? != epoch {
+        return Err(ErrorCode::StaleBrokerEpoch);
+    }
+    let change = Change::new(move |image| next_block(image, broker, epoch));
+    let block = shard.ask(METADATA_SHARD, change).await;
+    block.map_err(|refusal| refusal.code)
+}
+
 /// Answers a ControlledShutdown request.
-pub async fn controlled_shutdown(_shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn controlled_shutdown(shard: Rc<Shard>, request: Request) -> Outcome {
+    let body = match request.body(ControlledShutdownRequest::decode) {
+        Ok(body) => body,
+        Err(outcome) => return outcome,
+    };
+    let event = move |request| Event::ControlledShutdown {
+        request,
+        broker: BrokerId(body.broker_id),
+        broker_epoch: BrokerEpoch(body.broker_epoch),
+    };
+    let still_led = match decide(&shard, event).await {
+        Ok(Action::AnswerShutdown(_, still_led)) => still_led,
+        Ok(other) => unreachable!("{other:?} does not answer ControlledShutdown"),
+        // As in Kafka.
+        Err(ErrorCode::NotController) => Err(ErrorCode::StaleControllerEpoch),
+        Err(error) => Err(error),
+    };
+    let remaining = still_led
+        .iter()
+        .flatten()
+        .map(|partition| RemainingPartition {
+            topic_name: (*partition.topic).into(),
+            partition_index: partition.index.0,
+        });
     let response = ControlledShutdownResponse {
-        error_code: ErrorCode::StaleControllerEpoch.code(),
-        ..Default::default()
+        error_code: still_led.as_ref().err().unwrap_or(&ErrorCode::None).code(),
+        remaining_partitions: remaining.collect(),
     };
     request.reply(&response, ControlledShutdownResponse::encode)
 }

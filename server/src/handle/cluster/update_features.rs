@@ -3,8 +3,10 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use controller::features::{Update, UpgradeType, update};
+use controller::features::{Results, Update, UpgradeType, update};
 use controller::topics::Mode;
+use controller::{Decision, Messages, Refusal};
+use protocol::error::ErrorCode;
 use protocol::messages::update_features::{
     UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
@@ -32,7 +34,10 @@ pub async fn update_features(shard: Rc<Shard>, request: Request) -> Outcome {
     });
     let updates: Vec<Update> = updates.collect();
     let me = shard.node.broker_id;
-    let change = Change::new(move |image| Ok(update(image, me, &updates, mode)));
+    let change = match shard.node.member() {
+        Some(_) => Change::new(move |_| Ok(refuse_all(&updates))),
+        None => Change::new(move |image| Ok(update(image, me, &updates, mode))),
+    };
     let changed = shard.ask(METADATA_SHARD, change.by_controller()).await;
     let response = UpdateFeaturesResponse {
         error_code: code_of(&changed),
@@ -56,4 +61,21 @@ pub async fn update_features(shard: Rc<Shard>, request: Request) -> Outcome {
     }
     response.end_results(&mut encoder, version);
     request.finish_reply(encoder)
+}
+
+/// Clusters with ZooKeeper have no features.
+fn refuse_all(updates: &[Update]) -> Decision<Results> {
+    let mut messages = Messages::default();
+    let results = updates.iter().map(|update| {
+        let text = match update.level {
+            1.. => "Could not apply finalized feature update because the provided feature is not supported.",
+            _ => "Can not delete non-existing finalized feature.",
+        };
+        let refused = Err(Refusal::new(ErrorCode::InvalidRequest, text));
+        (update.feature.clone(), messages.admit(refused))
+    });
+    Decision {
+        records: Vec::new(),
+        outcome: results.collect(),
+    }
 }

@@ -3,8 +3,10 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use controller::Refusal;
 use controller::topics::grow::{PartitionIncrease, Results, grow};
 use controller::topics::{Mode, RECORDS_PER_REQUEST_MAX};
+use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::create_partitions::in_frame::{
     CreatePartitionsRequest, CreatePartitionsTopic,
@@ -13,6 +15,8 @@ use protocol::messages::create_partitions::{
     CreatePartitionsResponse, CreatePartitionsTopicResult,
 };
 
+use crate::cluster::controller::administration::busy_topics;
+use crate::cluster::controller::requests::publish;
 use crate::handle::chunks::ChangeChunks;
 use crate::handle::refusal::{code_of, message_of};
 
@@ -65,17 +69,39 @@ async fn grow_chunk(
     topics: &[CreatePartitionsTopic<'_>],
     mode: Mode,
 ) -> Results {
-    let increases: Vec<PartitionIncrease> = topics.iter().map(increase).collect();
+    let busy = busy_topics(shard, topics.iter().map(|topic| &*topic.name)).await;
+    let (mut results, mut allowed) = (Results::new(), Vec::new());
+    for topic in topics {
+        let name = &*topic.name;
+        let refusal = if busy.deleted.contains(name) {
+            Refusal::new(
+                ErrorCode::InvalidTopicException,
+                "The topic is queued for deletion.",
+            )
+        } else if busy.reassigned.contains(name) {
+            let text = format!("A partition reassignment is in progress for the topic '{name}'.");
+            Refusal::new(ErrorCode::ReassignmentInProgress, text)
+        } else {
+            allowed.push(topic);
+            continue;
+        };
+        results.push((name.to_owned(), Err(refusal)));
+    }
+    let increases: Vec<PartitionIncrease> = allowed.iter().copied().map(increase).collect();
     let change = Change::new(move |image| grow(image, &increases, mode, &mut random_u64));
     match shard.ask(METADATA_SHARD, change.by_controller()).await {
-        Ok(results) => results,
-        Err(refusal) => {
-            let topics = topics.iter();
-            topics
-                .map(|topic| (topic.name.to_string(), Err(refusal.clone())))
-                .collect()
-        }
+        Ok(decided) => results.extend(decided),
+        Err(refusal) => results.extend(
+            allowed
+                .iter()
+                .map(|topic| (topic.name.to_string(), Err(refusal.clone()))),
+        ),
     }
+    if mode == Mode::Commit {
+        let grown = results.iter().filter(|(_, result)| result.is_ok());
+        publish(shard, grown.map(|(name, _)| name.as_str())).await;
+    }
+    results
 }
 
 fn increase(topic: &CreatePartitionsTopic<'_>) -> PartitionIncrease {

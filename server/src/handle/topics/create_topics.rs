@@ -17,6 +17,8 @@ use protocol::messages::create_topics::{
 };
 use protocol::wire::Elements;
 
+use crate::cluster::controller::administration::busy_topics;
+use crate::cluster::controller::requests::publish;
 use crate::handle::chunks::ChangeChunks;
 
 use crate::metadata::change::Change;
@@ -87,6 +89,7 @@ async fn create_chunk<'a>(
     for topic in chunk {
         *times.entry(&topic.name).or_default() += 1;
     }
+    let busy = busy_topics(shard, chunk.iter().map(|topic| &*topic.name)).await;
     let mut refused_names = HashSet::new();
     for topic in chunk {
         match prohibited(&topic.name, times[&*topic.name]) {
@@ -96,6 +99,13 @@ async fn create_chunk<'a>(
             Some(_) => {}
             None if too_large => {
                 topics.push(refused(&topic.name, &controller::topics::too_large()))
+            }
+            None if busy.deleted.contains(&*topic.name) => {
+                let text = format!("Topic '{}' is marked for deletion.", topic.name);
+                topics.push(refused(
+                    &topic.name,
+                    &Refusal::new(ErrorCode::TopicAlreadyExists, text),
+                ));
             }
             None => allowed.push(new_topic(topic)),
         }
@@ -113,6 +123,12 @@ async fn create_chunk<'a>(
                 Ok(created) => described(name, created, version),
             })),
         }
+    }
+    if mode == Mode::Commit {
+        let created = topics
+            .iter()
+            .filter(|topic| topic.error_code == ErrorCode::None.code());
+        publish(shard, created.map(|topic| &*topic.name)).await;
     }
     topics
 }

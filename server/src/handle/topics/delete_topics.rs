@@ -12,6 +12,7 @@ use protocol::messages::delete_topics::{
 };
 use protocol::wire::Encoder;
 
+use crate::cluster::controller::requests::publish;
 use crate::handle::chunks::ChangeChunks;
 use crate::handle::walk::yield_between_steps;
 
@@ -104,7 +105,7 @@ async fn delete_chunk(
     version: i16,
     to_delete: Vec<TopicToDelete>,
 ) -> Vec<DeletableTopicResult<'static>> {
-    if !shard.config.delete_topic_enable && shard.node.member().is_none() {
+    if !shard.config.delete_topic_enable && shard.node.is_controller() {
         let error = match version {
             ..DISABLED_SINCE => ErrorCode::InvalidRequest,
             _ => ErrorCode::TopicDeletionDisabled,
@@ -117,10 +118,17 @@ async fn delete_chunk(
     let asked: Vec<TopicToDelete> = to_delete.clone();
     let change = Change::new(move |image| Ok(delete(image, &asked)));
     match shard.ask(METADATA_SHARD, change.by_controller()).await {
-        Ok(deleted) => deleted
-            .into_iter()
-            .map(|topic| described(topic, version))
-            .collect(),
+        Ok(deleted) => {
+            let accepted = deleted.iter().filter(|topic| topic.result.is_ok());
+            let names = accepted.filter_map(|topic| topic.name.as_deref());
+            // First the brokers delete their replicas, then the controller frees the names.
+            publish(shard, names.clone()).await;
+            publish(shard, names).await;
+            deleted
+                .into_iter()
+                .map(|topic| described(topic, version))
+                .collect()
+        }
         Err(refusal) => to_delete
             .into_iter()
             .map(|topic| result(topic.name, topic.id, refusal.code, refusal.message.clone()))

@@ -1,0 +1,104 @@
+//! This broker as the controller of its cluster: carries out what `controller::cluster_control` decides.
+//!
+//! `election` waits for the office. `office` is the loop of one term: `watching` turns changed znodes into
+//! events, `states` and `removal` write the decisions behind a `fence`, and `channels` sends them to the
+//! brokers, this one included. Handlers reach the controller through `requests` and `administration`.
+//!
+//! It has a thread of its own: deciding about all partitions of a cluster takes longer than a shard or the
+//! session with ZooKeeper may wait.
+
+pub(crate) mod administration;
+mod channels;
+mod election;
+mod fence;
+mod input;
+mod messages;
+mod office;
+mod queue;
+mod removal;
+pub(crate) mod requests;
+mod states;
+mod task;
+#[cfg(test)]
+mod tests;
+mod watching;
+
+use std::io;
+use std::sync::Arc;
+
+use ring::event::{First, first_of};
+use ring::mailbox::{Receiver, Sender, channel};
+
+use super::zookeeper::ZooKeeper;
+use super::zookeeper::control_thread::ControlThread;
+use crate::config::ServerConfig;
+use crate::node::Node;
+use crate::node::membership::Member;
+use election::Candidate;
+use input::{ControllerRequest, REQUESTS_MAX};
+
+/// The way to the controller's thread, on the metadata shard.
+#[derive(Clone)]
+pub struct ControllerThread {
+    requests: Sender<ControllerRequest>,
+    stop: Sender<()>,
+}
+
+impl ControllerThread {
+    /// Lets a registered member take part in elections.
+    pub fn start(
+        node: Arc<Node>,
+        zookeeper: Arc<dyn ZooKeeper>,
+        interface: ring::Interface,
+    ) -> io::Result<ControllerThread> {
+        let (requests, received) = channel(REQUESTS_MAX);
+        let (stop, mut stopped) = channel(1);
+        let sender = requests.clone();
+        ControlThread::start("controller", interface)?.spawn(async move || {
+            // A mailbox without senders could not be waited for.
+            let _sender = sender;
+            let member = node.member().expect("only members have a controller");
+            let serving = serve(&node.config, &*zookeeper, member, received);
+            first_of(stopped.recv_batch(&mut Vec::new()), serving).await;
+        });
+        Ok(ControllerThread { requests, stop })
+    }
+
+    /// Ends the work of the thread. The office ends with the session.
+    pub fn stop(&self) {
+        // It fails if the work has ended.
+        let _ = self.stop.try_send(());
+    }
+}
+
+/// Serves one term after another.
+async fn serve(
+    config: &Arc<ServerConfig>,
+    zookeeper: &dyn ZooKeeper,
+    member: &Member,
+    mut requests: Receiver<ControllerRequest>,
+) {
+    let settings = config.zookeeper.as_ref().expect("members have ZooKeeper");
+    let mut candidate = Candidate::new(zookeeper, config.node_id, settings.requests_max);
+    loop {
+        let refusing = async { while requests.recv_batch(&mut Vec::new()).await > 0 {} };
+        let First::A(fence) = first_of(candidate.win(), refusing).await else {
+            return;
+        };
+        let epoch = fence.epoch.0;
+        tracing::info!(epoch, "this broker was elected as the controller");
+        member.begin_term();
+        let ended = first_of(
+            candidate.deposed(),
+            office::hold(config, fence, &mut requests),
+        )
+        .await;
+        member.end_term();
+        match ended {
+            First::A(()) => tracing::info!(epoch, "this broker is no longer the controller"),
+            First::B(Err(reason)) => {
+                tracing::warn!(epoch, %reason, "this broker resigns as the controller")
+            }
+        }
+    }
+}

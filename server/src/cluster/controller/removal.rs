@@ -1,0 +1,68 @@
+//! Removes the znodes of deleted topics, and requests for deletions that are not carried out.
+
+use controller::cluster_control::NoDeletion;
+use controller::zookeeper::{ConfigEntity, Znode};
+
+use super::fence::{ControlError, Fence, PARTITIONS_PER_WRITE_MAX, until_answered};
+use crate::cluster::zookeeper::Step;
+
+/// Removes the topic whose znode has this czxid. The last write removes its name, its settings and the
+/// request together, so a new topic of this name inherits nothing.
+pub async fn remove(fence: &Fence<'_>, topic: &str, created_by: i64) -> Result<(), ControlError> {
+    let name = || topic.to_owned();
+    until_answered(async || {
+        let found = fence.zookeeper.read(&Znode::Topic(name())).await?;
+        if found.is_none_or(|found| found.created_by != created_by) {
+            return Ok(());
+        }
+        let partitions = fence.zookeeper.children(&Znode::Partitions(name())).await?;
+        for partitions in partitions.chunks(PARTITIONS_PER_WRITE_MAX) {
+            let states = partitions
+                .iter()
+                .filter_map(|partition| partition.child("state"));
+            let mut znodes = fence.existing(states.collect()).await?;
+            znodes.extend_from_slice(partitions);
+            fence.write(znodes.into_iter().map(Step::Delete)).await?;
+        }
+        let last = vec![
+            Znode::Partitions(name()),
+            Znode::Topic(name()),
+            Znode::Config(ConfigEntity::Topic(name())),
+            Znode::DeletedTopic(name()),
+        ];
+        let last = fence.existing(last).await?;
+        fence
+            .write(last.into_iter().map(Step::Delete))
+            .await
+            .map(drop)
+    })
+    .await
+}
+
+/// Removes the request with this czxid to delete a topic.
+pub async fn drop_deletion(
+    fence: &Fence<'_>,
+    topic: &str,
+    requested_by: i64,
+    why: NoDeletion,
+) -> Result<(), ControlError> {
+    let request = Znode::DeletedTopic(topic.to_owned());
+    let found = fence
+        .read_all(&[request.clone(), Znode::Topic(topic.to_owned())])
+        .await?;
+    let is_same = found[0]
+        .as_ref()
+        .is_some_and(|it| it.created_by == requested_by);
+    let reason = match why {
+        _ if !is_same => return Ok(()),
+        NoDeletion::Unknown if found[1].is_some() => return Ok(()),
+        NoDeletion::Unknown => "it does not exist",
+        NoDeletion::Outdated => "it was created after the request",
+        NoDeletion::Disabled => "delete.topic.enable is false",
+    };
+    tracing::warn!(topic, reason, "not deleting a topic");
+    fence
+        .write_watched(&[Step::Delete(request)])
+        .await
+        .map(drop)
+}
