@@ -55,7 +55,7 @@ const NOTES: &[(&[ApiKey], &str)] = &[
             ApiKey::AlterPartition,
             ApiKey::AllocateProducerIds,
         ],
-        "from members of a cluster to the controller: refused, another broker is that",
+        "from members of a cluster to the controller",
     ),
 ];
 
