@@ -331,7 +331,7 @@ mod tests {
     fn a_partition_is_added_once() {
         run(async {
             let (zookeeper, store) = store();
-            store.write(&creation()).await.unwrap();
+            assert_eq!(store.write(&creation()).await, Ok(Written::Stored));
             let [_, _, Record::Partition(mut second)] = creation() else {
                 unreachable!("the last record is a partition");
             };

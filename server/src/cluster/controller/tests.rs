@@ -31,8 +31,9 @@ fn run(test: impl AsyncFnOnce(Cluster)) {
         for id in 1..=3 {
             cluster.register(id).await;
         }
+        let zookeeper = cluster.zookeeper.clone();
         let ended = ring::timer::timeout(Duration::from_secs(60), test(cluster)).await;
-        ended.expect("the cluster reaches the expected state");
+        assert!(ended.is_ok(), "stuck at {:#?}", zookeeper.contents());
     });
 }
 

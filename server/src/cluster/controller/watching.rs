@@ -61,10 +61,14 @@ impl<'a> Watches<'a> {
     /// Reads what has changed. Brokers come first and topics next, since the other events refer to them.
     pub async fn read(&mut self, changed: &HashSet<Znode>) -> Result<Vec<Event>, ControlError> {
         let mut events = Vec::new();
-        if changed
-            .iter()
-            .any(|it| matches!(it, Znode::Brokers | Znode::Broker(_)))
-        {
+        // A leader may have added a broker whose registration was not reported yet.
+        let concerns_brokers = |it: &Znode| {
+            matches!(
+                it,
+                Znode::Brokers | Znode::Broker(_) | Znode::Notifications(Notifications::IsrChanges)
+            )
+        };
+        if changed.iter().any(concerns_brokers) {
             events.push(Event::Brokers(self.brokers().await?));
         }
         if changed
