@@ -16,7 +16,7 @@ use crate::directories::LogCheckpoint;
 use crate::links::controller::controlled_shutdown;
 use crate::metadata::change::{Change, ChangeQueue};
 use crate::moving::Moves;
-use crate::node::membership::Membership;
+use crate::node::membership::{Member, Membership};
 use crate::routing::waits::FetchWaits;
 use crate::shard::mail::{AnswerSender, Question};
 use crate::shard::{Shard, ShardId};
@@ -143,10 +143,11 @@ pub async fn stop_node(shard: &Rc<Shard>) {
         stopped_logs.close(shard, log, end).await;
     }
     let directories = shard.node.directories.clone();
+    let hides_loss = shard.node.member().is_some_and(Member::has_unreported_loss);
     // On this thread it is ordered after checkpoints that are being written.
     let marked = ring::offload_slow(move || {
         directories.write_checkpoints(&stopped_logs.checkpoints)?;
-        if stopped_logs.failed == 0 {
+        if stopped_logs.failed == 0 && !hides_loss {
             directories.mark_clean(epoch)
         } else {
             Ok(())

@@ -16,7 +16,7 @@ mod stop;
 mod tests;
 mod topic_ids;
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -46,7 +46,6 @@ pub struct ControlLane {
     image: Arc<LiveImage>,
     zookeeper: Arc<dyn ZooKeeper>,
     requests_max: usize,
-    has_roles: Cell<bool>,
 }
 
 /// Assigns roles to partitions (LeaderAndIsr). Answered with an error code for each partition, in the
@@ -75,7 +74,9 @@ impl Question for AssignRoles {
     fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Self::Answer>) {
         ControlLane::run(shard, done, async move |lane, shard| {
             lane.admit(&shard, self.epochs)?;
-            lane.has_roles.set(true);
+            if let Some(member) = shard.node.member() {
+                member.on_roles();
+            }
             Ok(lane.assign(&shard, &self.topics).await)
         });
     }
@@ -123,13 +124,7 @@ impl ControlLane {
             image,
             zookeeper,
             requests_max,
-            has_roles: Cell::new(false),
         }
-    }
-
-    /// Whether a controller has assigned roles to this process, and so knows how it has started.
-    pub fn has_roles(shard: &Shard) -> bool {
-        ControlLane::of(shard).has_roles.get()
     }
 
     fn of(shard: &Shard) -> &ControlLane {

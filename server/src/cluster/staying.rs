@@ -13,7 +13,6 @@ use controller::zookeeper::{ConfigChange, ConfigEntity, Notifications, Registrat
 use protocol::ids::TimestampMs;
 use ring::event::{First, first_of};
 
-use super::control::ControlLane;
 use super::joining::{Joined, patience};
 use super::live_image::LiveImage;
 use super::offline_replicas;
@@ -90,7 +89,7 @@ impl Stay {
         };
         let registration = Registration {
             registered_at: clock::now_ms(),
-            is_unclean_start: self.registration.is_unclean_start && !ControlLane::has_roles(shard),
+            is_unclean_start: member.has_unreported_loss(),
             ..self.registration.clone()
         };
         let id = shard.node.broker_id;

@@ -32,6 +32,7 @@ pub struct Member {
     epoch: AtomicI64,
     controller: AtomicI32,
     is_elected: AtomicBool,
+    has_unreported_loss: AtomicBool,
 }
 
 const NO_CONTROLLER: i32 = -1;
@@ -43,6 +44,7 @@ impl Member {
             epoch: AtomicI64::new(epoch.0),
             controller: AtomicI32::new(NO_CONTROLLER),
             is_elected: AtomicBool::new(false),
+            has_unreported_loss: AtomicBool::new(false),
         }
     }
 
@@ -60,6 +62,21 @@ impl Member {
     pub fn controller(&self) -> Option<BrokerId> {
         let id = self.controller.load(Ordering::Relaxed);
         (id != NO_CONTROLLER).then_some(BrokerId(id))
+    }
+
+    /// The logs may have lost records before this start.
+    pub fn on_unclean_start(&self) {
+        self.has_unreported_loss.store(true, Ordering::Relaxed);
+    }
+
+    /// A controller has assigned roles to this process, and so knows how it has started.
+    pub fn on_roles(&self) {
+        self.has_unreported_loss.store(false, Ordering::Relaxed);
+    }
+
+    /// Whether the next registration, also that of the next process, has to report an unclean start.
+    pub fn has_unreported_loss(&self) -> bool {
+        self.has_unreported_loss.load(Ordering::Relaxed)
     }
 
     /// Whether this broker is the controller.

@@ -47,6 +47,9 @@ pub fn prepare(
     };
     let (mut joined, epoch, controller) = joining.register(&config, registration, live)?;
     let member = Member::new(epoch);
+    if joined.registration.is_unclean_start {
+        member.on_unclean_start();
+    }
     if let Some(controller) = controller {
         member.follow_controller(controller);
     }

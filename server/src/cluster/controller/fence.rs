@@ -87,7 +87,42 @@ impl<'a> Fence<'a> {
     /// Writes to a watched znode. It is no error if that was changed since it was read: it is read again.
     /// Returns false if the write is refused for another reason, which is logged.
     pub async fn write_watched(&self, steps: &[Step]) -> Result<bool, ControlError> {
-        match until_answered(async || self.write(steps.to_vec()).await).await {
+        Self::outcome(
+            steps,
+            until_answered(async || self.write(steps.to_vec()).await).await,
+        )
+    }
+
+    /// The same for the deletion of this version of a znode. After a lost answer a tool may have created the
+    /// znode again: that one stays.
+    pub async fn delete_watched(&self, znode: &Znode, version: i32) -> Result<bool, ControlError> {
+        let steps = [
+            Step::Check(znode.clone(), version),
+            Step::Delete(znode.clone()),
+        ];
+        let mut first = None;
+        let deleting = until_answered(async || {
+            let created_by = self.zookeeper.read(znode).await?.map(|it| it.created_by);
+            match *first.get_or_insert(created_by) == created_by {
+                true => self.write(steps.clone()).await,
+                false => Ok(Vec::new()),
+            }
+        });
+        Self::outcome(&steps, deleting.await)
+    }
+
+    /// Waits until reads show all earlier writes: the connection may have moved to a server that is behind.
+    pub async fn synchronize(&self) -> Result<(), ControlError> {
+        until_answered(async || self.write([]).await)
+            .await
+            .map(drop)
+    }
+
+    fn outcome(
+        steps: &[Step],
+        written: Result<Vec<Stored>, ControlError>,
+    ) -> Result<bool, ControlError> {
+        match written {
             Err(ControlError::ZooKeeper(ZooKeeperError::Refused { step, why })) => match why {
                 Refused::Changed | Refused::Missing | Refused::Exists => Ok(true),
                 Refused::Forbidden(_) | Refused::Other(_) => {

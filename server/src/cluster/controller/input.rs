@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::cluster_control::{Action, Event, RequestId, Term};
-use controller::zookeeper::Znode;
+use controller::zookeeper::{TopicAssignment, Znode};
 use ring::mailbox::Sender;
 
 use super::queue::Queue;
@@ -25,9 +25,19 @@ pub enum Input {
     Changed(Znode),
     /// Something to decide on.
     Event(Event),
-    /// A write of this topic's znode has failed.
-    Unwritten(Arc<str>),
-    /// The znodes of a deleted topic, with its czxid, could not be removed so far.
+    /// Work that is tried again.
+    Topic(TopicWork),
+    /// Work on topics is left.
+    Continue,
+}
+
+/// Work on the znodes of one topic. Elections do not wait for all of it.
+pub enum TopicWork {
+    /// Replace this version of its assignment.
+    Write(Arc<str>, TopicAssignment, i32),
+    /// Report what that write has left.
+    ReadWritten(Arc<str>),
+    /// Remove the deleted topic with this czxid.
     Remove(Arc<str>, i64),
 }
 

@@ -4,21 +4,21 @@
 //! The loop waits for ZooKeeper, so what it reads is never older than what it wrote. It never waits for a
 //! broker.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::cluster_control::{Action, Event, Found, RequestId, Rules, Term, TopicPartition};
-use controller::zookeeper::{
-    Content, FeatureStatus, FinalizedFeatures, Reassignments, TopicAssignment, Znode,
+use controller::cluster_control::{
+    Action, Attempt, Event, Found, RequestId, Rules, Term, TopicPartition,
 };
+use controller::zookeeper::{Content, FeatureStatus, FinalizedFeatures, Reassignments, Znode};
 use ring::event::{First, first_of};
 use ring::mailbox::{Receiver, Sender};
 
 use super::channels::Channels;
 use super::fence::{ControlError, Fence};
-use super::input::{ControllerRequest, Inbox, Input, REQUESTS_MAX, push_later};
+use super::input::{ControllerRequest, Inbox, Input, REQUESTS_MAX, TopicWork, push_later};
 use super::queue::Queue;
 use super::removal;
 use super::states::{StateWrite, read_states, write_states};
@@ -29,6 +29,8 @@ use crate::config::ServerConfig;
 
 /// The time from an election to the first look at the balance of leaders, as in Kafka.
 const FIRST_BALANCE_AFTER: Duration = Duration::from_secs(5);
+/// The work on topics between two looks at the inputs.
+const TOPIC_STEPS_MAX: usize = 32;
 
 struct Office<'a> {
     term: Term,
@@ -38,6 +40,7 @@ struct Office<'a> {
     channels: Channels,
     unanswered: HashMap<RequestId, Sender<Action>>,
     last_request: u64,
+    topic_work: VecDeque<TopicWork>,
 }
 
 /// Controls the cluster until that is no longer possible.
@@ -101,6 +104,7 @@ impl<'a> Office<'a> {
             channels,
             unanswered: HashMap::new(),
             last_request: 0,
+            topic_work: VecDeque::new(),
         };
         let events = office.carry_out(actions).await?;
         office.decide(events).await?;
@@ -124,10 +128,8 @@ impl<'a> Office<'a> {
             match input {
                 Input::Changed(znode) => drop(changed.insert(znode)),
                 Input::Event(event) => events.push(event),
-                Input::Unwritten(topic) => events.extend(self.read_written(topic).await?),
-                Input::Remove(topic, created_by) => {
-                    events.extend(self.remove(topic, created_by).await?)
-                }
+                Input::Topic(work) => self.topic_work.push_back(work),
+                Input::Continue => {}
             }
         }
         let (mut requested, mut looks, mut publishers) = (Vec::new(), Vec::new(), Vec::new());
@@ -150,6 +152,7 @@ impl<'a> Office<'a> {
         events.extend(self.watches.read(&changed).await?);
         events.extend(requested);
         self.decide(events).await?;
+        self.work_on_topics().await?;
         for look in looks {
             look(&self.term);
         }
@@ -174,8 +177,7 @@ impl<'a> Office<'a> {
 
     /// Returns the outcomes of reads and writes.
     async fn carry_out(&mut self, actions: Vec<Action>) -> Result<Vec<Event>, ControlError> {
-        let (mut events, mut writes, mut reads, mut answers) =
-            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let (mut writes, mut reads, mut answers) = (Vec::new(), Vec::new(), Vec::new());
         for action in actions {
             match action {
                 Action::Write {
@@ -197,7 +199,8 @@ impl<'a> Office<'a> {
                     assignment,
                     expected,
                 } => {
-                    events.extend(self.write_topic(topic, &assignment, expected).await?);
+                    self.topic_work
+                        .push_back(TopicWork::Write(topic, assignment, expected));
                 }
                 Action::WriteReassignments {
                     remaining,
@@ -207,7 +210,8 @@ impl<'a> Office<'a> {
                 }
                 Action::RemoveTopic(topic) => {
                     if let Some(created_by) = self.watches.created_by(&topic) {
-                        events.extend(self.remove(topic, created_by).await?);
+                        self.topic_work
+                            .push_back(TopicWork::Remove(topic, created_by));
                     }
                 }
                 Action::DropDeletion {
@@ -229,7 +233,20 @@ impl<'a> Office<'a> {
         for (request, answer) in answers {
             self.answer(request, answer);
         }
-        events.extend(write_states(&self.fence, writes, &self.inbox).await?);
+        let mut events = write_states(&self.fence, writes, &self.inbox).await?;
+        if !reads.is_empty() {
+            events.extend(self.read_again(reads).await?);
+        }
+        Ok(events)
+    }
+
+    /// Finds out what writes have left. ZooKeeper may have been away for long, so the brokers are read too.
+    async fn read_again(
+        &mut self,
+        reads: Vec<(TopicPartition, Attempt)>,
+    ) -> Result<Vec<Event>, ControlError> {
+        self.fence.synchronize().await?;
+        let mut events = vec![Event::Brokers(self.watches.brokers().await?)];
         let mut found =
             read_states(&self.fence, reads.iter().map(|(partition, _)| partition)).await?;
         for (partition, attempt) in reads {
@@ -258,30 +275,42 @@ impl<'a> Office<'a> {
         });
     }
 
-    async fn write_topic(
-        &mut self,
-        topic: Arc<str>,
-        assignment: &TopicAssignment,
-        version: i32,
-    ) -> Result<Option<Event>, ControlError> {
-        let write = Step::put(
-            Znode::Topic(topic.to_string()),
-            assignment.to_bytes(),
-            Some(version),
-        );
-        if self.fence.write_watched(&[write]).await? {
-            return self.read_written(topic).await;
+    async fn work_on_topics(&mut self) -> Result<(), ControlError> {
+        for _ in 0..TOPIC_STEPS_MAX {
+            let events = match self.topic_work.pop_front() {
+                None => return Ok(()),
+                Some(TopicWork::Remove(topic, created_by)) => {
+                    self.remove(topic, created_by).await?
+                }
+                Some(TopicWork::ReadWritten(topic)) => self.read_written(topic).await?,
+                Some(TopicWork::Write(topic, assignment, version)) => {
+                    let write = Step::put(
+                        Znode::Topic(topic.to_string()),
+                        assignment.to_bytes(),
+                        Some(version),
+                    );
+                    if !self.fence.write_watched(&[write]).await? {
+                        push_later(&self.inbox, Input::Topic(TopicWork::ReadWritten(topic)));
+                        continue;
+                    }
+                    self.read_written(topic).await?
+                }
+            };
+            self.decide(events).await?;
         }
-        push_later(&self.inbox, Input::Unwritten(topic));
-        Ok(None)
+        self.inbox.push(Input::Continue);
+        Ok(())
     }
 
-    async fn read_written(&mut self, topic: Arc<str>) -> Result<Option<Event>, ControlError> {
-        let found = self.watches.topics(vec![topic.to_string()]).await?.pop();
-        if found.is_none() {
-            push_later(&self.inbox, Input::Unwritten(topic));
+    async fn read_written(&mut self, topic: Arc<str>) -> Result<Vec<Event>, ControlError> {
+        let found = self.watches.topics(vec![topic.to_string()]).await?;
+        if found.is_empty() {
+            push_later(&self.inbox, Input::Topic(TopicWork::ReadWritten(topic)));
         }
-        Ok(found.map(|(topic, found)| Event::TopicWritten(topic, found)))
+        Ok(found
+            .into_iter()
+            .map(|(topic, found)| Event::TopicWritten(topic, found))
+            .collect())
     }
 
     /// The watch reports the outcome.
@@ -291,11 +320,19 @@ impl<'a> Office<'a> {
         version: i32,
     ) -> Result<(), ControlError> {
         let znode = Znode::Reassignments;
-        let steps = match remaining.0.is_empty() {
-            true => vec![Step::Check(znode.clone(), version), Step::Delete(znode)],
-            false => vec![Step::put(znode, remaining.to_bytes(), Some(version))],
+        let write = [Step::put(
+            znode.clone(),
+            remaining.to_bytes(),
+            Some(version),
+        )];
+        let is_allowed = match remaining.0.is_empty() {
+            true => self.fence.delete_watched(&znode, version).await?,
+            false => self.fence.write_watched(&write).await?,
         };
-        self.fence.write_watched(&steps).await.map(drop)
+        if !is_allowed {
+            push_later(&self.inbox, Input::Changed(znode));
+        }
+        Ok(())
     }
 
     async fn remove(
@@ -307,7 +344,10 @@ impl<'a> Office<'a> {
             Ok(()) => tracing::info!(%topic, "deleted a topic"),
             Err(ControlError::ZooKeeper(error)) => {
                 tracing::error!(%topic, %error, "could not remove the znodes of a deleted topic; retrying");
-                push_later(&self.inbox, Input::Remove(topic, created_by));
+                push_later(
+                    &self.inbox,
+                    Input::Topic(TopicWork::Remove(topic, created_by)),
+                );
                 return Ok(Vec::new());
             }
             Err(error) => return Err(error),

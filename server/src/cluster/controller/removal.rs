@@ -50,19 +50,15 @@ pub async fn drop_deletion(
     let found = fence
         .read_all(&[request.clone(), Znode::Topic(topic.to_owned())])
         .await?;
-    let is_same = found[0]
-        .as_ref()
-        .is_some_and(|it| it.created_by == requested_by);
+    let Some(same) = found[0].as_ref().filter(|it| it.created_by == requested_by) else {
+        return Ok(());
+    };
     let reason = match why {
-        _ if !is_same => return Ok(()),
         NoDeletion::Unknown if found[1].is_some() => return Ok(()),
         NoDeletion::Unknown => "it does not exist",
         NoDeletion::Outdated => "it was created after the request",
         NoDeletion::Disabled => "delete.topic.enable is false",
     };
     tracing::warn!(topic, reason, "not deleting a topic");
-    fence
-        .write_watched(&[Step::Delete(request)])
-        .await
-        .map(drop)
+    fence.delete_watched(&request, same.version).await.map(drop)
 }

@@ -16,7 +16,7 @@ use controller::zookeeper::{
 use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
 
 use super::fence::{ControlError, Fence, until_answered};
-use super::input::{Inbox, Input};
+use super::input::{Inbox, Input, push_later};
 use super::states::read_states;
 use super::task::Task;
 use crate::cluster::zookeeper::{Changed, Step, Stored};
@@ -41,8 +41,8 @@ pub struct Watches<'a> {
     waiting: HashMap<Znode, Task>,
     /// The czxid and the id of each topic.
     topics: HashMap<String, (i64, Uuid)>,
-    /// The writes that delete the tasks that were read.
-    finishing: Vec<[Step; 2]>,
+    /// The tasks that were read, with their versions.
+    finishing: Vec<(Znode, i32)>,
 }
 
 impl<'a> Watches<'a> {
@@ -210,10 +210,13 @@ impl<'a> Watches<'a> {
                 .filter(|known| known.0 == stored.created_by);
             topic.topic_id = Some(known.map_or_else(random_uuid, |known| known.1));
             let write = Step::put(znode.clone(), topic.to_bytes(), Some(stored.version));
-            let is_allowed = self.fence.write_watched(&[write]).await?;
+            if !self.fence.write_watched(&[write]).await? {
+                push_later(&self.inbox, Input::Changed(znode));
+                break;
+            }
             match self.fence.read(&znode).await? {
-                Some(again) if is_allowed => stored = again,
-                _ => break,
+                Some(again) => stored = again,
+                None => break,
             }
         }
         Ok(None)
@@ -245,8 +248,8 @@ impl<'a> Watches<'a> {
 
     /// Deletes the tasks that were read. Until then the next controller would find them.
     pub async fn finish_tasks(&mut self) -> Result<(), ControlError> {
-        for steps in std::mem::take(&mut self.finishing) {
-            self.fence.write_watched(&steps).await?;
+        for (znode, version) in std::mem::take(&mut self.finishing) {
+            self.fence.delete_watched(&znode, version).await?;
         }
         Ok(())
     }
@@ -277,7 +280,8 @@ impl<'a> Watches<'a> {
                     );
                 }
                 Znode::Notification(..) => {
-                    let IsrChange(named) = parse(&znode, &stored).unwrap_or_default();
+                    let IsrChange(mut named) = parse(&znode, &stored).unwrap_or_default();
+                    named.retain(|(topic, _)| self.topics.contains_key(topic));
                     let states = read_states(&self.fence, partitions(named).iter()).await?;
                     events.extend(
                         states
@@ -291,10 +295,7 @@ impl<'a> Watches<'a> {
                     events.extend(partitions(named).into_iter().map(elect));
                 }
             }
-            self.finishing.push([
-                Step::Check(znode.clone(), stored.version),
-                Step::Delete(znode),
-            ]);
+            self.finishing.push((znode, stored.version));
         }
         Ok(events)
     }
