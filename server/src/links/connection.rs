@@ -21,9 +21,6 @@ use ring::net::{Piece, Stream};
 use crate::request::SIZE_PREFIX_BYTES;
 use crate::request::frame::{FrameError, FrameReader};
 
-/// The largest answer. Its buffer grows as bytes arrive.
-const ANSWER_BYTES_MAX: usize = i32::MAX as usize;
-
 /// Why a broker cannot be asked.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {
@@ -251,7 +248,7 @@ impl Shared {
     }
 
     async fn receive(&self) -> Result<(), Broken> {
-        let mut reader = FrameReader::new(ANSWER_BYTES_MAX);
+        let mut reader = FrameReader::of_answers();
         let mut frames = Vec::new();
         loop {
             let (buffer, limit) = reader.take_buffer();

@@ -42,6 +42,7 @@ pub struct FrameReader {
     /// The size up to which the next frame gets its whole buffer at once: that of the largest frame
     /// so far, up to a limit.
     trusted_bytes: usize,
+    trusted_bytes_max: usize,
     /// The size of the buffer for several small frames: four times the largest number of bytes that
     /// arrived at a time.
     together_bytes: usize,
@@ -50,6 +51,9 @@ pub struct FrameReader {
 
 /// The limit of `trusted_bytes`. The buffers of larger frames grow with their bytes.
 const TRUSTED_BYTES_MAX: usize = 1024 * 1024;
+/// The same for answers of brokers. A leader's have several MiB each, and growing to that costs a copy and
+/// new pages.
+const TRUSTED_ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Frames up to this size are received together with the bytes after them. Moving the beginning of
 /// the next frame costs less than another receive.
 const TOGETHER_FRAME_BYTES_MAX: usize = 16 * 1024;
@@ -64,8 +68,17 @@ impl FrameReader {
             buffer,
             size_max,
             trusted_bytes: 0,
+            trusted_bytes_max: TRUSTED_BYTES_MAX,
             together_bytes: FIRST_BUFFER_BYTES,
             seen_any: false,
+        }
+    }
+
+    /// A reader of another broker's answers, which may have any size.
+    pub fn of_answers() -> FrameReader {
+        FrameReader {
+            trusted_bytes_max: TRUSTED_ANSWER_BYTES_MAX,
+            ..FrameReader::new(i32::MAX as usize)
         }
     }
 
@@ -105,7 +118,7 @@ impl FrameReader {
                 frames.push(arrived.slice(body_at..body_at + size));
                 at = body_at + size;
                 let trusted = self.trusted_bytes.max(SIZE_PREFIX_BYTES + size);
-                self.trusted_bytes = trusted.min(TRUSTED_BYTES_MAX);
+                self.trusted_bytes = trusted.min(self.trusted_bytes_max);
             }
         }
         Ok(())
