@@ -209,9 +209,10 @@ impl Worker {
         // The delay until the work of a missing worker is reassigned; five minutes by default. A
         // restart of the node may take longer than the session timeout.
         settings.push(("scheduled.rebalance.max.delay.ms".into(), "1000".into()));
+        let replicas = node.replication_factor().to_string();
         for (of, topic) in ["config", "offset", "status"].into_iter().zip(TOPICS) {
             settings.push((format!("{of}.storage.topic"), topic.into()));
-            settings.push((format!("{of}.storage.replication.factor"), "1".into()));
+            settings.push((format!("{of}.storage.replication.factor"), replicas.clone()));
         }
         Worker {
             class: "org.apache.kafka.connect.cli.ConnectDistributed",

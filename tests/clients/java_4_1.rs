@@ -44,10 +44,9 @@ fn java_4_1_round_trip_with_each_codec() {
 
 #[test]
 fn java_4_1_admin_manages_topics_partitions_and_configs() {
-    Program::run(&mut java_4_1(
-        "Administration",
-        &[scenarios::node().bootstrap()],
-    ));
+    let node = scenarios::node();
+    let words = [node.bootstrap(), node.replication_factor().to_string()];
+    Program::run(&mut java_4_1("Administration", &words));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Tests clients in other languages, Kafka Streams and Kafka Connect against a node, which is
-//! killed in between. `cargo xtask clients` runs these tests.
+//! killed in between. `cargo xtask clients` runs these tests; with `--cluster` the node is one of three
+//! brokers.
 //!
 //! Each client is a program in a folder beside this file, and checks its own results. The tests
 //! then check the data on the node with librdkafka.

@@ -3,7 +3,6 @@
 
 use std::process::Command;
 
-use chiplog_tests::node::Node;
 use chiplog_tests::paths::tests_directory;
 use chiplog_tests::uneven;
 
@@ -44,12 +43,13 @@ fn aiokafka_copies_exactly_once() {
 #[test]
 fn the_admin_client_of_confluent_kafka_works() {
     let node = scenarios::node();
-    Program::run(&mut python("confluent_kafka_admin.py", &[node.bootstrap()]));
+    let words = [node.bootstrap(), node.replication_factor().to_string()];
+    Program::run(&mut python("confluent_kafka_admin.py", &words));
 }
 
 #[test]
 fn python_clients_read_all_records_at_any_fetch_limit() {
-    let node = Node::start();
+    let node = scenarios::node();
     let ends = uneven::create(&node, "uneven", uneven::partitions());
     let words = uneven::arguments(&node, "uneven", &ends);
     println!(

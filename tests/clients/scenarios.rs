@@ -20,7 +20,7 @@ const COPIED: i64 = 2000;
 
 /// Starts a node whose groups do not delay their first rebalance.
 pub fn node() -> Node {
-    Node::start_with(Setup::new().set("group.initial.rebalance.delay.ms", "0"))
+    Node::start_alone_or_in_cluster(Setup::new().set("group.initial.rebalance.delay.ms", "0"))
 }
 
 /// Runs the group scenario twice, with `kill -9` in between. The second run must start at the

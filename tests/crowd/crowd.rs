@@ -7,6 +7,7 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use chiplog_tests::node::Node;
+use chiplog_tests::rng::Rng;
 use chiplog_tests::state::{SOON, reach};
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer};
@@ -20,7 +21,6 @@ use tempfile::TempDir;
 use journal::FENCED;
 
 use crate::checker::GroupHistory;
-use crate::rng::Rng;
 
 const PARTITIONS: i32 = 100;
 const MEMBERS: usize = 20;

@@ -10,7 +10,6 @@
 
 mod checker;
 mod crowd;
-mod rng;
 
 use std::time::Duration;
 
@@ -33,7 +32,7 @@ fn run_group(mode: CommitMode, pause_members: bool) {
     let seed = number_of("CHIPLOG_CROWD_SEED").unwrap_or_else(|| u64::from(std::process::id()));
     let seconds = number_of("CHIPLOG_CROWD_SECONDS").unwrap_or(SECONDS);
     println!("CHIPLOG_CROWD_SEED={seed} CHIPLOG_CROWD_SECONDS={seconds}");
-    let node = Node::start_with(
+    let node = Node::start_alone_or_in_cluster(
         Setup::new()
             .set("group.initial.rebalance.delay.ms", "500")
             .set(

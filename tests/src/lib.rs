@@ -19,6 +19,7 @@ pub mod node;
 pub mod own_network;
 pub mod paths;
 pub mod raw;
+pub mod rng;
 pub mod sandbox;
 pub mod session_reader;
 pub mod state;

@@ -4,9 +4,12 @@
 //! Invariant: the process has ended when its [`Node`] is dropped.
 
 pub(crate) mod command_line;
+mod description;
+mod peers;
+mod setup;
 
 use std::fs::{self, File, OpenOptions};
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
@@ -16,108 +19,15 @@ use tempfile::TempDir;
 
 use crate::paths::free_port;
 use crate::raw::{API_VERSIONS, Body, CREATE_TOPICS, Connection, METADATA, try_end_offset};
-use crate::sandbox::Sandbox;
 use crate::state::{SOON, reach};
-use crate::wall_clock::WallClock;
 use crate::zookeeper;
 
 pub use command_line::Target;
+pub use description::{Description, Partition};
+pub use setup::{Disk, Setup};
 
 /// The size of the log's end that is printed if a test fails.
 const SHOWN_OF_LOG_BYTES: usize = 20_000;
-
-/// The configuration of a node.
-#[derive(Clone, Debug, Default)]
-pub struct Setup {
-    settings: Vec<(String, String)>,
-    disk: Disk,
-    target: Option<Target>,
-    /// Environment variables.
-    variables: Vec<(String, String)>,
-    through: Vec<String>,
-    sandbox: Option<Sandbox>,
-    file: Option<PathBuf>,
-    properties: Option<String>,
-}
-
-impl Setup {
-    /// Kafka's defaults, except for port and directory.
-    pub fn new() -> Setup {
-        Setup::default()
-    }
-
-    /// Sets a property of `server.properties`. `{port}` in the value is replaced by the node's
-    /// port.
-    pub fn set(mut self, key: &str, value: &str) -> Setup {
-        self.settings.push((key.into(), value.into()));
-        self
-    }
-
-    /// Starts this broker instead of the one selected for the whole test run.
-    pub fn of(mut self, target: Target) -> Setup {
-        self.target = Some(target);
-        self
-    }
-
-    /// Starts chiplog with this `server.properties`, which has the log directories.
-    pub fn file(mut self, path: &Path) -> Setup {
-        self.file = Some(path.into());
-        self
-    }
-
-    /// Starts Kafka with ZooKeeper and chiplog with one `server.properties` that has this text, and with no
-    /// other settings. `{port}` and `{directory}` are replaced by the node's port and directory.
-    pub fn properties(mut self, text: &str) -> Setup {
-        self.properties = Some(text.into());
-        self
-    }
-
-    /// Makes the node use this clock as its wall clock.
-    pub fn by(mut self, clock: &WallClock) -> Setup {
-        self.variables.extend(clock.variables());
-        self
-    }
-
-    /// Sets an environment variable of the node.
-    pub fn variable(mut self, name: &str, value: &str) -> Setup {
-        self.variables.push((name.into(), value.into()));
-        self
-    }
-
-    /// Starts the node with another command, such as `nohup`, which gets the node's command line as
-    /// arguments.
-    pub fn through(mut self, command: &[&str]) -> Setup {
-        self.through = command.iter().map(|word| (*word).into()).collect();
-        self
-    }
-
-    /// Makes the kernel refuse system calls of the node.
-    pub fn inside(mut self, sandbox: Sandbox) -> Setup {
-        self.sandbox = Some(sandbox);
-        self
-    }
-
-    /// Selects the file system of the data directory.
-    pub fn on(mut self, disk: Disk) -> Setup {
-        self.disk = disk;
-        self
-    }
-}
-
-/// The file system of a node's data directory.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Disk {
-    /// The file system of the machine's temporary files.
-    #[default]
-    OfTheMachine,
-    /// A file system in memory with a limited size, which is deleted when the node ends.
-    Small {
-        /// The size in bytes.
-        bytes: u64,
-    },
-    /// A read-only file system.
-    ReadOnly,
-}
 
 /// A broker with its own cluster, which may be stopped.
 #[derive(Debug)]
@@ -128,6 +38,7 @@ pub struct Node {
     port: u16,
     first_answer_after: Duration,
     directory: TempDir,
+    peers: Option<peers::Peers>,
 }
 
 /// The result of a start that failed.
@@ -175,6 +86,7 @@ impl Node {
             port,
             first_answer_after,
             directory,
+            peers: None,
         };
         node.wait_for_first_answer(begin)?;
         Ok(node)
@@ -222,6 +134,7 @@ impl Node {
                 failed.status, failed.output
             )
         });
+        self.wait_for_peers();
     }
 
     /// Starts another broker with the same port and directory.
@@ -246,33 +159,37 @@ impl Node {
             .i32(1)
             .string(topic)
             .i32(partitions)
-            .i16(1)
+            .i16(self.replication_factor())
             .i32(0);
         body = body.i32(i32::try_from(settings.len()).expect("few settings"));
         for (key, value) in settings {
             body = body.string(key).string(value);
         }
-        let mut answer = self
-            .connect()
-            .ask(CREATE_TOPICS, 2, &body.i32(30_000).i8(0));
+        let mut answer =
+            self.connect_to_controller()
+                .ask(CREATE_TOPICS, 2, &body.i32(30_000).i8(0));
         answer.i32(); // throttle time
         assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
         assert_eq!(answer.i16(), 0, "{topic} is created: {:?}", answer.string());
-        let mut node = self.connect();
+        self.wait_until_peers_know(topic);
+        let mut brokers: Vec<_> = self.brokers().map(Node::connect).collect();
         reach("each partition can be read", SOON, || {
-            let can_be_read = |partition| try_end_offset(&mut node, topic, partition).is_ok();
+            let can_be_read = |partition| {
+                let mut brokers = brokers.iter_mut();
+                brokers.any(|broker| try_end_offset(broker, topic, partition).is_ok())
+            };
             (0..partitions).all(can_be_read).then_some(())
         });
     }
 
     /// Opens a connection to the node.
     pub fn connect(&self) -> Connection {
-        Connection::open(self.port).expect("the node accepts connections")
+        Connection::open_at(self.address()).expect("the node accepts connections")
     }
 
     /// The value of `bootstrap.servers` for clients.
     pub fn bootstrap(&self) -> String {
-        format!("127.0.0.1:{}", self.port)
+        self.address().to_string()
     }
 
     /// The port of the node.
@@ -388,13 +305,16 @@ impl Node {
         self.target
     }
 
+    fn address(&self) -> SocketAddr {
+        (self.setup.host.unwrap_or(Ipv4Addr::LOCALHOST), self.port).into()
+    }
+
     fn wait_for_first_answer(&mut self, begin: Instant) -> Result<(), FailedStart> {
         let answered = reach("the node answers ApiVersions", 3 * SOON, || {
             if let Some(status) = self.child.try_wait().expect("the node is a child") {
                 return Some(Err(status));
             }
-            TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).ok()?;
-            let mut node = Connection::open(self.port).ok()?;
+            let mut node = Connection::open_at(self.address()).ok()?;
             let mut answer = node.try_ask(API_VERSIONS, 0, &Body::new()).ok()?;
             (answer.i16() == 0).then_some(Ok(()))
         });
@@ -411,7 +331,7 @@ impl Node {
 
     /// Whether the cluster's metadata contains this broker and a controller.
     fn is_registered(&self) -> bool {
-        let Ok(mut node) = Connection::open(self.port) else {
+        let Ok(mut node) = Connection::open_at(self.address()) else {
             return false;
         };
         let Ok(mut answer) = node.try_ask(METADATA, 1, &Body::new().i32(0)) else {

@@ -3,7 +3,7 @@
 //! Requests have old versions without tagged fields, which all brokers support.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{Ipv4Addr, Shutdown, TcpStream};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 
 use crate::batch::{Batch, Record};
@@ -89,7 +89,12 @@ pub struct Connection {
 impl Connection {
     /// Connects to the node on `port`.
     pub fn open(port: u16) -> io::Result<Connection> {
-        let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+        Connection::open_at((Ipv4Addr::LOCALHOST, port).into())
+    }
+
+    /// Connects to the node at `address`.
+    pub fn open_at(address: SocketAddr) -> io::Result<Connection> {
+        let stream = TcpStream::connect(address)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
         stream.set_write_timeout(Some(TIMEOUT))?;
         stream.set_nodelay(true)?;

@@ -31,8 +31,8 @@ pub fn create(node: &Node, topic: &str, partitions: i32) -> Vec<i64> {
         ("segment.bytes", "2000400"),
     ];
     node.create_topic_with(topic, partitions, &settings);
-    let mut client = node.connect();
-    let mut fill = |partition| {
+    let fill = |partition| {
+        let mut client = node.connect_to_leader(topic, partition);
         let values = values(partition);
         for values in values.chunks(3) {
             let values: Vec<&[u8]> = values.iter().map(Vec::as_slice).collect();
@@ -45,7 +45,7 @@ pub fn create(node: &Node, topic: &str, partitions: i32) -> Vec<i64> {
         }
         i64::try_from(values.len()).expect("few")
     };
-    (0..partitions).map(&mut fill).collect()
+    (0..partitions).map(fill).collect()
 }
 
 /// The arguments of the client programs that read `topic` with each of [`LIMITS`].

@@ -1,6 +1,6 @@
 """confluent-kafka: what its AdminClient can ask, each on what is there afterwards.
 
-usage: confluent_kafka_admin.py BOOTSTRAP
+usage: confluent_kafka_admin.py BOOTSTRAP BROKERS
 """
 
 import sys
@@ -58,8 +58,8 @@ def fails(code, futures):
     raise AssertionError(f"wanted the error {code}, found {told}")
 
 
-def topics(admin):
-    answer(admin.create_topics([NewTopic(TOPIC, 2, 1, config={"retention.ms": "-1"})]))
+def topics(admin, brokers):
+    answer(admin.create_topics([NewTopic(TOPIC, 2, brokers, config={"retention.ms": "-1"})]))
     fails(KafkaError.TOPIC_ALREADY_EXISTS, admin.create_topics([NewTopic(TOPIC, 2, 1)]))
     fails(KafkaError.INVALID_CONFIG, admin.create_topics([NewTopic("odd", 1, 1, config={"odd": "1"})]))
     fails(KafkaError.TOPIC_EXCEPTION, admin.create_topics([NewTopic("a/b", 1, 1)]))
@@ -69,7 +69,7 @@ def topics(admin):
     fails(KafkaError.UNKNOWN_TOPIC_OR_PART, admin.create_partitions([NewPartitions("tried", 3)]))
     described = answer(admin.describe_topics(TopicCollection([TOPIC])))
     assert [p.id for p in described.partitions] == [0, 1, 2], described.partitions
-    assert all(p.leader.id == p.isr[0].id for p in described.partitions)
+    assert all(p.leader.id == p.isr[0].id and len(p.isr) == brokers for p in described.partitions)
     assert TOPIC in admin.list_topics(timeout=DEADLINE_SECONDS).topics
 
 
@@ -108,9 +108,9 @@ def answer_of_cluster(admin):
     return admin.describe_cluster().result(DEADLINE_SECONDS)
 
 
-def cluster(admin):
+def cluster(admin, brokers):
     told = answer_of_cluster(admin)
-    assert [node.id for node in told.nodes] == [told.controller.id], told.nodes
+    assert len(told.nodes) == brokers and told.controller.id in [node.id for node in told.nodes], told.nodes
     assert told.cluster_id
     elected = admin.elect_leaders(ElectionType.PREFERRED, [TopicPartition(TOPIC, 0)]).result(DEADLINE_SECONDS)
     ((_, error),) = elected.items()
@@ -202,11 +202,11 @@ def reach(what, holds):
         assert time.monotonic() < begin + DEADLINE_SECONDS, f"not reached: {what}"
 
 
-def main(bootstrap):
+def main(bootstrap, brokers):
     admin = AdminClient({"bootstrap.servers": bootstrap})
-    topics(admin)
+    topics(admin, brokers)
     configs(admin)
-    cluster(admin)
+    cluster(admin, brokers)
     fill(bootstrap)
     offsets(admin)
     groups(admin, bootstrap)
@@ -214,4 +214,4 @@ def main(bootstrap):
     deletion(admin)
 
 
-main(*sys.argv[1:])
+main(sys.argv[1], int(sys.argv[2]))

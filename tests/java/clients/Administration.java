@@ -27,37 +27,41 @@ import org.apache.kafka.common.errors.TopicExistsException;
 import org.apache.kafka.common.errors.UnknownTopicIdException;
 import org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
 
-/** The Java Admin client against one broker: topics, partitions, configs, the cluster. */
+/**
+ * The Java Admin client: topics, partitions, configs, the cluster. Arguments: the controller's address, and the
+ * number of brokers if there are several.
+ */
 public final class Administration {
     private Administration() {}
 
     public static void main(String[] arguments) throws Exception {
         Properties settings = new Properties();
         settings.put(AdminClientConfig.BOOTSTRAP_SERVERS_CONFIG, arguments[0]);
+        int brokers = arguments.length > 1 ? Integer.parseInt(arguments[1]) : 1;
         try (Admin admin = Admin.create(settings)) {
-            cluster(admin, arguments[0]);
-            topics(admin);
-            refusals(admin);
+            cluster(admin, arguments[0], brokers);
+            topics(admin, brokers);
+            refusals(admin, brokers);
             configs(admin);
             deletion(admin);
         }
     }
 
-    private static void cluster(Admin admin, String bootstrap) throws Exception {
+    private static void cluster(Admin admin, String bootstrap, int brokers) throws Exception {
         DescribeClusterResult cluster = admin.describeCluster();
-        Check.equal(1, Check.answer(cluster.nodes()).size(), "brokers");
+        Check.equal(brokers, Check.answer(cluster.nodes()).size(), "brokers");
         String address = Check.answer(cluster.controller()).host() + ":" + Check.answer(cluster.controller()).port();
         Check.equal(bootstrap, address, "the controller's address");
         Check.equal(22, Check.answer(cluster.clusterId()).length(), "length of the cluster's id");
     }
 
-    private static void topics(Admin admin) throws Exception {
-        NewTopic ships = new NewTopic("ships", 3, (short) 1).configs(Map.of("retention.ms", "1000000"));
+    private static void topics(Admin admin, int brokers) throws Exception {
+        NewTopic ships = new NewTopic("ships", 3, (short) brokers).configs(Map.of("retention.ms", "1000000"));
         NewTopic harbours = new NewTopic("harbours", Optional.empty(), Optional.empty());
         var created = admin.createTopics(List.of(ships, harbours));
         Check.answer(created.all());
         Check.equal(3, Check.answer(created.numPartitions("ships")), "partitions in the answer");
-        Check.equal(1, Check.answer(created.replicationFactor("ships")), "replicas in the answer");
+        Check.equal(brokers, Check.answer(created.replicationFactor("ships")), "replicas in the answer");
         Check.equal("1000000", Check.answer(created.config("ships")).get("retention.ms").value(), "config in the answer");
         Uuid id = Check.answer(created.topicId("ships"));
         Check.reaches(Set.of("ships", "harbours"), () -> Check.answer(admin.listTopics().names()), "topics");
@@ -67,8 +71,9 @@ public final class Administration {
         Check.equal(3, description.partitions().size(), "partitions");
         for (TopicPartitionInfo partition : description.partitions()) {
             Check.holds(partition.leader() != null, "partition " + partition.partition() + " has a leader");
-            Check.equal(List.of(partition.leader()), partition.replicas(), "replicas");
-            Check.equal(List.of(partition.leader()), partition.isr(), "in-sync replicas");
+            Check.equal(brokers, partition.replicas().size(), "replicas");
+            Check.equal(partition.leader(), partition.replicas().get(0), "the first replica");
+            Check.equal(Set.copyOf(partition.replicas()), Set.copyOf(partition.isr()), "in-sync replicas");
         }
         var byId = admin.describeTopics(org.apache.kafka.common.TopicCollection.ofTopicIds(List.of(id)));
         Check.equal("ships", Check.answer(byId.allTopicIds()).get(id).name(), "name of the topic id");
@@ -79,11 +84,11 @@ public final class Administration {
         Check.equal(0L, Check.answer(end.all()).get(new TopicPartition("ships", 4)).offset(), "offset of a new partition");
     }
 
-    private static void refusals(Admin admin) throws Exception {
+    private static void refusals(Admin admin, int brokers) throws Exception {
         Check.fails(TopicExistsException.class, create(admin, new NewTopic("ships", 1, (short) 1)));
         Check.fails(InvalidTopicException.class, create(admin, new NewTopic("a/b", 1, (short) 1)));
         Check.fails(InvalidPartitionsException.class, create(admin, new NewTopic("none", 0, (short) 1)));
-        Check.fails(InvalidReplicationFactorException.class, create(admin, new NewTopic("two", 1, (short) 2)));
+        Check.fails(InvalidReplicationFactorException.class, create(admin, new NewTopic("more", 1, (short) (brokers + 1))));
         NewTopic unknown = new NewTopic("odd", 1, (short) 1).configs(Map.of("no.such.key", "1"));
         Check.fails(InvalidConfigurationException.class, create(admin, unknown));
         NewTopic wrong = new NewTopic("odd", 1, (short) 1).configs(Map.of("retention.ms", "soon"));

@@ -3,6 +3,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.ExecutionException;
@@ -33,9 +34,9 @@ public final class ExactlyOnce {
         String bootstrap = arguments[0];
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
             admin.createTopics(List.of(
-                    new NewTopic("input", 2, (short) 1),
-                    new NewTopic("output", 2, (short) 1),
-                    new NewTopic("fence", 1, (short) 1))).all().get();
+                    new NewTopic("input", Optional.of(2), Optional.empty()),
+                    new NewTopic("output", Optional.of(2), Optional.empty()),
+                    new NewTopic("fence", Optional.of(1), Optional.empty()))).all().get();
             exactlyOnce(bootstrap);
             fencing(bootstrap, admin);
         }

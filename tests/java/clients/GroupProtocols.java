@@ -1,6 +1,7 @@
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Properties;
 import java.util.Set;
 import org.apache.kafka.clients.admin.Admin;
@@ -21,7 +22,7 @@ public final class GroupProtocols {
 
     public static void main(String[] words) throws Exception {
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", words[0]))) {
-            Check.answer(admin.createTopics(List.of(new NewTopic("lots", 3, (short) 1))).all());
+            Check.answer(admin.createTopics(List.of(new NewTopic("lots", Optional.of(3), Optional.empty()))).all());
             try (KafkaConsumer<String, String> silent = subscribed(words[0], "by-default", null);
                     KafkaConsumer<String, String> classic = subscribed(words[0], "asked-for", "classic")) {
                 ownsAll(silent);

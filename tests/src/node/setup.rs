@@ -1,0 +1,108 @@
+//! How a node under test is started: its settings, environment and disk.
+
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+
+use super::Target;
+use crate::sandbox::Sandbox;
+use crate::wall_clock::WallClock;
+
+/// The configuration of a node.
+#[derive(Clone, Debug, Default)]
+pub struct Setup {
+    pub(super) settings: Vec<(String, String)>,
+    pub(super) disk: Disk,
+    pub(super) target: Option<Target>,
+    /// Environment variables.
+    pub(super) variables: Vec<(String, String)>,
+    pub(super) through: Vec<String>,
+    pub(super) sandbox: Option<Sandbox>,
+    pub(super) file: Option<PathBuf>,
+    pub(super) host: Option<Ipv4Addr>,
+    pub(super) properties: Option<String>,
+}
+
+impl Setup {
+    /// Kafka's defaults, except for port and directory.
+    pub fn new() -> Setup {
+        Setup::default()
+    }
+
+    /// Sets a property of `server.properties`. `{port}` in the value is replaced by the node's
+    /// port.
+    pub fn set(mut self, key: &str, value: &str) -> Setup {
+        self.settings.push((key.into(), value.into()));
+        self
+    }
+
+    /// Starts this broker instead of the one selected for the whole test run.
+    pub fn of(mut self, target: Target) -> Setup {
+        self.target = Some(target);
+        self
+    }
+
+    /// Starts chiplog with this `server.properties`, which has the log directories.
+    pub fn file(mut self, path: &Path) -> Setup {
+        self.file = Some(path.into());
+        self
+    }
+
+    /// Starts Kafka with ZooKeeper and chiplog with one `server.properties` that has this text, and with no
+    /// other settings. `{port}` and `{directory}` are replaced by the node's port and directory.
+    pub fn properties(mut self, text: &str) -> Setup {
+        self.properties = Some(text.into());
+        self
+    }
+
+    /// Connects to the node at this address instead of 127.0.0.1. Its `listeners` must name it.
+    pub fn at(mut self, host: Ipv4Addr) -> Setup {
+        self.host = Some(host);
+        self
+    }
+
+    /// Makes the node use this clock as its wall clock.
+    pub fn by(mut self, clock: &WallClock) -> Setup {
+        self.variables.extend(clock.variables());
+        self
+    }
+
+    /// Sets an environment variable of the node.
+    pub fn variable(mut self, name: &str, value: &str) -> Setup {
+        self.variables.push((name.into(), value.into()));
+        self
+    }
+
+    /// Starts the node with another command, such as `nohup`, which gets the node's command line as
+    /// arguments.
+    pub fn through(mut self, command: &[&str]) -> Setup {
+        self.through = command.iter().map(|word| (*word).into()).collect();
+        self
+    }
+
+    /// Makes the kernel refuse system calls of the node.
+    pub fn inside(mut self, sandbox: Sandbox) -> Setup {
+        self.sandbox = Some(sandbox);
+        self
+    }
+
+    /// Selects the file system of the data directory.
+    pub fn on(mut self, disk: Disk) -> Setup {
+        self.disk = disk;
+        self
+    }
+}
+
+/// The file system of a node's data directory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Disk {
+    /// The file system of the machine's temporary files.
+    #[default]
+    OfTheMachine,
+    /// A file system in memory with a limited size, which is deleted when the node ends.
+    Small {
+        /// The size in bytes.
+        bytes: u64,
+    },
+    /// A read-only file system.
+    ReadOnly,
+}
