@@ -1,6 +1,7 @@
 //! Administrative requests before and after a run: finding leaders, creating and deleting topics,
 //! offsets, producer ids. It uses one blocking connection with one request at a time.
 
+mod leaders;
 mod topics;
 
 use std::io::{Read, Write};
@@ -15,12 +16,13 @@ use protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerId
 use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
-use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
 
 use crate::Error;
 use crate::clock::Nanos;
 use crate::frames;
+pub use leaders::{Leadership, Membership, PartitionName};
 pub use topics::NewTopic;
 
 /// The timeout of a response.
@@ -153,12 +155,7 @@ impl Cluster {
             allow_auto_topic_creation: version < 4,
             ..MetadataRequest::default()
         };
-        let frame = self.ask(ApiKey::Metadata, version, |out| {
-            request.encode(out, version)
-        })?;
-        let response = self.read(&frame, ApiKey::Metadata, version, |decoder| {
-            MetadataResponse::decode(decoder, version)
-        })?;
+        let response = self.metadata(&request)?;
         let doing = || format!("looking up the topic {name}");
         let Some(topic) = response.topics.first() else {
             return Err(Error::Broken(format!(

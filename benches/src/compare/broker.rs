@@ -4,7 +4,7 @@
 //! settings, a heap of 1 GiB, and KRaft in combined mode. Retention is disabled for both.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -15,12 +15,14 @@ use benches::cluster::Cluster;
 use crate::child::{Placement, Process};
 
 /// The timeout for the start of a broker.
-const START_WITHIN: Nanos = Nanos(120_000_000_000);
+const START_WITHIN: Nanos = Nanos(300_000_000_000);
 /// The delay between attempts, which limits the precision of the start-up time.
 const ASK_AGAIN_AFTER: Nanos = Nanos(500_000);
 /// The timeout for deleting the files of a topic. Kafka first does this 30 seconds after its start.
 const REMOVED_WITHIN: Nanos = Nanos(120_000_000_000);
 const LOOK_AGAIN_AFTER: Nanos = Nanos(50_000_000);
+/// The file with the output of a broker since its last start.
+const OUTPUT: &str = "output.log";
 /// Any cluster id in base64url.
 const CLUSTER_ID: &str = "Y2hpcGxvZy1iZW5jaGVzMQ";
 
@@ -45,51 +47,16 @@ pub struct Member {
     pub id: i32,
     /// The address of ZooKeeper.
     pub zookeeper: SocketAddr,
-    /// It only is the controller, which needs less memory.
-    pub is_controller: bool,
-}
-
-/// A ZooKeeper server from Kafka's jars.
-pub struct ZooKeeper {
-    _process: Process,
-    address: SocketAddr,
-}
-
-impl ZooKeeper {
-    /// Starts a server with its data in `dir`, and waits until it accepts connections.
-    pub fn start(kafka: &BrokerType, dir: &Path) -> Result<ZooKeeper, Error> {
-        let BrokerType::Kafka { libs, .. } = kafka else {
-            unreachable!("ZooKeeper is started from Kafka's jars");
-        };
-        fs::create_dir_all(dir).map_err(Error::io(format!("creating {}", dir.display())))?;
-        let address = free_address()?;
-        let mut command = java(libs, &write_logging(dir)?);
-        command
-            .args(["-Xmx256M", "-Dzookeeper.admin.enableServer=false"])
-            .arg("org.apache.zookeeper.server.ZooKeeperServerMain")
-            .arg(address.port().to_string())
-            .arg(dir);
-        let output = dir.join("output.log");
-        let mut process = Process::start("ZooKeeper", &mut command, &output, Placement::Free)?;
-        while TcpStream::connect(address).is_err() {
-            process.require_alive()?;
-            LOOK_AGAIN_AFTER.pause();
-        }
-        Ok(ZooKeeper {
-            _process: process,
-            address,
-        })
-    }
-
-    /// The address for brokers.
-    pub fn address(&self) -> SocketAddr {
-        self.address
-    }
+    /// More lines of its configuration.
+    pub settings: String,
 }
 
 /// A running broker.
 pub struct Broker {
     process: Process,
+    name: &'static str,
+    command: Command,
+    placement: Placement,
     address: SocketAddr,
     started_within: Nanos,
     dir: PathBuf,
@@ -126,26 +93,47 @@ impl Broker {
             }
             BrokerType::Kafka { libs, settings } => kafka(libs, settings, member, dir, address)?,
         };
-        let output = dir.join("output.log");
+        let (name, begun) = (make.name(), Nanos::now());
+        let mut broker = Broker {
+            process: Process::start(name, &mut command, &dir.join(OUTPUT), placement)?,
+            name,
+            command,
+            placement,
+            address,
+            started_within: Nanos(0),
+            dir: dir.to_owned(),
+        };
+        broker.wait_for_answer()?;
+        broker.started_within = Nanos::now().since(begun);
+        Ok(broker)
+    }
+
+    /// Starts a broker that has ended with its address and data, and does not wait for it.
+    pub fn spawn_again(&mut self) -> Result<(), Error> {
+        let output = self.dir.join(OUTPUT);
+        self.process = Process::start(self.name, &mut self.command, &output, self.placement)?;
+        Ok(())
+    }
+
+    /// Waits for the first response after a start.
+    pub fn wait_for_answer(&mut self) -> Result<(), Error> {
         let begun = Nanos::now();
-        let mut process = Process::start(make.name(), &mut command, &output, placement)?;
-        while Cluster::ping(address).is_err() {
-            process.require_alive()?;
+        while Cluster::ping(self.address).is_err() {
+            self.process.require_alive()?;
             if Nanos::now().since(begun) > START_WITHIN {
                 return Err(Error::TimedOut {
-                    doing: format!("starting {}, see {}", make.name(), output.display()),
+                    doing: format!("starting {}", self.name),
                     seconds: START_WITHIN.seconds(),
                 });
             }
             ASK_AGAIN_AFTER.pause();
         }
-        let started_within = Nanos::now().since(begun);
-        Ok(Broker {
-            process,
-            address,
-            started_within,
-            dir: dir.to_owned(),
-        })
+        Ok(())
+    }
+
+    /// The process, for ending it.
+    pub fn process(&mut self) -> &mut Process {
+        &mut self.process
     }
 
     /// The address for clients.
@@ -236,8 +224,12 @@ fn common_settings(dir: &Path, address: SocketAddr) -> String {
 
 /// The settings of a member of a cluster.
 fn member_settings(member: &Member) -> String {
-    let Member { id, zookeeper, .. } = member;
-    format!("broker.id={id}\nzookeeper.connect={zookeeper}\n")
+    let Member {
+        id,
+        zookeeper,
+        settings,
+    } = member;
+    format!("broker.id={id}\nzookeeper.connect={zookeeper}\n{settings}")
 }
 
 fn chiplog(
@@ -297,13 +289,9 @@ fn kafka(
     if member.is_none() {
         format_storage(libs, dir, &config)?;
     }
-    let heap = match member {
-        Some(member) if member.is_controller => ["-Xmx256M", "-Xms256M"],
-        _ => ["-Xmx1G", "-Xms1G"],
-    };
     let mut command = java(libs, &log4j);
     command
-        .args(heap)
+        .args(["-Xmx1G", "-Xms1G"])
         .args(["-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"])
         .args([
             "-XX:InitiatingHeapOccupancyPercent=35",
@@ -322,7 +310,8 @@ fn kafka(
     Ok(command)
 }
 
-fn write_logging(dir: &Path) -> Result<PathBuf, Error> {
+/// Writes the logging settings of a JVM to `dir`, and returns their path.
+pub fn write_logging(dir: &Path) -> Result<PathBuf, Error> {
     let path = dir.join("log4j.properties");
     let logging = "log4j.rootLogger=INFO, out\n\
          log4j.appender.out=org.apache.log4j.ConsoleAppender\n\
@@ -350,7 +339,8 @@ fn format_storage(libs: &Path, dir: &Path, config: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-fn java(libs: &Path, log4j: &Path) -> Command {
+/// The beginning of a command that runs a class of Kafka's jars.
+pub fn java(libs: &Path, log4j: &Path) -> Command {
     let mut command = Command::new("java");
     command.arg("-cp").arg(libs.join("*"));
     command.arg(format!("-Dlog4j.configuration=file:{}", log4j.display()));

@@ -71,11 +71,21 @@ impl Process {
         }
     }
 
-    fn end(&mut self) {
-        let pid = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw);
-        if let (Ok(None), Some(pid)) = (self.child.try_wait(), pid) {
-            let _ = kill_process(pid, Signal::TERM);
+    /// Whether the process has ended.
+    pub fn has_ended(&mut self) -> bool {
+        !matches!(self.child.try_wait(), Ok(None))
+    }
+
+    /// Sends a signal, unless the process has ended.
+    pub fn signal(&mut self, signal: Signal) {
+        if !self.has_ended() {
+            // A child that was not waited for exists.
+            let _ = kill_process(Pid::from_child(&self.child), signal);
         }
+    }
+
+    fn end(&mut self) {
+        self.signal(Signal::TERM);
         let deadline = Nanos::now().plus(END_WITHIN);
         while let Ok(None) = self.child.try_wait() {
             if Nanos::now() > deadline {

@@ -22,7 +22,7 @@ pub struct Contestant {
 }
 
 enum Server {
-    Broker(Broker),
+    Broker(Box<Broker>),
     /// The directories of the bare receive loop and of the sendfile loop.
     Floor {
         written: PathBuf,
@@ -37,7 +37,7 @@ impl Contestant {
         let server = match options.make(side)? {
             Some(make) => {
                 let own = dir.join(side.name());
-                Server::Broker(Broker::start(&make, &own, placement)?)
+                Server::Broker(Box::new(Broker::start(&make, &own, placement)?))
             }
             None => Server::Floor {
                 written: dir.join("floor-receive"),

@@ -78,6 +78,8 @@ pub fn load(scenario: Scenario, options: &Options, seconds: f64) -> produce::Opt
         | Scenario::GroupCommit
         | Scenario::SystemCalls
         | Scenario::Cleaning
+        | Scenario::FailOver
+        | Scenario::LargeCluster
         | Scenario::ReplicatedMax => produce::Options {
             record_size: RECORD_BYTES,
             batch_bytes: BATCH_BYTES,
@@ -196,6 +198,8 @@ pub fn produce_figures(scenario: Scenario, report: &produce::Report) -> Figures 
         | Scenario::GroupCommit
         | Scenario::SystemCalls
         | Scenario::Cleaning
+        | Scenario::FailOver
+        | Scenario::LargeCluster
         | Scenario::ReplicatedMax
         | Scenario::ManyPartitions => {
             let resident = ("resident at most, MiB", cost.rss_peak_mib);
@@ -226,6 +230,8 @@ pub fn kernel_figures(
         | Scenario::GroupCommit
         | Scenario::SystemCalls
         | Scenario::Cleaning
+        | Scenario::FailOver
+        | Scenario::LargeCluster
         | Scenario::ReplicatedMax
         | Scenario::ReplicatedPaced
         | Scenario::ManyPartitions => {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use benches::Error;
-use clap::{Args, ValueEnum};
+use clap::{Args, ValueEnum, value_parser};
 
 use crate::broker::BrokerType;
 use crate::child::Placement;
@@ -58,6 +58,15 @@ pub struct Options {
     /// Number of partitions in many-partitions runs.
     #[arg(long, default_value_t = 5_000)]
     pub many_partitions: u32,
+    /// Numbers of partitions whose leader ends in fail-over runs.
+    #[arg(long, value_delimiter = ',', default_value = "1,100,1000", value_parser = value_parser!(u32).range(1..))]
+    pub led_partitions: Vec<u32>,
+    /// Number of partitions in large-cluster runs.
+    #[arg(long, default_value_t = 10_000, value_parser = value_parser!(u32).range(1..))]
+    pub cluster_partitions: u32,
+    /// Timeout of the brokers' ZooKeeper sessions in fail-over and large-cluster runs.
+    #[arg(long, default_value_t = 6_000, value_parser = value_parser!(u32).range(1_000..=60_000))]
+    pub session_ms: u32,
     /// Milliseconds that an open-loop record may wait for its batch to fill.
     #[arg(long, default_value_t = 1.0)]
     pub linger_ms: f64,
@@ -111,6 +120,10 @@ pub enum Scenario {
     ReplicatedPaced,
     /// Such a cluster with few and with many partitions; not run by default.
     ManyPartitions,
+    /// The time without writes when a leader in such a cluster is killed or stopped; not run by default.
+    FailOver,
+    /// A restart of such a cluster with very many partitions, and kill -9 of its controller; not run by default.
+    LargeCluster,
 }
 
 /// The participants.
@@ -128,7 +141,7 @@ pub enum Side {
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Scenario; 12] = [
+    pub const ALL: [Scenario; 14] = [
         Scenario::Startup,
         Scenario::ProduceMax,
         Scenario::Consume,
@@ -141,6 +154,8 @@ impl Scenario {
         Scenario::ReplicatedMax,
         Scenario::ReplicatedPaced,
         Scenario::ManyPartitions,
+        Scenario::FailOver,
+        Scenario::LargeCluster,
     ];
 
     /// The scenarios that send load to a running broker.
@@ -152,7 +167,7 @@ impl Scenario {
         Scenario::OpenLoop,
     ];
 
-    /// Whether it needs a cluster of several brokers.
+    /// Whether it is a load for a cluster of several brokers.
     pub fn is_replicated(self) -> bool {
         matches!(
             self,
@@ -175,6 +190,8 @@ impl Scenario {
             Scenario::ReplicatedMax => "replicated-max",
             Scenario::ReplicatedPaced => "replicated-paced",
             Scenario::ManyPartitions => "many-partitions",
+            Scenario::FailOver => "fail-over",
+            Scenario::LargeCluster => "large-cluster",
         }
     }
 }
@@ -206,6 +223,8 @@ impl Options {
                     | Scenario::ReplicatedMax
                     | Scenario::ReplicatedPaced
                     | Scenario::ManyPartitions
+                    | Scenario::FailOver
+                    | Scenario::LargeCluster
             ),
             false => self.scenarios.contains(&scenario),
         }
@@ -218,6 +237,11 @@ impl Options {
             false => self.sides.contains(side),
         };
         Side::ALL.into_iter().filter(asked_for)
+    }
+
+    /// The selected participants without the bare loops.
+    pub fn broker_sides(&self) -> impl Iterator<Item = Side> {
+        self.sides().filter(|side| *side != Side::Floor)
     }
 
     /// The broker of a participant; `None` for the bare loops.

@@ -1,27 +1,16 @@
-//! Clusters of three brokers in which each has a replica of every partition.
-//!
-//! chiplog joins clusters whose controller is a Kafka broker. Each cluster, also that of Kafka, therefore has
-//! one more Kafka broker, which is the controller and has no partitions. Its cost is not counted.
+//! Loads for clusters of three brokers in which each has a replica of every partition.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use benches::Error;
 use benches::clock::Nanos;
-use benches::cluster::{Cluster, NewTopic};
 use benches::process_cost::ProcessCost;
 use benches::produce;
-use protocol::error::ErrorCode;
 
-use crate::broker::{Broker, BrokerType, Member, ZooKeeper};
+use crate::broker::Broker;
 use crate::loads::{Figures, PARTITIONS};
+use crate::members::{BROKERS, Leaders, Members};
 use crate::options::{Options, Side};
-
-/// The ids of the brokers that are measured.
-const BROKERS: [i32; 3] = [1, 2, 3];
-const CONTROLLER: i32 = 4;
-/// The timeout for the controller to know all brokers.
-const COMPLETE_WITHIN: Nanos = Nanos(60_000_000_000);
-const ASK_AGAIN_AFTER: Nanos = Nanos(100_000_000);
 
 /// The partitions of the topic that the many-partitions scenario writes to.
 const FEW_PARTITIONS: u32 = 10;
@@ -32,53 +21,23 @@ const IDLE: Nanos = Nanos(5_000_000_000);
 /// Records per second while latencies are measured.
 const CALM_RATE: u64 = 200;
 
-/// Which broker leads the partitions of a topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Leaders {
-    InTurn,
-    First,
-}
-
 /// A running cluster.
 pub struct ReplicatedCluster {
-    // Dropped in this order.
-    brokers: Vec<Broker>,
-    controller: Broker,
-    zookeeper: ZooKeeper,
-    dir: PathBuf,
+    members: Members,
 }
 
 impl ReplicatedCluster {
     /// Starts the cluster of a side, with its data in `dir`.
     pub fn start(side: Side, options: &Options, dir: &Path) -> Result<ReplicatedCluster, Error> {
-        let placement = options.server_placement();
-        let dir = dir.join(format!("{}-cluster", side.name()));
-        let kafka = options.make(Side::Kafka)?.expect("Kafka has a broker");
-        let make = options.make(side)?.expect("a side with brokers");
-        let zookeeper = ZooKeeper::start(&kafka, &dir.join("zookeeper"))?;
-        let start = |make: &BrokerType, id: i32| {
-            let member = Member {
-                id,
-                zookeeper: zookeeper.address(),
-                is_controller: id == CONTROLLER,
-            };
-            Broker::start_member(make, &member, &dir.join(id.to_string()), placement)
-        };
-        let controller = start(&kafka, CONTROLLER)?;
-        let brokers = BROKERS.map(|id| start(&make, id)).into_iter();
-        Ok(ReplicatedCluster {
-            brokers: brokers.collect::<Result<_, Error>>()?,
-            controller,
-            zookeeper,
-            dir,
-        })
+        let members = Members::start(side, options, dir, "")?;
+        Ok(ReplicatedCluster { members })
     }
 
     /// Produces to a new topic, and deletes it.
     pub fn produce(&self, topic: &str, load: produce::Options) -> Result<produce::Report, Error> {
-        self.create(topic, PARTITIONS, Leaders::InTurn)?;
+        self.members.create(topic, PARTITIONS, Leaders::InTurn)?;
         let report = self.produce_to(topic, load)?;
-        self.delete(topic)?;
+        self.members.delete(topic)?;
         Ok(report)
     }
 
@@ -90,12 +49,13 @@ impl ReplicatedCluster {
         runs: usize,
         load: &produce::Options,
     ) -> Result<Vec<Figures>, Error> {
+        let leaders = Leaders::Only(BROKERS[0]);
         let calm = produce::Options {
             one_record_in_flight: true,
             rate: Some(CALM_RATE),
             ..load.clone()
         };
-        self.create("few", FEW_PARTITIONS, Leaders::First)?;
+        self.members.create("few", FEW_PARTITIONS, leaders)?;
         SETTLE.pause();
         let few = [
             "few partitions: leader's idle CPU, %",
@@ -107,7 +67,8 @@ impl ReplicatedCluster {
         for _ in 0..runs {
             all.push(self.calm_figures(few, &calm)?);
         }
-        self.create("many", partitions - FEW_PARTITIONS, Leaders::First)?;
+        self.members
+            .create("many", partitions - FEW_PARTITIONS, leaders)?;
         SETTLE.pause();
         let many = [
             "many partitions: leader's idle CPU, %",
@@ -118,8 +79,8 @@ impl ReplicatedCluster {
         for figures in &mut all {
             figures.extend(self.calm_figures(many, &calm)?);
         }
-        self.delete("few")?;
-        self.delete("many")?;
+        self.members.delete("few")?;
+        self.members.delete("many")?;
         Ok(all)
     }
 
@@ -129,7 +90,11 @@ impl ReplicatedCluster {
         load: &produce::Options,
     ) -> Result<Figures, Error> {
         let costs = || {
-            let costs = self.brokers.iter().map(|it| ProcessCost::of(it.pid()));
+            let costs = self
+                .members
+                .brokers
+                .iter()
+                .map(|it| ProcessCost::of(it.pid()));
             let costs: Result<Vec<_>, _> = costs.collect();
             costs.map_err(Error::io("reading a broker's cost"))
         };
@@ -152,75 +117,16 @@ impl ReplicatedCluster {
 
     fn produce_to(&self, topic: &str, load: produce::Options) -> Result<produce::Report, Error> {
         produce::run(produce::Options {
-            bootstrap_server: self.brokers[0].address().to_string(),
-            broker_pid: self.brokers.iter().map(Broker::pid).collect(),
+            bootstrap_server: self.members.brokers[0].address().to_string(),
+            broker_pid: self.members.brokers.iter().map(Broker::pid).collect(),
             topic: topic.to_owned(),
             verify_offsets: true,
             ..load
         })
     }
 
-    /// Creates a topic as soon as the controller knows all brokers.
-    fn create(&self, name: &str, partitions: u32, leaders: Leaders) -> Result<(), Error> {
-        let replicas = |partition: u32| {
-            let mut brokers = BROKERS.to_vec();
-            if leaders == Leaders::InTurn {
-                brokers.rotate_left(partition as usize % BROKERS.len());
-            }
-            brokers
-        };
-        let topic = NewTopic {
-            name: name.to_owned(),
-            partitions,
-            replication_factor: BROKERS.len() as i16,
-            replicas: (0..partitions).map(replicas).collect(),
-            settings: Vec::new(),
-        };
-        let begun = Nanos::now();
-        loop {
-            match self.connect_to_controller()?.create_topic(&topic) {
-                Err(Error::Refused { code, .. })
-                    if is_incomplete(code) && Nanos::now().since(begun) < COMPLETE_WITHIN =>
-                {
-                    ASK_AGAIN_AFTER.pause();
-                }
-                Err(error) => return Err(error),
-                Ok(()) => break,
-            }
-        }
-        self.brokers
-            .iter()
-            .try_for_each(|broker| Cluster::connect_to(broker.address())?.topic(name).map(drop))
-    }
-
-    fn delete(&self, topic: &str) -> Result<(), Error> {
-        self.connect_to_controller()?.delete_topic(topic)?;
-        let mut brokers = self.brokers.iter();
-        brokers.try_for_each(|broker| broker.wait_for_removal(topic))
-    }
-
-    fn connect_to_controller(&self) -> Result<Cluster, Error> {
-        Cluster::connect_to(self.controller.address())
-    }
-
     /// Stops the cluster and deletes its data.
     pub fn remove(self) -> Result<(), Error> {
-        let ReplicatedCluster {
-            brokers,
-            controller,
-            zookeeper,
-            dir,
-        } = self;
-        drop((brokers, controller, zookeeper));
-        let removing = || format!("removing {}", dir.display());
-        std::fs::remove_dir_all(&dir).map_err(Error::io(removing()))
+        self.members.remove()
     }
-}
-
-/// Whether the controller may accept a topic once it knows all brokers.
-fn is_incomplete(code: i16) -> bool {
-    matches!(
-        ErrorCode::from_code(code),
-        Some(ErrorCode::InvalidReplicaAssignment | ErrorCode::NotController)
-    )
 }

@@ -13,6 +13,7 @@ use crate::broker::{Broker, BrokerType};
 use crate::child;
 use crate::cleaning;
 use crate::contestant::Contestant;
+use crate::fail_over;
 use crate::kernel_events::Counter;
 use crate::loads::{self, Figures, FlushLoad};
 use crate::machine::Machine;
@@ -101,8 +102,13 @@ impl Contest<'_> {
             self.startup()?;
         }
         self.replicated()?;
-        let starts_brokers =
-            |&scenario: &Scenario| scenario != Scenario::Startup && !scenario.is_replicated();
+        self.fail_over()?;
+        let measured = [
+            Scenario::Startup,
+            Scenario::FailOver,
+            Scenario::LargeCluster,
+        ];
+        let starts_brokers = |it: &Scenario| !measured.contains(it) && !it.is_replicated();
         if !Scenario::ALL
             .into_iter()
             .filter(starts_brokers)
@@ -153,8 +159,7 @@ impl Contest<'_> {
         }
         let options = self.options;
         let clusters: Vec<(Side, ReplicatedCluster)> = options
-            .sides()
-            .filter(|side| *side != Side::Floor)
+            .broker_sides()
             .map(|side| {
                 let cluster = ReplicatedCluster::start(side, options, &self.dir);
                 cluster.map(|cluster| (side, cluster))
@@ -199,6 +204,26 @@ impl Contest<'_> {
         }
         let mut clusters = clusters.into_iter();
         clusters.try_for_each(|(_, cluster)| cluster.remove())
+    }
+
+    /// Compares clusters whose brokers end.
+    fn fail_over(&mut self) -> Result<(), Error> {
+        let (options, dir) = (self.options, self.dir.clone());
+        if options.wants(Scenario::FailOver) {
+            fail_over::of_leaders(options, &dir, |side, run, figures| {
+                self.keep(Scenario::FailOver, side, run, figures);
+            })?;
+        }
+        if options.wants(Scenario::LargeCluster) {
+            for run in 0..options.runs {
+                for side in options.broker_sides() {
+                    rustix::fs::sync();
+                    let figures = fail_over::of_large_cluster(side, options, &dir)?;
+                    self.keep(Scenario::LargeCluster, side, run, figures);
+                }
+            }
+        }
+        Ok(())
     }
 
     /// The sum of the bare loops for three replicas: each is received and written, and two are sent.

@@ -1,0 +1,145 @@
+//! Requests for a cluster whose leaders change: its current state, elections, and writes that may be refused.
+
+use protocol::api::ApiKey;
+use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
+use protocol::messages::elect_leaders::{ElectLeadersRequest, ElectLeadersResponse};
+use protocol::messages::metadata::{MetadataRequest, MetadataResponse};
+use protocol::messages::produce::{
+    PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
+};
+use protocol::wire::Records;
+
+use super::{ANSWER_WITHIN, Cluster};
+use crate::Error;
+
+/// A topic's name and the index of a partition.
+pub type PartitionName = (String, i32);
+
+/// What a broker knows about the brokers of its cluster.
+#[derive(Clone, Debug)]
+pub struct Membership {
+    /// The ids of the brokers that are alive.
+    pub brokers: Vec<i32>,
+    /// The id of the controller, or -1.
+    pub controller: i32,
+}
+
+/// What a broker knows about a partition.
+#[derive(Clone, Debug)]
+pub struct Leadership {
+    /// The partition.
+    pub partition: PartitionName,
+    /// The id of the leader, or -1.
+    pub leader: i32,
+    /// Whether the first replica leads.
+    pub is_preferred: bool,
+    /// Whether all replicas are in sync.
+    pub is_in_sync: bool,
+}
+
+impl Cluster {
+    /// The brokers and the controller.
+    pub fn membership(&mut self) -> Result<Membership, Error> {
+        let request = MetadataRequest {
+            topics: Some(Vec::new()),
+            ..MetadataRequest::default()
+        };
+        let response = self.metadata(&request)?;
+        Ok(Membership {
+            brokers: response.brokers.iter().map(|it| it.node_id).collect(),
+            controller: response.controller_id,
+        })
+    }
+
+    /// The partitions of all topics.
+    pub fn leaderships(&mut self) -> Result<Vec<Leadership>, Error> {
+        let request = MetadataRequest {
+            topics: None,
+            ..MetadataRequest::default()
+        };
+        let mut all = Vec::new();
+        for topic in self.metadata(&request)?.topics {
+            let name = topic.name.unwrap_or_default();
+            all.extend(topic.partitions.iter().map(|it| Leadership {
+                partition: (name.to_string(), it.partition_index),
+                leader: it.leader_id,
+                is_preferred: it.replica_nodes.first() == Some(&it.leader_id),
+                is_in_sync: it.isr_nodes.len() == it.replica_nodes.len(),
+            }));
+        }
+        Ok(all)
+    }
+
+    /// Asks the controller to elect the preferred leader of each partition where that is possible.
+    pub fn elect_preferred_leaders(&mut self) -> Result<(), Error> {
+        const PREFERRED: i8 = 0;
+        let request = ElectLeadersRequest {
+            election_type: PREFERRED,
+            topic_partitions: None,
+            timeout_ms: ANSWER_WITHIN.as_millis() as i32,
+        };
+        let key = ApiKey::ElectLeaders;
+        let version = self.version_of(key, 1, 2)?;
+        let frame = self.ask(key, version, |out| request.encode(out, version))?;
+        let response = self.read(&frame, key, version, |decoder| {
+            ElectLeadersResponse::decode(decoder, version)
+        })?;
+        Error::refused(|| "electing leaders".to_owned(), response.error_code)
+    }
+
+    /// Writes a record of 100 bytes to each of the sorted partitions with acks=all, in one request. Returns the
+    /// partitions that acknowledged it.
+    pub fn write_once(
+        &mut self,
+        partitions: &[&PartitionName],
+    ) -> Result<Vec<PartitionName>, Error> {
+        let mut batch = BatchBuilder::new(BatchOptions::default());
+        batch.append(&NewRecord {
+            value: Some(&[0; 100]),
+            ..NewRecord::default()
+        });
+        let batch = batch.finish();
+        let data = |(_, index): &&PartitionName| PartitionProduceData {
+            index: *index,
+            records: Some(Records::Bytes(batch.as_slice().into())),
+        };
+        let topics = partitions.chunk_by(|one, other| one.0 == other.0);
+        let topics = topics.map(|partitions| TopicProduceData {
+            name: partitions[0].0.as_str().into(),
+            partition_data: partitions.iter().map(data).collect(),
+        });
+        let request = ProduceRequest {
+            acks: -1,
+            timeout_ms: ANSWER_WITHIN.as_millis() as i32,
+            topic_data: topics.collect(),
+            ..ProduceRequest::default()
+        };
+        let key = ApiKey::Produce;
+        let version = self.version_of(key, 3, 9)?;
+        let frame = self.ask(key, version, |out| request.encode(out, version))?;
+        let response = self.read(&frame, key, version, |decoder| {
+            ProduceResponse::decode(decoder, version)
+        })?;
+        let mut acknowledged = Vec::new();
+        for topic in &response.responses {
+            let written = topic
+                .partition_responses
+                .iter()
+                .filter(|it| it.error_code == 0);
+            acknowledged.extend(written.map(|it| (topic.name.to_string(), it.index)));
+        }
+        Ok(acknowledged)
+    }
+
+    pub(super) fn metadata(
+        &mut self,
+        request: &MetadataRequest<'_>,
+    ) -> Result<MetadataResponse<'static>, Error> {
+        let key = ApiKey::Metadata;
+        let version = self.version_of(key, 1, 12)?;
+        let frame = self.ask(key, version, |out| request.encode(out, version))?;
+        self.read(&frame, key, version, |decoder| {
+            MetadataResponse::decode(decoder, version).map(MetadataResponse::into_owned)
+        })
+    }
+}

@@ -1,0 +1,125 @@
+//! A ZooKeeper server from Kafka's jars, and a watch that reports when a broker's session ends.
+
+use std::fs;
+use std::io::{self, Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::path::Path;
+use std::time::Duration;
+
+use benches::Error;
+use benches::clock::Nanos;
+
+use crate::broker::{BrokerType, free_address, java, write_logging};
+use crate::child::{Placement, Process};
+
+/// Sessions expire at multiples of this time.
+const TICK_MS: u32 = 100;
+/// The timeout of a watch's own session, which sends no pings. It is longer than that of any broker.
+const WATCH_TIMEOUT_MS: u32 = 120_000;
+const LOOK_AGAIN_AFTER: Nanos = Nanos(50_000_000);
+
+/// A running server.
+pub struct ZooKeeper {
+    _process: Process,
+    address: SocketAddr,
+}
+
+/// A session that watches the registration of a broker.
+pub struct RegistrationWatch(TcpStream);
+
+impl ZooKeeper {
+    /// Starts a server with its data in `dir`, and waits until it accepts connections.
+    pub fn start(kafka: &BrokerType, dir: &Path) -> Result<ZooKeeper, Error> {
+        let BrokerType::Kafka { libs, .. } = kafka else {
+            unreachable!("ZooKeeper is started from Kafka's jars");
+        };
+        fs::create_dir_all(dir).map_err(Error::io(format!("creating {}", dir.display())))?;
+        let address = free_address()?;
+        let settings = format!(
+            "clientPortAddress={}\nclientPort={}\ndataDir={}\n\
+             tickTime={TICK_MS}\nmaxSessionTimeout={WATCH_TIMEOUT_MS}\n",
+            address.ip(),
+            address.port(),
+            dir.display()
+        );
+        let config = dir.join("zoo.cfg");
+        fs::write(&config, settings).map_err(Error::io("writing ZooKeeper's settings"))?;
+        let mut command = java(libs, &write_logging(dir)?);
+        command
+            .args(["-Xmx512M", "-Dzookeeper.admin.enableServer=false"])
+            .arg("org.apache.zookeeper.server.ZooKeeperServerMain")
+            .arg(config);
+        let output = dir.join("output.log");
+        let mut process = Process::start("ZooKeeper", &mut command, &output, Placement::Free)?;
+        while TcpStream::connect(address).is_err() {
+            process.require_alive()?;
+            LOOK_AGAIN_AFTER.pause();
+        }
+        Ok(ZooKeeper {
+            _process: process,
+            address,
+        })
+    }
+
+    /// The address for brokers.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Watches the znode of a registered broker, as the controller does.
+    pub fn watch(&self, broker: i32) -> Result<RegistrationWatch, Error> {
+        let path = format!("/brokers/ids/{broker}");
+        RegistrationWatch::set(self.address, &path).map_err(Error::io(format!("watching {path}")))
+    }
+}
+
+impl RegistrationWatch {
+    /// The positions of fields in ZooKeeper's frames, after a request's id and a transaction's id.
+    const ERROR_AT: usize = 12;
+    const EVENT_AT: usize = 16;
+
+    fn set(address: SocketAddr, path: &str) -> io::Result<RegistrationWatch> {
+        const EXISTS: u32 = 3;
+        let stream = TcpStream::connect(address)?;
+        stream.set_read_timeout(Some(Duration::from_millis(WATCH_TIMEOUT_MS.into())))?;
+        let mut watch = RegistrationWatch(stream);
+        // Version and last transaction; timeout; no session, no password, not read-only.
+        watch.send(&[&[0; 12], &WATCH_TIMEOUT_MS.to_be_bytes(), &[0; 13]])?;
+        watch.receive()?;
+        // The request's id, its type and the path; with a watch.
+        let head = [1, EXISTS, path.len() as u32].map(u32::to_be_bytes);
+        watch.send(&[head.as_flattened(), path.as_bytes(), &[1]])?;
+        watch.expect_field(Self::ERROR_AT, 0)?;
+        Ok(watch)
+    }
+
+    /// Waits until the znode is deleted, and returns that time.
+    pub fn wait_for_deletion(mut self) -> Result<Nanos, Error> {
+        const NODE_DELETED: u32 = 2;
+        let deleted = self.expect_field(Self::EVENT_AT, NODE_DELETED);
+        deleted.map_err(Error::io("waiting for the end of a broker's session"))?;
+        Ok(Nanos::now())
+    }
+
+    fn send(&mut self, fields: &[&[u8]]) -> io::Result<()> {
+        let body = fields.concat();
+        self.0
+            .write_all(&[&(body.len() as u32).to_be_bytes(), &body[..]].concat())
+    }
+
+    fn expect_field(&mut self, at: usize, value: u32) -> io::Result<()> {
+        let frame = self.receive()?;
+        match frame.get(at..at + 4) == Some(&value.to_be_bytes()) {
+            true => Ok(()),
+            false => Err(io::Error::other(format!("ZooKeeper sent {frame:02x?}"))),
+        }
+    }
+
+    fn receive(&mut self) -> io::Result<Vec<u8>> {
+        let mut length = [0; 4];
+        self.0.read_exact(&mut length)?;
+        let mut frame = vec![0; u32::from_be_bytes(length) as usize];
+        self.0.read_exact(&mut frame)?;
+        Ok(frame)
+    }
+}
