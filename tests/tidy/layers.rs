@@ -43,12 +43,14 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("tests", &[]),
     // These tests call the engine's compaction directly.
     ("tests/cleaner", &["protocol", "engine", "tests"]),
+    ("tests/chaos", &["tests"]),
     ("tests/clients", &["tests"]),
     ("tests/cluster", &["tests"]),
     ("tests/crowd", &["tests"]),
     // Kafka's znodes are compared with what this code writes.
     ("tests/znodes", &["protocol", "controller", "tests"]),
-    ("xtask", &[]),
+    // Only its tests do.
+    ("xtask", &["tests"]),
 ];
 
 /// Crates inside the folder of another crate. They may depend on that crate and on its

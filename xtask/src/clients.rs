@@ -1,34 +1,31 @@
-//! `cargo xtask clients [NAME] [--long]`: tests with other clients, which need too many tools for
-//! `check`.
+//! `cargo xtask clients`: tests with other clients, which need too many tools for `check`.
 //!
 //! The clients are downloaded from their package registries to target/clients, once for each
 //! version that tests/clients selects. NAME selects the tests whose names contain it.
 
 mod fetch;
 
+use std::ffi::OsString;
 use std::process::Command;
 
 use crate::peers;
-use crate::step::{Failure, cargo, succeed, timed};
+use crate::step::{Failure, Profile, chiplog_command, succeed, timed};
+
+const USAGE: &str = "usage: cargo xtask clients [NAME] [--long] [--cluster]";
 
 /// The duration of the crowded group's long run.
 const CROWD_SECONDS_LONG: &str = "300";
 
-/// The duration of the crowded group's run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Crowd {
-    Short,
-    Long,
-}
-
 /// Downloads and builds the clients, and runs their tests one by one.
 pub fn run(arguments: &[&str]) -> Result<(), Failure> {
-    let (names, crowd) = match arguments {
-        [names @ .., "--long"] => (names, Crowd::Long),
-        names => (names, Crowd::Short),
-    };
-    if names.len() > 1 || names.iter().any(|name| name.starts_with('-')) {
-        return Err(Failure::new("usage: cargo xtask clients [NAME] [--long]"));
+    let (mut name, mut settings) = (None, Vec::<(&str, OsString)>::new());
+    for argument in arguments {
+        match *argument {
+            "--long" => settings.push(("CHIPLOG_CROWD_SECONDS", CROWD_SECONDS_LONG.into())),
+            "--cluster" => settings.push(("CHIPLOG_TEST_CLUSTER", "1".into())),
+            word if name.is_none() && !word.starts_with('-') => name = Some(word),
+            _ => return Err(Failure::new(USAGE)),
+        }
     }
     timed("Kafka's jars", "cargo xtask peers", peers::run)?;
     let fetch =
@@ -41,29 +38,25 @@ pub fn run(arguments: &[&str]) -> Result<(), Failure> {
     fetch("a real text", fetch::text)?;
     let again = format!("cargo xtask clients {}", arguments.join(" "));
     timed("build of the chiplog command", &again, || {
-        cargo(&["build", "--package", "chiplog", "--locked"])
+        settings.push(("CHIPLOG_COMMAND", chiplog_command(Profile::Debug)?.into()));
+        Ok(())
     })?;
     timed("clients", &again, || {
-        test("chiplog-client-tests", names, &[])
+        test("chiplog-client-tests", name, &settings)
     })?;
-    let seconds = ("CHIPLOG_CROWD_SECONDS", CROWD_SECONDS_LONG);
-    let settings = match crowd {
-        Crowd::Short => &[][..],
-        Crowd::Long => &[seconds],
-    };
     timed("a crowded group", &again, || {
-        test("chiplog-crowd-tests", names, settings)
+        test("chiplog-crowd-tests", name, &settings)
     })
 }
 
 /// Runs tests one by one, because most of them start several programs.
-fn test(package: &str, names: &[&str], settings: &[(&str, &str)]) -> Result<(), Failure> {
+fn test(package: &str, name: Option<&str>, settings: &[(&str, OsString)]) -> Result<(), Failure> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
     command
         .args(["test", "--locked", "--package", package, "--"])
-        .args(names)
+        .args(name)
         .arg("--test-threads=1")
-        .envs(settings.iter().copied());
+        .envs(settings.iter().cloned());
     succeed(&mut command)
 }

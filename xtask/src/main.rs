@@ -4,8 +4,10 @@
 //! terminal.
 
 mod bench_engine;
+mod chaos;
 mod check;
 mod clients;
+mod cluster;
 mod data;
 mod fuzz;
 mod gen_messages;
@@ -23,10 +25,14 @@ usage: cargo xtask <chore>
   check [--quick]
                  format, lints, documentation of public items, build, every test; --quick leaves out
                  what needs Java, a download or a running node
-  clients [NAME] [--long]
+  clients [NAME] [--long] [--cluster]
                  run clients of other languages, Kafka Streams and Kafka Connect against a node
                  (needs Java, Maven, Python, pip, Node and Go); --long for five minutes of a group
-                 whose members come and go
+                 whose members come and go; --cluster against three brokers with three replicas
+  cluster up [--brokers 3] [--kafka 0] | status | kill N | stop N | start N | pause N | resume N | down
+                 a ZooKeeper and brokers on this machine, from localhost:9092 on (needs Java and Maven)
+  chaos [--seed S] [--minutes M]
+                 check what clients of three brokers observe during random faults; --help for more
   peers          bring Apache Kafka's jars into target/peers (needs Java and Maven)
   data           bring the real data set of the tests into target/data (needs Python and pip)
   gen-messages [--check] [--jars DIRECTORY]
@@ -52,6 +58,8 @@ fn run(arguments: &[String]) -> Result<(), Failure> {
         ["check"] => check::run(),
         ["check", "--quick"] => check::run_quick(),
         ["clients", arguments @ ..] => clients::run(arguments),
+        ["cluster", arguments @ ..] => cluster::run(arguments),
+        ["chaos", arguments @ ..] => chaos::run(arguments),
         ["peers"] => peers::run(),
         ["data"] => data::run(),
         ["gen-messages"] => gen_messages::run(Purpose::Write, None),

@@ -17,6 +17,11 @@ impl Failure {
     pub fn new(why: impl Into<String>) -> Failure {
         Failure(why.into())
     }
+
+    /// Converts the error of an operation on `path`.
+    pub fn at(path: &Path) -> impl FnOnce(std::io::Error) -> Failure {
+        move |error| Failure(format!("{}: {error}", path.display()))
+    }
 }
 
 impl fmt::Display for Failure {
@@ -50,6 +55,27 @@ pub fn timed(
 pub fn cargo(arguments: &[&str]) -> Result<(), Failure> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     succeed(Command::new(cargo).args(arguments))
+}
+
+/// A profile of Cargo.
+#[derive(Clone, Copy, Debug)]
+pub enum Profile {
+    Debug,
+    Release,
+}
+
+/// The absolute path of `CHIPLOG_COMMAND`. Without that variable the command is built.
+pub fn chiplog_command(profile: Profile) -> Result<PathBuf, Failure> {
+    if let Some(command) = std::env::var_os("CHIPLOG_COMMAND") {
+        return std::fs::canonicalize(&command)
+            .map_err(|error| Failure(format!("CHIPLOG_COMMAND={}: {error}", command.display())));
+    }
+    let (option, path) = match profile {
+        Profile::Debug => ("--profile=dev", "debug/chiplog"),
+        Profile::Release => ("--release", "release/chiplog"),
+    };
+    cargo(&["build", option, "--package", "chiplog", "--locked"])?;
+    Ok(target_directory().join(path))
 }
 
 /// Runs `command` in the workspace's root; a non-zero exit status is a failure.

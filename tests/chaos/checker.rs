@@ -1,0 +1,327 @@
+//! Finds anomalies in a history, by the rules of Jepsen's workload for Kafka. Its search for cycles between
+//! transactions does not apply: the transactions here only write.
+//!
+//! A record with an unknown outcome may exist or not; once a consumer has returned it, it must stay. Offsets
+//! may have gaps, which markers and aborted records leave.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::history::{GroupEvent, History, Outcome, Read, Record};
+
+/// A broken rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// A record that was acknowledged or read is missing at the end.
+    Lost,
+    /// A record has two offsets.
+    Duplicated,
+    /// An offset has two records.
+    InconsistentOffset,
+    /// A writer's records are not in the order in which it sent them.
+    Reordered,
+    /// A consumer returned a record of an aborted transaction.
+    AbortedRead,
+    /// A consumer returned a record that was never sent.
+    NeverSent,
+    /// Some records of a transaction exist at the end, and others do not.
+    TornTransaction,
+    /// A consumer returned an offset that is not above the previous one.
+    ReadWentBack,
+    /// A consumer left out a record that exists at the end.
+    ReadSkipped,
+    /// A group's committed offset is not the last acknowledged one, nor one with an unknown outcome.
+    CommitWentBack,
+}
+
+/// A broken rule with the observations that show it.
+pub struct Anomaly {
+    pub kind: Kind,
+    pub evidence: String,
+}
+
+/// Returns all anomalies.
+pub fn check(history: &History) -> Vec<Anomaly> {
+    let mut checker = Checker {
+        history,
+        remaining: history.final_reads.iter().map(|it| it.record).collect(),
+        anomalies: Vec::new(),
+    };
+    checker.check_outcomes();
+    checker.check_offsets();
+    checker.check_transactions();
+    for (reader, reads) in &history.reads {
+        checker.check_reader(reader, reads);
+    }
+    checker.check_reader("the final consumer", &history.final_reads);
+    for (group, events) in &history.groups {
+        checker.check_group(group, events);
+    }
+    checker.anomalies
+}
+
+struct Checker<'a> {
+    history: &'a History,
+    /// The records that exist at the end.
+    remaining: BTreeSet<Record>,
+    anomalies: Vec<Anomaly>,
+}
+
+impl Checker<'_> {
+    fn check_outcomes(&mut self) {
+        let history = self.history;
+        let read: BTreeSet<_> = all_reads(history).map(|it| it.record).collect();
+        for record in read.iter().filter(|it| !history.sent.contains_key(it)) {
+            self.report(Kind::NeverSent, record.to_string());
+        }
+        for (record, sent) in &history.sent {
+            match (history.outcome(*record), read.contains(record)) {
+                (Some(Outcome::Aborted), true) => {
+                    self.report(Kind::AbortedRead, record.to_string())
+                }
+                (Some(Outcome::Succeeded), _) | (_, true) if !self.remaining.contains(record) => {
+                    self.report(Kind::Lost, format!("{record}: {sent:?}"));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Compares all offsets that writers and consumers were given.
+    fn check_offsets(&mut self) {
+        let sent = self.history.sent.iter();
+        let acknowledged = sent.filter_map(|(record, sent)| Some((*record, sent.offset?)));
+        let read = all_reads(self.history).map(|it| (it.record, it.offset));
+        // Sorted by partition, writer and number.
+        let placed: BTreeSet<_> = acknowledged.chain(read).collect();
+        let mut by_offset = BTreeMap::new();
+        let mut by_writer = BTreeMap::new();
+        for (record, offset) in placed {
+            let this = Read { record, offset };
+            if let Some(other) = by_offset.insert((record.partition, offset), this) {
+                self.report(Kind::InconsistentOffset, format!("{other}, {this}"));
+            }
+            match by_writer.insert((record.partition, record.writer), this) {
+                Some(before) if before.record == record => {
+                    self.report(Kind::Duplicated, format!("{before} and {offset}"));
+                }
+                Some(before) if before.offset > offset => {
+                    self.report(Kind::Reordered, format!("{before}, {this}"));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn check_transactions(&mut self) {
+        let transaction = |record: &Record| (record.writer, record.number);
+        let mut visible: BTreeSet<_> = self.remaining.iter().map(transaction).collect();
+        visible.retain(|it| self.history.transactions.contains_key(it));
+        for record in self.history.sent.keys() {
+            if visible.contains(&transaction(record)) && !self.remaining.contains(record) {
+                self.report(Kind::TornTransaction, format!("{record} is missing"));
+            }
+        }
+    }
+
+    fn check_reader(&mut self, reader: &str, reads: &[Read]) {
+        let place = |read: &Read| (read.record.partition, read.offset);
+        let existing: BTreeSet<_> = self.history.final_reads.iter().map(place).collect();
+        let mut positions = BTreeMap::new();
+        for read in reads {
+            let (partition, offset) = place(read);
+            let position = positions.insert(partition, offset + 1).unwrap_or(0);
+            let evidence = || format!("{reader} at position {position} read {read}");
+            if offset < position {
+                self.report(Kind::ReadWentBack, evidence());
+            } else if existing
+                .range((partition, position)..place(read))
+                .next()
+                .is_some()
+            {
+                self.report(Kind::ReadSkipped, evidence());
+            }
+        }
+    }
+
+    fn check_group(&mut self, group: &str, events: &[GroupEvent]) {
+        let mut current = None;
+        let mut unknown = BTreeSet::new();
+        for event in events {
+            match *event {
+                GroupEvent::Committed(offset) => current = Some(offset),
+                GroupEvent::CommitUnknown(offset) => drop(unknown.insert(offset)),
+                GroupEvent::Fetched(found) => {
+                    if found != current && !found.is_some_and(|it| unknown.contains(&it)) {
+                        let evidence = format!("{group} fetched {found:?} after {current:?}");
+                        self.report(Kind::CommitWentBack, evidence);
+                    }
+                    current = found;
+                }
+            }
+        }
+    }
+
+    fn report(&mut self, kind: Kind, evidence: String) {
+        self.anomalies.push(Anomaly { kind, evidence });
+    }
+}
+
+fn all_reads(history: &History) -> impl Iterator<Item = &Read> {
+    history.reads.values().flatten().chain(&history.final_reads)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::GroupEvent::{CommitUnknown, Committed, Fetched};
+    use crate::history::Sent;
+
+    fn record(number: u64) -> Record {
+        Record {
+            partition: ("t", 0),
+            writer: "w",
+            number,
+        }
+    }
+
+    /// Reads from pairs of a record's number and its offset.
+    fn reads(pairs: &[(u64, i64)]) -> Vec<Read> {
+        let read = |&(number, offset)| Read {
+            record: record(number),
+            offset,
+        };
+        pairs.iter().map(read).collect()
+    }
+
+    /// Records 0, 1, 2 and so on were acknowledged with these offsets, or not answered.
+    fn history(offsets: &[Option<i64>], final_reads: &[(u64, i64)]) -> History {
+        let sent = |&offset: &Option<i64>| {
+            let outcome = offset.map_or(Outcome::Unknown, |_| Outcome::Succeeded);
+            Sent { outcome, offset }
+        };
+        History {
+            sent: (0..).map(record).zip(offsets.iter().map(sent)).collect(),
+            final_reads: reads(final_reads),
+            ..History::default()
+        }
+    }
+
+    fn with_reads(mut history: History, pairs: &[(u64, i64)]) -> History {
+        history.reads.insert("r", reads(pairs));
+        history
+    }
+
+    fn with_transaction(mut history: History, outcome: Outcome) -> History {
+        history.transactions.insert(("w", 0), outcome);
+        history
+    }
+
+    fn kinds(history: History) -> Vec<Kind> {
+        check(&history).iter().map(|it| it.kind).collect()
+    }
+
+    #[test]
+    fn gaps_and_unknown_outcomes_are_allowed() {
+        let log = [(0, 1), (2, 2), (3, 7)];
+        let history = history(&[Some(1), None, None, Some(7)], &log);
+        assert_eq!(kinds(with_reads(history, &log)), []);
+    }
+
+    #[test]
+    fn lost_records_are_found() {
+        assert_eq!(kinds(history(&[Some(0), Some(1)], &[(0, 0)])), [Kind::Lost]);
+        assert_eq!(kinds(history(&[Some(0), Some(1)], &[(1, 1)])), [Kind::Lost]);
+        let only_read = with_reads(history(&[None], &[]), &[(0, 0)]);
+        assert_eq!(kinds(only_read), [Kind::Lost]);
+    }
+
+    #[test]
+    fn only_committed_transactions_can_be_lost() {
+        let found = |outcome| kinds(with_transaction(history(&[Some(0)], &[]), outcome));
+        assert_eq!(found(Outcome::Succeeded), [Kind::Lost]);
+        assert_eq!(found(Outcome::Aborted), []);
+        assert_eq!(found(Outcome::Unknown), []);
+    }
+
+    #[test]
+    fn duplicates_are_found() {
+        assert_eq!(
+            kinds(history(&[None], &[(0, 0), (0, 1)])),
+            [Kind::Duplicated]
+        );
+        assert_eq!(kinds(history(&[Some(0)], &[(0, 1)])), [Kind::Duplicated]);
+    }
+
+    #[test]
+    fn replaced_records_are_found() {
+        let found = kinds(history(&[Some(0), Some(0)], &[(1, 0)]));
+        assert_eq!(found, [Kind::Lost, Kind::InconsistentOffset]);
+    }
+
+    #[test]
+    fn reordered_records_are_found() {
+        assert_eq!(
+            kinds(history(&[None, None], &[(1, 0), (0, 1)])),
+            [Kind::Reordered]
+        );
+    }
+
+    #[test]
+    fn aborted_reads_are_found() {
+        let aborted = |log| with_transaction(history(&[Some(0)], log), Outcome::Aborted);
+        assert_eq!(kinds(aborted(&[(0, 0)])), [Kind::AbortedRead]);
+        assert_eq!(
+            kinds(with_reads(aborted(&[]), &[(0, 0)])),
+            [Kind::AbortedRead]
+        );
+    }
+
+    #[test]
+    fn records_that_were_never_sent_are_found() {
+        assert_eq!(kinds(history(&[], &[(0, 0)])), [Kind::NeverSent]);
+    }
+
+    #[test]
+    fn torn_transactions_are_found() {
+        let mut history = history(&[None], &[(0, 0)]);
+        let other = Record {
+            partition: ("t", 1),
+            ..record(0)
+        };
+        history.sent.insert(other, history.sent[&record(0)]);
+        assert_eq!(kinds(history.clone()), []);
+        assert_eq!(
+            kinds(with_transaction(history, Outcome::Unknown)),
+            [Kind::TornTransaction]
+        );
+    }
+
+    #[test]
+    fn reads_that_go_back_or_skip_are_found() {
+        let found = |pairs| {
+            kinds(with_reads(
+                history(&[None; 3], &[(0, 0), (1, 1), (2, 2)]),
+                pairs,
+            ))
+        };
+        assert_eq!(found(&[(0, 0), (1, 1), (1, 1)]), [Kind::ReadWentBack]);
+        assert_eq!(found(&[(0, 0), (2, 2)]), [Kind::ReadSkipped]);
+        assert_eq!(found(&[(1, 1), (2, 2)]), [Kind::ReadSkipped]);
+    }
+
+    #[test]
+    fn commits_that_go_back_are_found() {
+        let found = |fetched: &[Option<i64>]| {
+            let mut events = vec![Fetched(None), Committed(1), Committed(2), CommitUnknown(3)];
+            events.extend(fetched.iter().copied().map(Fetched));
+            kinds(History {
+                groups: [("g", events)].into(),
+                ..History::default()
+            })
+        };
+        assert_eq!(found(&[Some(2), Some(3)]), []);
+        assert_eq!(found(&[Some(1)]), [Kind::CommitWentBack]);
+        assert_eq!(found(&[None]), [Kind::CommitWentBack]);
+        assert_eq!(found(&[Some(3), Some(2)]), [Kind::CommitWentBack]);
+    }
+}

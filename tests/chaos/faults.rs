@@ -1,0 +1,111 @@
+//! Applies a fault, checks that it has its effect and that the cluster is available where it must be, and
+//! repairs it.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use chiplog_tests::state::{SOON, reach_in_steps};
+use rustix::process::Signal;
+
+use crate::cluster::{Cluster, POLL, SESSION_TIMEOUT};
+use crate::network::{Cut, Dropped, Host};
+use crate::progress::Progress;
+use crate::schedule::{Fault, Restart};
+
+/// A partition between two brokers lasts long enough for leaders to give up on a follower.
+const PARTITION_TIME: Duration = SESSION_TIMEOUT.saturating_mul(2);
+/// The longest time without an acknowledgement while ZooKeeper is down. It allows for a busy machine.
+const OUTAGE_GAP_MAX: Duration = Duration::from_secs(10);
+
+/// Returns when the fault is repaired. The cluster may still be recovering.
+pub fn apply(fault: Fault, cluster: &mut Cluster, progress: &Progress) {
+    match fault {
+        Fault::Kill(id, when) => {
+            cluster.broker_mut(id).kill();
+            restart(id, when, cluster, progress);
+        }
+        Fault::Stop(id, when) => {
+            cluster.broker_mut(id).stop();
+            restart(id, when, cluster, progress);
+        }
+        Fault::Pause(id) => {
+            cluster.broker_mut(id).signal(Signal::STOP);
+            wait_for_fail_over(id, cluster, progress);
+            cluster.broker_mut(id).signal(Signal::CONT);
+        }
+        Fault::Isolate(id) => {
+            let others = Host::Broker(id).others().into_iter();
+            let cuts: Vec<_> = others
+                .flat_map(|it| both_ways(Host::Broker(id), it))
+                .collect();
+            let during = || wait_for_fail_over(id, cluster, progress);
+            cluster.network.with_cuts(&cuts, during);
+        }
+        Fault::TwoWay(one, other) => partition(&both_ways(one, other), cluster, progress),
+        Fault::OneWay(cut) => partition(&[cut], cluster, progress),
+        Fault::ZooKeeperDown(outage) => {
+            cluster.zookeeper.kill();
+            let begin = Instant::now();
+            while begin.elapsed() < outage {
+                progress.wait_for_acknowledgements(OUTAGE_GAP_MAX);
+            }
+            println!("    while it was down: {}", progress.take_longest_gaps());
+            cluster.zookeeper.start_again();
+            // Sessions that the brokers have given up expire only now.
+            hold(2 * SESSION_TIMEOUT);
+        }
+        Fault::KillAll => {
+            cluster
+                .brokers
+                .iter()
+                .for_each(|it| it.signal(Signal::KILL));
+            thread::scope(|scope| {
+                for broker in &mut cluster.brokers {
+                    scope.spawn(|| {
+                        broker.kill();
+                        broker.start_again();
+                    });
+                }
+            });
+        }
+    }
+}
+
+/// Lets the clients work for a time that is part of the schedule. No state is expected after it.
+pub fn hold(time: Duration) {
+    let begin = Instant::now();
+    reach_in_steps(POLL, "the time has passed", Duration::MAX, || {
+        (begin.elapsed() >= time).then_some(())
+    });
+}
+
+fn restart(id: i32, when: Restart, cluster: &mut Cluster, progress: &Progress) {
+    if when == Restart::AfterFailOver {
+        wait_for_fail_over(id, cluster, progress);
+    }
+    cluster.broker_mut(id).start_again();
+}
+
+/// Cuts the link between two hosts.
+fn partition(cuts: &[Cut], cluster: &Cluster, progress: &Progress) {
+    cluster
+        .network
+        .with_cuts(cuts, || match (cuts[0].from, cuts[0].to) {
+            (Host::Broker(id), Host::ZooKeeper) | (Host::ZooKeeper, Host::Broker(id)) => {
+                wait_for_fail_over(id, cluster, progress);
+            }
+            // No progress is required: a leader that cannot reach the controller cannot remove a follower.
+            _ => hold(PARTITION_TIME),
+        });
+}
+
+/// Waits until all partitions acknowledge records without the broker.
+fn wait_for_fail_over(id: i32, cluster: &Cluster, progress: &Progress) {
+    cluster.wait_until_replaced(id);
+    progress.wait_for_acknowledgements(SOON);
+}
+
+fn both_ways(one: Host, other: Host) -> [Cut; 2] {
+    let dropped = Dropped::Everything;
+    [(one, other), (other, one)].map(|(from, to)| Cut { from, to, dropped })
+}

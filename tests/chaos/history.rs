@@ -1,0 +1,143 @@
+//! What the clients of a run did and observed.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// A topic's name and the number of a partition.
+pub type Partition = (&'static str, i32);
+
+/// Identifies a record. A writer sends each of its numbers once to each partition of its topic, in rising
+/// order; for a transactional writer these records are one transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Record {
+    pub partition: Partition,
+    pub writer: &'static str,
+    pub number: u64,
+}
+
+/// What a writer knows about a record or a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// It was acknowledged, or committed.
+    Succeeded,
+    /// No commit of the transaction was requested.
+    Aborted,
+    /// The answer was an error, or there was none.
+    Unknown,
+}
+
+/// What a writer knows about a record, apart from its transaction.
+#[derive(Clone, Copy, Debug)]
+pub struct Sent {
+    pub outcome: Outcome,
+    /// librdkafka does not know it if the answer was lost, and a later one implies the success.
+    pub offset: Option<i64>,
+}
+
+/// A record that a `read_committed` consumer returned.
+#[derive(Clone, Copy, Debug)]
+pub struct Read {
+    pub record: Record,
+    pub offset: i64,
+}
+
+/// A step of a group, whose only client commits rising offsets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GroupEvent {
+    Committed(i64),
+    /// The commit may take effect at any later time.
+    CommitUnknown(i64),
+    /// The coordinator returned this as the committed offset.
+    Fetched(Option<i64>),
+}
+
+/// The observations of all clients. It is displayed with one in each line.
+#[derive(Clone, Default)]
+pub struct History {
+    pub sent: BTreeMap<Record, Sent>,
+    /// By writer and number.
+    pub transactions: BTreeMap<(&'static str, u64), Outcome>,
+    /// What each consumer read during the faults, in that order. All begin at offset 0 and never seek.
+    pub reads: BTreeMap<&'static str, Vec<Read>>,
+    /// What a new consumer read after the faults, from the beginning to the end.
+    pub final_reads: Vec<Read>,
+    pub groups: BTreeMap<&'static str, Vec<GroupEvent>>,
+    /// How often each error was reported to a client. Errors are no anomalies.
+    pub errors: BTreeMap<String, usize>,
+}
+
+impl History {
+    /// The outcome of a record's transaction, or else of the record; `None` if it was never sent.
+    pub fn outcome(&self, record: Record) -> Option<Outcome> {
+        let sent = self.sent.get(&record)?;
+        let transaction = self.transactions.get(&(record.writer, record.number));
+        Some(transaction.copied().unwrap_or(sent.outcome))
+    }
+
+    /// The numbers of operations and errors.
+    pub fn summary(&self) -> String {
+        let count = |outcome| {
+            self.transactions
+                .values()
+                .filter(|it| **it == outcome)
+                .count()
+        };
+        let acknowledged = self
+            .sent
+            .values()
+            .filter(|it| it.outcome == Outcome::Succeeded);
+        let events = self.groups.values().flatten();
+        format!(
+            "records: {} sent, {} acknowledged, {} read at the end\n\
+             transactions: {} committed, {} aborted, {} unknown\n\
+             commits of offsets: {}\n\
+             errors: {:?}",
+            self.sent.len(),
+            acknowledged.count(),
+            self.final_reads.len(),
+            count(Outcome::Succeeded),
+            count(Outcome::Aborted),
+            count(Outcome::Unknown),
+            events
+                .filter(|it| matches!(it, GroupEvent::Committed(_)))
+                .count(),
+            self.errors
+        )
+    }
+}
+
+impl fmt::Display for History {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{}", self.summary())?;
+        for (record, sent) in &self.sent {
+            writeln!(f, "{record}: {sent:?}")?;
+        }
+        for ((writer, number), outcome) in &self.transactions {
+            writeln!(f, "transaction {writer}:{number}: {outcome:?}")?;
+        }
+        for (reader, reads) in self.reads.iter().chain([(&"final", &self.final_reads)]) {
+            reads
+                .iter()
+                .try_for_each(|read| writeln!(f, "{reader} read {read}"))?;
+        }
+        for (group, events) in &self.groups {
+            events
+                .iter()
+                .try_for_each(|event| writeln!(f, "group {group}: {event:?}"))?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (topic, partition) = self.partition;
+        write!(f, "{}:{} in {topic}-{partition}", self.writer, self.number)
+    }
+}
+
+impl fmt::Display for Read {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} at offset {}", self.record, self.offset)
+    }
+}

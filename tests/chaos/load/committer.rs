@@ -1,0 +1,66 @@
+//! The only client of a group, which commits rising offsets.
+//!
+//! It fetches the committed offset before each commit, because that would hide the loss of the previous one.
+
+use std::time::Duration;
+
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
+use rdkafka::error::KafkaResult;
+use rdkafka::{Offset, TopicPartitionList};
+
+use super::{CALL_TIMEOUT, Context, PLAIN};
+use crate::history::GroupEvent;
+use crate::progress::Work;
+
+const BETWEEN_COMMITS: Duration = Duration::from_millis(200);
+
+/// Fetches and commits until the load is stopped.
+pub fn run(group: &'static str, context: &Context) {
+    let consumer: BaseConsumer = context
+        .settings()
+        .set("group.id", group)
+        .set("enable.auto.commit", "false")
+        .create()
+        .expect("valid settings");
+    let record = |event| {
+        context
+            .history()
+            .groups
+            .entry(group)
+            .or_default()
+            .push(event)
+    };
+    for offset in (1..).take_while(|_| context.goes_on_after(BETWEEN_COMMITS)) {
+        match fetch(&consumer) {
+            Ok(found) => record(GroupEvent::Fetched(found)),
+            Err(error) => {
+                context.count_error("fetch offsets", &error);
+                continue;
+            }
+        }
+        match consumer.commit(&position(Offset::Offset(offset)), CommitMode::Sync) {
+            Ok(()) => {
+                record(GroupEvent::Committed(offset));
+                context.progress.succeed(Work::Commit(group));
+            }
+            Err(error) => {
+                record(GroupEvent::CommitUnknown(offset));
+                context.count_error("commit", &error);
+            }
+        }
+    }
+}
+
+fn fetch(consumer: &BaseConsumer) -> KafkaResult<Option<i64>> {
+    let answer = consumer.committed_offsets(position(Offset::Invalid), CALL_TIMEOUT)?;
+    let partition = &answer.elements()[0];
+    partition.error()?;
+    Ok(partition.offset().to_raw().filter(|offset| *offset >= 0))
+}
+
+fn position(offset: Offset) -> TopicPartitionList {
+    let mut list = TopicPartitionList::new();
+    list.add_partition_offset(PLAIN, 0, offset)
+        .expect("a valid offset");
+    list
+}

@@ -1,0 +1,46 @@
+//! A `read_committed` consumer of all partitions.
+
+use std::collections::BTreeSet;
+
+use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::message::Message;
+use rdkafka::{Offset, TopicPartitionList};
+
+use super::{CALL_TIMEOUT, Context, LAST_WRITER, all_partitions, decode};
+use crate::history::Read;
+use crate::progress::Work;
+
+/// Passes all records to `observe`, from offset 0 to the last record of each partition.
+pub fn run(context: &Context, observe: impl Fn(Read)) {
+    let consumer: BaseConsumer = context
+        .settings()
+        .set("group.id", "unused")
+        .set("enable.auto.commit", "false")
+        .set("isolation.level", "read_committed")
+        .set("check.crcs", "true")
+        // A position that no longer exists then appears in the history as a read that went back.
+        .set("auto.offset.reset", "earliest")
+        .create()
+        .expect("valid settings");
+    let mut unfinished: BTreeSet<_> = all_partitions().collect();
+    let mut assignment = TopicPartitionList::new();
+    for (topic, number) in &unfinished {
+        let added = assignment.add_partition_offset(topic, *number, Offset::Offset(0));
+        added.expect("a valid offset");
+    }
+    consumer.assign(&assignment).expect("a valid assignment");
+    while !unfinished.is_empty() {
+        match consumer.poll(CALL_TIMEOUT) {
+            Some(Ok(message)) => {
+                let (record, offset) = (decode(&message), message.offset());
+                observe(Read { record, offset });
+                context.progress.succeed(Work::Read(record.partition));
+                if record.writer == LAST_WRITER {
+                    unfinished.remove(&record.partition);
+                }
+            }
+            Some(Err(error)) => context.count_error("consume", &error),
+            None => {}
+        }
+    }
+}

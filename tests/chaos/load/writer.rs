@@ -1,0 +1,170 @@
+//! Producers that number their records, with and without transactions.
+//!
+//! Transactions commit no offsets: librdkafka 2.12 waits for ever in `send_offsets_to_transaction` if the
+//! group's coordinator leaves the cluster.
+
+use std::ops::RangeFrom;
+use std::sync::Arc;
+use std::time::Duration;
+
+use chiplog_tests::state::SOON;
+use rdkafka::ClientContext;
+use rdkafka::error::KafkaResult;
+use rdkafka::message::Message;
+use rdkafka::producer::{BaseRecord, DeliveryResult, Producer, ProducerContext, ThreadedProducer};
+
+use super::{
+    Acks, CALL_TIMEOUT, Context, LAST_WRITER, PLAIN, TOPICS, TRANSACTIONAL, decode, encode,
+    partitions,
+};
+use crate::history::{Outcome, Record, Sent};
+use crate::progress::Work;
+
+const BETWEEN_RECORDS: Duration = Duration::from_millis(50);
+/// How long a transaction stays open after its records, so that most faults find one open.
+const TRANSACTION_TIME: Duration = Duration::from_millis(200);
+const TRANSACTIONS_PER_ABORT: u64 = 4;
+
+const IDEMPOTENT: (&str, &str) = ("enable.idempotence", "true");
+
+/// Writes without transactions until the load is stopped.
+pub fn write_plain(name: &'static str, acks: Acks, context: &Arc<Context>) {
+    let setting = match acks {
+        Acks::All => IDEMPOTENT,
+        Acks::Leader => ("acks", "1"),
+    };
+    let writer = Writer::new(name, setting, context);
+    for number in (0..).take_while(|_| context.goes_on_after(BETWEEN_RECORDS)) {
+        writer
+            .send(PLAIN, number)
+            .expect("the producer has no fatal error");
+    }
+    writer
+        .producer
+        .flush(SOON)
+        .expect("all records are answered");
+}
+
+/// Commits and aborts transactions until the load is stopped and none is open.
+pub fn write_transactions(name: &'static str, context: &Arc<Context>) {
+    let mut numbers = 0..;
+    // A new producer ends the transaction of the previous one.
+    let start = || Writer::new(name, ("transactional.id", name), context);
+    while let Err(error) = start().transact(&mut numbers) {
+        context.count_error("transaction", &error);
+    }
+}
+
+/// Writes the record that ends each partition.
+pub fn write_last_records(context: &Arc<Context>) {
+    let writer = Writer::new(LAST_WRITER, IDEMPOTENT, context);
+    for topic in TOPICS {
+        writer.send(topic, 0).expect("the queue has room");
+    }
+    writer
+        .producer
+        .flush(SOON)
+        .expect("all records are answered");
+}
+
+struct Writer<'a> {
+    name: &'static str,
+    producer: ThreadedProducer<Deliveries>,
+    context: &'a Context,
+}
+
+impl<'a> Writer<'a> {
+    fn new(name: &'static str, (key, value): (&str, &str), context: &'a Arc<Context>) -> Self {
+        let producer = context
+            .settings()
+            .set(key, value)
+            .set("request.timeout.ms", "2000")
+            .create_with_context(Deliveries(Arc::clone(context)))
+            .expect("valid settings");
+        Writer {
+            name,
+            producer,
+            context,
+        }
+    }
+
+    fn transact(&self, numbers: &mut RangeFrom<u64>) -> KafkaResult<()> {
+        let Writer {
+            name,
+            producer,
+            context,
+        } = self;
+        producer.init_transactions(CALL_TIMEOUT)?;
+        for number in numbers {
+            let record = |outcome| {
+                context
+                    .history()
+                    .transactions
+                    .insert((name, number), outcome)
+            };
+            record(Outcome::Aborted);
+            producer.begin_transaction()?;
+            self.send(TRANSACTIONAL, number)?;
+            let goes_on = context.goes_on_after(TRANSACTION_TIME);
+            // An abort would discard records that are not sent yet.
+            producer.flush(CALL_TIMEOUT)?;
+            if number.is_multiple_of(TRANSACTIONS_PER_ABORT) {
+                producer.abort_transaction(CALL_TIMEOUT)?;
+            } else {
+                record(Outcome::Unknown);
+                producer.commit_transaction(CALL_TIMEOUT)?;
+                record(Outcome::Succeeded);
+                context.progress.succeed(Work::Transact(name));
+            }
+            if !goes_on {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the number to each partition of the topic.
+    fn send(&self, topic: &'static str, number: u64) -> KafkaResult<()> {
+        for partition in partitions(topic) {
+            let record = Record {
+                partition,
+                writer: self.name,
+                number,
+            };
+            let unanswered = Sent {
+                outcome: Outcome::Unknown,
+                offset: None,
+            };
+            self.context.history().sent.insert(record, unanswered);
+            let value = encode(record);
+            let message = BaseRecord::<(), str>::to(topic).partition(partition.1);
+            self.producer
+                .send(message.payload(&value))
+                .map_err(|(error, _)| error)?;
+        }
+        Ok(())
+    }
+}
+
+struct Deliveries(Arc<Context>);
+
+impl ClientContext for Deliveries {}
+
+impl ProducerContext for Deliveries {
+    type DeliveryOpaque = ();
+
+    fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
+        match result {
+            Ok(message) => {
+                let record = decode(message);
+                let acknowledged = Sent {
+                    outcome: Outcome::Succeeded,
+                    offset: Some(message.offset()).filter(|offset| *offset >= 0),
+                };
+                self.0.history().sent.insert(record, acknowledged);
+                self.0.progress.succeed(Work::Produce(record.partition));
+            }
+            Err((error, _)) => self.0.count_error("produce", error),
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! A network namespace for each broker, and partitions between the hosts.
+//!
+//! The test's own namespace is the router, and has the clients and ZooKeeper. Broker N is 10.0.N.2 on a link
+//! whose other end is 10.0.N.1; ZooKeeper is 10.0.0.2. A partition is a routing rule that discards packets, so
+//! connections hang as on a real network. Clients always reach all brokers, also a leader that was replaced.
+
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use crate::cluster::BROKERS;
+
+/// The priority of the rules that discard packets. Lower numbers come first.
+const CUT_PRIORITY: u32 = 10;
+/// Servers listen on these ports; Linux gives higher ones to outgoing connections.
+const LISTENING_PORTS: &str = "1-32767";
+
+/// A server with an address of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Host {
+    ZooKeeper,
+    Broker(i32),
+}
+
+/// A loss of packets in one direction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Cut {
+    pub from: Host,
+    pub to: Host,
+    pub dropped: Dropped,
+}
+
+/// The packets that a cut discards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dropped {
+    /// A request in the other direction still arrives, and its response is lost.
+    Everything,
+    /// Those of connections that the sender opens. Connections that it accepts work.
+    Requests,
+}
+
+impl Host {
+    /// The address at which others reach the host.
+    pub fn address(self) -> Ipv4Addr {
+        match self {
+            Host::ZooKeeper => Ipv4Addr::new(10, 0, 0, 2),
+            Host::Broker(id) => Ipv4Addr::new(10, 0, u8::try_from(id).expect("a small id"), 2),
+        }
+    }
+
+    /// All hosts but this one.
+    pub fn others(self) -> Vec<Host> {
+        let all = BROKERS
+            .map(Host::Broker)
+            .into_iter()
+            .chain([Host::ZooKeeper]);
+        all.filter(|host| *host != self).collect()
+    }
+}
+
+/// The namespaces, which are mounted on files and so outlast the brokers' processes.
+pub struct Network {
+    directory: TempDir,
+}
+
+impl Network {
+    /// Creates the namespaces. The caller must have entered a network of its own.
+    pub fn create() -> Network {
+        let directory = TempDir::new().expect("a temporary directory can be created");
+        let network = Network { directory };
+        // A reverse path filter would extend a cut to the other direction. Local addresses are looked up after
+        // the cuts, so that these apply to ZooKeeper too.
+        shell(&format!(
+            "cd /proc/sys/net/ipv4
+             echo 1 > ip_forward
+             echo 0 > conf/all/rp_filter
+             echo 0 > conf/default/rp_filter
+             ip address add {}/32 dev lo
+             ip rule add priority {} lookup local
+             ip rule delete priority 0",
+            Host::ZooKeeper.address(),
+            CUT_PRIORITY + 1
+        ));
+        for id in BROKERS {
+            shell(&format!(
+                "namespace='{}'
+                 inside() {{ nsenter --net=\"$namespace\" \"$@\"; }}
+                 touch \"$namespace\"
+                 unshare --net=\"$namespace\" ip link add name eth0 type veth peer name broker{id} netns $$
+                 ip address add 10.0.{id}.1/24 dev broker{id}
+                 ip link set broker{id} up
+                 inside ip address add {}/24 dev eth0
+                 inside ip link set lo up
+                 inside ip link set eth0 up
+                 inside ip route add default via 10.0.{id}.1",
+                network.namespace(id).display(),
+                Host::Broker(id).address()
+            ));
+        }
+        network
+    }
+
+    /// The file of a broker's namespace, for `nsenter`.
+    pub fn namespace(&self, id: i32) -> PathBuf {
+        self.directory.path().join(id.to_string())
+    }
+
+    /// Discards packets while `during` runs.
+    pub fn with_cuts(&self, cuts: &[Cut], during: impl FnOnce()) {
+        let change = |verb: &str| {
+            let commands = cuts
+                .iter()
+                .map(|cut| format!("ip rule {verb} {}\n", rule(cut)));
+            shell(&commands.collect::<String>());
+        };
+        change("add");
+        during();
+        change("delete");
+    }
+}
+
+impl Drop for Network {
+    fn drop(&mut self) {
+        // A failure only leaves empty files behind.
+        let _ = Command::new("umount")
+            .args(BROKERS.map(|id| self.namespace(id)))
+            .output();
+    }
+}
+
+fn rule(cut: &Cut) -> String {
+    let (from, to) = (cut.from.address(), cut.to.address());
+    let ports = match cut.dropped {
+        Dropped::Everything => String::new(),
+        Dropped::Requests => format!("dport {LISTENING_PORTS}"),
+    };
+    format!("priority {CUT_PRIORITY} from {from} to {to} {ports} blackhole")
+}
+
+fn shell(script: &str) {
+    let ended = Command::new("sh")
+        .args(["-ec", script])
+        .output()
+        .expect("a shell");
+    let errors = String::from_utf8_lossy(&ended.stderr);
+    assert!(ended.status.success(), "{script}\n{errors}");
+}

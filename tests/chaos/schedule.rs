@@ -1,0 +1,139 @@
+//! Draws faults from a seed. Each selected kind occurs once before any occurs again.
+
+use std::time::Duration;
+
+use chiplog_tests::rng::Rng;
+
+use crate::cluster::BROKERS;
+use crate::network::{Cut, Dropped, Host};
+
+/// A fault, with the id of its broker. Every broker leads partitions and coordinates clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    /// SIGKILL.
+    Kill(i32, Restart),
+    /// SIGTERM: a controlled shutdown.
+    Stop(i32, Restart),
+    /// SIGSTOP until the others have taken over.
+    Pause(i32),
+    /// Only clients reach the broker until the others have taken over.
+    Isolate(i32),
+    /// Two hosts lose all packets to each other.
+    TwoWay(Host, Host),
+    /// Packets are lost in one direction.
+    OneWay(Cut),
+    /// ZooKeeper is killed, and started after this time.
+    ZooKeeperDown(Duration),
+    /// SIGKILL for all brokers at once.
+    KillAll,
+}
+
+/// When a broker that has ended is started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Restart {
+    AtOnce,
+    AfterFailOver,
+}
+
+type Draw = fn(&mut Schedule) -> Fault;
+
+/// The kinds of faults, by their names in the options.
+pub const KINDS: [(&str, Draw); 8] = [
+    ("kill", |it| Fault::Kill(it.broker(), it.restart())),
+    ("stop", |it| Fault::Stop(it.broker(), it.restart())),
+    ("pause", |it| Fault::Pause(it.broker())),
+    ("isolate", |it| Fault::Isolate(it.broker())),
+    ("two-way", |it| {
+        let Cut { from, to, .. } = it.cut();
+        Fault::TwoWay(from, to)
+    }),
+    ("one-way", |it| Fault::OneWay(it.cut())),
+    ("zookeeper", |it| Fault::ZooKeeperDown(it.outage)),
+    ("kill-all", |_| Fault::KillAll),
+];
+
+/// An endless sequence of faults.
+pub struct Schedule {
+    rng: Rng,
+    outage: Duration,
+    selected: Vec<Draw>,
+    remaining: Vec<Draw>,
+}
+
+impl Schedule {
+    /// The sequence of a seed with these kinds of faults.
+    pub fn new(seed: u64, names: &[&str], outage: Duration) -> Schedule {
+        let selected = KINDS.into_iter().filter(|(name, _)| names.contains(name));
+        Schedule {
+            rng: Rng::new(seed),
+            outage,
+            selected: selected.map(|(_, draw)| draw).collect(),
+            remaining: Vec::new(),
+        }
+    }
+
+    fn broker(&mut self) -> i32 {
+        self.one_of(&BROKERS)
+    }
+
+    fn restart(&mut self) -> Restart {
+        self.one_of(&[Restart::AtOnce, Restart::AfterFailOver])
+    }
+
+    fn cut(&mut self) -> Cut {
+        let broker = Host::Broker(self.broker());
+        let other = self.one_of(&broker.others());
+        let (from, to, dropped) = self.one_of(&[
+            (broker, other, Dropped::Requests),
+            (broker, other, Dropped::Everything),
+            (other, broker, Dropped::Everything),
+        ]);
+        Cut { from, to, dropped }
+    }
+
+    fn one_of<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.rng.below(choices.len())]
+    }
+}
+
+impl Iterator for Schedule {
+    type Item = Fault;
+
+    fn next(&mut self) -> Option<Fault> {
+        if self.remaining.is_empty() {
+            self.remaining.clone_from(&self.selected);
+        }
+        let draw = self
+            .remaining
+            .swap_remove(self.rng.below(self.remaining.len()));
+        Some(draw(self))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+
+    use super::*;
+
+    fn faults(seed: u64) -> Vec<Fault> {
+        let names = KINDS.map(|(name, _)| name);
+        Schedule::new(seed, &names, Duration::ZERO)
+            .take(3 * names.len())
+            .collect()
+    }
+
+    #[test]
+    fn a_seed_repeats_its_faults() {
+        assert_eq!(faults(7), faults(7));
+        assert_ne!(faults(7), faults(8));
+    }
+
+    #[test]
+    fn all_kinds_occur_before_one_repeats() {
+        for pass in faults(7).chunks(KINDS.len()) {
+            let kinds: HashSet<_> = pass.iter().map(std::mem::discriminant).collect();
+            assert_eq!(kinds.len(), KINDS.len());
+        }
+    }
+}

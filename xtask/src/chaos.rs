@@ -1,0 +1,60 @@
+//! `cargo xtask chaos`: runs tests/chaos with a seed, a duration and a choice of faults.
+//!
+//! The option `--seed` is passed to the test as the variable `CHIPLOG_CHAOS_SEED`, and so on.
+
+use std::collections::BTreeMap;
+use std::process::Command;
+
+use crate::peers;
+use crate::step::{Failure, Profile, chiplog_command, succeed};
+
+const USAGE: &str = "\
+usage: cargo xtask chaos [options]
+  --seed S             selects the order of faults and their brokers; a new one by default
+  --minutes M          no fault begins after this time; 5 unless --rounds is given
+  --rounds N           the number of faults
+  --faults A,B         of kill, stop, pause, isolate, two-way, one-way, zookeeper, kill-all; all by default
+  --interval SECONDS   from one fault to the next, if the cluster has recovered by then; 15 by default
+  --outage SECONDS     how long ZooKeeper is down; 60 by default
+  --kafka N            N of the three brokers are Kafka
+  --acks 1             producers do not wait for followers: the checker should find lost records";
+
+const NUMBERS: [&str; 7] = [
+    "seed", "minutes", "rounds", "interval", "outage", "kafka", "acks",
+];
+
+/// Builds and runs the test.
+pub fn run(arguments: &[&str]) -> Result<(), Failure> {
+    let seed = std::process::id().to_string();
+    let defaults = [
+        ("seed", &*seed),
+        ("faults", "all"),
+        ("interval", "15"),
+        ("outage", "60"),
+    ];
+    let mut options = BTreeMap::from(defaults);
+    for option in arguments.chunks(2) {
+        match (option[0].strip_prefix("--"), option.get(1)) {
+            (Some("faults"), Some(names)) => options.insert("faults", names),
+            (Some(name), value) if NUMBERS.contains(&name) => {
+                let number = value.filter(|value| value.parse::<u64>().is_ok());
+                let invalid = || Failure::new(format!("--{name} needs a whole number"));
+                options.insert(name, number.ok_or_else(invalid)?)
+            }
+            _ => return Err(Failure::new(USAGE)),
+        };
+    }
+    if !options.contains_key("rounds") {
+        options.entry("minutes").or_insert("5");
+    }
+    peers::run()?;
+    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    command
+        .args(["test", "--locked", "--package", "chiplog-chaos-tests", "--"])
+        .args(["--exact", "faults_cause_no_anomaly", "--nocapture"])
+        .env("CHIPLOG_COMMAND", chiplog_command(Profile::Debug)?);
+    for (name, value) in options {
+        command.env(format!("CHIPLOG_CHAOS_{}", name.to_uppercase()), value);
+    }
+    succeed(&mut command)
+}

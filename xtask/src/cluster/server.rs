@@ -1,0 +1,275 @@
+//! One server of a cluster, ZooKeeper or a broker: its directory, its configuration and its process.
+
+use std::fmt;
+use std::fs::{self, File};
+use std::net::{Ipv4Addr, TcpListener};
+use std::os::unix::fs::symlink;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+
+use super::layout::Layout;
+use super::process::Process;
+use crate::peers;
+use crate::step::{Failure, target_directory, workspace_root};
+
+/// The files in a server's directory, which is the working directory of its process.
+const CONFIGURATION: &str = "server.properties";
+const OUTPUT: &str = "output.log";
+const PROCESS: &str = "process";
+/// A link to the command with which the cluster was created.
+const CHIPLOG: &str = "chiplog";
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+const POLL: Duration = Duration::from_millis(50);
+/// The end of the output that is shown when a server fails.
+const SHOWN_LINES: usize = 15;
+
+/// What a server runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Program {
+    ZooKeeper,
+    Chiplog,
+    Kafka,
+}
+
+/// A server, which may have ended.
+pub struct Server {
+    name: String,
+    program: Program,
+    port: u16,
+    directory: PathBuf,
+}
+
+impl Server {
+    /// Describes a server whose directory is in `cluster`. The name of a broker is its id.
+    pub fn new(cluster: &Path, name: &str, program: Program, port: u16) -> Server {
+        Server {
+            name: name.to_owned(),
+            program,
+            port,
+            directory: cluster.join(name),
+        }
+    }
+
+    /// The name on the command line.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// The port for clients.
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// Whether it runs or is paused.
+    pub fn is_alive(&self) -> bool {
+        self.process().is_some()
+    }
+
+    /// Creates the directory with the configuration.
+    pub fn configure(&self, layout: Layout, chiplog: Option<&Path>) -> Result<(), Failure> {
+        let failed = || Failure::at(&self.directory);
+        fs::create_dir(&self.directory).map_err(failed())?;
+        if let (Program::Chiplog, Some(command)) = (self.program, chiplog) {
+            symlink(command, self.directory.join(CHIPLOG)).map_err(failed())?;
+        }
+        let Server { name, port, .. } = self;
+        let replicas = layout.brokers.min(3);
+        let in_sync = (replicas - 1).max(1);
+        let text = match self.program {
+            Program::ZooKeeper => format!(
+                "clientPortAddress=127.0.0.1\n\
+                 clientPort={port}\n\
+                 dataDir=./data\n\
+                 tickTime=1000\n\
+                 admin.enableServer=false\n\
+                 4lw.commands.whitelist=dump\n"
+            ),
+            Program::Chiplog | Program::Kafka => format!(
+                "broker.id={name}\n\
+                 listeners=PLAINTEXT://127.0.0.1:{port}\n\
+                 log.dirs=data\n\
+                 zookeeper.connect=127.0.0.1:{}\n\
+                 default.replication.factor={replicas}\n\
+                 min.insync.replicas={in_sync}\n\
+                 offsets.topic.replication.factor={replicas}\n\
+                 transaction.state.log.replication.factor={replicas}\n\
+                 transaction.state.log.min.isr={in_sync}\n\
+                 # Shorter than the defaults, so that experiments take seconds.\n\
+                 zookeeper.session.timeout.ms=6000\n\
+                 leader.imbalance.check.interval.seconds=10\n\
+                 group.initial.rebalance.delay.ms=0\n",
+                layout.zookeeper_port
+            ),
+        };
+        fs::write(self.directory.join(CONFIGURATION), text).map_err(failed())
+    }
+
+    /// Starts the process in a process group of its own, which the terminal's signals do not reach.
+    pub fn spawn(&self) -> Result<(), Failure> {
+        self.require_free_port()?;
+        let mut command = match self.program {
+            Program::ZooKeeper => java("org.apache.zookeeper.server.ZooKeeperServerMain")?,
+            Program::Kafka => java("kafka.Kafka")?,
+            Program::Chiplog => {
+                let mut command = Command::new(self.directory.join(CHIPLOG));
+                command.args(["serve", "--config"]);
+                command
+            }
+        };
+        let path = self.directory.join(OUTPUT);
+        let output = || File::options().create(true).append(true).open(&path);
+        let child = command
+            .arg(self.directory.join(CONFIGURATION))
+            .current_dir(&self.directory)
+            .stdin(Stdio::null())
+            .stdout(output().map_err(Failure::at(&path))?)
+            .stderr(output().map_err(Failure::at(&path))?)
+            .process_group(0)
+            .spawn();
+        let mut child = child.map_err(Failure::at(Path::new(command.get_program())))?;
+        let process = Process::with_id(child.id()).ok_or_else(|| self.failure("has ended"))?;
+        // No later command could end a process without its file.
+        let saved = process.save(&self.directory.join(PROCESS));
+        saved.inspect_err(|_| drop(child.kill()))
+    }
+
+    /// Sends a signal that ends the process, and waits until the port is free.
+    pub fn end(&self, signal: Signal) -> Result<(), Failure> {
+        let process = self.require_alive()?;
+        if process.is_paused && signal != Signal::KILL {
+            process.signal(Signal::CONT)?;
+        }
+        process.signal(signal)?;
+        self.poll("end", || {
+            !self.is_alive() && self.require_free_port().is_ok()
+        })
+    }
+
+    /// Pauses the process.
+    pub fn pause(&self) -> Result<(), Failure> {
+        self.require_running()?.signal(Signal::STOP)?;
+        self.wait_until("pause", || self.require_running().is_err())
+    }
+
+    /// Lets a paused process continue.
+    pub fn resume(&self) -> Result<(), Failure> {
+        match self.require_alive()? {
+            process if process.is_paused => process.signal(Signal::CONT),
+            _ => Err(Failure::new(format!("{self} is not paused"))),
+        }
+    }
+
+    /// Kills the process and deletes the directory, as far as they exist.
+    pub fn remove(&self) -> Result<(), Failure> {
+        if self.is_alive() {
+            self.end(Signal::KILL)?;
+        }
+        if self.directory.exists() {
+            fs::remove_dir_all(&self.directory).map_err(Failure::at(&self.directory))?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the server has done what `verb` says. Fails if its process ends.
+    pub fn wait_until(&self, verb: &str, is_done: impl Fn() -> bool) -> Result<(), Failure> {
+        self.poll(verb, || !self.is_alive() || is_done())?;
+        self.process()
+            .map(drop)
+            .ok_or_else(|| self.failure("has ended"))
+    }
+
+    /// Fails if the server could not listen on its port.
+    pub fn require_free_port(&self) -> Result<(), Failure> {
+        let port = self.port;
+        let bound = TcpListener::bind((Ipv4Addr::LOCALHOST, port));
+        bound.map(drop).map_err(|error| {
+            Failure::new(format!(
+                "{self} cannot listen on port {port}: {error}. End the program that uses it"
+            ))
+        })
+    }
+
+    /// Returns the process, unless it has ended or is paused.
+    pub fn require_running(&self) -> Result<Process, Failure> {
+        match self.require_alive()? {
+            process if process.is_paused => Err(Failure::new(format!(
+                "{self} is paused: `cargo xtask cluster resume {}` continues it",
+                self.name
+            ))),
+            process => Ok(process),
+        }
+    }
+
+    /// Prints a line with the server's address, state and log.
+    pub fn print_status(&self) {
+        let state = match self.process() {
+            Some(process) if process.is_paused => format!("paused, pid {}", process.id),
+            Some(process) => format!("running, pid {}", process.id),
+            None => "not running".to_owned(),
+        };
+        let log = self.directory.join(OUTPUT);
+        let here = std::env::current_dir().unwrap_or_default();
+        let log = log.strip_prefix(here).unwrap_or(&log).display();
+        let (title, port) = (self.to_string(), self.port);
+        println!("{title:19} localhost:{port:<5} {state:20} {log}");
+    }
+
+    fn require_alive(&self) -> Result<Process, Failure> {
+        self.process().ok_or_else(|| {
+            Failure::new(format!(
+                "{self} is not running: `cargo xtask cluster start {}` starts it",
+                self.name
+            ))
+        })
+    }
+
+    fn process(&self) -> Option<Process> {
+        Process::load(&self.directory.join(PROCESS))
+    }
+
+    fn poll(&self, verb: &str, is_done: impl Fn() -> bool) -> Result<(), Failure> {
+        let begin = Instant::now();
+        while !is_done() {
+            if begin.elapsed() > TIMEOUT {
+                return Err(self.failure(&format!("did not {verb} within {TIMEOUT:?}")));
+            }
+            std::thread::park_timeout(POLL);
+        }
+        Ok(())
+    }
+
+    fn failure(&self, what: &str) -> Failure {
+        let output = fs::read(self.directory.join(OUTPUT)).unwrap_or_default();
+        let output = String::from_utf8_lossy(&output);
+        let lines: Vec<&str> = output.lines().collect();
+        let end = lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n");
+        Failure::new(format!("{self} {what}. The end of its log:\n{end}"))
+    }
+}
+
+impl fmt::Display for Server {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.program {
+            Program::ZooKeeper => write!(f, "ZooKeeper"),
+            Program::Chiplog => write!(f, "broker {} (chiplog)", self.name),
+            Program::Kafka => write!(f, "broker {} (Kafka)", self.name),
+        }
+    }
+}
+
+fn java(class: &str) -> Result<Command, Failure> {
+    peers::run()?;
+    let logging = workspace_root().join("tests/java/log4j.properties");
+    let mut command = Command::new("java");
+    command
+        .arg(format!("-Dlog4j.configuration=file:{}", logging.display()))
+        .args(["-Xmx1g", "-cp"])
+        .arg(target_directory().join("peers/libs/*"))
+        .arg(class);
+    Ok(command)
+}

@@ -1,0 +1,99 @@
+//! Shows: `cargo xtask cluster` starts, disturbs and removes a cluster, and explains what it refuses.
+
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::Command;
+
+use chiplog_tests::own_network;
+use chiplog_tests::paths::chiplog_command;
+use tempfile::TempDir;
+
+/// The directory of a cluster, which is taken down when this is dropped.
+struct Cluster(TempDir);
+
+impl Cluster {
+    fn command(&self, arguments: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_xtask"));
+        command
+            .arg("cluster")
+            .args(arguments.split(' '))
+            .env("CHIPLOG_CLUSTER_DIR", self.0.path())
+            .env("CHIPLOG_COMMAND", chiplog_command());
+        command
+    }
+
+    fn prints(&self, arguments: &str, text: &str) {
+        let ended = self.command(arguments).output().expect("xtask starts");
+        let output = String::from_utf8_lossy(&ended.stdout);
+        assert!(
+            ended.status.success() && output.contains(text),
+            "{arguments}: {ended:?}"
+        );
+    }
+
+    fn refuses(&self, arguments: &str, text: &str) {
+        assert_fails(&mut self.command(arguments), text);
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        let _ = self.command("down").output();
+    }
+}
+
+fn assert_fails(command: &mut Command, text: &str) {
+    let ended = command.output().expect("xtask starts");
+    let errors = String::from_utf8_lossy(&ended.stderr);
+    assert!(
+        !ended.status.success() && errors.contains(text),
+        "{command:?}: {ended:?}"
+    );
+}
+
+fn is_empty(directory: &Path) -> bool {
+    directory.read_dir().expect("readable").next().is_none()
+}
+
+#[test]
+fn clusters_go_up_and_down() {
+    if !own_network::enter(
+        "clusters_go_up_and_down",
+        "localhost",
+        "127.0.0.1 localhost\n",
+    ) {
+        return;
+    }
+    let cluster = Cluster(TempDir::new().expect("a temporary directory can be created"));
+    cluster.refuses("kill 1", "no cluster is up");
+    let other_program = TcpListener::bind("127.0.0.1:9093").expect("the network is new");
+    cluster.refuses("up", "cannot listen on port 9093");
+    drop(other_program);
+    assert_fails(
+        cluster.command("up").env("PATH", cluster.0.path()),
+        "a JDK is not installed",
+    );
+    assert_fails(
+        cluster.command("up").env("CHIPLOG_COMMAND", "/bin/false"),
+        "has ended",
+    );
+    assert!(is_empty(cluster.0.path()));
+
+    cluster.prints("up", "localhost:9094  running");
+    cluster.refuses("up", "already up");
+    cluster.refuses("kill 4", "only 1, 2, 3, zookeeper");
+    cluster.refuses("start 1", "already started");
+    cluster.refuses("resume 1", "not paused");
+    cluster.prints("pause 1", "localhost:9092  paused");
+    cluster.prints("resume 1", "localhost:9092  running");
+    cluster.prints("stop 2", "localhost:9093  not running");
+    cluster.prints("start 2", "localhost:9093  running");
+
+    for name in ["1", "2", "3", "zookeeper"] {
+        cluster.prints(&format!("kill {name}"), "not running");
+    }
+    cluster.refuses("up", "no longer runs");
+    cluster.refuses("start 1", "ZooKeeper is not running");
+    cluster.prints("down", "deleted");
+    assert!(is_empty(cluster.0.path()));
+}
