@@ -93,6 +93,11 @@ impl ZooKeeper {
         run_client("Znodes", &["write", &port, path, data]).succeeded();
     }
 
+    /// Deletes a znode that has no children.
+    pub fn delete(&self, path: &str) {
+        run_client("Znodes", &["delete", &self.port.to_string(), path]).succeeded();
+    }
+
     fn wait_until_it_listens(&self) {
         reach("ZooKeeper listens", 3 * SOON, || {
             TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).ok()
@@ -130,14 +135,24 @@ fn spawn(directory: &Path, options: &str) -> Child {
 /// process exists until its session expires, and Kafka does not start before that.
 pub fn wait_until_deleted(port: u16, path: &str) {
     reach(&format!("ZooKeeper forgets {path}"), SOON, || {
-        let sessions = sessions(port).expect("ZooKeeper tells its sessions");
-        assert!(
-            sessions.contains("Ephemerals"),
-            "ZooKeeper tells its sessions, not: {sessions}"
-        );
-        let mut paths = sessions.lines().map(str::trim);
-        (!paths.any(|line| line == path)).then_some(())
+        (!has_ephemeral(port, path)).then_some(())
     });
+}
+
+/// Waits until the server on `port` has the ephemeral znode `path`.
+pub fn wait_until_created(port: u16, path: &str) {
+    reach(&format!("ZooKeeper has {path}"), SOON, || {
+        has_ephemeral(port, path).then_some(())
+    });
+}
+
+fn has_ephemeral(port: u16, path: &str) -> bool {
+    let sessions = sessions(port).expect("ZooKeeper lists its sessions");
+    assert!(
+        sessions.contains("Ephemerals"),
+        "ZooKeeper lists its sessions, not: {sessions}"
+    );
+    sessions.lines().any(|line| line.trim() == path)
 }
 
 /// Returns all sessions with the paths of their ephemeral znodes: ZooKeeper's command `dump`.

@@ -14,8 +14,8 @@ import org.apache.zookeeper.data.Id;
 /**
  * Reads and writes the znodes of the ZooKeeper server on a port: {@code read <port>} prints all paths
  * with their data, separated by a tab; {@code write <port> <path> <data> ...} creates znodes with their
- * parents, or replaces their data; {@code access <port> <path> ...} prints access control lists. A path that
- * ends in {@code _} gets a number from ZooKeeper.
+ * parents, or replaces their data; {@code access <port> <path> ...} prints access control lists;
+ * {@code delete <port> <path>} deletes a znode. A path that ends in {@code _} gets a number from ZooKeeper.
  */
 public final class Znodes {
     private static final List<ACL> OPEN =
@@ -36,6 +36,7 @@ public final class Znodes {
             Check.holds(connected.await(60, TimeUnit.SECONDS), "ZooKeeper accepts a session");
             switch (arguments[0]) {
                 case "read" -> read(zookeeper, "");
+                case "delete" -> zookeeper.delete(arguments[2], -1);
                 case "access" -> {
                     for (int at = 2; at < arguments.length; at++) {
                         System.out.println(access(zookeeper, arguments[at]));
@@ -54,9 +55,13 @@ public final class Znodes {
     private static void read(ZooKeeper zookeeper, String path) throws Exception {
         for (String name : zookeeper.getChildren(path.isEmpty() ? "/" : path, false)) {
             String child = path + "/" + name;
-            byte[] data = zookeeper.getData(child, false, null);
-            System.out.println(child + "\t" + (data == null ? "" : new String(data, StandardCharsets.UTF_8)));
-            read(zookeeper, child);
+            try {
+                byte[] data = zookeeper.getData(child, false, null);
+                System.out.println(child + "\t" + (data == null ? "" : new String(data, StandardCharsets.UTF_8)));
+                read(zookeeper, child);
+            } catch (KeeperException.NoNodeException deleted) {
+                // It was deleted after its parent was read.
+            }
         }
     }
 
