@@ -42,6 +42,8 @@ pub(super) struct Surroundings<'a> {
     pub has_recovery_state: bool,
     /// `min.insync.replicas` of the topic.
     pub min_insync_replicas: usize,
+    /// Whether a requested assignment is being written to the topic's znode.
+    pub awaits_assignment: bool,
     /// The number of the next write.
     pub attempt: Attempt,
 }
@@ -211,6 +213,8 @@ impl Partition {
         match step {
             ReplicaStep::InformNew => self.inform_new(broker),
             ReplicaStep::Inform => self.inform(broker),
+            // The metadata lists offline replicas, also those outside the ISR.
+            ReplicaStep::Stop if !self.goes(broker) => self.is_published = false,
             ReplicaStep::Nothing
             | ReplicaStep::Stop
             | ReplicaStep::Delete
@@ -440,7 +444,10 @@ impl Partition {
             Verdict::Refused(code) => Step::Answer(proposed.ticket, Err(code)),
             Verdict::Accepted(_) if proposal.isr.iter().any(is_ambiguous) => {
                 self.begin_epoch();
-                Step::Answer(proposed.ticket, Err(ErrorCode::FencedLeaderEpoch))
+                // It is refused only after that write. If this term ended in between, the leader would
+                // wait for an epoch that nobody begins.
+                self.waiting.proposals.push_front(proposed);
+                self.next_step(here)
             }
             Verdict::Accepted(mut state) => {
                 state.eligible = here.eligible(&now.state, &state.isr, &self.assignment.replicas);

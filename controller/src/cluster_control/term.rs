@@ -145,13 +145,6 @@ impl Term {
         self.conclude(next)
     }
 
-    /// The id that a topic had when it was last reported with one. `created_at` is the czxid of its
-    /// znode: an earlier topic of this name has another one.
-    pub fn topic_id(&self, name: &str, created_at: i64) -> Option<Uuid> {
-        let topic = self.topics.get(name);
-        topic.filter(|topic| topic.created_at == created_at)?.id
-    }
-
     /// The epoch of a registered broker.
     pub fn broker_epoch(&self, broker: BrokerId) -> Option<BrokerEpoch> {
         self.membership.epoch(broker)
@@ -390,6 +383,7 @@ impl Term {
             allows_unclean: unclean.unwrap_or(self.rules.unclean_election),
             has_recovery_state: self.rules.has_recovery_state,
             min_insync_replicas: min_insync.unwrap_or(self.rules.min_insync_replicas),
+            awaits_assignment: topic.is_some_and(|topic| topic.znode.is_assigning(name)),
             attempt: Attempt(self.attempts + 1),
         };
         loop {

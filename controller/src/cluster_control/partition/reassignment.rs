@@ -13,7 +13,7 @@
 use protocol::ids::BrokerId;
 
 use super::next_state::Change;
-use super::{Partition, Reason, Surroundings, Write};
+use super::{Partition, Surroundings};
 use crate::cluster_control::leader_choice::{Candidates, Election, choose};
 use crate::cluster_control::phases::ReplicaPhase;
 use crate::zookeeper::{PartitionState, ReplicaAssignment};
@@ -36,11 +36,6 @@ impl Partition {
                 self.phases.insert(broker, ReplicaPhase::NonExistent);
                 self.move_replica(broker, ReplicaPhase::New);
             }
-        }
-        if let Some(Write { reason, .. }) = &mut self.write
-            && let Reason::Change { progress, .. } = reason
-        {
-            *progress = None;
         }
         self.is_handed_over = false;
         self.is_published = false;
@@ -95,7 +90,7 @@ impl Partition {
         here: &Surroundings<'_>,
         now: &PartitionState,
     ) -> Option<ReplicaAssignment> {
-        if !self.assignment.is_reassigning() {
+        if !self.assignment.is_reassigning() || here.awaits_assignment {
             return None;
         }
         let is_in_sync = |id: &&BrokerId| now.leader.is_some() && now.isr.contains(id);

@@ -43,11 +43,9 @@ impl World {
             let is_complete = assignment.target().iter().all(|id| state.isr.contains(id));
             assert!(!(is_complete && assignment.is_reassigning()), "{name}");
             for (id, process) in online {
-                assert_eq!(
-                    process.replicas.get(&name),
-                    Some(replicas),
-                    "{id} in {name}"
-                );
+                // A new order alone may reach a broker only as metadata, if the controller changed.
+                let sent = process.replicas.get(&name).map(BTreeSet::from_iter);
+                assert_eq!(sent, Some(replicas.iter().collect()), "{id} in {name}");
                 let role = process.roles.get(&name);
                 let expected = (Some(leader), state.leader_epoch);
                 assert_eq!(role, Some(&expected), "{id} in {name}");

@@ -2,6 +2,9 @@
 //!
 //! Invariant: the znode has every replica that brokers are sent. It gains replicas before the
 //! partition does, and loses them afterwards. A topic has at most one write in flight.
+//!
+//! A request is never written while replicas leave. A cancellation could otherwise put back a replica
+//! that the leader has dropped, and a later controller would see no reason for a new leader epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,6 +47,13 @@ pub(super) struct Requested {
     pub target: Option<Vec<BrokerId>>,
     /// The place of the result; `None` for `/admin/reassign_partitions`.
     pub place: Option<Place>,
+}
+
+impl TopicZnode {
+    /// Whether the write in flight fulfils a request for this partition.
+    pub fn is_assigning(&self, name: &TopicPartition) -> bool {
+        self.moves.get(name).is_some_and(|it| it.writing.is_some())
+    }
 }
 
 impl Move {
@@ -199,7 +209,10 @@ impl Term {
                     actions.extend(self.answers.record_reassignment(place, Ok(())));
                 }
             }
-            if known.requested.is_empty() || self.requested_by_znode.is_replaced(name) {
+            if known.requested.is_empty()
+                || !partition.is_at_rest()
+                || self.requested_by_znode.is_replaced(name)
+            {
                 continue;
             }
             for place in known.plan(partition.assignment.clone()) {

@@ -203,3 +203,22 @@ fn a_removed_replica_is_deleted_when_its_broker_is_back() {
     cluster.change_brokers(&[], &[2]);
     assert_eq!((cluster.deleted(), cluster.roles()), (vec![2], vec![]));
 }
+
+#[test]
+fn a_reassignment_that_is_ending_cannot_be_cancelled() {
+    let mut cluster = Cluster::new(&[&[1, 2]]);
+    let write = cluster.term.on([request(0, Some(&[1]))]).remove(0);
+    let written = cluster.znodes.operate(write, Fault::None);
+    let ending = cluster.term.on([written]);
+    let partitions = vec![(name(0), None)];
+    assert_eq!(
+        cluster.term.on([Event::Reassign {
+            request: RequestId(8),
+            partitions
+        }]),
+        []
+    );
+    cluster.carry_out(ending);
+    assert_eq!(cluster.replicas(), "[1] +[] -[]");
+    assert_eq!(cluster.answers.len(), 2);
+}

@@ -69,3 +69,13 @@ fn shutdowns_of_other_processes_are_refused() {
         assert_eq!(cluster.answers, [refused]);
     }
 }
+
+#[test]
+fn a_replica_outside_the_isr_is_published_as_offline() {
+    let mut cluster = Cluster::new(&[&[1, 2]]);
+    cluster.propose(&[1], |_| ()).unwrap();
+    cluster.shut_down(2);
+    cluster.change_brokers(&[2], &[]);
+    let metadata = cluster.sent.last().unwrap().metadata.as_ref().unwrap();
+    assert_eq!(metadata.partitions[0].offline, ids(&[2]));
+}
