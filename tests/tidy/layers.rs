@@ -53,6 +53,9 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("xtask", &["tests"]),
 ];
 
+/// Folders with a crate that only their tests may use: the simulated cluster has the real controller.
+const FOR_TESTS: &[(&str, &str)] = &[("replication", "controller")];
+
 /// Crates inside the folder of another crate. They may depend on that crate and on its
 /// dependencies.
 const NESTED: &[(&str, &str)] = &[
@@ -137,11 +140,14 @@ fn crates_depend_only_on_lower_layers() {
             faults.push(format!("{}: add {folder} to LAYERS", manifest.path));
             continue;
         };
+        let without_tests = dependencies(&manifest.text.replace("[dev-dependencies]", "[tests]"));
         for dependency in dependencies(&manifest.text) {
             let Some(name) = workspace_folder(&dependency) else {
                 continue;
             };
-            if !allowed.contains(&name) && owner != Some(name) {
+            let is_for_tests =
+                FOR_TESTS.contains(&(folder, name)) && !without_tests.contains(&dependency);
+            if !is_for_tests && !allowed.contains(&name) && owner != Some(name) {
                 faults.push(format!("{}: must not depend on {name}", manifest.path));
             }
         }

@@ -3,11 +3,12 @@
 
 use std::time::{Duration, Instant};
 
+use controller::zookeeper::ControllerEpoch;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 use replication::control_request::{Assignment, Replica, ReplicaLog};
 use replication::{Follower, Leader, Role};
 
-use crate::controller::State;
+use crate::control::State;
 use crate::fault::Fault;
 use crate::leading::Write;
 use crate::log::Log;
@@ -25,12 +26,16 @@ pub struct Process {
     pub proposing: Option<u64>,
     /// The latest controller that the process has sent a proposal to.
     pub controller_epoch: u64,
+    /// The latest request of the real controller. Earlier ones are refused.
+    pub last_request: Option<(ControllerEpoch, u64)>,
     /// The newest state that the controller has told.
     pub partition_epoch: PartitionEpoch,
     /// The replicas that were proposed last.
     pub proposed: Vec<(BrokerId, BrokerEpoch)>,
     /// The leader is in a newer epoch.
     pub awaits_epoch: bool,
+    /// The controller has stopped the replica, because the process shuts down.
+    pub is_stopping: bool,
     /// The process stands still until then.
     pub paused_until: Instant,
     pub next_lag_check: Instant,
@@ -46,8 +51,11 @@ pub struct Broker {
     pub flushed: Offset,
     /// The high watermark in the checkpoint.
     pub checkpoint: Offset,
-    /// A loss of power removed records, which the controller does not know yet.
+    /// A loss of power removed records. The model learns it when the broker registers. With the real controller
+    /// it lasts until the new process is in sync.
     pub has_lost_records: bool,
+    /// The broker has not been sent a role since a crash.
+    pub is_unclean: bool,
     pub process: Option<Process>,
     pub fault: Option<Fault>,
 }
@@ -62,9 +70,11 @@ impl Process {
             fetching: None,
             proposing: None,
             controller_epoch: 0,
+            last_request: None,
             partition_epoch: PartitionEpoch(0),
             proposed: Vec::new(),
             awaits_epoch: false,
+            is_stopping: false,
             paused_until: now,
             next_lag_check: now,
             registered: Vec::new(),
@@ -81,6 +91,7 @@ impl Broker {
             flushed: Offset::ZERO,
             checkpoint: Offset::ZERO,
             has_lost_records: false,
+            is_unclean: false,
             process: None,
             fault,
         }
@@ -122,6 +133,7 @@ impl Broker {
     /// The process ends. The log's end is lost from `end` on.
     pub fn crash(&mut self, end: Offset) {
         self.process = None;
+        self.is_unclean = true;
         if end < self.log.end() {
             self.log.truncate(end);
             self.has_lost_records = true;

@@ -1,19 +1,23 @@
 //! Brokers with a replica of one partition each, the controller, the network between them, and their
 //! clients. `random` decides what happens next, or a named schedule.
 
+mod controlling;
+mod recovery;
+
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 use replication::NextStep;
 
 use crate::broker::{Broker, LAG_MAX};
-use crate::controller::{Answering, Controller};
+use crate::control::{Answering, Controller, Kind};
 use crate::fault::Fault;
-use crate::leading::Proposal;
+use crate::model::Model;
 use crate::network::{Message, Network, Node};
 use crate::promises::Promises;
+use crate::real::Real;
 
 /// What schedules must cover.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -37,10 +41,16 @@ pub enum Event {
     LostRecords,
     Acknowledged,
     NotEnoughReplicas,
+    /// ZooKeeper refused a write of an earlier controller.
+    Fenced,
+    /// A broker reported the end of its log for an election.
+    LogCompared,
+    /// An eligible replica was elected.
+    EligibleElected,
 }
 
 impl Event {
-    pub const ALL: [Event; 14] = [
+    const OF_BOTH: [Event; 13] = [
         Event::Elected,
         Event::SessionExpired,
         Event::Joined,
@@ -48,7 +58,6 @@ impl Event {
         Event::Refused,
         Event::Outdated,
         Event::Earlier,
-        Event::Notified,
         Event::Truncated,
         Event::BegunAnew,
         Event::ReplicaDeleted,
@@ -56,6 +65,15 @@ impl Event {
         Event::Acknowledged,
         Event::NotEnoughReplicas,
     ];
+
+    /// What happens with this controller.
+    pub fn all(kind: Kind) -> Vec<Event> {
+        let own: &[Event] = match kind {
+            Kind::Model => &[Event::Notified],
+            Kind::Real => &[Event::Fenced, Event::LogCompared, Event::EligibleElected],
+        };
+        [&Self::OF_BOTH, own].concat()
+    }
 }
 
 /// What becomes of the steps of a schedule.
@@ -70,7 +88,8 @@ pub struct Cluster {
     pub now: Instant,
     pub min_insync_replicas: usize,
     pub brokers: Vec<Broker>,
-    pub controller: Controller,
+    pub kind: Kind,
+    pub controller: Box<dyn Controller>,
     pub network: Network,
     pub promises: Promises,
     pub seen: BTreeMap<Event, u64>,
@@ -80,14 +99,23 @@ pub struct Cluster {
 
 impl Cluster {
     /// All brokers run, and no one leads yet.
-    pub fn new(brokers: usize, min_insync_replicas: usize, fault: Option<Fault>) -> Cluster {
+    pub fn new(
+        kind: Kind,
+        brokers: usize,
+        min_insync_replicas: usize,
+        fault: Option<Fault>,
+    ) -> Cluster {
         let replicas = (0..brokers as i32).map(|id| Broker::new(BrokerId(id), fault));
         let mut cluster = Cluster {
             steps: Steps::Silent,
             now: Instant::now(),
             min_insync_replicas,
             brokers: replicas.collect(),
-            controller: Controller::new(brokers, min_insync_replicas, fault),
+            kind,
+            controller: match kind {
+                Kind::Model => Box::new(Model::new(brokers, min_insync_replicas, fault)),
+                Kind::Real => Box::new(Real::new(brokers, min_insync_replicas)),
+            },
             network: Network::default(),
             promises: Promises::default(),
             seen: BTreeMap::new(),
@@ -97,6 +125,7 @@ impl Cluster {
         for broker in cluster.all() {
             cluster.start(broker);
         }
+        cluster.controller.settle();
         cluster
     }
 
@@ -105,7 +134,8 @@ impl Cluster {
     }
 
     pub fn check(&mut self) {
-        self.promises.check(&self.brokers, &self.controller);
+        self.end_losses();
+        self.promises.check(&self.brokers, self.controller.stored());
     }
 
     /// All brokers.
@@ -183,6 +213,7 @@ impl Cluster {
             }
             Message::Propose(proposal, answering) => self.answer_proposal(proposal, answering),
             Message::Proposed(proposal, answer) => {
+                self.note_refusal(answer.as_ref().err());
                 let leader = self.process(proposal.from, proposal.run)?;
                 leader.on_isr_answer(&proposal, answer);
                 None
@@ -197,6 +228,11 @@ impl Cluster {
                 if self.accepting(to, registration)?.on_stop(epoch) {
                     self.note(Event::ReplicaDeleted);
                 }
+                None
+            }
+            Message::Request(request) => self.obey(request),
+            Message::Answered(request, answer) => {
+                self.controller.real()?.on_answer(&request, answer.as_ref());
                 None
             }
             Message::Read(from, run, mut range) => {
@@ -221,26 +257,6 @@ impl Cluster {
         }
     }
 
-    fn answer_proposal(&mut self, proposal: Proposal, answering: Answering) -> Option<Message> {
-        if proposal.sent.needs_notification {
-            self.controller.read();
-            self.note(Event::Notified);
-        }
-        let before = self.controller.stored.isr.len();
-        let from = (proposal.from, proposal.broker_epoch);
-        let answer = self.controller.alter(from, &proposal.sent, answering)?;
-        let after = self.controller.stored.isr.len();
-        match &answer {
-            Ok(_) if after > before => self.note(Event::Joined),
-            Ok(_) if after < before => self.note(Event::Left),
-            Err(ErrorCode::IneligibleReplica) => self.note(Event::Refused),
-            Err(ErrorCode::InvalidUpdateVersion) => self.note(Event::Outdated),
-            Err(ErrorCode::NotController) => self.note(Event::Earlier),
-            _ => {}
-        }
-        Some(Message::Proposed(proposal, answer))
-    }
-
     /// A follower fetches.
     pub fn fetch(&mut self, broker: BrokerId) -> Option<Message> {
         let connection = self.number();
@@ -251,7 +267,7 @@ impl Cluster {
     /// A leader sends its proposal, but not to an earlier controller than before: that one may refuse what the
     /// present one has accepted.
     pub fn propose(&mut self, broker: BrokerId, answering: Answering) -> Option<Message> {
-        let (connection, controller_epoch) = (self.number(), self.controller.controller_epoch);
+        let (connection, controller_epoch) = (self.number(), self.controller.epoch());
         let broker = self.running(broker)?;
         let proposal = broker.propose(connection)?;
         let process = broker.process.as_mut()?;
@@ -268,14 +284,12 @@ impl Cluster {
 
     /// The controller sends the partition's state.
     pub fn publish(&mut self, broker: BrokerId) -> Option<Message> {
-        let registration = self.controller.registered[broker.0 as usize]?;
-        let state = self.controller.stored.clone();
-        Some(Message::State(broker, registration, state))
+        self.controller.publish(broker)
     }
 
     /// A broker learns which ones are registered.
     pub fn learn_registrations(&mut self, broker: BrokerId) {
-        let registered = self.controller.registered.clone();
+        let registered = self.controller.registered().to_vec();
         if let Some(broker) = self.running(broker) {
             broker.on_registrations(&registered);
         }
@@ -334,15 +348,14 @@ impl Cluster {
         if self.broker(broker).process.is_some() {
             return;
         }
-        let has_all = !std::mem::take(&mut self.broker(broker).has_lost_records);
-        let registration = self.controller.register(broker, has_all);
+        let registration = self.register(broker);
         let (run, now) = (self.number(), self.now);
         self.broker(broker).start(run, registration, now);
     }
 
     /// The controller notices that a broker is down, or that it has not been heard of for too long.
     pub fn end_session(&mut self, broker: BrokerId) {
-        if self.controller.registered[broker.0 as usize].is_some() {
+        if self.controller.registered()[broker.0 as usize].is_some() {
             if self.broker(broker).process.is_some() {
                 self.note(Event::SessionExpired);
             }
@@ -350,11 +363,16 @@ impl Cluster {
         }
     }
 
-    /// A process whose session ended registers again.
+    /// A process whose session ended registers again, or finishes its shutdown.
     pub fn register_again(&mut self, broker: BrokerId) {
-        if self.controller.registered[broker.0 as usize].is_none() && self.running(broker).is_some()
+        if self.controller.registered()[broker.0 as usize].is_none()
+            && self.running(broker).is_some()
         {
-            let registration = self.controller.register(broker, true);
+            let process = self.broker(broker).process.as_ref();
+            if process.is_some_and(|process| process.is_stopping) {
+                return self.crash(broker, Offset(i64::MAX));
+            }
+            let registration = self.register(broker);
             let process = self.broker(broker).process.as_mut();
             process.expect("it runs").broker_epoch = registration;
         }
@@ -368,14 +386,18 @@ impl Cluster {
         let mut may_lose = self.tolerates_unnoticed_loss(broker);
         if end < log_end && !may_lose {
             self.end_session(broker);
-            may_lose = !self.controller.stored.candidates().any(|b| b == broker);
+            self.controller.settle();
+            may_lose = !self.controller.stored().candidates().any(|b| b == broker);
         }
+        let is_announced = self.controller.is_shutting_down(broker);
         let broker = self.broker(broker);
         let end = match may_lose {
             true => end.max(broker.flushed).clamp(log_start, log_end),
             false => log_end,
         };
+        let is_clean = is_announced && end == log_end && !broker.is_unclean;
         broker.crash(end);
+        broker.is_unclean = !is_clean;
         if end < log_end {
             self.note(Event::LostRecords);
         }
@@ -384,12 +406,13 @@ impl Cluster {
     /// Of `min.insync.replicas` that have all committed records, all but one may lose them at the same time: as
     /// long as the controller does not know of a loss, it may keep these and let the others go.
     fn tolerates_unnoticed_loss(&self, broker: BrokerId) -> bool {
-        let candidates: Vec<_> = self.controller.stored.candidates().collect();
+        let candidates: Vec<_> = self.controller.stored().candidates().collect();
         let kept = candidates.len().min(self.min_insync_replicas);
         let is_unnoticed = |other: &BrokerId| {
             let index = other.0 as usize;
-            let may_count =
-                candidates.contains(other) || self.controller.registered[index].is_some();
+            let may_count = self.kind == Kind::Real
+                || candidates.contains(other)
+                || self.controller.registered()[index].is_some();
             *other != broker && may_count && self.brokers[index].has_lost_records
         };
         self.all().filter(is_unnoticed).count() + 1 < kept
@@ -398,87 +421,11 @@ impl Cluster {
     /// Takes a follower's replica away, or gives the broker without one a new one. Returns what the controller
     /// sends.
     pub fn reassign(&mut self, broker: BrokerId) -> Vec<Message> {
-        let Some(between) = self.controller.unassign(broker) else {
-            self.controller.assign_all();
-            return Vec::new();
-        };
-        self.network.forget_states(broker);
-        let registered = |broker: BrokerId| self.controller.registered[broker.0 as usize];
-        let leader = between.leader.expect("it has all replicas in sync");
-        let epoch = self.controller.stored.leader_epoch;
-        let state = registered(leader).map(|to| Message::State(leader, to, between));
-        let stop = registered(broker).map(|to| Message::Stop(broker, to, epoch));
-        state.into_iter().chain(stop).collect()
-    }
-
-    /// Without further faults all replicas get in sync, and producers are answered.
-    pub fn recover(&mut self) {
-        self.network.heal();
-        self.controller.assign_all();
-        for broker in self.all() {
-            if self.controller.is_shutting_down(broker) {
-                self.crash(broker, Offset(i64::MAX));
-            }
+        let sent = self.controller.reassign(broker);
+        if sent.is_some() {
+            self.network.forget_states(broker);
         }
-        let mut is_written = false;
-        for _ in 0..1_200 {
-            self.now += Duration::from_millis(100);
-            for broker in self.all() {
-                self.wake(broker);
-                self.start(broker);
-                self.register_again(broker);
-                self.learn_registrations(broker);
-                self.check_lag(broker);
-                let proposal = self.propose(broker, Answering::Present);
-                let sent = [self.publish(broker), self.fetch(broker), proposal];
-                sent.into_iter()
-                    .flatten()
-                    .for_each(|m| self.network.send(m));
-                self.check();
-            }
-            self.network.release_late();
-            while let Some(message) = self.network.take_first() {
-                if let Some(next) = self.deliver(message) {
-                    self.network.send(next);
-                }
-                self.check();
-            }
-            let Some(leader) = self.recovered_leader() else {
-                continue;
-            };
-            if !is_written {
-                is_written = self.write(leader, true).is_ok();
-            } else if self.answer_writes(leader) > 0 {
-                return;
-            }
-        }
-        let logs: Vec<_> = self.brokers.iter().map(|b| b.log.range()).collect();
-        let state = &self.controller.stored;
-        let leaders: Vec<_> = self.brokers.iter().filter_map(Broker::leader).collect();
-        panic!("no recovery: {logs:?}, {state:?}, {leaders:?}");
-    }
-
-    /// Ends a broker's pause.
-    fn wake(&mut self, broker: BrokerId) {
-        let now = self.now;
-        if let Some(process) = &mut self.broker(broker).process {
-            process.paused_until = process.paused_until.min(now);
-        }
-    }
-
-    /// The leader, if all replicas are in sync and equal, and it knows that.
-    fn recovered_leader(&self) -> Option<BrokerId> {
-        let state = &self.controller.stored;
-        let broker = &self.brokers[state.leader?.0 as usize];
-        let log = &broker.log;
-        let is_equal = |other: &Broker| {
-            let common = other.log.start().max(log.start())..Offset(i64::MAX);
-            other.log.end() == log.end() && other.log.read(common.clone()) == log.read(common)
-        };
-        let is_recovered = state.isr.len() == self.brokers.len()
-            && broker.leader()?.isr() == state.isr
-            && self.brokers.iter().all(is_equal);
-        is_recovered.then_some(broker.me)
+        sent.unwrap_or_default()
     }
 
     /// Whether a broker hears of the controller.

@@ -11,7 +11,7 @@ use replication::{
 };
 
 use crate::broker::Broker;
-use crate::controller::State;
+use crate::control::State;
 use crate::fault::Fault;
 use crate::following::Fetch;
 use crate::log::Record;

@@ -3,29 +3,36 @@
 //!
 //! What must always hold is in `promises`; without further faults, all replicas must get in sync. `schedules`
 //! has the known defects of Kafka's replication by name, and the random schedules must find the same defects
-//! if a rule is missing (`fault`).
+//! if a rule is missing (`fault`). The controller is a model of Kafka's (`model`), or chiplog's own with a simulated
+//! ZooKeeper (`real`, `controller_schedules`).
 //!
 //! `CHIPLOG_REPLICATION_SEED=<seed> cargo test -p chiplog-replication --test simulation random_schedules_keep`
 //! replays a failed seed and prints its steps; `CHIPLOG_REPLICATION_SEEDS=<n>` sets the number of seeds.
 
 mod broker;
 mod cluster;
-mod controller;
+mod control;
+mod controller_schedules;
 mod fault;
 mod following;
 mod leading;
 mod log;
+mod model;
 mod network;
+mod office;
 mod promises;
 mod random;
+mod real;
 mod rng;
 mod schedules;
+mod zookeeper;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
 use cluster::{Event, Steps};
+use control::Kind;
 use fault::Fault;
 
 const SEEDS: u64 = 300;
@@ -39,6 +46,15 @@ fn number(name: &str) -> Option<u64> {
 
 #[test]
 fn random_schedules_keep_all_promises() {
+    play_seeds(Kind::Model);
+}
+
+#[test]
+fn random_schedules_keep_all_promises_with_the_real_controller() {
+    play_seeds(Kind::Real);
+}
+
+fn play_seeds(kind: Kind) {
     let (seeds, steps) = match number("CHIPLOG_REPLICATION_SEED") {
         Some(seed) => (seed..seed + 1, Steps::Printed),
         None => {
@@ -50,7 +66,7 @@ fn random_schedules_keep_all_promises() {
     let (start, mut simulated) = (Instant::now(), Duration::ZERO);
     let mut seen: BTreeMap<Event, u64> = BTreeMap::new();
     for seed in seeds {
-        let Ok(played) = catch_unwind(|| random::play(seed, None, steps)) else {
+        let Ok(played) = catch_unwind(|| random::play(kind, seed, None, steps)) else {
             panic!(
                 "seed {seed} failed: CHIPLOG_REPLICATION_SEED={seed} cargo test -p \
                  chiplog-replication --test simulation random_schedules_keep"
@@ -63,10 +79,10 @@ fn random_schedules_keep_all_promises() {
     }
     let rate = count as f64 / start.elapsed().as_secs_f64();
     let hours = simulated.as_secs() / 3_600;
-    println!("{count} seeds, {rate:.0} a second, {hours} simulated hours: {seen:?}");
+    println!("{kind:?}: {count} seeds, {rate:.0} a second, {hours} simulated hours: {seen:?}");
     // Ensures that the schedules cover all events.
     if count >= SEEDS {
-        for event in Event::ALL {
+        for event in Event::all(kind) {
             let times = seen.get(&event).copied().unwrap_or(0);
             assert!(times >= count / 50, "{event:?} happened {times} times");
         }
@@ -75,8 +91,8 @@ fn random_schedules_keep_all_promises() {
 
 #[test]
 fn random_schedules_are_repeatable() {
-    for seed in 0..5 {
-        let play = || random::play(seed, None, Steps::Silent);
+    for (seed, kind) in (0..).zip([Kind::Model, Kind::Real].repeat(4)) {
+        let play = || random::play(kind, seed, None, Steps::Silent);
         assert_eq!(play(), play());
     }
 }
@@ -86,7 +102,7 @@ fn random_schedules_find_missing_rules() {
     let seeds = number("CHIPLOG_REPLICATION_SEEDS").unwrap_or(SEEDS_WITH_FAULT);
     let finds = |fault: &Fault| {
         let fails = |seed: &u64| {
-            let play = || random::play(*seed, Some(*fault), Steps::Silent);
+            let play = || random::play(Kind::Model, *seed, Some(*fault), Steps::Silent);
             catch_unwind(AssertUnwindSafe(play)).is_err()
         };
         let seed = (0..seeds).find(fails);

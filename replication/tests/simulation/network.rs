@@ -3,13 +3,15 @@
 
 use std::ops::Range;
 
+use controller::cluster_control::Event;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::CommittedIsr;
 
-use crate::controller::{Answering, State};
+use crate::control::{Answering, State};
 use crate::following::Fetch;
 use crate::leading::{Fetched, Proposal};
+use crate::office::Request;
 
 const MESSAGES_MAX: usize = 40;
 
@@ -29,6 +31,9 @@ pub enum Message {
     State(BrokerId, BrokerEpoch, State),
     /// StopReplica, which deletes the replica.
     Stop(BrokerId, BrokerEpoch, LeaderEpoch),
+    /// A request of the real controller.
+    Request(Request),
+    Answered(Request, Option<Event>),
     /// The process of a broker has decided what to send to a consumer, and sends it next.
     Read(BrokerId, u64, Range<Offset>),
 }
@@ -62,6 +67,8 @@ impl Message {
             }
             Message::Propose(proposal, _) => (Broker(proposal.from), Controller),
             Message::Proposed(proposal, _) => (Controller, Broker(proposal.from)),
+            Message::Request(request) => (Controller, Broker(request.to)),
+            Message::Answered(request, _) => (Broker(request.to), Controller),
             Message::State(to, ..) | Message::Stop(to, ..) => (Controller, Broker(*to)),
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use protocol::ids::{LeaderEpoch, Offset};
 
 use crate::broker::Broker;
-use crate::controller::Controller;
+use crate::control::State;
 use crate::leading::Write;
 use crate::log::Record;
 
@@ -56,16 +56,16 @@ impl Promises {
     }
 
     /// Compares all logs with what was promised.
-    pub fn check(&mut self, brokers: &[Broker], controller: &Controller) {
+    pub fn check(&mut self, brokers: &[Broker], stored: &State) {
         self.brokers.resize(brokers.len(), Checked::default());
         for broker in brokers {
             self.check_role(broker);
         }
         // Each of these may be elected, so that it must have all.
-        for candidate in controller.stored.candidates() {
+        for candidate in stored.candidates() {
             let broker = &brokers[candidate.0 as usize];
             if broker.has_lost_records {
-                continue; // The controller learns it when the broker registers.
+                continue; // It must not lead or stay in sync: see `Broker::has_lost_records`.
             }
             let (log, committed) = (&broker.log, Offset(self.committed.len() as i64));
             let equal_end = self.equal_end(broker, committed);

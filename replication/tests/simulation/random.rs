@@ -7,7 +7,7 @@ use protocol::ids::{BrokerId, Offset};
 
 use crate::broker::LAG_MAX;
 use crate::cluster::{Cluster, Event, Steps};
-use crate::controller::Answering;
+use crate::control::{Answering, Kind, Link, Work};
 use crate::fault::Fault;
 use crate::network::{Message, Node};
 use crate::rng::Rng;
@@ -95,15 +95,19 @@ pub struct Played {
 }
 
 /// Plays the schedule of a seed, and prints its steps if they are asked for. Panics if a promise is broken.
-pub fn play(seed: u64, fault: Option<Fault>, steps: Steps) -> Played {
+pub fn play(kind: Kind, seed: u64, fault: Option<Fault>, steps: Steps) -> Played {
     let mut rng = Rng::new(seed);
     let actions = ACTIONS.map(|(action, frequency, factors)| {
         let frequency = frequency * factors[rng.below(factors.len())];
         (action, frequency)
     });
     let min_insync_replicas = 1 + rng.below(3);
+    // The real controller also has to protect leaders that send no broker epochs, as Kafka's.
+    let has_kafka_leaders = kind == Kind::Real && rng.percent(30);
+    let fault = fault.or(has_kafka_leaders.then_some(Fault::IgnoresRegistrations));
+    let pace_percent = (kind == Kind::Real).then(|| [15, 50, 100][rng.below(3)]);
     let mut schedule = Schedule {
-        cluster: Cluster::new(BROKERS, min_insync_replicas, fault),
+        cluster: Cluster::new(kind, BROKERS, min_insync_replicas, fault),
         late_percent: [0, 5, 20][rng.below(3)],
         late_answers_percent: [0, 20, 60][rng.below(3)],
         rng,
@@ -120,6 +124,10 @@ pub fn play(seed: u64, fault: Option<Fault>, steps: Steps) -> Played {
         });
         schedule.step(chosen.expect("less than the total").0);
         schedule.cluster.check();
+        if pace_percent.is_some_and(|pace| schedule.rng.percent(pace)) {
+            schedule.step_controller();
+            schedule.cluster.check();
+        }
     }
     let Schedule {
         mut cluster,
@@ -151,7 +159,7 @@ impl Schedule {
         let cluster = &mut self.cluster;
         cluster.now += Duration::from_millis(self.rng.below(200) as u64);
         let any = BrokerId(self.rng.below(BROKERS) as i32);
-        let leader = cluster.controller.stored.leader.unwrap_or(any);
+        let leader = cluster.controller.stored().leader.unwrap_or(any);
         // Most of what only leaders do is tried with the leader, and some with those that may believe to lead.
         let is_for_leader = matches!(
             action,
@@ -262,6 +270,60 @@ impl Schedule {
                 cluster.broker(broker).delete_before(log.start + count);
             }
             Action::FailOver => cluster.controller.fail_over(),
+        }
+    }
+
+    /// The real controller does one step, or an earlier one does; rarely all brokers are killed with it.
+    fn step_controller(&mut self) {
+        let broker = BrokerId(self.rng.below(BROKERS) as i32);
+        let work = match self.rng.below(20) {
+            0 => Work::Operate(
+                [Link::LosesRequest, Link::LosesAnswer, Link::Repeats][self.rng.below(3)],
+            ),
+            1..8 => Work::Operate(Link::Works),
+            8..11 => Work::Watch,
+            _ => Work::Decide,
+        };
+        let cluster = &mut self.cluster;
+        let sent = match self.rng.below(2_000) {
+            0 => {
+                cluster.crash(broker, Offset::ZERO);
+                cluster
+                    .all()
+                    .for_each(|broker| cluster.crash(broker, Offset(i64::MAX)));
+                return cluster.controller.fail_over();
+            }
+            1..200 => cluster.work_earlier(work, broker),
+            200..600 => {
+                let request = cluster.publish(broker);
+                return self.complete(request);
+            }
+            600..700 => return self.catch_up(broker),
+            _ => cluster.work(work),
+        };
+        sent.into_iter()
+            .for_each(|message| self.send(Some(message)));
+    }
+
+    /// A follower catches up, and the leader's proposal reaches a controller without delay. With all the real
+    /// controller's steps in between, replicas would otherwise rarely join before the next fault.
+    fn catch_up(&mut self, follower: BrokerId) {
+        let Some(leader) = self.cluster.controller.stored().leader else {
+            return;
+        };
+        for broker in [leader, follower, leader, follower] {
+            let request = self.cluster.publish(broker);
+            self.complete(request);
+        }
+        for _ in 0..8 {
+            let fetch = self.cluster.fetch(follower);
+            self.complete(fetch);
+        }
+        let answering = [Answering::Present, Answering::Earlier][self.rng.below(2)];
+        let proposal = self.cluster.propose(leader, answering);
+        self.complete(proposal);
+        for answer in self.cluster.work_earlier(Work::Decide, leader) {
+            self.send(Some(answer));
         }
     }
 

@@ -8,22 +8,22 @@ use std::time::Duration;
 use protocol::ids::{BrokerId, Offset};
 
 use crate::cluster::Cluster;
-use crate::controller::Answering;
+use crate::control::{Answering, Kind};
 use crate::fault::Fault;
 use crate::network::Message;
 
-const A: BrokerId = BrokerId(0);
-const B: BrokerId = BrokerId(1);
-const C: BrokerId = BrokerId(2);
+pub const A: BrokerId = BrokerId(0);
+pub const B: BrokerId = BrokerId(1);
+pub const C: BrokerId = BrokerId(2);
 
 /// What is broken without the rule.
-const LOSS: &str = "can be elected and lacks";
+pub const LOSS: &str = "can be elected and lacks";
 const UNCOMMITTED: &str = "committed";
 const STUCK: &str = "no recovery";
 
 /// Plays a schedule in which A leads at first and all replicas have one record.
 fn play(fault: Option<Fault>, min_insync_replicas: usize, schedule: fn(&mut Cluster)) {
-    let mut cluster = Cluster::new(3, min_insync_replicas, fault);
+    let mut cluster = Cluster::new(Kind::Model, 3, min_insync_replicas, fault);
     cluster.publish_to_all();
     cluster.write(A, false).expect("A leads");
     cluster.copy(B);
@@ -41,7 +41,7 @@ fn requires(rule: Fault, broken: &str, min_insync_replicas: usize, schedule: fn(
     assert!(message.contains(broken), "{message}");
 }
 
-fn text(panic: Box<dyn Any + Send>) -> String {
+pub fn text(panic: Box<dyn Any + Send>) -> String {
     let formatted = panic.downcast::<String>().map(|text| *text);
     formatted.unwrap_or_else(|panic| panic.downcast_ref::<&str>().expect("a text").to_string())
 }
@@ -49,7 +49,7 @@ fn text(panic: Box<dyn Any + Send>) -> String {
 /// The steps of schedules. Each is complete when it returns, unless it returns a message that is on its way.
 impl Cluster {
     /// Delivers a message, and what is sent because of it.
-    fn finish(&mut self, message: Option<Message>) {
+    pub fn finish(&mut self, message: Option<Message>) {
         let mut next = message;
         while let Some(message) = next {
             next = self.deliver(message);
@@ -63,7 +63,7 @@ impl Cluster {
         self.learn_registrations(broker);
     }
 
-    fn publish_to_all(&mut self) {
+    pub fn publish_to_all(&mut self) {
         for broker in self.all() {
             self.publish_to(broker);
         }
@@ -76,7 +76,7 @@ impl Cluster {
     }
 
     /// A follower fetches until it has the leader's records, and the leader knows it.
-    fn copy(&mut self, broker: BrokerId) {
+    pub fn copy(&mut self, broker: BrokerId) {
         for _ in 0..5 {
             self.fetch_once(broker);
         }
@@ -91,7 +91,7 @@ impl Cluster {
     }
 
     /// A leader's proposal is sent and answered.
-    fn change_isr(&mut self, leader: BrokerId) {
+    pub fn change_isr(&mut self, leader: BrokerId) {
         let message = self.propose(leader, Answering::Present);
         self.finish(message);
     }
@@ -101,7 +101,7 @@ impl Cluster {
     }
 
     /// A broker leaves the in-sync replicas, and continues to run.
-    fn take_out(&mut self, broker: BrokerId) {
+    pub fn take_out(&mut self, broker: BrokerId) {
         self.end_session(broker);
         self.register_again(broker);
         self.publish_to_all();
@@ -117,8 +117,8 @@ impl Cluster {
         self.check();
     }
 
-    fn isr(&self) -> &[BrokerId] {
-        &self.controller.stored.isr
+    pub fn isr(&self) -> &[BrokerId] {
+        &self.controller.stored().isr
     }
 }
 

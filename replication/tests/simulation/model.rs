@@ -1,4 +1,4 @@
-//! The controller of one partition: registrations, elections, reassignments, and the answers to proposals.
+//! A model of the controller of one partition: registrations, elections, reassignments, and the answers to proposals.
 //!
 //! It follows Kafka's rules for clusters with ZooKeeper, and closes two of their holes: registrations are
 //! compared (KIP-903), and brokers that left the in-sync replicas while those were too few can be elected if
@@ -7,44 +7,25 @@
 use std::collections::BTreeSet;
 
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
+use protocol::ids::{BrokerEpoch, BrokerId};
 use replication::{CommittedIsr, IsrChange};
 
+use crate::control::{Answering, Controller, Start, State};
 use crate::fault::Fault;
+use crate::leading::Proposal;
+use crate::network::Message;
+use crate::real::Real;
 
-/// The partition's state in ZooKeeper.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct State {
-    pub leader: Option<BrokerId>,
-    pub leader_epoch: LeaderEpoch,
-    pub partition_epoch: PartitionEpoch,
-    pub assigned: Vec<BrokerId>,
-    pub isr: Vec<BrokerId>,
-    /// Replicas that are not in sync and have all committed records: since they left, nothing can have been
-    /// committed.
-    pub complete: Vec<BrokerId>,
-}
-
-/// Which controller answers a proposal, and what becomes of its write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answering {
-    Present,
-    /// ZooKeeper's answer to the write is lost, and the controller does not know that it was done.
-    WithoutZooKeepersAnswer,
-    /// A controller that has been replaced and does not know it.
-    Earlier,
-}
-
-pub struct Controller {
-    pub stored: State,
+pub struct Model {
+    stored: State,
     /// What the controller believes to be stored.
     known: State,
     /// What an earlier controller believes.
     known_earlier: State,
     /// Rises when another controller is elected.
-    pub controller_epoch: u64,
+    controller_epoch: u64,
     /// The registration of each broker that is alive.
-    pub registered: Vec<Option<BrokerEpoch>>,
+    registered: Vec<Option<BrokerEpoch>>,
     /// Registrations of brokers that are shutting down.
     shutting_down: BTreeSet<BrokerEpoch>,
     next_broker_epoch: i64,
@@ -61,25 +42,12 @@ impl State {
             .retain(|broker| !is_enough && assigned.contains(broker) && !isr.contains(broker));
         self.isr = isr;
     }
-
-    /// The replicas that have all committed records.
-    pub fn candidates(&self) -> impl Iterator<Item = BrokerId> {
-        self.isr.iter().chain(&self.complete).copied()
-    }
 }
 
-impl Controller {
-    pub fn new(brokers: usize, min_insync_replicas: usize, fault: Option<Fault>) -> Controller {
-        let all: Vec<_> = (0..brokers as i32).map(BrokerId).collect();
-        let state = State {
-            leader: None,
-            leader_epoch: LeaderEpoch(0),
-            partition_epoch: PartitionEpoch(0),
-            assigned: all.clone(),
-            isr: all,
-            complete: Vec::new(),
-        };
-        Controller {
+impl Model {
+    pub fn new(brokers: usize, min_insync_replicas: usize, fault: Option<Fault>) -> Model {
+        let state = State::first(brokers);
+        Model {
             known: state.clone(),
             known_earlier: state.clone(),
             stored: state,
@@ -92,50 +60,9 @@ impl Controller {
         }
     }
 
-    /// Registers a process. `has_all` says whether its log is as it was when the broker was last registered.
-    pub fn register(&mut self, broker: BrokerId, has_all: bool) -> BrokerEpoch {
-        if self.registered[broker.0 as usize].is_some() {
-            self.on_death(broker);
-        }
-        self.next_broker_epoch += 1;
-        let epoch = BrokerEpoch(self.next_broker_epoch);
-        self.registered[broker.0 as usize] = Some(epoch);
-        if !has_all {
-            self.on_loss(broker);
-        }
-        if self.stored.leader.is_none() {
-            self.elect(None);
-        }
-        epoch
-    }
-
-    /// The broker's session ended.
-    pub fn on_death(&mut self, broker: BrokerId) {
-        self.registered[broker.0 as usize] = None;
-        self.remove(broker);
-    }
-
-    /// The broker asks to be relieved of its leaderships. From now on it cannot join.
-    pub fn on_shutdown(&mut self, broker: BrokerId) {
-        let registered = self.registered[broker.0 as usize];
-        self.shutting_down.extend(registered);
-        if self.stored.isr.iter().any(|b| self.is_eligible(*b)) {
-            self.remove(broker);
-        }
-    }
-
-    /// Elects `preferred`, if it is in sync, or else the first that is.
-    pub fn elect(&mut self, preferred: Option<BrokerId>) {
-        let mut next = self.stored.clone();
-        self.choose_leader(&mut next, preferred);
-        if next.leader.is_some() {
-            self.write(next);
-        }
-    }
-
     /// Takes the replica of a follower away if all others are in sync. Returns the state in between, in which
     /// the broker is still in sync (KAFKA-9672).
-    pub fn unassign(&mut self, broker: BrokerId) -> Option<State> {
+    fn unassign(&mut self, broker: BrokerId) -> Option<State> {
         let mut next = self.stored.clone();
         let has_all = next.assigned.len() == self.registered.len();
         next.assigned.retain(|assigned| *assigned != broker);
@@ -153,31 +80,9 @@ impl Controller {
         Some(between)
     }
 
-    /// Gives all brokers a replica.
-    pub fn assign_all(&mut self) {
-        let mut next = self.stored.clone();
-        let all = (0..self.registered.len() as i32).map(BrokerId);
-        let missing = all.into_iter().find(|b| !next.assigned.contains(b));
-        if let Some(missing) = missing {
-            next.assigned.push(missing);
-            self.write(next);
-        }
-    }
-
     /// Reads the partition's state, since a leader asks for it.
-    pub fn read(&mut self) {
+    fn read(&mut self) {
         self.known = self.stored.clone();
-    }
-
-    /// Another controller is elected. The earlier one does not know it yet.
-    pub fn fail_over(&mut self) {
-        self.controller_epoch += 1;
-        self.known_earlier = std::mem::replace(&mut self.known, self.stored.clone());
-    }
-
-    pub fn is_shutting_down(&self, broker: BrokerId) -> bool {
-        let registered = self.registered[broker.0 as usize];
-        registered.is_some_and(|epoch| self.shutting_down.contains(&epoch))
     }
 
     /// Takes a broker out of the ISR, unless it is the last one that has all records.
@@ -239,7 +144,7 @@ impl Controller {
 
     /// AlterPartition: the checks and their order are Kafka's, and the registrations are compared too. None if
     /// there is no answer.
-    pub fn alter(
+    fn answer(
         &mut self,
         from: (BrokerId, BrokerEpoch),
         change: &IsrChange,
@@ -297,6 +202,111 @@ impl Controller {
         };
         let is_ineligible = change.isr.iter().any(is_refused);
         is_ineligible.then_some(ErrorCode::IneligibleReplica)
+    }
+}
+
+impl Controller for Model {
+    fn real(&mut self) -> Option<&mut Real> {
+        None
+    }
+
+    fn stored(&self) -> &State {
+        &self.stored
+    }
+
+    fn registered(&self) -> &[Option<BrokerEpoch>] {
+        &self.registered
+    }
+
+    fn epoch(&self) -> u64 {
+        self.controller_epoch
+    }
+
+    fn register(&mut self, broker: BrokerId, start: Start) -> BrokerEpoch {
+        if self.registered[broker.0 as usize].is_some() {
+            self.on_death(broker);
+        }
+        self.next_broker_epoch += 1;
+        let epoch = BrokerEpoch(self.next_broker_epoch);
+        self.registered[broker.0 as usize] = Some(epoch);
+        if start == Start::WithLoss {
+            self.on_loss(broker);
+        }
+        if self.stored.leader.is_none() {
+            self.elect(None);
+        }
+        epoch
+    }
+
+    fn on_death(&mut self, broker: BrokerId) {
+        self.registered[broker.0 as usize] = None;
+        self.remove(broker);
+    }
+
+    fn on_shutdown(&mut self, broker: BrokerId) {
+        let registered = self.registered[broker.0 as usize];
+        self.shutting_down.extend(registered);
+        if self.stored.isr.iter().any(|b| self.is_eligible(*b)) {
+            self.remove(broker);
+        }
+    }
+
+    fn elect(&mut self, preferred: Option<BrokerId>) {
+        let mut next = self.stored.clone();
+        self.choose_leader(&mut next, preferred);
+        if next.leader.is_some() {
+            self.write(next);
+        }
+    }
+
+    fn assign_all(&mut self) {
+        let mut next = self.stored.clone();
+        let all = (0..self.registered.len() as i32).map(BrokerId);
+        let missing = all.into_iter().find(|b| !next.assigned.contains(b));
+        if let Some(missing) = missing {
+            next.assigned.push(missing);
+            self.write(next);
+        }
+    }
+
+    fn fail_over(&mut self) {
+        self.controller_epoch += 1;
+        self.known_earlier = std::mem::replace(&mut self.known, self.stored.clone());
+    }
+
+    fn is_shutting_down(&self, broker: BrokerId) -> bool {
+        let registered = self.registered[broker.0 as usize];
+        registered.is_some_and(|epoch| self.shutting_down.contains(&epoch))
+    }
+
+    fn reassign(&mut self, broker: BrokerId) -> Option<Vec<Message>> {
+        let Some(between) = self.unassign(broker) else {
+            self.assign_all();
+            return None;
+        };
+        let registered = |broker: BrokerId| self.registered[broker.0 as usize];
+        let leader = between.leader.expect("it has all replicas in sync");
+        let state = registered(leader).map(|to| Message::State(leader, to, between));
+        let stop = registered(broker).map(|to| Message::Stop(broker, to, self.stored.leader_epoch));
+        Some(state.into_iter().chain(stop).collect())
+    }
+
+    fn alter(&mut self, proposal: Proposal, answering: Answering) -> Option<Message> {
+        if proposal.sent.needs_notification {
+            self.read();
+        }
+        let from = (proposal.from, proposal.broker_epoch);
+        let answer = self.answer(from, &proposal.sent, answering)?;
+        Some(Message::Proposed(proposal, answer))
+    }
+
+    fn publish(&self, broker: BrokerId) -> Option<Message> {
+        let registration = self.registered[broker.0 as usize]?;
+        Some(Message::State(broker, registration, self.stored.clone()))
+    }
+
+    fn settle(&mut self) -> Vec<Message> {
+        Vec::new()
     }
 }
 

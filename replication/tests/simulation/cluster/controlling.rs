@@ -1,0 +1,140 @@
+//! What passes between the brokers and their controller.
+
+use controller::cluster_control;
+use protocol::error::ErrorCode;
+use protocol::ids::{BrokerEpoch, BrokerId};
+
+use super::{Cluster, Event, Steps};
+use crate::control::{Answering, Kind, Start, State, Work};
+use crate::leading::Proposal;
+use crate::network::Message;
+use crate::office::{Command, Request};
+use crate::zookeeper::partition;
+
+impl Cluster {
+    /// The real controller does one step. Returns its answers to proposals.
+    pub fn work(&mut self, work: Work) -> Vec<Message> {
+        let real = self.controller.real().expect("the model has no steps");
+        let before = matches!(work, Work::Operate(_)).then(|| real.zookeeper.state.clone());
+        let answers = real.present.work(work, &mut real.zookeeper);
+        if let Some(before) = before {
+            self.note_change(&before);
+        }
+        answers
+    }
+
+    /// The earlier real controller does one step. Returns its answers, and its request to `broker`.
+    pub fn work_earlier(&mut self, work: Work, broker: BrokerId) -> Vec<Message> {
+        let Some(real) = self.controller.real().filter(|it| it.earlier.is_some()) else {
+            return Vec::new();
+        };
+        let mut sent = real.work_earlier(work);
+        match &real.earlier {
+            Some(office) => sent.extend(office.request_to(broker)),
+            None => self.note(Event::Fenced),
+        }
+        sent
+    }
+
+    pub(super) fn register(&mut self, id: BrokerId) -> BrokerEpoch {
+        let broker = &mut self.brokers[id.0 as usize];
+        let start = match self.kind {
+            Kind::Model if std::mem::take(&mut broker.has_lost_records) => Start::WithLoss,
+            Kind::Real if broker.is_unclean => Start::Unclean,
+            Kind::Model | Kind::Real => Start::Clean,
+        };
+        self.controller.register(id, start)
+    }
+
+    /// A process that is in sync in the present epoch must have all records, whatever an earlier one lost.
+    pub(super) fn end_losses(&mut self) {
+        let stored = self.controller.stored();
+        for id in stored.isr.iter().filter(|_| stored.leader.is_some()) {
+            let broker = &mut self.brokers[id.0 as usize];
+            let epoch = broker.process.as_ref().map(|process| process.role.epoch());
+            broker.has_lost_records &= epoch != Some(stored.leader_epoch);
+        }
+    }
+
+    /// A broker follows a request of the real controller. Returns its answer.
+    pub(super) fn obey(&mut self, request: Request) -> Option<Message> {
+        let (now, min_insync_replicas) = (self.now, self.min_insync_replicas);
+        let broker = self.accepting(request.to, request.registration)?;
+        let process = broker.process.as_mut()?;
+        if process.last_request > Some(request.order) {
+            return None;
+        }
+        process.last_request = Some(request.order);
+        let answer = match &request.command {
+            Command::TakeRole(state) => {
+                broker.is_unclean = false;
+                broker.on_state(state, min_insync_replicas, now);
+                None
+            }
+            Command::Stop(epoch) => {
+                process.is_stopping = true;
+                process.awaits_epoch |= *epoch >= process.role.epoch();
+                None
+            }
+            Command::Delete(epoch) => {
+                let code = match broker.on_stop(*epoch) {
+                    true => {
+                        self.note(Event::ReplicaDeleted);
+                        ErrorCode::None
+                    }
+                    false => ErrorCode::FencedLeaderEpoch,
+                };
+                Some(cluster_control::Event::ReplicasDeleted {
+                    broker: request.to,
+                    broker_epoch: request.registration,
+                    results: vec![(partition(), code)],
+                })
+            }
+            Command::ReportLogEnd(query) => {
+                let ends = vec![Some(broker.log.end())];
+                self.note(Event::LogCompared);
+                Some(cluster_control::Event::LogEnds(query.clone(), ends))
+            }
+        };
+        Some(Message::Answered(request, answer))
+    }
+
+    pub(super) fn answer_proposal(
+        &mut self,
+        proposal: Proposal,
+        answering: Answering,
+    ) -> Option<Message> {
+        if proposal.sent.needs_notification {
+            self.note(Event::Notified);
+        }
+        let before = self.controller.stored().clone();
+        let answer = self.controller.alter(proposal, answering);
+        self.note_change(&before);
+        answer
+    }
+
+    pub(super) fn note_refusal(&mut self, code: Option<&ErrorCode>) {
+        match code {
+            Some(ErrorCode::IneligibleReplica) => self.note(Event::Refused),
+            Some(ErrorCode::InvalidUpdateVersion | ErrorCode::FencedLeaderEpoch) => {
+                self.note(Event::Outdated)
+            }
+            Some(ErrorCode::NotController) => self.note(Event::Earlier),
+            _ => {}
+        }
+    }
+
+    fn note_change(&mut self, before: &State) {
+        let after = self.controller.stored();
+        if self.steps == Steps::Printed && after != before {
+            println!("Stored {after:?}");
+        }
+        if after.leader.is_some_and(|id| before.complete.contains(&id)) {
+            self.note(Event::EligibleElected);
+        } else if after.isr.len() > before.isr.len() {
+            self.note(Event::Joined);
+        } else if after.isr.len() < before.isr.len() && after.leader_epoch == before.leader_epoch {
+            self.note(Event::Left);
+        }
+    }
+}

@@ -1,0 +1,282 @@
+//! The known defects of Kafka's controller, each as the schedule that shows it, played with chiplog's.
+
+use std::panic::catch_unwind;
+
+use protocol::error::ErrorCode;
+use protocol::ids::{BrokerId, Offset};
+
+use crate::cluster::Cluster;
+use crate::control::{Answering, Kind, Link, Work};
+use crate::fault::Fault;
+use crate::network::Message;
+use crate::real::Real;
+use crate::schedules::{A, B, C, LOSS, text};
+
+/// Plays a schedule in which A leads at first and all replicas have one acknowledged record: with chiplog's
+/// leaders, and with leaders that send no broker epochs, as Kafka's.
+fn play(min_insync_replicas: usize, schedule: impl Fn(&mut Cluster)) {
+    for fault in [None, Some(Fault::IgnoresRegistrations)] {
+        let mut cluster = Cluster::new(Kind::Real, 3, min_insync_replicas, fault);
+        cluster.settle();
+        cluster.commit(&[B, C]);
+        schedule(&mut cluster);
+        cluster.recover();
+    }
+}
+
+impl Cluster {
+    fn real(&mut self) -> &mut Real {
+        self.controller.real().expect("it is not the model")
+    }
+
+    /// The controller does all that it can, and running brokers answer it.
+    fn settle(&mut self) {
+        for _ in 0..10 {
+            for answer in self.controller.settle() {
+                self.finish(Some(answer));
+            }
+            self.publish_to_all();
+        }
+    }
+
+    /// A acknowledges a record that these followers copy.
+    fn commit(&mut self, followers: &[BrokerId]) {
+        self.write(A, true).expect("A leads");
+        followers.iter().for_each(|follower| self.copy(*follower));
+        assert_eq!(self.answer_writes(A), 1);
+    }
+
+    /// A broker leaves the ISR and catches up. A's proposal to add it is on its way.
+    fn about_to_join(&mut self, broker: BrokerId) -> Option<Message> {
+        self.take_out(broker);
+        self.settle();
+        self.copy(broker);
+        Some(self.propose(A, Answering::Present).expect("it may join"))
+    }
+
+    /// A broker crashes and loses its whole log, whether or not the controller notices in time.
+    fn lose_disk(&mut self, broker: BrokerId) {
+        self.broker(broker).crash(Offset::ZERO);
+    }
+
+    /// A alone is in sync, B is eligible, and C lacks a record. Then A loses its log.
+    fn lose_last_in_sync(&mut self) {
+        self.take_out(C);
+        self.settle();
+        self.commit(&[B]);
+        self.end_session(B);
+        self.settle();
+        assert_eq!(self.isr(), [A]);
+        self.lose_disk(A);
+    }
+
+    fn leader(&self) -> Option<BrokerId> {
+        self.controller.stored().leader
+    }
+}
+
+/// KIP-903: the proposal to add B arrives when B has lost its disk.
+#[test]
+fn kip_903_a_late_proposal_does_not_add_an_empty_replica() {
+    for (is_announced, fails_over) in [(false, false), (true, false), (false, true)] {
+        play(1, |cluster| {
+            let late = cluster.about_to_join(B);
+            if is_announced {
+                cluster.controller.on_shutdown(B);
+            }
+            cluster.lose_disk(B);
+            cluster.start(B);
+            if fails_over {
+                cluster.controller.fail_over();
+            }
+            cluster.settle();
+            cluster.finish(late);
+            cluster.settle();
+            assert_eq!(cluster.isr(), [A, C]);
+        });
+    }
+}
+
+/// The controller dies before it has written the epoch that fences a proposal.
+#[test]
+fn a_leader_is_fenced_only_by_an_epoch_that_exists() {
+    play(1, |cluster| {
+        let proposal = cluster.about_to_join(B);
+        cluster.controller.fail_over();
+        cluster.finish(proposal);
+        let answer = cluster.work(Work::Decide).pop();
+        cluster.finish(answer);
+        cluster.controller.fail_over();
+    });
+}
+
+/// KAFKA-15221: the same with a fetch of B's earlier process.
+#[test]
+fn kafka_15221_a_late_fetch_does_not_add_an_empty_replica() {
+    play(1, |cluster| {
+        cluster.take_out(B);
+        cluster.settle();
+        let late = cluster.fetch(B);
+        cluster.lose_disk(B);
+        cluster.start(B);
+        cluster.settle();
+        cluster.finish(late);
+        cluster.change_isr(A);
+        cluster.settle();
+        assert_eq!(cluster.isr(), [A, C]);
+    });
+}
+
+/// KIP-966: the last in-sync replica loses its records and is back first.
+#[test]
+fn kip_966_the_last_in_sync_replica_does_not_lead_without_its_records() {
+    play(2, |cluster| {
+        cluster.lose_last_in_sync();
+        cluster.start(A);
+        cluster.settle();
+        assert_eq!(cluster.leader(), None);
+        cluster.controller.fail_over();
+        cluster.register_again(B);
+        cluster.settle();
+        assert_eq!(cluster.leader(), Some(B));
+    });
+}
+
+/// The same with a registration that is silent about the unclean start, as Kafka's.
+#[test]
+fn kip_966_needs_the_key_in_the_registration() {
+    let schedule = |cluster: &mut Cluster| {
+        cluster.lose_last_in_sync();
+        cluster.broker(A).is_unclean = false;
+    };
+    let message = text(catch_unwind(|| play(2, schedule)).expect_err("records are lost"));
+    assert!(message.contains(LOSS), "{message}");
+}
+
+#[test]
+fn all_brokers_are_killed_and_one_loses_its_log() {
+    for empty in [A, B, C] {
+        play(2, |cluster| {
+            for broker in cluster.all() {
+                cluster.crash(broker, Offset(i64::MAX));
+                cluster.end_session(broker);
+            }
+            cluster.lose_disk(empty);
+            cluster.start(empty);
+            cluster.controller.fail_over();
+            cluster.settle();
+        });
+    }
+}
+
+/// KAFKA-6082: a controller that has been replaced elects a leader.
+#[test]
+fn kafka_6082_an_earlier_controller_writes_nothing() {
+    play(1, |cluster| {
+        cluster.controller.on_shutdown(A);
+        cluster.controller.fail_over();
+        cluster.real().work_earlier(Work::Decide);
+        cluster.real().work_earlier(Work::Operate(Link::Works));
+        assert!(cluster.real().earlier.is_none());
+        assert_eq!(cluster.leader(), Some(A));
+    });
+}
+
+/// KIP-380, KAFKA-7235: the leader restarts between two looks of the controller, or between two controllers.
+#[test]
+fn kafka_7235_a_fast_restart_is_noticed() {
+    for fails_over in [false, true] {
+        play(1, |cluster| {
+            cluster.lose_disk(A);
+            cluster.start(A);
+            if fails_over {
+                cluster.controller.fail_over();
+            }
+            cluster.settle();
+            assert_eq!(cluster.isr(), [B, C]);
+        });
+    }
+}
+
+/// KIP-570, KAFKA-9539: an earlier controller's request to delete a replica arrives when it is in sync again.
+#[test]
+fn kafka_9539_a_late_deletion_is_refused() {
+    play(1, |cluster| {
+        cluster.reassign(C);
+        cluster.controller.settle();
+        let late = cluster.publish(C);
+        assert!(late.is_some());
+        cluster.controller.fail_over();
+        cluster.recover();
+        // Only the request's leader epoch is left to refuse it.
+        cluster
+            .broker(C)
+            .process
+            .as_mut()
+            .expect("it runs")
+            .last_request = None;
+        cluster.finish(late);
+    });
+}
+
+/// KAFKA-14144: ZooKeeper's answer is lost, and then the controller's.
+#[test]
+fn kafka_14144_a_proposal_survives_lost_answers() {
+    for link in [Link::LosesRequest, Link::LosesAnswer, Link::Repeats] {
+        play(1, |cluster| {
+            let proposal = cluster.about_to_join(C);
+            cluster.finish(proposal);
+            cluster.work(Work::Decide);
+            cluster.work(Work::Operate(link));
+            for _ in 0..2 {
+                let lost = cluster.controller.settle();
+                assert!(matches!(lost[..], [Message::Proposed(_, Ok(_))]));
+                cluster.change_isr(A);
+            }
+        });
+    }
+}
+
+/// KIP-841, KAFKA-13916: C catches up while it shuts down.
+#[test]
+fn kafka_13916_a_stopping_replica_does_not_join() {
+    play(1, |cluster| {
+        let proposal = cluster.about_to_join(C);
+        cluster.controller.on_shutdown(C);
+        cluster.finish(proposal);
+        cluster.settle();
+        assert_eq!(cluster.isr(), [A, B]);
+    });
+}
+
+/// KAFKA-14154: an earlier controller has the proposed ISR, from before C left.
+#[test]
+fn kafka_14154_an_earlier_controller_confirms_nothing() {
+    play(1, |cluster| {
+        cluster.controller.fail_over();
+        let Some(Message::Propose(proposal, _)) = cluster.about_to_join(C) else {
+            panic!("expected a proposal");
+        };
+        cluster.deliver(Message::Propose(proposal, Answering::Earlier));
+        let answers = cluster.real().work_earlier(Work::Decide);
+        assert!(matches!(
+            answers[..],
+            [Message::Proposed(_, Err(ErrorCode::NotController))]
+        ));
+    });
+}
+
+/// KAFKA-9212: clients learn the leader epoch that a reassignment begins.
+#[test]
+fn kafka_9212_metadata_has_the_epoch_of_a_reassignment() {
+    play(1, |cluster| {
+        for target in [vec![A, B], vec![C, B]] {
+            let before = cluster.controller.stored().leader_epoch;
+            cluster.real().request(Some(target));
+            cluster.settle();
+            let stored = cluster.controller.stored().clone();
+            assert!(stored.leader_epoch > before);
+            assert_eq!(cluster.real().present.published, Some(stored));
+        }
+    });
+}

@@ -1,0 +1,199 @@
+//! A term of the real controller with what the server has around it: a queue of events, one of operations on
+//! ZooKeeper, and one of requests for each broker, of which the first is repeated until it is answered.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use controller::cluster_control::{
+    self, Action, AlterPartition, Event, LogEndQuery, RequestId, Requests, Rules, Term, TopicKey,
+};
+use controller::image::RecoveryState;
+use controller::zookeeper::ControllerEpoch;
+use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex};
+use replication::CommittedIsr;
+
+use crate::control::{State, Work};
+use crate::leading::Proposal;
+use crate::network::Message;
+use crate::zookeeper::{TOPIC, ZooKeeper};
+
+/// A request of the controller to a broker.
+#[derive(Clone, Debug)]
+pub struct Request {
+    pub to: BrokerId,
+    pub registration: BrokerEpoch,
+    /// The term, and the number of the request in it.
+    pub order: (ControllerEpoch, u64),
+    pub command: Command,
+}
+
+#[derive(Clone, Debug)]
+pub enum Command {
+    TakeRole(State),
+    Stop(LeaderEpoch),
+    Delete(LeaderEpoch),
+    ReportLogEnd(LogEndQuery),
+}
+
+pub struct Office {
+    pub events: Vec<Event>,
+    /// The partition in the last UpdateMetadata request.
+    pub published: Option<State>,
+    pub has_resigned: bool,
+    term: Term,
+    epoch: ControllerEpoch,
+    /// The zxid at which the registrations were read.
+    known: i64,
+    /// Each with `known` at the time of its decision.
+    operations: VecDeque<(Action, i64)>,
+    requests: Vec<Request>,
+    proposals: BTreeMap<RequestId, Proposal>,
+    last_number: u64,
+}
+
+impl Office {
+    pub fn begin(zookeeper: &mut ZooKeeper, rules: Rules) -> Office {
+        zookeeper.controller_epoch.0 += 1;
+        let epoch = zookeeper.controller_epoch;
+        let (term, actions) = Term::begin(epoch, rules, zookeeper.found());
+        let mut office = Office {
+            events: Vec::new(),
+            published: None,
+            has_resigned: false,
+            term,
+            epoch,
+            known: zookeeper.zxid,
+            operations: VecDeque::new(),
+            requests: Vec::new(),
+            proposals: BTreeMap::new(),
+            last_number: 0,
+        };
+        office.carry_out(actions);
+        office
+    }
+
+    /// Does one step. Returns the answers to proposals.
+    pub fn work(&mut self, work: Work, zookeeper: &mut ZooKeeper) -> Vec<Message> {
+        match work {
+            Work::Watch if self.known < zookeeper.zxid => {
+                self.known = zookeeper.zxid;
+                self.events.push(Event::Brokers(zookeeper.brokers.clone()));
+            }
+            Work::Operate(link) => {
+                if let Some((action, known)) = self.operations.pop_front() {
+                    let ended = zookeeper.operate(action, self.epoch, known, link);
+                    self.has_resigned |= ended.is_none();
+                    self.events.extend(ended);
+                }
+            }
+            Work::Decide if !self.events.is_empty() => {
+                let actions = self.term.on(self.events.drain(..));
+                return self.carry_out(actions);
+            }
+            Work::Watch | Work::Decide => {}
+        }
+        Vec::new()
+    }
+
+    pub fn on_proposal(&mut self, proposal: Proposal) {
+        let request = self.request_id();
+        let proposed = cluster_control::Proposal {
+            leader_epoch: proposal.sent.leader_epoch,
+            partition_epoch: proposal.sent.partition_epoch,
+            isr: proposal.sent.isr.clone(),
+            recovery: RecoveryState::Recovered,
+        };
+        self.events.push(Event::AlterPartition(AlterPartition {
+            request,
+            broker: proposal.from,
+            broker_epoch: proposal.broker_epoch,
+            partitions: vec![(TopicKey::Id(TOPIC), PartitionIndex(0), proposed)],
+        }));
+        self.proposals.insert(request, proposal);
+    }
+
+    pub fn on_answer(&mut self, request: &Request, answer: Option<&Event>) {
+        if let Some(at) = self
+            .requests
+            .iter()
+            .position(|it| it.order == request.order)
+        {
+            self.requests.remove(at);
+            self.events.extend(answer.cloned());
+        }
+    }
+
+    pub fn request_id(&mut self) -> RequestId {
+        self.last_number += 1;
+        RequestId(self.last_number)
+    }
+
+    /// The request in flight to a broker.
+    pub fn request_to(&self, broker: BrokerId) -> Option<Message> {
+        let first = self.requests.iter().find(|request| request.to == broker);
+        first.cloned().map(Message::Request)
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.events.is_empty() && self.operations.is_empty()
+    }
+
+    fn carry_out(&mut self, actions: Vec<Action>) -> Vec<Message> {
+        let mut answers = Vec::new();
+        for action in actions {
+            match action {
+                Action::Send(requests) => self.send(requests),
+                Action::AskLogEnds(query) => self.enqueue(
+                    (query.broker, query.broker_epoch),
+                    Command::ReportLogEnd(query),
+                ),
+                Action::AnswerAlterPartition(request, results) => {
+                    let proposal = self.proposals.remove(&request).expect("one answer");
+                    let result = results.and_then(|mut results| results.remove(0));
+                    let result = result.map(|stored| CommittedIsr {
+                        leader_epoch: stored.state.leader_epoch,
+                        partition_epoch: stored.epoch,
+                        isr: stored.state.isr,
+                    });
+                    answers.push(Message::Proposed(proposal, result));
+                }
+                Action::AnswerShutdown(..) | Action::AnswerReassign(..) => {}
+                Action::Resign => self.has_resigned = true,
+                operation => self.operations.push_back((operation, self.known)),
+            }
+        }
+        let is_current = |it: &Request| self.term.broker_epoch(it.to) == Some(it.registration);
+        self.requests.retain(is_current);
+        answers
+    }
+
+    fn send(&mut self, requests: Requests) {
+        let to = (requests.broker, requests.broker_epoch);
+        for role in requests.roles {
+            let state = State::of(&role.partition.stored, &role.partition.assignment);
+            self.enqueue(to, Command::TakeRole(state));
+        }
+        if let Some(info) = requests
+            .metadata
+            .as_ref()
+            .and_then(|it| it.partitions.first())
+        {
+            self.published = Some(State::of(&info.stored, &info.assignment));
+        }
+        for replica in requests.stopped {
+            match replica.is_deleted {
+                true => self.enqueue(to, Command::Delete(replica.leader_epoch)),
+                false => self.enqueue(to, Command::Stop(replica.leader_epoch)),
+            }
+        }
+    }
+
+    fn enqueue(&mut self, (to, registration): (BrokerId, BrokerEpoch), command: Command) {
+        let order = (self.epoch, self.request_id().0);
+        self.requests.push(Request {
+            to,
+            registration,
+            order,
+            command,
+        });
+    }
+}

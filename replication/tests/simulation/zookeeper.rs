@@ -1,0 +1,159 @@
+//! The znodes of the simulated cluster: registrations, one topic, the state of its one partition, and the
+//! controller's epoch, which fences all writes.
+
+use std::sync::Arc;
+
+use controller::cluster_control::{
+    Action, Broker, Event, Found, FoundTopic, Stored, TopicPartition, WriteOutcome,
+};
+use controller::zookeeper::{ControllerEpoch, Registration, ReplicaAssignment, TopicAssignment};
+use protocol::ids::{BrokerEpoch, BrokerId, PartitionEpoch, PartitionIndex, TimestampMs, Uuid};
+
+use crate::control::{Link, Start, State};
+
+pub const TOPIC: Uuid = Uuid([7; 16]);
+
+pub fn partition() -> TopicPartition {
+    TopicPartition {
+        topic: "t".into(),
+        index: PartitionIndex(0),
+    }
+}
+
+pub struct ZooKeeper {
+    pub zxid: i64,
+    pub controller_epoch: ControllerEpoch,
+    pub brokers: Vec<Broker>,
+    topic: FoundTopic,
+    /// With the zxid of its last change.
+    stored: Option<(Stored, i64)>,
+    /// What the last two say together.
+    pub state: State,
+    /// The state has a broker in sync that restarted after it was decided and before it was written.
+    pub hides_restart: bool,
+}
+
+impl ZooKeeper {
+    pub fn new(brokers: usize) -> ZooKeeper {
+        let state = State::first(brokers);
+        let replicas = ReplicaAssignment {
+            replicas: state.assigned.clone(),
+            ..ReplicaAssignment::default()
+        };
+        let TopicPartition { topic: name, index } = partition();
+        ZooKeeper {
+            zxid: 0,
+            controller_epoch: ControllerEpoch(0),
+            brokers: Vec::new(),
+            topic: FoundTopic {
+                name,
+                assignment: TopicAssignment {
+                    topic_id: Some(TOPIC),
+                    partitions: vec![(index, replicas)],
+                },
+                created_at: 0,
+                unclean_election: None,
+                min_insync_replicas: None,
+                version: 0,
+            },
+            stored: None,
+            state,
+            hides_restart: false,
+        }
+    }
+
+    pub fn register(&mut self, id: BrokerId, start: Start) -> BrokerEpoch {
+        self.zxid += 1;
+        let epoch = BrokerEpoch(self.zxid);
+        let registration = Arc::new(Registration {
+            endpoints: Vec::new(),
+            rack: None,
+            features: Vec::new(),
+            jmx_port: -1,
+            registered_at: TimestampMs(0),
+            is_unclean_start: start != Start::Clean,
+        });
+        self.brokers.push(Broker {
+            id,
+            epoch,
+            registration,
+        });
+        epoch
+    }
+
+    pub fn end_session(&mut self, id: BrokerId) {
+        self.zxid += 1;
+        self.brokers.retain(|broker| broker.id != id);
+    }
+
+    /// Carries out a read or a write of a controller that knew the registrations up to the zxid `known`.
+    /// None if a write is fenced.
+    pub fn operate(
+        &mut self,
+        action: Action,
+        by: ControllerEpoch,
+        known: i64,
+        link: Link,
+    ) -> Option<Event> {
+        let stored = self.stored.as_ref().map(|(stored, _)| stored);
+        let event = match action {
+            Action::Read(name, attempt) => Event::Read(name, attempt, stored.cloned()),
+            _ if by != self.controller_epoch => return None,
+            Action::Write {
+                partition,
+                attempt,
+                state,
+                expected,
+            } => {
+                assert_eq!(stored.map(|it| it.epoch), expected, "nobody else writes");
+                let epoch = PartitionEpoch(expected.map_or(0, |epoch| epoch.0 + 1));
+                if link != Link::LosesRequest {
+                    let is_hidden = |it: &Broker| it.epoch.0 > known && state.isr.contains(&it.id);
+                    self.hides_restart =
+                        state.leader.is_some() && self.brokers.iter().any(is_hidden);
+                    self.zxid += 1;
+                    self.stored = Some((Stored { state, epoch }, self.zxid));
+                }
+                let outcome = match link {
+                    Link::Works => WriteOutcome::Written(epoch),
+                    Link::LosesRequest | Link::LosesAnswer => WriteOutcome::Unknown,
+                    Link::Repeats => WriteOutcome::Refused,
+                };
+                Event::Written(partition, attempt, outcome)
+            }
+            Action::WriteTopic {
+                topic,
+                assignment,
+                expected,
+            } => {
+                assert_eq!(self.topic.version, expected, "nobody else writes");
+                if link != Link::LosesRequest {
+                    (self.topic.assignment, self.topic.version) = (assignment, expected + 1);
+                }
+                Event::TopicWritten(topic, Some(self.topic.clone()))
+            }
+            other => panic!("{other:?} is not expected"),
+        };
+        if let Some((stored, _)) = &self.stored {
+            self.state = State::of(stored, self.assignment());
+        }
+        Some(event)
+    }
+
+    pub fn assignment(&self) -> &ReplicaAssignment {
+        &self.topic.assignment.partitions[0].1
+    }
+
+    /// What a new controller reads.
+    pub fn found(&self) -> Found {
+        let states = self.stored.iter().cloned();
+        Found {
+            brokers: self.brokers.clone(),
+            topics: vec![self.topic.clone()],
+            states: states
+                .map(|(stored, zxid)| (partition(), stored, zxid))
+                .collect(),
+            ..Found::default()
+        }
+    }
+}
