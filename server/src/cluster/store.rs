@@ -10,7 +10,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::zookeeper::Writes;
+use controller::zookeeper::{Content, Settings, Writes, Znode};
 use controller::{Image, Record, Refusal};
 use engine::log::Log;
 use protocol::error::ErrorCode;
@@ -18,7 +18,7 @@ use protocol::ids::{LeaderEpoch, Offset, PartitionIndex};
 
 use super::live_image::LiveImage;
 use super::reading::Reader;
-use super::zookeeper::{Refused, ZooKeeper, ZooKeeperError};
+use super::zookeeper::{Refused, Step, ZooKeeper, ZooKeeperError};
 use crate::metadata::store::{Pending, Store, Written};
 use plan::Planner;
 
@@ -105,6 +105,9 @@ impl ZooKeeperStore {
             }
             break;
         }
+        for znode in plan.emptied {
+            self.remove_if_empty(znode).await;
+        }
         reader.read_settings(plan.entities).await?;
         if writes.producer_ids.is_some() {
             reader.read_producer_ids().await?;
@@ -114,6 +117,19 @@ impl ZooKeeperStore {
             .read_topics(topics.chain(writes.partitions.keys()).cloned())
             .await?;
         result
+    }
+
+    /// ZooKeeper refuses it if the znode has children. An empty znode that stays has no effect.
+    async fn remove_if_empty(&self, znode: Znode) {
+        if let Ok(Some(found)) = self.zookeeper.read(&znode).await
+            && Settings::parse(&found.data).is_ok_and(|settings| settings.0.is_empty())
+        {
+            let steps = vec![
+                Step::Check(znode.clone(), found.version),
+                Step::Delete(znode),
+            ];
+            let _ = self.zookeeper.write(steps).await;
+        }
     }
 }
 
@@ -185,10 +201,9 @@ mod tests {
     use controller::bootstrap;
     use controller::producer_ids::next_block;
     use controller::record::{ConfigRecord, PartitionRecord, TopicRecord};
-    use controller::zookeeper::{ConfigEntity, Content, Settings, Znode};
+    use controller::zookeeper::ConfigEntity;
     use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
-    use super::super::zookeeper::Step;
     use super::super::zookeeper::in_memory::InMemory;
     use super::*;
 

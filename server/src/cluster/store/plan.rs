@@ -4,8 +4,9 @@
 use std::collections::HashMap;
 
 use controller::zookeeper::{
-    ConfigChange, ConfigEntity, Content, Notifications, ProducerIdBlock, ReplicaAssignment,
-    SettingChanges, Settings, TopicAssignment, Writes, Znode, read, setting_records,
+    ConfigChange, ConfigEntity, Content, EntityGroup, Notifications, ProducerIdBlock,
+    ReplicaAssignment, SettingChanges, Settings, TopicAssignment, Writes, Znode, read,
+    setting_records,
 };
 use controller::{Image, Refusal};
 use protocol::error::ErrorCode;
@@ -24,6 +25,8 @@ pub struct Plan {
     pub writes: Vec<Vec<Step>>,
     /// The entities whose settings are changed.
     pub entities: Vec<ConfigEntity>,
+    /// Znodes that are removed afterwards if they have neither settings nor children, children first.
+    pub emptied: Vec<Znode>,
     last_bytes: usize,
 }
 
@@ -219,6 +222,9 @@ impl<'a> Planner<'a> {
             Step::put(znode, settings.to_bytes(), version),
             Step::Notify(Notifications::ConfigChanges, change),
         ])?;
+        if settings.0.is_empty() {
+            plan.emptied.extend(removable(entity));
+        }
         Ok(true)
     }
 
@@ -237,5 +243,19 @@ impl<'a> Planner<'a> {
         let version = stored.map(|stored| stored.version);
         plan.add(vec![Step::put(znode, block.to_bytes(), version)])?;
         Ok(true)
+    }
+}
+
+/// As in Kafka, clients, users and addresses that come and go leave no znodes.
+fn removable(entity: &ConfigEntity) -> Vec<Znode> {
+    let own = Znode::Config(entity.clone());
+    match entity {
+        ConfigEntity::Topic(_) | ConfigEntity::Broker(_) => Vec::new(),
+        ConfigEntity::Client(_) | ConfigEntity::User(_) | ConfigEntity::Ip(_) => vec![own],
+        ConfigEntity::UserClient(user, _) => vec![
+            own,
+            Znode::ConfigEntities(EntityGroup::ClientsOf(user.clone())),
+            Znode::Config(ConfigEntity::User(user.clone())),
+        ],
     }
 }
