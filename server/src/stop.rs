@@ -16,7 +16,7 @@ use crate::directories::LogCheckpoint;
 use crate::links::controller::controlled_shutdown;
 use crate::metadata::change::{Change, ChangeQueue};
 use crate::moving::Moves;
-use crate::node::membership::{Member, Membership};
+use crate::node::membership::Member;
 use crate::routing::waits::FetchWaits;
 use crate::shard::mail::{AnswerSender, Question};
 use crate::shard::{Shard, ShardId};
@@ -111,7 +111,8 @@ async fn stop_shard(shard: &Rc<Shard>) -> ShardStopped {
 
 /// Stops the node. This runs on the metadata shard; afterwards the threads of all shards may end.
 pub async fn stop_node(shard: &Rc<Shard>) {
-    if let Membership::Member(_) = shard.node.membership {
+    if let Some(member) = shard.node.member() {
+        member.begin_leaving();
         controlled_shutdown::hand_over(shard).await;
     }
     let drained: Vec<_> = (0..shard.count())

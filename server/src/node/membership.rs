@@ -32,6 +32,7 @@ pub struct Member {
     epoch: AtomicI64,
     controller: AtomicI32,
     is_elected: AtomicBool,
+    is_leaving: AtomicBool,
     has_unreported_loss: AtomicBool,
 }
 
@@ -44,6 +45,7 @@ impl Member {
             epoch: AtomicI64::new(epoch.0),
             controller: AtomicI32::new(NO_CONTROLLER),
             is_elected: AtomicBool::new(false),
+            is_leaving: AtomicBool::new(false),
             has_unreported_loss: AtomicBool::new(false),
         }
     }
@@ -77,6 +79,16 @@ impl Member {
     /// Whether the next registration, also that of the next process, has to report an unclean start.
     pub fn has_unreported_loss(&self) -> bool {
         self.has_unreported_loss.load(Ordering::Relaxed)
+    }
+
+    /// The broker hands its leaderships over, and stops afterwards.
+    pub fn begin_leaving(&self) {
+        self.is_leaving.store(true, Ordering::Release);
+    }
+
+    /// Whether the broker is about to stop.
+    pub fn is_leaving(&self) -> bool {
+        self.is_leaving.load(Ordering::Acquire)
     }
 
     /// Whether this broker is the controller.

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::Image;
+use controller::image::{self, Image};
 use controller::member::{
     AssignedPartition, AssignedTopic, assigned_records, shown_id, substitute_id,
 };
@@ -14,8 +14,9 @@ use protocol::ids::Uuid;
 use replication::control_request::{Assignment, Change};
 
 use super::{ControlLane, replica};
+use crate::node::membership::Member;
 use crate::partition::gather::Gather;
-use crate::partition::{Opening, PartitionKey};
+use crate::partition::{Opening, Partition, PartitionKey};
 use crate::routing::scatter::Scatter;
 use crate::shard::Shard;
 use crate::shard::mail::{AnswerSender, Question};
@@ -142,7 +143,7 @@ impl Question for TakeRoles {
                             let (shard, gather) = (shard.clone(), gather.clone());
                             let state = assigned.state.clone();
                             ring::spawn(async move {
-                                shard.update_role(&partition, &state).await;
+                                take_role(&shard, &partition, &state).await;
                                 gather.put(slot, ErrorCode::None);
                             });
                             continue;
@@ -153,6 +154,16 @@ impl Question for TakeRoles {
                 gather.put(slot, answer.err().unwrap_or(ErrorCode::None));
             }
         });
+    }
+}
+
+/// A broker that is about to stop does not catch up: the leader's high watermark would wait for it while it
+/// closes its logs.
+async fn take_role(shard: &Rc<Shard>, partition: &Rc<Partition>, state: &image::Partition) {
+    shard.update_role(partition, state).await;
+    let is_leaving = shard.node.member().is_some_and(Member::is_leaving);
+    if is_leaving && !state.isr.contains(&shard.node.broker_id) {
+        shard.stop_following(partition);
     }
 }
 

@@ -38,15 +38,15 @@ const OTHER: i32 = 1;
 const TOPIC: Uuid = Uuid([1; 16]);
 const REGISTERED: BrokerEpoch = BrokerEpoch(70);
 
-/// What observers are told, as a part of the shard.
-type Told = RefCell<Vec<String>>;
+/// The calls of observers, as a part of the shard.
+type Observed = RefCell<Vec<String>>;
 
 struct Recorder;
 
 impl Recorder {
     fn record(shard: &Shard, what: &str, partition: &Partition) {
-        let told = format!("{what} {}-{}", partition.topic, partition.key.partition);
-        shard.part::<Told>().borrow_mut().push(told);
+        let observed = format!("{what} {}-{}", partition.topic, partition.key.partition);
+        shard.part::<Observed>().borrow_mut().push(observed);
     }
 }
 
@@ -68,8 +68,8 @@ impl Observer for Recorder {
     }
 
     fn topics_deleted(&self, shard: &Shard, names: &[String]) {
-        let told = format!("deleted {}", names.join(","));
-        shard.part::<Told>().borrow_mut().push(told);
+        let observed = format!("deleted {}", names.join(","));
+        shard.part::<Observed>().borrow_mut().push(observed);
     }
 }
 
@@ -104,7 +104,7 @@ fn with_log_dirs(log_dirs: &[&Path], test: impl AsyncFnOnce(Broker, &Path)) {
         let parts = Parts::default()
             .with(ChangeQueue::new(Box::new(store)))
             .with(ControlLane::new(live, shared, 1))
-            .with(Told::default());
+            .with(Observed::default());
         let office = PostOffice::new(METADATA_SHARD, Vec::new());
         let observers: &[&dyn Observer] = &[&Recorder];
         let shard = Shard::new(ShardId(0), node, office, image.into(), parts, observers);
@@ -240,9 +240,9 @@ impl Broker {
         })
     }
 
-    /// What the observers were told since the last call.
-    fn told(&self) -> Vec<String> {
-        self.shard.part::<Told>().take()
+    /// The calls of observers since the last look.
+    fn observed(&self) -> Vec<String> {
+        self.shard.part::<Observed>().take()
     }
 }
 
@@ -251,36 +251,55 @@ fn roles_are_taken_once_for_each_epoch() {
     with_broker(async |broker, _| {
         let both = || vec![state(0, ME, 3), state(1, OTHER, 3)];
         assert_eq!(broker.assign(TOPIC, both()).await, [0, 0]);
-        assert_eq!(broker.told(), ["leads t-0", "follows t-1"]);
+        assert_eq!(broker.observed(), ["leads t-0", "follows t-1"]);
         let image = broker.shard.image();
         assert_eq!(image.topic("t").unwrap().partitions.len(), 2);
 
         assert_eq!(broker.assign(TOPIC, both()).await, [11, 11], "repeated");
         let older = vec![state(0, OTHER, 2), state(1, ME, 2)];
         assert_eq!(broker.assign(TOPIC, older).await, [11, 11]);
-        assert!(broker.told().is_empty());
+        assert!(broker.observed().is_empty());
         assert!(Arc::ptr_eq(&image, &broker.shard.image()));
 
         let swapped = vec![state(0, OTHER, 4), state(1, ME, 4), state(1, ME, 4)];
         assert_eq!(broker.assign(TOPIC, swapped).await, [0, 0, 11]);
         assert!(broker.partition(1).unwrap().leader().is_ok());
-        let mut told = broker.told();
-        told.sort();
+        let mut observed = broker.observed();
+        observed.sort();
         let expected = [
             "follows no more t-1",
             "follows t-0",
             "leads no more t-0",
             "leads t-1",
         ];
-        assert_eq!(told, expected);
+        assert_eq!(observed, expected);
 
         let same_roles = vec![state(0, OTHER, 5), state(1, ME, 5)];
         assert_eq!(broker.assign(TOPIC, same_roles).await, [0, 0]);
         assert_eq!(
-            broker.told(),
+            broker.observed(),
             ["follows t-0"],
             "every epoch begins a new fetch"
         );
+    });
+}
+
+#[test]
+fn a_leaving_broker_follows_only_where_it_is_in_sync() {
+    with_broker(async |broker, _| {
+        broker
+            .assign(TOPIC, vec![state(0, ME, 3), state(1, ME, 3)])
+            .await;
+        broker.shard.node.member().unwrap().begin_leaving();
+        let mut in_sync = state(1, OTHER, 4);
+        in_sync.isr.push(ME);
+        for (state, last) in [
+            (state(0, OTHER, 4), "follows no more t-0"),
+            (in_sync, "follows t-1"),
+        ] {
+            assert_eq!(broker.assign(TOPIC, vec![state]).await, [0]);
+            assert_eq!(broker.observed().last().unwrap(), last);
+        }
     });
 }
 
@@ -340,13 +359,17 @@ fn replicas_stop_and_are_deleted() {
     with_broker(async |broker, directory| {
         let both = vec![state(0, ME, 3), state(1, OTHER, 3)];
         assert_eq!(broker.assign(TOPIC, both).await, [0, 0]);
-        broker.told();
+        broker.observed();
         assert_eq!(broker.stop(1, 2, false).await, 74);
         assert_eq!(broker.stop(7, 2, true).await, 0, "unknown");
-        assert!(broker.told().is_empty());
+        assert!(broker.observed().is_empty());
         assert_eq!(broker.stop(1, 3, false).await, 0);
         assert_eq!(broker.stop(0, 3, false).await, 0);
-        assert_eq!(broker.told(), ["follows no more t-1"], "a leader goes on");
+        assert_eq!(
+            broker.observed(),
+            ["follows no more t-1"],
+            "a leader goes on"
+        );
         assert!(directory.join("t-1").exists());
 
         assert_eq!(broker.stop(1, 3, true).await, 0);
@@ -364,11 +387,11 @@ fn a_deleted_topic_keeps_its_logs_until_they_are_stopped() {
         broker.publish(ME).await;
         assert_eq!(broker.shard.node.controller(), Some(BrokerId(OTHER)));
         assert_eq!(broker.shard.image().brokers().len(), 2);
-        broker.told();
+        broker.observed();
 
         broker.publish(-2).await;
         assert!(broker.shard.image().topic("t").is_none());
-        assert_eq!(broker.told(), ["deleted t"]);
+        assert_eq!(broker.observed(), ["deleted t"]);
         assert!(broker.partition(0).unwrap().leader().is_ok());
         assert_eq!(broker.stop(0, -2, true).await, 0);
         assert!(!directory.join("t-0").exists());
@@ -415,10 +438,10 @@ fn another_broker_leads_a_partition_that_cannot_be_written() {
         check();
         assert!(partition.leader().is_ok());
         partition.fail_writes_for(Duration::from_secs(10));
-        broker.told();
+        broker.observed();
         check();
         assert!(partition.leader().is_err());
-        assert_eq!(broker.told(), ["leads no more t-0", "follows t-0"]);
+        assert_eq!(broker.observed(), ["leads no more t-0", "follows t-0"]);
         // The controller asks since it was notified, and elects the other replica.
         assert_eq!(broker.assign(TOPIC, vec![both]).await, [56]);
         let next = state(0, OTHER, 4);
@@ -457,13 +480,13 @@ fn a_topic_gets_an_id_in_its_epoch() {
         assert_eq!(broker.assign(Uuid::ZERO, states()).await, [11]);
         let id_file = directory.join("t-0/partition.metadata");
         assert!(!id_file.exists());
-        broker.told();
+        broker.observed();
 
         assert_eq!(broker.assign(TOPIC, states()).await, [0]);
         assert!(id_file.exists());
         assert!(broker.partition(0).unwrap().leader().is_ok());
         assert_eq!(broker.shard.image().topic("t").unwrap().id, TOPIC);
-        assert!(!broker.told().contains(&"deleted t".to_owned()));
+        assert!(!broker.observed().contains(&"deleted t".to_owned()));
         assert_eq!(broker.assign(TOPIC, states()).await, [11]);
         assert_eq!(broker.assign(Uuid::ZERO, states()).await, [11]);
         assert_eq!(broker.stop(0, -1, true).await, 0);

@@ -7,7 +7,7 @@ use protocol::messages::controlled_shutdown::{
     ControlledShutdownRequest, ControlledShutdownResponse,
 };
 
-use super::{CONNECT_TIMEOUT, ControllerError};
+use super::{CHECK_INTERVAL, CONNECT_TIMEOUT, ControllerError};
 use crate::config::request_versions::CONTROLLED_SHUTDOWN;
 use crate::links::connection::Connection;
 use crate::links::endpoint::endpoint_of;
@@ -20,9 +20,14 @@ pub async fn hand_over(shard: &Shard) {
         return;
     }
     for attempt in 1..=settings.controlled_shutdown_tries_max {
+        let asked = shard.node.controller();
         match ask(shard).await {
             Ok(0) => {
                 tracing::info!("the controller has moved the leaderships of this node");
+                return;
+            }
+            Ok(_) if is_last(shard) => {
+                tracing::info!("this is the last broker of the cluster; its partitions go offline");
                 return;
             }
             Ok(partitions) => tracing::warn!(
@@ -37,12 +42,25 @@ pub async fn hand_over(shard: &Shard) {
             ),
         }
         if attempt < settings.controlled_shutdown_tries_max {
-            ring::timer::sleep(settings.controlled_shutdown_backoff).await;
+            // The pause ends early if the next attempt may have another result.
+            let changed = async {
+                while shard.node.controller() == asked && !is_last(shard) {
+                    ring::timer::sleep(CHECK_INTERVAL).await;
+                }
+            };
+            let _ = ring::timer::timeout(settings.controlled_shutdown_backoff, changed).await;
         }
     }
     tracing::warn!(
         "stopping although this node leads partitions: other brokers are elected afterwards"
     );
+}
+
+fn is_last(shard: &Shard) -> bool {
+    shard
+        .image()
+        .brokers()
+        .all(|broker| broker.id == shard.node.broker_id)
 }
 
 /// Returns the number of partitions that this node still leads.
