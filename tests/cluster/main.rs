@@ -1,5 +1,6 @@
 //! chiplog as a broker in a Kafka cluster with ZooKeeper, whose controller is Kafka 3.9.1.
 
+mod controller;
 mod coordinators;
 mod metadata;
 mod overview;
