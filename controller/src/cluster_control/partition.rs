@@ -250,7 +250,10 @@ impl Partition {
             self.pending.unclean.insert(broker);
         }
         if !self.goes(broker) {
-            self.move_replica(broker, ReplicaPhase::Online);
+            // A new replica may have been added while its broker was down, and was sent nothing then.
+            if self.move_replica(broker, ReplicaPhase::Online) == Some(ReplicaStep::Nothing) {
+                self.inform_new(broker);
+            }
         }
     }
 

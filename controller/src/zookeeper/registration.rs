@@ -25,8 +25,8 @@ pub struct Registration {
     pub jmx_port: i32,
     /// The time of the registration.
     pub registered_at: TimestampMs,
-    /// Whether the broker may have lost records: it did not stop cleanly, or a log directory is new or
-    /// empty. A process sets it until a controller has sent it a LeaderAndIsr request; registrations in
+    /// Whether the broker may have lost records: it did not stop cleanly, or one of its logs is
+    /// missing. A process sets it until a controller has sent it a LeaderAndIsr request; registrations in
     /// its later sessions are without it. Kafka neither writes nor reads the key.
     pub is_unclean_start: bool,
 }

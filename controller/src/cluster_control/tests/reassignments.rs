@@ -222,3 +222,12 @@ fn a_reassignment_that_is_ending_cannot_be_cancelled() {
     assert_eq!(cluster.replicas(), "[1] +[] -[]");
     assert_eq!(cluster.answers.len(), 2);
 }
+
+#[test]
+fn a_replica_that_was_added_while_down_is_sent_its_role() {
+    let mut cluster = Cluster::new(&[&[1]]);
+    cluster.change_brokers(&[1], &[]);
+    cluster.reassign_by_znode(&[(0, &[4])]);
+    cluster.change_brokers(&[], &[4]);
+    assert_eq!(cluster.roles(), [(4, -1, true)]);
+}
