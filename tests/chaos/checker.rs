@@ -15,6 +15,10 @@ pub enum Kind {
     Lost,
     /// A record has two offsets.
     Duplicated,
+    /// A duplicate that no broker can detect, and that does not fail a run. If a broker refuses one request
+    /// because it does not lead yet, the next one in flight is out of sequence. librdkafka then raises its epoch
+    /// and sends all unanswered records as new ones, also those that an earlier leader has replicated.
+    SentInTwoEpochs,
     /// An offset has two records.
     InconsistentOffset,
     /// A writer's records are not in the order in which it sent them.
@@ -95,21 +99,43 @@ impl Checker<'_> {
         let placed: BTreeSet<_> = acknowledged.chain(read).collect();
         let mut by_offset = BTreeMap::new();
         let mut by_writer = BTreeMap::new();
+        let mut previous = None;
         for (record, offset) in placed {
             let this = Read { record, offset };
             if let Some(other) = by_offset.insert((record.partition, offset), this) {
                 self.report(Kind::InconsistentOffset, format!("{other}, {this}"));
             }
-            match by_writer.insert((record.partition, record.writer), this) {
-                Some(before) if before.record == record => {
-                    self.report(Kind::Duplicated, format!("{before} and {offset}"));
+            let first_copy = by_writer.entry((record.partition, record.writer));
+            let first_copy = first_copy.or_insert(this);
+            match previous.replace(this) {
+                Some(copy) if copy.record == record => self.report_copies(copy, this),
+                _ => {
+                    let before = std::mem::replace(first_copy, this);
+                    if before.offset > offset {
+                        self.report(Kind::Reordered, format!("{before}, {this}"));
+                    }
                 }
-                Some(before) if before.offset > offset => {
-                    self.report(Kind::Reordered, format!("{before}, {this}"));
-                }
-                _ => {}
             }
         }
+    }
+
+    fn report_copies(&mut self, earlier: Read, later: Read) {
+        let history = self.history;
+        let epochs = [earlier, later].map(|copy| {
+            let epoch = history.epochs.get(&(copy.record.partition, copy.offset));
+            epoch.filter(|_| history.final_reads.contains(&copy))
+        });
+        let acknowledged = history.sent.get(&earlier.record).and_then(|it| it.offset);
+        let kind = match epochs {
+            [Some(old), Some(new)] if old < new && acknowledged != Some(earlier.offset) => {
+                Kind::SentInTwoEpochs
+            }
+            _ => Kind::Duplicated,
+        };
+        self.report(
+            kind,
+            format!("{earlier} and {}, producer epochs {epochs:?}", later.offset),
+        );
     }
 
     fn check_transactions(&mut self) {
@@ -250,6 +276,19 @@ mod tests {
             [Kind::Duplicated]
         );
         assert_eq!(kinds(history(&[Some(0)], &[(0, 1)])), [Kind::Duplicated]);
+    }
+
+    #[test]
+    fn only_unanswered_records_may_be_sent_in_a_new_epoch() {
+        let found = |acknowledged, epochs: [i16; 4]| {
+            let mut history = history(&[acknowledged, None], &[(0, 0), (1, 1), (0, 2), (1, 3)]);
+            history.epochs = (0..).map(|offset| (("t", 0), offset)).zip(epochs).collect();
+            kinds(history)
+        };
+        assert_eq!(found(Some(2), [0, 0, 1, 1]), [Kind::SentInTwoEpochs; 2]);
+        assert_eq!(found(Some(2), [1, 1, 1, 1]), [Kind::Duplicated; 2]);
+        assert_eq!(found(Some(2), [1, 1, 0, 0]), [Kind::Duplicated; 2]);
+        assert_eq!(found(Some(0), [0, 0, 1, 1])[0], Kind::Duplicated);
     }
 
     #[test]

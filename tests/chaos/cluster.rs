@@ -3,6 +3,7 @@
 use std::fmt::Write;
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 use chiplog_tests::batch::Stored;
@@ -129,7 +130,7 @@ impl Cluster {
         }
     }
 
-    /// Writes each broker's log and its description of the cluster to a file in `directory`.
+    /// Writes each broker's log, its description of the cluster and its data to `directory`.
     pub fn save_logs(&self, directory: &Path) {
         for (broker, id) in self.brokers.iter().zip(BROKERS) {
             let mut text = broker.output();
@@ -144,6 +145,13 @@ impl Cluster {
                 }
             }
             fs::write(directory.join(format!("broker-{id}.log")), text).expect("writable");
+            let data = directory.join(format!("broker-{id}"));
+            // An earlier run may have had the same seed. Files that vanish while they are copied do no harm.
+            let _ = fs::remove_dir_all(&data);
+            let _ = Command::new("cp")
+                .arg("-r")
+                .args([broker.log_directory(), data])
+                .output();
         }
     }
 }
@@ -167,7 +175,7 @@ fn properties(id: i32, zookeeper_port: u16) -> String {
 
 /// The batches of a replica. Replicas may begin their segments at different offsets, and have zeroes after the
 /// last batch.
-fn batches(broker: &Node, partition: &str) -> Vec<u8> {
+pub fn batches(broker: &Node, partition: &str) -> Vec<u8> {
     const EMPTY_BATCH_BYTES: usize = 12;
     let directory = broker.log_directory().join(partition);
     let mut batches = Vec::new();

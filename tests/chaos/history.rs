@@ -35,7 +35,7 @@ pub struct Sent {
 }
 
 /// A record that a `read_committed` consumer returned.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Read {
     pub record: Record,
     pub offset: i64,
@@ -62,6 +62,9 @@ pub struct History {
     /// What a new consumer read after the faults, from the beginning to the end.
     pub final_reads: Vec<Read>,
     pub groups: BTreeMap<&'static str, Vec<GroupEvent>>,
+    /// The producer epoch of each offset at the end, in the topic without transactions. Consumers do not return
+    /// it, so it comes from the segments.
+    pub epochs: BTreeMap<(Partition, i64), i16>,
     /// How often each error was reported to a client. Errors are no anomalies.
     pub errors: BTreeMap<String, usize>,
 }
@@ -91,6 +94,7 @@ impl History {
             "records: {} sent, {} acknowledged, {} read at the end\n\
              transactions: {} committed, {} aborted, {} unknown\n\
              commits of offsets: {}\n\
+             highest epoch of an idempotent producer: {}\n\
              errors: {:?}",
             self.sent.len(),
             acknowledged.count(),
@@ -101,6 +105,7 @@ impl History {
             events
                 .filter(|it| matches!(it, GroupEvent::Committed(_)))
                 .count(),
+            self.epochs.values().max().unwrap_or(&0),
             self.errors
         )
     }

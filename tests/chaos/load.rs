@@ -9,12 +9,13 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use chiplog_tests::batch::Stored;
 use chiplog_tests::state::{SOON, reach_in_steps};
 use rdkafka::config::ClientConfig;
 use rdkafka::error::KafkaError;
 use rdkafka::message::Message;
 
-use crate::cluster::{Cluster, POLL};
+use crate::cluster::{Cluster, POLL, batches};
 use crate::history::{History, Partition, Record};
 use crate::progress::{Progress, Work};
 
@@ -100,7 +101,7 @@ impl Load {
     }
 
     /// Stops the writers, and lets the consumers and a new one read to the end.
-    pub fn finish(&mut self) {
+    pub fn finish(&mut self, cluster: &Cluster) {
         let context = &self.context;
         *context.is_stopped.lock().expect("lock poisoned") = true;
         context.stop.notify_all();
@@ -109,6 +110,14 @@ impl Load {
         let last = context.spawn(|it| reader::run(it, |read| it.history().final_reads.push(read)));
         self.readers.push(last);
         join("the consumers reach the last records", &mut self.readers);
+        for partition @ (topic, number) in partitions(PLAIN) {
+            let log = batches(&cluster.brokers[0], &format!("{topic}-{number}"));
+            for batch in Stored::all(&log) {
+                let offsets = batch.base_offset()..=batch.last_offset();
+                let epochs = offsets.map(|offset| ((partition, offset), batch.producer_epoch()));
+                context.history().epochs.extend(epochs);
+            }
+        }
     }
 
     /// The observations so far.

@@ -184,6 +184,11 @@ impl<'a> Stored<'a> {
         self.i64_at(43)
     }
 
+    /// The producer's epoch.
+    pub fn producer_epoch(&self) -> i16 {
+        i16::from_be_bytes([self.0[51], self.0[52]])
+    }
+
     /// Whether the batch is part of a transaction.
     pub fn is_transactional(&self) -> bool {
         self.attributes() & IS_TRANSACTIONAL != 0
