@@ -1,20 +1,19 @@
 //! A cluster of three brokers with ZooKeeper. Brokers and ZooKeeper may be connected through proxies, which
 //! tests can interrupt; clients connect directly.
 
-use std::fmt::{self, Debug, Formatter};
 use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
 
-use chiplog_tests::java::run_client;
+use chiplog_tests::command_line::chiplog;
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::paths::free_port;
-use chiplog_tests::raw::{Body, CREATE_TOPICS, Connection, METADATA};
+use chiplog_tests::raw::{Body, CREATE_TOPICS};
 use chiplog_tests::state::{SOON, reach_in_steps};
-use chiplog_tests::zookeeper::ZooKeeper;
+use chiplog_tests::zookeeper::{ZooKeeper, wait_until_created};
 
+use super::description::{Description, describe};
 use super::link::Link;
-use super::load::COPIERS;
 
 /// The settings of all brokers.
 const SETTINGS: &[(&str, &str)] = &[
@@ -23,7 +22,6 @@ const SETTINGS: &[(&str, &str)] = &[
         "listener.security.protocol.map",
         "PLAINTEXT:PLAINTEXT,BROKERS:PLAINTEXT",
     ),
-    ("chiplog.controller.enable", "false"),
     ("default.replication.factor", "3"),
     ("min.insync.replicas", "2"),
     ("offsets.topic.replication.factor", "3"),
@@ -47,7 +45,7 @@ const SETTINGS: &[(&str, &str)] = &[
 ];
 
 /// The pause between two requests for a description, which cost Kafka processor time.
-const POLL: Duration = Duration::from_millis(50);
+pub const POLL: Duration = Duration::from_millis(50);
 
 /// No broker has this id.
 const NOBODY: i32 = 0;
@@ -57,6 +55,25 @@ const NOBODY: i32 = 0;
 const PROPERTIES: &str = include_str!("server.properties");
 /// The second of the log directories in [`PROPERTIES`], beside the first.
 const SECOND_LOG_DIRECTORY: &str = "more-data";
+
+/// The program of a broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// Kafka 3.9.1.
+    Kafka,
+    /// chiplog.
+    Chiplog,
+}
+
+impl Kind {
+    /// The program that `CHIPLOG_TEST_TARGET` selects.
+    pub fn selected() -> Kind {
+        match Target::selected() {
+            Target::Chiplog => Kind::Chiplog,
+            Target::Kafka | Target::KafkaWithZooKeeper { .. } => Kind::Kafka,
+        }
+    }
+}
 
 /// A broker of the cluster.
 pub struct Broker {
@@ -98,65 +115,50 @@ impl Broker {
     }
 }
 
-/// The brokers 1, 2 and 3, of which the last is the broker under test.
+/// Changes the setup of the broker with an id.
+pub type Adapt = fn(i32, Setup) -> Setup;
+
+/// The brokers 1, 2 and 3.
 pub struct Cluster {
     // Dropped in this order.
     brokers: Vec<Broker>,
     zookeeper: ZooKeeper,
 }
 
-/// What a broker says about the cluster.
-#[derive(Debug)]
-pub struct Description {
-    /// The ids of the brokers that are alive.
-    pub brokers: Vec<i32>,
-    /// The id of the controller, or -1.
-    pub controller: i32,
-    /// All partitions of all topics.
-    pub partitions: Vec<Partition>,
-}
-
-/// The replicas of a partition.
-pub struct Partition {
-    /// The name of the topic.
-    pub topic: String,
-    /// The number in the topic.
-    pub number: i32,
-    /// The leader's id, or -1.
-    pub leader: i32,
-    /// The preferred leader comes first.
-    pub replicas: Vec<i32>,
-    /// The replicas that are in sync.
-    pub in_sync: Vec<i32>,
-}
-
 impl Cluster {
-    /// Starts Kafka as brokers 1 and 2, and the target of the test run as broker 3, with proxies.
-    pub fn start() -> Cluster {
-        Cluster::start_with(start_behind_proxies)
+    /// Starts these programs with proxies. Broker 1 is the controller.
+    pub fn start(kinds: [Kind; 3], adapt: Adapt) -> Cluster {
+        Cluster::start_with(&|id, zookeeper| {
+            start_behind_proxies(id, zookeeper, kinds[position(id)], adapt)
+        })
     }
 
     /// Starts Kafka as all brokers, with a configuration that chiplog can use too.
     pub fn start_of_kafka() -> Cluster {
-        Cluster::start_with(start_replaceable)
+        Cluster::start_with(&start_replaceable)
     }
 
-    fn start_with(start_broker: fn(i32, u16) -> Broker) -> Cluster {
+    fn start_with(start_broker: &(dyn Fn(i32, u16) -> Broker + Sync)) -> Cluster {
         let zookeeper = ZooKeeper::start();
         let port = zookeeper.port();
-        let [first, second] = thread::scope(|scope| {
-            let starts = [1, 2].map(|id| scope.spawn(move || start_broker(id, port)));
+        let first = start_broker(1, port);
+        let [second, third] = thread::scope(|scope| {
+            let starts = [2, 3].map(|id| scope.spawn(move || start_broker(id, port)));
             starts.map(|broker| broker.join().expect("the broker starts"))
         });
-        // It starts last, so that another one is the controller.
         let cluster = Cluster {
-            brokers: vec![first, second, start_broker(3, port)],
+            brokers: vec![first, second, third],
             zookeeper,
         };
         cluster.wait_until_all_say("three brokers are alive", |described| {
             described.brokers.len() == 3
         });
         cluster
+    }
+
+    /// The cluster's ZooKeeper server.
+    pub fn zookeeper(&self) -> &ZooKeeper {
+        &self.zookeeper
     }
 
     /// Kafka as a broker of this cluster.
@@ -173,12 +175,12 @@ impl Cluster {
 
     /// The broker with this id.
     pub fn broker(&self, id: i32) -> &Broker {
-        &self.brokers[usize::try_from(id - 1).expect("ids begin at 1")]
+        &self.brokers[position(id)]
     }
 
     /// The broker with this id.
     pub fn broker_mut(&mut self, id: i32) -> &mut Broker {
-        &mut self.brokers[usize::try_from(id - 1).expect("ids begin at 1")]
+        &mut self.brokers[position(id)]
     }
 
     /// All brokers in the order of their ids.
@@ -198,10 +200,24 @@ impl Cluster {
         })
     }
 
-    /// The id of the Kafka broker that is the controller, and that of the other one.
-    pub fn controller_and_other(&self) -> (i32, i32) {
-        let controller = self.controller();
-        (controller, if controller == 1 { 2 } else { 1 })
+    /// Makes a broker the controller: the others learn of the election only when it is over.
+    pub fn move_controller_to(&self, id: i32) {
+        if self.controller() == id {
+            return;
+        }
+        // The first use of the ZooKeeper client takes longer than a session lasts without contact.
+        self.zookeeper.znodes();
+        let others = || (1..=3).filter(|it| *it != id).map(|it| self.broker(it));
+        for other in others() {
+            other.proxies().to_zookeeper.cut(other.node.process_id());
+        }
+        self.zookeeper.delete("/controller");
+        wait_until_created(self.zookeeper.port(), "/controller");
+        for other in others() {
+            other.proxies().to_zookeeper.repair();
+        }
+        self.wait_until_all_say("the controller has moved", |it| it.controller == id);
+        self.wait_until_in_sync();
     }
 
     /// Creates a topic with three replicas.
@@ -215,11 +231,32 @@ impl Cluster {
         assert_eq!(answer.i16(), 0, "{topic} is created: {:?}", answer.string());
     }
 
+    /// Creates a topic with one partition on these brokers, and waits until all brokers know it.
+    pub fn create_topic_on(&self, topic: &str, replicas: &[i32], in_sync_min: usize) {
+        let replicas: Vec<_> = replicas.iter().map(i32::to_string).collect();
+        let command = format!(
+            "topics --bootstrap-server {} --create --topic {topic} --replica-assignment {} \
+             --config min.insync.replicas={in_sync_min}",
+            self.bootstrap(),
+            replicas.join(":")
+        );
+        chiplog(&command.split(' ').collect::<Vec<_>>()).succeeded();
+        self.wait_until_all_say("the topic exists", |it| it.first_of(topic).is_some());
+    }
+
+    /// Waits until ZooKeeper has ended the broker's session, and the others know it.
+    pub fn wait_until_gone(&self, id: i32) {
+        self.wait_until_others_say(id, "the broker is not alive", |described| {
+            !described.brokers.contains(&id)
+        });
+    }
+
     /// Waits until all replicas are in sync and led by their preferred leaders, and all brokers say so.
     pub fn wait_until_in_sync(&self) {
         self.wait_until_all_say("all replicas are in sync", |described| {
             let mut partitions = described.partitions.iter();
-            partitions.all(|it| it.in_sync.len() == 3 && it.leader == it.replicas[0])
+            partitions
+                .all(|it| it.in_sync.len() == it.replicas.len() && it.leader == it.replicas[0])
         });
     }
 
@@ -250,16 +287,12 @@ impl Drop for Cluster {
             for (broker, id) in self.brokers.iter().zip(1..) {
                 eprintln!("broker {id} says: {:#?}", describe(&broker.node));
             }
-            let bootstrap = self.bootstrap();
-            // In a thread, since a second panic here would end the process, and leave the brokers running.
-            let arguments = [&[&*bootstrap], COPIERS].concat();
-            let states = || run_client("TransactionStates", &arguments);
-            let states = thread::scope(|scope| scope.spawn(states).join());
-            if let Ok(run) = states {
-                eprintln!("{}{}", run.output, run.errors);
-            }
         }
     }
+}
+
+fn position(id: i32) -> usize {
+    usize::try_from(id - 1).expect("ids begin at 1")
 }
 
 fn start_replaceable(id: i32, zookeeper: u16) -> Broker {
@@ -272,14 +305,13 @@ fn start_replaceable(id: i32, zookeeper: u16) -> Broker {
     }
 }
 
-fn start_behind_proxies(id: i32, zookeeper: u16) -> Broker {
+fn start_behind_proxies(id: i32, zookeeper: u16, kind: Kind, adapt: Adapt) -> Broker {
     let port = free_port();
     let from_brokers = Link::to(port);
     let to_zookeeper = Link::to(zookeeper);
-    let kafka = Target::KafkaWithZooKeeper { port: zookeeper };
-    let target = match Target::selected() {
-        Target::Chiplog if id == 3 => Target::Chiplog,
-        _ => kafka,
+    let target = match kind {
+        Kind::Chiplog => Target::Chiplog,
+        Kind::Kafka => Target::KafkaWithZooKeeper { port: zookeeper },
     };
     let listeners =
         |of_brokers| format!("PLAINTEXT://127.0.0.1:{{port}},BROKERS://127.0.0.1:{of_brokers}");
@@ -300,62 +332,7 @@ fn start_behind_proxies(id: i32, zookeeper: u16) -> Broker {
         to_zookeeper,
     };
     Broker {
-        node: Node::start_with(setup),
+        node: Node::start_with(adapt(id, setup)),
         proxies: Some(proxies),
     }
-}
-
-impl Debug for Partition {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let Partition {
-            topic,
-            number,
-            leader,
-            replicas,
-            in_sync,
-        } = self;
-        write!(
-            f,
-            "{topic}-{number}: {leader} leads {replicas:?}, in sync: {in_sync:?}"
-        )
-    }
-}
-
-/// Returns what a broker says about the cluster, if it answers.
-pub fn describe(node: &Node) -> Option<Description> {
-    const ALL_TOPICS: i32 = -1;
-    let mut client = Connection::open(node.port()).ok()?;
-    let body = Body::new().i32(ALL_TOPICS);
-    let mut answer = client.try_ask(METADATA, 1, &body).ok()?;
-    let mut brokers = Vec::new();
-    for _ in 0..answer.i32() {
-        brokers.push(answer.i32());
-        answer.string(); // host
-        answer.i32(); // port
-        answer.string(); // rack
-    }
-    let controller = answer.i32();
-    let mut partitions = Vec::new();
-    for _ in 0..answer.i32() {
-        answer.i16(); // error
-        let topic = answer.string().expect("topics have names");
-        answer.i8(); // whether it is internal
-        for _ in 0..answer.i32() {
-            answer.i16(); // error
-            let (number, leader) = (answer.i32(), answer.i32());
-            let mut ids = || (0..answer.i32()).map(|_| answer.i32()).collect();
-            partitions.push(Partition {
-                topic: topic.clone(),
-                number,
-                leader,
-                replicas: ids(),
-                in_sync: ids(),
-            });
-        }
-    }
-    Some(Description {
-        brokers,
-        controller,
-        partitions,
-    })
 }

@@ -18,6 +18,14 @@ pub const FAULTS: &[(&str, Fault)] = &[
     ("cut off from ZooKeeper", cut_off_from_zookeeper),
 ];
 
+/// The faults of a controller. Without a connection to it, a leader could not go on without a follower.
+pub const CONTROLLER_FAULTS: &[(&str, Fault)] = &[
+    ("paused past its session", pause),
+    ("stopped and started", restart),
+    ("killed and started", kill),
+    ("cut off from ZooKeeper", cut_off_from_zookeeper),
+];
+
 fn restart(cluster: &mut Cluster, id: i32) {
     let node = &mut cluster.broker_mut(id).node;
     node.stop();
@@ -33,18 +41,19 @@ fn kill(cluster: &mut Cluster, id: i32) {
 }
 
 /// Pauses the process until ZooKeeper has ended its session.
-pub fn pause(cluster: &mut Cluster, id: i32) {
+fn pause(cluster: &mut Cluster, id: i32) {
     let node = &cluster.broker(id).node;
     node.signal(Signal::STOP);
-    wait_until_session_expired(cluster, id);
+    cluster.wait_until_gone(id);
     node.signal(Signal::CONT);
     cluster.wait_until_in_sync();
 }
 
 /// Interrupts the connections with another broker, which is not the controller.
 fn cut_off_from_broker(cluster: &mut Cluster, id: i32) {
-    let (_, other) = cluster.controller_and_other();
-    let peer = if id == other { 3 } else { other };
+    let controller = cluster.controller();
+    let peer = (1..=3).find(|it| ![id, controller].contains(it));
+    let peer = peer.expect("there are three brokers");
     let ends = [(id, peer), (peer, id)];
     for (from, to) in ends {
         let process = cluster.broker(from).node.process_id();
@@ -68,14 +77,7 @@ fn cut_off_from_broker(cluster: &mut Cluster, id: i32) {
 fn cut_off_from_zookeeper(cluster: &mut Cluster, id: i32) {
     let broker = cluster.broker(id);
     broker.proxies().to_zookeeper.cut(broker.node.process_id());
-    wait_until_session_expired(cluster, id);
+    cluster.wait_until_gone(id);
     broker.proxies().to_zookeeper.repair();
     cluster.wait_until_in_sync();
-}
-
-/// Waits until ZooKeeper has ended the broker's session, and the others know it.
-fn wait_until_session_expired(cluster: &Cluster, id: i32) {
-    cluster.wait_until_others_say(id, "the broker is not alive", |described| {
-        !described.brokers.contains(&id)
-    });
 }

@@ -5,20 +5,45 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread;
 
+use chiplog_tests::state::{SOON, reach};
+
 /// A proxy for the connections to one port.
+#[derive(Clone)]
 pub struct Link {
     port: u16,
     cuts: Arc<Cuts>,
 }
 
-/// The processes whose connections are interrupted.
+/// The interruptions of a proxy, shared with the threads of its connections.
 #[derive(Default)]
 struct Cuts {
-    processes: Mutex<BTreeSet<u32>>,
+    state: Mutex<State>,
     changed: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    /// The processes whose connections are interrupted.
+    processes: BTreeSet<u32>,
+    /// If set, all other processes are interrupted.
+    only: Option<u32>,
+    /// A process, and the bytes at which it is to be interrupted.
+    trigger: Option<(u32, Vec<u8>)>,
+    /// The client's port of the connection that sent these bytes, until it is answered.
+    unanswered: Option<u16>,
+}
+
+/// One direction of a connection.
+#[derive(Clone, Copy)]
+struct Flow {
+    /// The client's process.
+    process: u32,
+    /// The client's port.
+    port: u16,
+    is_from_client: bool,
 }
 
 impl Link {
@@ -44,48 +69,99 @@ impl Link {
 
     /// Interrupts all connections of a process, also new ones.
     pub fn cut(&self, process: u32) {
-        self.change(|processes| _ = processes.insert(process));
+        self.cuts.lock().processes.insert(process);
+    }
+
+    /// Interrupts the connections of all other processes, also of those that start later.
+    pub fn cut_all_except(&self, process: u32) {
+        self.cuts.lock().only = Some(process);
+    }
+
+    /// Calls `cause`, and waits until the process sends `bytes`. Its connections are interrupted right before them.
+    pub fn cut_at(&self, process: u32, bytes: &[u8], cause: impl FnOnce()) {
+        self.cuts.lock().trigger = Some((process, bytes.to_vec()));
+        cause();
+        reach("the request is held back", SOON, || {
+            self.cuts.lock().trigger.is_none().then_some(())
+        });
     }
 
     /// Ends all interruptions.
     pub fn repair(&self) {
-        self.change(BTreeSet::clear);
+        let mut state = self.cuts.lock();
+        state.processes.clear();
+        state.only = None;
+        self.cuts.changed.notify_all();
     }
 
-    fn change(&self, change: impl FnOnce(&mut BTreeSet<u32>)) {
-        change(&mut self.cuts.processes.lock().expect("lock poisoned"));
-        self.cuts.changed.notify_all();
+    /// Waits for the answer to the request that [`Link::cut_at`] held back.
+    pub fn wait_for_answer(&self) {
+        reach("the request is answered", SOON, || {
+            self.cuts.lock().unanswered.is_none().then_some(())
+        });
     }
 }
 
 impl Cuts {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("lock poisoned")
+    }
+
+    /// Interrupts the flow's process if `bytes` contain the trigger, and returns the trigger's position.
+    fn inspect(&self, flow: Flow, bytes: &[u8]) -> Option<usize> {
+        let mut state = self.lock();
+        if !flow.is_from_client {
+            state
+                .unanswered
+                .take_if(|port| *port == flow.port && !bytes.is_empty());
+            return None;
+        }
+        let (_, trigger) = state.trigger.as_ref().filter(|it| it.0 == flow.process)?;
+        let at = bytes.windows(trigger.len()).position(|it| it == trigger)?;
+        state.trigger = None;
+        state.unanswered = Some(flow.port);
+        state.processes.insert(flow.process);
+        Some(at)
+    }
+
     fn wait_for_repair(&self, process: u32) {
-        let processes = self.processes.lock().expect("lock poisoned");
-        let is_cut = |processes: &mut BTreeSet<u32>| processes.contains(&process);
-        drop(self.changed.wait_while(processes, is_cut));
+        let is_cut = |state: &mut State| {
+            state.processes.contains(&process) || state.only.is_some_and(|it| it != process)
+        };
+        drop(self.changed.wait_while(self.lock(), is_cut));
     }
 }
 
 /// Forwards both directions of a connection that was accepted on `port`.
 fn connect(client: TcpStream, port: u16, target: u16, cuts: &Arc<Cuts>) -> io::Result<()> {
-    let process = process_of(client.peer_addr()?.port(), port);
+    let client_port = client.peer_addr()?.port();
+    // The kernel's table can omit a socket while others are closed. Such a connection could not be interrupted,
+    // so its client has to connect again.
+    let process = process_of(client_port, port).ok_or(io::ErrorKind::NotFound)?;
     let server = TcpStream::connect((Ipv4Addr::LOCALHOST, target))?;
-    for (from, to) in [(client.try_clone()?, server.try_clone()?), (server, client)] {
+    let requests = (client.try_clone()?, server.try_clone()?, true);
+    for (from, to, is_from_client) in [requests, (server, client, false)] {
         from.set_nodelay(true)?;
         let cuts = Arc::clone(cuts);
-        thread::spawn(move || forward(from, to, process, &cuts));
+        let flow = Flow {
+            process,
+            port: client_port,
+            is_from_client,
+        };
+        thread::spawn(move || forward(from, to, flow, &cuts));
     }
     Ok(())
 }
 
-fn forward(mut from: TcpStream, mut to: TcpStream, process: Option<u32>, cuts: &Cuts) {
+fn forward(mut from: TcpStream, mut to: TcpStream, flow: Flow, cuts: &Cuts) {
     let mut buffer = vec![0; 64 << 10];
     loop {
         let received = from.read(&mut buffer).unwrap_or(0);
-        if let Some(process) = process {
-            cuts.wait_for_repair(process);
-        }
-        if received == 0 || to.write_all(&buffer[..received]).is_err() {
+        let bytes = &buffer[..received];
+        let (before_cut, rest) = bytes.split_at(cuts.inspect(flow, bytes).unwrap_or(0));
+        let sent = to.write_all(before_cut);
+        cuts.wait_for_repair(flow.process);
+        if received == 0 || sent.and_then(|()| to.write_all(rest)).is_err() {
             break;
         }
     }

@@ -1,9 +1,10 @@
 //! Clients that work all the time: idempotent producers with acks=all, a consumer group that commits, and
-//! transactional copiers. At the end all records are read and checked.
+//! transactional copiers; with `CHIPLOG_STREAMS=1` also Kafka Streams. At the end all records are read and checked.
 
 mod copier;
 mod group;
 mod producer;
+mod word_count;
 
 use std::collections::BTreeSet;
 use std::sync::mpsc::{Sender, channel};
@@ -19,9 +20,10 @@ use rdkafka::message::Message;
 use rdkafka::{Offset, TopicPartitionList};
 
 use self::copier::Copier;
+use self::word_count::WordCount;
 use super::brokers::Cluster;
 use super::contents::{Contents, assert_complete, assert_copied};
-use super::observed::{Figures, Observed};
+use super::observed::{Figures, Observed, Work};
 
 /// The topic that producers write to.
 pub const NUMBERED: &str = "numbered";
@@ -29,7 +31,7 @@ pub const NUMBERED: &str = "numbered";
 const COPIED: &str = "copied";
 /// The transactional ids of the copiers, which are also the names of their groups. Each one is in another
 /// partition of the internal topics, and each broker leads one of those.
-pub const COPIERS: &[&str] = &["a", "b", "c"];
+const COPIERS: &[&str] = &["a", "b", "c"];
 /// The partitions of each topic. Each broker leads one.
 const PARTITIONS: i32 = 3;
 const PRODUCERS: usize = 2;
@@ -46,6 +48,7 @@ pub struct Load {
     producers: Vec<(Sender<()>, JoinHandle<()>)>,
     members: Vec<JoinHandle<()>>,
     copier: Copier,
+    word_count: Option<WordCount>,
 }
 
 impl Load {
@@ -74,6 +77,8 @@ impl Load {
         }
         let load = Load {
             copier: Copier::start(&bootstrap, &observed),
+            word_count: std::env::var_os("CHIPLOG_STREAMS")
+                .map(|_| WordCount::start(cluster, &observed)),
             bootstrap,
             observed,
             ends,
@@ -86,9 +91,14 @@ impl Load {
     }
 
     fn wait_for_progress(&self, deadline: Duration) {
-        let (partitions, copiers) = (index(PARTITIONS), COPIERS.len());
-        self.observed
-            .wait_for_progress(partitions, copiers, deadline);
+        let producing = (0..index(PARTITIONS)).map(Work::Produce);
+        let copying = (0..COPIERS.len()).map(Work::Copy);
+        let counting = self.word_count.as_ref().map(|_| Work::Count);
+        let works = producing
+            .chain([Work::Commit])
+            .chain(copying)
+            .chain(counting);
+        self.observed.wait_for_progress(works, deadline);
     }
 
     /// Measures gaps and errors from the begin of a fault until all clients succeed again after it.
@@ -102,6 +112,9 @@ impl Load {
 
     /// Stops the producers, waits until the readers have reached the end, and checks all records.
     pub fn finish(self) {
+        if let Some(word_count) = self.word_count {
+            word_count.finish();
+        }
         for (stop, producer) in self.producers {
             drop(stop);
             producer.join().expect("the producer has no fatal error");
@@ -142,19 +155,7 @@ fn client(bootstrap: &str) -> ClientConfig {
 
 /// Reads the committed records of a topic up to the ends of its partitions, which have at least these lengths.
 fn read(bootstrap: &str, topic: &str, lengths: &[usize]) -> Contents {
-    let consumer: BaseConsumer = client(bootstrap)
-        .set("group.id", "unused")
-        .set("enable.auto.commit", "false")
-        .set("enable.partition.eof", "true")
-        .set("isolation.level", "read_committed")
-        .create()
-        .expect("valid settings");
-    let mut assignment = TopicPartitionList::new();
-    for partition in 0..PARTITIONS {
-        let added = assignment.add_partition_offset(topic, partition, Offset::Beginning);
-        added.expect("a valid offset");
-    }
-    consumer.assign(&assignment).expect("a valid assignment");
+    let consumer = reader(bootstrap, topic);
     let mut contents = vec![Vec::new(); lengths.len()];
     let mut ended = BTreeSet::new();
     while ended.len() < lengths.len() {
@@ -174,6 +175,24 @@ fn read(bootstrap: &str, topic: &str, lengths: &[usize]) -> Contents {
         }
     }
     contents
+}
+
+/// A consumer of all committed records of a topic.
+fn reader(bootstrap: &str, topic: &str) -> BaseConsumer {
+    let consumer: BaseConsumer = client(bootstrap)
+        .set("group.id", "unused")
+        .set("enable.auto.commit", "false")
+        .set("enable.partition.eof", "true")
+        .set("isolation.level", "read_committed")
+        .create()
+        .expect("valid settings");
+    let mut assignment = TopicPartitionList::new();
+    for partition in 0..PARTITIONS {
+        let added = assignment.add_partition_offset(topic, partition, Offset::Beginning);
+        added.expect("a valid offset");
+    }
+    consumer.assign(&assignment).expect("a valid assignment");
+    consumer
 }
 
 /// A partition or an offset as an index of [`Contents`].

@@ -3,25 +3,31 @@
 //! replicas are equal.
 //!
 //! Prints how long clients waited, and their errors, for the same faults of chiplog and of Kafka. With
-//! `CHIPLOG_TEST_TARGET=kafka` the third broker is Kafka too.
+//! `CHIPLOG_TEST_TARGET=kafka` the third broker is Kafka too. Each kind fails under a controller of the other
+//! kind, and is paused as the controller; with `CHIPLOG_CONTROLLER_FAULTS=all` controllers have the other faults too.
 
 mod brokers;
 mod contents;
+mod description;
 mod faults;
+mod handover;
 mod link;
 mod load;
+mod losses;
 mod observed;
+mod operations;
+mod records;
 mod replicas;
 mod rolling;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use brokers::Cluster;
-use faults::{FAULTS, Fault, pause};
+use brokers::{Cluster, Kind};
+use faults::{CONTROLLER_FAULTS, FAULTS, Fault};
 use load::Load;
 use observed::Figures;
 
-/// Excludes other clusters of this program, which would make clients wait longer.
+/// Excludes other clusters with Kafka brokers of this program, which would make clients wait longer.
 fn only_cluster() -> MutexGuard<'static, ()> {
     static CLUSTER: Mutex<()> = Mutex::new(());
     // A failed test says nothing about the next one.
@@ -31,23 +37,34 @@ fn only_cluster() -> MutexGuard<'static, ()> {
 #[test]
 fn no_acknowledged_record_is_lost() {
     let _only = only_cluster();
-    let mut cluster = Cluster::start();
+    let kinds = [Kind::Kafka, Kind::Kafka, Kind::selected()];
+    let mut cluster = Cluster::start(kinds, |_, setup| setup);
     let load = Load::start(&cluster);
-    let (controller, other) = cluster.controller_and_other();
     println!("{}", Figures::HEAD);
-    let mut disturb = |name: &str, fault: Fault, id: i32| {
+    let mut disturb = |(name, fault): &(&str, Fault), id: i32, controller: i32| {
+        cluster.move_controller_to(controller);
         let figures = load.measure(|| fault(&mut cluster, id));
-        println!("{figures}  {} {name}", cluster.broker(id).name());
+        let role = if id == controller {
+            "controller"
+        } else {
+            "broker"
+        };
+        println!("{figures}  {} {role} {name}", cluster.broker(id).name());
     };
-    for (name, fault) in FAULTS {
-        disturb(name, *fault, other);
-        disturb(name, *fault, 3);
+    for fault in FAULTS {
+        disturb(fault, 3, 1);
     }
-    disturb(
-        "as the controller, paused past its session",
-        pause,
-        controller,
-    );
+    for fault in FAULTS {
+        disturb(fault, 2, 3);
+    }
+    let of_controllers = match std::env::var_os("CHIPLOG_CONTROLLER_FAULTS") {
+        Some(_) => CONTROLLER_FAULTS,
+        None => &CONTROLLER_FAULTS[..1],
+    };
+    for fault in of_controllers {
+        disturb(fault, 3, 3);
+        disturb(fault, 1, 1);
+    }
     load.finish();
     cluster.wait_until_in_sync();
     replicas::assert_equal(&cluster);

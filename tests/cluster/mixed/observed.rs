@@ -28,6 +28,8 @@ pub enum Work {
     Commit,
     /// The transactions of a copier are committed.
     Copy(usize),
+    /// Results of Kafka Streams are read.
+    Count,
 }
 
 /// The observations of all clients.
@@ -39,7 +41,7 @@ pub struct Observed {
 }
 
 /// Measurements of an interval.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Figures {
     /// The longest time without an acknowledged record in one partition.
     pub produce: Duration,
@@ -47,6 +49,8 @@ pub struct Figures {
     pub commit: Duration,
     /// The longest time without a committed transaction of one copier.
     pub copy: Duration,
+    /// The longest time without a result of Kafka Streams, if it runs.
+    pub count: Option<Duration>,
     /// The number of errors of each kind.
     pub errors: BTreeMap<String, usize>,
 }
@@ -77,11 +81,9 @@ impl Observed {
     }
 
     /// Waits up to `deadline` for a new success of each kind of work.
-    pub fn wait_for_progress(&self, partitions: usize, copiers: usize, deadline: Duration) {
+    pub fn wait_for_progress(&self, works: impl Iterator<Item = Work>, deadline: Duration) {
         let now = Instant::now();
-        let producing = (0..partitions).map(Work::Produce);
-        let copying = (0..copiers).map(Work::Copy);
-        for work in producing.chain([Work::Commit]).chain(copying) {
+        for work in works {
             reach(&format!("{work:?} goes on"), deadline, || {
                 let all = self.successes.lock().expect("lock poisoned");
                 let last = all.get(&work)?.last()?;
@@ -108,6 +110,9 @@ impl Observed {
             produce: gap(Work::Produce(0)..=Work::Produce(usize::MAX)),
             commit: gap(Work::Commit..=Work::Commit),
             copy: gap(Work::Copy(0)..=Work::Copy(usize::MAX)),
+            count: all
+                .get(&Work::Count)
+                .map(|times| longest_gap(times, begin, end)),
             errors: counts,
         }
     }
@@ -128,16 +133,30 @@ fn longest_gap(times: &[Instant], begin: Instant, end: Instant) -> Duration {
 
 impl Figures {
     /// The names of the columns.
-    pub const HEAD: &str = "no record  no commit  no transaction  errors";
+    pub const HEAD: &str = "no record  no commit  no transaction  no Streams result  errors";
+
+    /// Extends the interval by another one.
+    pub fn include(&mut self, other: &Figures) {
+        self.produce = self.produce.max(other.produce);
+        self.commit = self.commit.max(other.commit);
+        self.copy = self.copy.max(other.copy);
+        self.count = self.count.max(other.count);
+        for (error, number) in &other.errors {
+            *self.errors.entry(error.clone()).or_default() += number;
+        }
+    }
 }
 
 impl Display for Figures {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let gaps = [self.produce, self.commit, self.copy];
         let [produce, commit, copy] = gaps.map(|gap| gap.as_secs_f64());
+        let count = self
+            .count
+            .map_or("-".to_owned(), |gap| format!("{:.2} s", gap.as_secs_f64()));
         write!(
             f,
-            "{produce:7.2} s {commit:8.2} s {copy:13.2} s  {:?}",
+            "{produce:7.2} s {commit:8.2} s {copy:13.2} s {count:>18}  {:?}",
             self.errors
         )
     }

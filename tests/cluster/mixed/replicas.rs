@@ -7,14 +7,17 @@ use std::path::Path;
 use chiplog_tests::batch::Stored;
 use chiplog_tests::state::{SOON, reach};
 
-use super::brokers::{Cluster, describe};
+use super::brokers::Cluster;
+use super::description::describe;
 
 /// Checks that all replicas have the same bytes in their segments. No client writes any more, so the high
 /// watermark reaches the end of the log.
 pub fn assert_equal(cluster: &Cluster) {
     let described = describe(&cluster.broker(1).node).expect("the broker answers");
     assert!(!described.partitions.is_empty());
-    for partition in described.partitions {
+    // Kafka Streams deletes records there, and each replica removes its segments at another time.
+    let partitions = described.partitions.iter();
+    for partition in partitions.filter(|it| !it.topic.ends_with("-repartition")) {
         let name = format!("{}-{}", partition.topic, partition.number);
         let logs = reach(&format!("followers have all of {name}"), SOON, || {
             let logs = cluster.brokers().iter();

@@ -1,9 +1,10 @@
-//! Shows: brokers of a Kafka cluster become chiplog one after another, each with the directories and the
+//! Shows: all brokers of a Kafka cluster become chiplog one after another, each with the directories and the
 //! `server.properties` of the broker that it replaces, and become Kafka again. Clients lose no acknowledged
 //! record, and read none twice or out of order.
 //!
-//! Prints how long clients waited, and their errors, beside restarts of Kafka in the same run. With
-//! `CHIPLOG_ROLLING_ROUNDS=5` all is done five times, with more restarts to compare with, and summarized.
+//! Prints how long clients waited, and their errors. With
+//! `CHIPLOG_ROLLING_ROUNDS=5` there are five rounds with whole rolling restarts of both kinds, by stops and by
+//! kills, and a summary.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +24,7 @@ enum End {
     Killed,
 }
 
-/// A cluster whose brokers are replaced, with the figures of each kind of replacement.
+/// A cluster whose brokers are replaced, with the figures of each kind of roll.
 struct Rolling {
     cluster: Cluster,
     load: Load,
@@ -43,44 +44,41 @@ fn kafka_brokers_become_chiplog_and_return() {
     };
     println!("{}", Figures::HEAD);
     let kafka = rolling.cluster.kafka();
-    for _ in 0..rounds.unwrap_or(1) {
-        rolling.replace_controller(End::Stopped, kafka);
-        if rounds.is_some() {
-            rolling.replace_controller(End::Killed, kafka);
-            for end in [End::Stopped, End::Killed] {
-                let other = rolling.cluster.controller() % 3 + 1;
-                rolling.replace(other, end, kafka);
+    if let Some(rounds) = rounds {
+        for end in [End::Stopped, End::Killed].repeat(rounds) {
+            for next in [kafka, Target::Chiplog, Target::Chiplog, kafka] {
+                rolling.roll([end; 3], next);
             }
         }
-        let first = rolling.replace_controller(End::Stopped, Target::Chiplog);
-        let second = rolling.replace_controller(End::Killed, Target::Chiplog);
-        if rounds.is_some() {
-            // After a kill clients would find no topic there until it is the controller again.
-            rolling.replace_controller(End::Stopped, kafka);
+    } else {
+        for next in [Target::Chiplog, kafka] {
+            rolling.roll([End::Stopped, End::Killed, End::Stopped], next);
         }
-        rolling.replace(first, End::Stopped, kafka);
-        rolling.replace(second, End::Killed, kafka);
     }
     rolling.finish();
 }
 
 impl Rolling {
-    /// Replaces the controller, and returns its id. Only Kafka is a controller: if it was not the last Kafka
-    /// broker, another one takes its place.
-    fn replace_controller(&mut self, end: End, next: Target) -> i32 {
-        let controller = self.cluster.controller();
-        self.replace(controller, end, next);
-        controller
+    /// Replaces all brokers. The controller is next whenever it is one of the rest, so that it moves most often.
+    fn roll(&mut self, ends: [End; 3], next: Target) {
+        let before = self.cluster.broker(1).name();
+        let mut rest = vec![1, 2, 3];
+        let mut figures = Figures::default();
+        for end in ends {
+            let controller = self.cluster.controller();
+            let id = rest.remove(rest.iter().position(|id| *id == controller).unwrap_or(0));
+            figures.include(&self.replace(id, end, next));
+        }
+        let name = format!("{ends:?}: {before}, then {}", self.cluster.broker(1).name());
+        println!("{figures}  all {name}\n");
+        self.measured.entry(name).or_default().push(figures);
     }
 
     /// Ends a broker, and starts `next` in its place. Returns when all replicas are in sync again.
-    fn replace(&mut self, id: i32, end: End, next: Target) {
-        let kafka_brokers = self.cluster.brokers().iter();
-        let kafka_brokers = kafka_brokers.filter(|it| it.node.target() != Target::Chiplog);
-        let role = match (self.cluster.controller() == id, kafka_brokers.count()) {
-            (true, 1) => "only controller",
-            (true, _) => "controller",
-            (false, _) => "broker",
+    fn replace(&mut self, id: i32, end: End, next: Target) -> Figures {
+        let role = match self.cluster.controller() == id {
+            true => "controller",
+            false => "broker",
         };
         let before = self.cluster.broker(id).name();
         let cluster = &mut self.cluster;
@@ -94,9 +92,9 @@ impl Rolling {
             cluster.wait_until_in_sync();
         });
         let after = self.cluster.broker(id).name();
-        let name = format!("{role} {end:?}: {before}, then {after}");
-        println!("{figures}  {name}");
-        self.measured.entry(name).or_default().push(figures);
+        let controller = self.cluster.broker(self.cluster.controller()).name();
+        println!("{figures}  {role} {end:?}: {before}, then {after}, under {controller}");
+        figures
     }
 
     /// Checks all records, and prints a summary if there was more than one round.

@@ -9,16 +9,17 @@ use std::process::{Child, Stdio};
 use std::sync::Arc;
 use std::{fs, thread};
 
-use chiplog_tests::java::client_command;
+use chiplog_tests::java::{client_command, run_client};
 use tempfile::NamedTempFile;
 
 use super::{COPIED, COPIERS, NUMBERED, PARTITIONS};
 use crate::observed::{Observed, Work};
 
-/// The process, which ends when this is dropped. If the test fails, its log is printed.
+/// The process, which ends when this is dropped. If the test fails, its log and its transactions are printed.
 pub struct Copier {
     process: Child,
     log: NamedTempFile,
+    bootstrap: String,
 }
 
 impl Copier {
@@ -45,7 +46,11 @@ impl Copier {
                 }
             }
         });
-        Copier { process, log }
+        Copier {
+            process,
+            log,
+            bootstrap: bootstrap.to_owned(),
+        }
     }
 }
 
@@ -60,6 +65,12 @@ impl Drop for Copier {
                 "---- the copier's log ----\n{}----",
                 log.unwrap_or_default()
             );
+            // In a thread, since a second panic here would end the process, and leave the brokers running.
+            let arguments = [&[&*self.bootstrap], COPIERS].concat();
+            let states = || run_client("TransactionStates", &arguments);
+            if let Ok(run) = thread::scope(|scope| scope.spawn(states).join()) {
+                eprintln!("{}{}", run.output, run.errors);
+            }
         }
     }
 }

@@ -1,0 +1,154 @@
+//! A word count by Kafka Streams with `exactly_once_v2`, with the writer of its input and the reader of its results.
+//! The same line is written again and again, so the counts of each word must be 1, 2, 3 and so on up to the number
+//! of lines.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::process::{Child, Command};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use chiplog_tests::paths::target_directory;
+use chiplog_tests::state::{SOON, reach};
+use rdkafka::consumer::BaseConsumer;
+use rdkafka::error::KafkaError;
+use rdkafka::message::Message;
+use rdkafka::producer::{BaseRecord, DefaultProducerContext, ThreadedProducer};
+use tempfile::TempDir;
+
+use super::{PARTITIONS, client, code, reader, text};
+use crate::brokers::Cluster;
+use crate::observed::{Observed, Work};
+
+const LINES: &str = "lines";
+const COUNTS: &str = "counts";
+const LINE: &str = "each word of this line is counted once";
+/// The last line of each partition. Once it is counted, Kafka Streams has read all others.
+const LAST_LINE: &str = "end";
+/// The time between two lines.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The application and the thread that checks it.
+pub struct WordCount {
+    application: Application,
+    stop: Sender<()>,
+    checker: JoinHandle<()>,
+}
+
+/// The process, which ends when this is dropped. If the test fails, its log is printed.
+struct Application {
+    process: Child,
+    directory: TempDir,
+}
+
+impl WordCount {
+    /// Creates the topics and starts to count.
+    pub fn start(cluster: &Cluster, observed: &Arc<Observed>) -> WordCount {
+        cluster.create_topic(LINES, PARTITIONS);
+        cluster.create_topic(COUNTS, PARTITIONS);
+        let (bootstrap, observed) = (cluster.bootstrap(), Arc::clone(observed));
+        let (stop, stopped) = channel();
+        WordCount {
+            application: Application::start(&bootstrap),
+            stop,
+            checker: thread::spawn(move || check(&bootstrap, &stopped, &observed)),
+        }
+    }
+
+    /// Waits until all lines are counted, and ends the application.
+    pub fn finish(self) {
+        drop(self.stop);
+        self.checker.join().expect("each word is counted once");
+        drop(self.application);
+    }
+}
+
+impl Application {
+    fn start(bootstrap: &str) -> Application {
+        let streams = target_directory().join("clients/streams");
+        assert!(
+            streams.exists(),
+            "Kafka Streams is missing: cargo xtask clients streams"
+        );
+        let directory = TempDir::new().expect("a temporary directory can be created");
+        let process = Command::new("java")
+            .args(["-Xmx700m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
+            .args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp"])
+            .arg(format!("{0}/classes:{0}/libs/*", streams.display()))
+            .args(["WordCount", bootstrap, "word-count", LINES, COUNTS])
+            .arg(directory.path())
+            .stderr(File::create(directory.path().join("log")).expect("the directory is writable"))
+            .spawn()
+            .expect("Java is installed");
+        Application { process, directory }
+    }
+}
+
+impl Drop for Application {
+    fn drop(&mut self) {
+        // Both calls fail only if the process has already ended.
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+        if thread::panicking() {
+            let log = fs::read_to_string(self.directory.path().join("log")).unwrap_or_default();
+            eprintln!("---- the log of Kafka Streams ----\n{log}----");
+        }
+    }
+}
+
+/// Writes lines and reads counts until the sender of `stopped` is dropped.
+fn check(bootstrap: &str, stopped: &Receiver<()>, observed: &Observed) {
+    let producer: ThreadedProducer<DefaultProducerContext> = client(bootstrap)
+        .set("enable.idempotence", "true")
+        .create()
+        .expect("valid settings");
+    let send = |line: &str, partition| {
+        let record = BaseRecord::<(), str>::to(LINES).partition(partition);
+        let sent = producer.send(record.payload(line));
+        sent.map_err(|(error, _)| error)
+            .expect("the queue has room");
+    };
+    let consumer = reader(bootstrap, COUNTS);
+    let (mut lines, mut counts) = (0, BTreeMap::new());
+    while stopped.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {
+        send(LINE, lines % PARTITIONS);
+        lines += 1;
+        read_counts(&consumer, &mut counts, observed);
+    }
+    (0..PARTITIONS).for_each(|partition| send(LAST_LINE, partition));
+    let expected = LINE
+        .split(' ')
+        .map(|word| (word, lines))
+        .chain([(LAST_LINE, PARTITIONS)]);
+    let expected: BTreeMap<_, _> = expected
+        .map(|(word, count)| (word.to_owned(), count))
+        .collect();
+    reach("all lines are counted", 2 * SOON, || {
+        read_counts(&consumer, &mut counts, observed);
+        expected
+            .iter()
+            .all(|(word, count)| counts.get(word) >= Some(count))
+            .then_some(())
+    });
+    assert_eq!(counts, expected);
+    println!("Kafka Streams has counted the words of {lines} lines");
+}
+
+/// Reads the counts that have arrived.
+fn read_counts(consumer: &BaseConsumer, counts: &mut BTreeMap<String, i32>, observed: &Observed) {
+    while let Some(result) = consumer.poll(Duration::from_millis(1)) {
+        match result {
+            Ok(message) => {
+                let word = String::from_utf8_lossy(message.key().expect("a word"));
+                let count = counts.entry(word.to_string()).or_default();
+                *count += 1;
+                assert_eq!(text(&message), count.to_string(), "the count of {word}");
+                observed.succeed(Work::Count);
+            }
+            Err(KafkaError::PartitionEOF(_)) => {}
+            Err(error) => observed.fail("read counts", code(&error)),
+        }
+    }
+}

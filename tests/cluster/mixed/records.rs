@@ -1,0 +1,44 @@
+//! Writes numbered records to partition 0 of a topic, and counts those that are missing later.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use chiplog_tests::batch::Stored;
+use chiplog_tests::fetched::{Isolation, fetch};
+use chiplog_tests::node::Node;
+use chiplog_tests::raw::{batch, produce_to};
+use chiplog_tests::state::{SOON, reach_in_steps};
+
+use super::brokers::POLL;
+
+/// Writes each number as a batch with acks=all. Like a producer, it sends a batch again until it is acknowledged.
+pub fn write(leader: &Node, topic: &str, numbers: Range<usize>) {
+    let mut client = leader.connect();
+    for number in numbers {
+        let records = batch(&[number.to_string().as_bytes()]);
+        reach_in_steps(POLL, &format!("{topic} takes a record"), SOON, || {
+            let (error, _) = produce_to(&mut client, topic, &records).expect("the leader answers");
+            (error == 0).then_some(())
+        });
+    }
+}
+
+/// Returns how many of the numbers below `end` consumers cannot read.
+pub fn count_missing(leader: &Node, topic: &str, end: usize) -> usize {
+    // With this record, all that the log has is below the high watermark.
+    write(leader, topic, end..end + 1);
+    let fetched = fetch(
+        &mut leader.connect(),
+        topic,
+        0,
+        Isolation::ReadUncommitted,
+        1 << 20,
+    );
+    assert_eq!(fetched.error, 0, "{topic} can be read");
+    let found: BTreeSet<_> = Stored::all(&fetched.records)
+        .filter_map(|it| it.first_value())
+        .collect();
+    (0..end)
+        .filter(|number| !found.contains(number.to_string().as_bytes()))
+        .count()
+}
