@@ -6,13 +6,12 @@ use std::thread;
 use std::time::Duration;
 
 use chiplog_tests::command_line::chiplog;
-use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::node::{Description, Node, Setup, Target};
 use chiplog_tests::paths::free_port;
 use chiplog_tests::raw::{Body, CREATE_TOPICS};
 use chiplog_tests::state::{SOON, reach_in_steps};
 use chiplog_tests::zookeeper::{ZooKeeper, wait_until_created};
 
-use super::description::{Description, describe};
 use super::link::Link;
 
 /// The settings of all brokers.
@@ -191,7 +190,7 @@ impl Cluster {
     /// The id of the controller, which all brokers know.
     pub fn controller(&self) -> i32 {
         reach_in_steps(POLL, "all brokers know the controller", SOON, || {
-            let mut said = self.brokers.iter().map(|it| describe(&it.node));
+            let mut said = self.brokers.iter().map(|it| it.node.describe());
             let controller = said.next()??.controller;
             let is_known = |described: Option<Description>| {
                 described.is_some_and(|described| described.controller == controller)
@@ -275,7 +274,7 @@ impl Cluster {
         let others = self.brokers.iter().zip(1..).filter(|(_, it)| *it != id);
         for (broker, _) in others {
             reach_in_steps(POLL, what, 2 * SOON, || {
-                is_met(&describe(&broker.node)?).then_some(())
+                is_met(&broker.node.describe()?).then_some(())
             });
         }
     }
@@ -285,7 +284,7 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         if thread::panicking() {
             for (broker, id) in self.brokers.iter().zip(1..) {
-                eprintln!("broker {id} says: {:#?}", describe(&broker.node));
+                eprintln!("broker {id} says: {:?}", broker.node.describe());
             }
         }
     }

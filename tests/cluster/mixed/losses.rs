@@ -21,6 +21,7 @@ const ALTER_PARTITION: &[u8] = &[0, 56, 0, 3];
 /// Then the leader fails.
 #[test]
 fn kip_903_a_follower_with_an_empty_disk_does_not_lead() {
+    let _shared = super::light_cluster();
     let mut cluster = start();
     // In the second topic the follower leaves with all committed records, so it may be elected while it has them.
     for (topic, in_sync_min) in [("one-in-sync", 1), ("two-in-sync", 2)] {
@@ -67,6 +68,7 @@ fn lose_disk(cluster: &mut Cluster, topic: &str, in_sync_min: usize) {
 /// The followers are cut off. Then the last in-sync replica loses what was not flushed, and returns.
 #[test]
 fn kip_966_the_last_replica_does_not_lead_after_a_power_loss() {
+    let _shared = super::light_cluster();
     let mut cluster = start();
     lose_power(&mut cluster, "broker", [2, 3, 1]);
     // The next controller has to learn from ZooKeeper which replicas have all records.

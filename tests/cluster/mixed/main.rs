@@ -8,7 +8,6 @@
 
 mod brokers;
 mod contents;
-mod description;
 mod faults;
 mod handover;
 mod link;
@@ -20,18 +19,24 @@ mod records;
 mod replicas;
 mod rolling;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use brokers::{Cluster, Kind};
 use faults::{CONTROLLER_FAULTS, FAULTS, Fault};
 use load::Load;
 use observed::Figures;
 
-/// Excludes other clusters with Kafka brokers of this program, which would make clients wait longer.
-fn only_cluster() -> MutexGuard<'static, ()> {
-    static CLUSTER: Mutex<()> = Mutex::new(());
-    // A failed test says nothing about the next one.
-    CLUSTER.lock().unwrap_or_else(PoisonError::into_inner)
+/// Poisoning is ignored: a failed test says nothing about the next one.
+static MACHINE: RwLock<()> = RwLock::new(());
+
+/// Excludes other clusters of this program: on a busy machine Kafka's short session expires while it starts.
+fn only_cluster() -> RwLockWriteGuard<'static, ()> {
+    MACHINE.write().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// For a cluster of chiplog alone, which may run beside others of its kind.
+fn light_cluster() -> RwLockReadGuard<'static, ()> {
+    MACHINE.read().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[test]

@@ -20,7 +20,6 @@ use serde_json::{Value, json};
 use self::command::run_tool;
 use self::masking::Znodes;
 use super::brokers::{Cluster, Kind, POLL};
-use super::description::describe;
 use super::records::write;
 
 /// A cluster that executes commands.
@@ -33,6 +32,7 @@ struct Session {
 
 #[test]
 fn tools_print_and_write_the_same_as_with_kafka() {
+    let _shared = super::light_cluster();
     let path = tests_directory().join("cluster/mixed/operations/transcript.txt");
     let transcript = fs::read_to_string(path).expect("the transcript is readable");
     let recording = std::env::var_os("CHIPLOG_TRANSCRIPT");
@@ -175,17 +175,21 @@ impl Session {
         let states: BTreeMap<_, _> = states.collect();
         let controller = read("/controller").unwrap_or_default();
         self.running.iter().copied().find(|id| {
-            describe(&self.cluster.broker(*id).node).is_none_or(|described| {
-                let known = described.partitions.iter().map(|it| {
-                    (
-                        format!("{}-{}", it.topic, it.number),
-                        json!([it.leader, it.in_sync, it.replicas]),
-                    )
-                });
-                known.collect::<BTreeMap<_, _>>() != states
-                    || controller["brokerid"] != described.controller
-                    || described.brokers.len() != self.running.len()
-            })
+            self.cluster
+                .broker(*id)
+                .node
+                .describe()
+                .is_none_or(|described| {
+                    let known = described.partitions.iter().map(|it| {
+                        (
+                            format!("{}-{}", it.topic, it.number),
+                            json!([it.leader, it.in_sync, it.replicas]),
+                        )
+                    });
+                    known.collect::<BTreeMap<_, _>>() != states
+                        || controller["brokerid"] != described.controller
+                        || described.brokers.len() != self.running.len()
+                })
         })
     }
 }

@@ -8,12 +8,15 @@ use chiplog_tests::batch::Stored;
 use chiplog_tests::state::{SOON, reach};
 
 use super::brokers::Cluster;
-use super::description::describe;
 
 /// Checks that all replicas have the same bytes in their segments. No client writes any more, so the high
 /// watermark reaches the end of the log.
 pub fn assert_equal(cluster: &Cluster) {
-    let described = describe(&cluster.broker(1).node).expect("the broker answers");
+    let described = cluster
+        .broker(1)
+        .node
+        .describe()
+        .expect("the broker answers");
     assert!(!described.partitions.is_empty());
     // Kafka Streams deletes records there, and each replica removes its segments at another time.
     let partitions = described.partitions.iter();

@@ -41,6 +41,12 @@ impl Description {
             && self.partitions.iter().all(is_settled)
     }
 
+    /// Partition 0 of a topic.
+    pub fn first_of(&self, topic: &str) -> Option<&Partition> {
+        let mut all = self.partitions.iter();
+        all.find(|it| it.topic == topic && it.number == 0)
+    }
+
     /// The leader of a partition, if it exists and has one.
     pub fn leader(&self, topic: &str, number: i32) -> Option<i32> {
         let mut partitions = self.partitions.iter();
