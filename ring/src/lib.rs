@@ -48,6 +48,7 @@ pub use executor::{Options, Runtime, spawn, yield_now, yield_to_end_of_turn};
 pub use file_map::FileMap;
 pub use interface::Interface;
 pub use offload::{
-    COMPUTING_THREADS_MAX, ThreadPool, compute, offload, offload_low_priority, offload_slow,
+    COMPUTING_THREADS_MAX, ThreadPool, compute, offload, offload_concurrent, offload_low_priority,
+    offload_slow,
 };
 pub use probe::SetupError;

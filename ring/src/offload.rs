@@ -85,6 +85,13 @@ pub fn offload_low_priority<T: Send + 'static>(
     run_on(helper, call)
 }
 
+/// Like [`offload_slow`], on several threads and in any order: concurrent syncs share the disk's flushes.
+pub fn offload_concurrent<T: Send + 'static>(
+    call: impl FnOnce() -> T + Send + 'static,
+) -> impl Future<Output = T> {
+    run_on(file_threads(FileWork::Sync), call)
+}
+
 /// Runs `call`, which waits for another machine, on a thread for such calls. Calls may run in any
 /// order.
 pub(crate) fn offload_lookup<T: Send + 'static>(
@@ -96,14 +103,17 @@ pub(crate) fn offload_lookup<T: Send + 'static>(
 
 /// Runs `call` on one of several threads for calls on files. Calls may run in any order.
 pub(crate) fn run_file_call(work: FileWork, call: impl FnOnce() + Send + 'static) {
+    file_threads(work)
+        .send(Box::new(call))
+        .expect("helper threads never end");
+}
+
+fn file_threads(work: FileWork) -> &'static mpsc::Sender<Job> {
     let (helper, name) = match work {
         FileWork::Data => (&FILE_DATA, "file-calls"),
         FileWork::Sync => (&FILE_SYNCS, "file-syncs"),
     };
-    helper
-        .get_or_init(|| start(name, FILE_THREADS))
-        .send(Box::new(call))
-        .expect("helper threads never end");
+    helper.get_or_init(|| start(name, FILE_THREADS))
 }
 
 /// Runs the long computation `call` on a computing thread. It is queued immediately and runs to

@@ -1,11 +1,13 @@
 //! Stops the node: connections are closed after requests in progress are answered, every log is
 //! flushed and closed, then checkpoints and the clean-shutdown marker are written.
 
+use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
 use controller::Decision;
 use controller::bootstrap::{self, Stage};
+use engine::Closed;
 use engine::log::Log;
 use protocol::ids::Offset;
 
@@ -56,6 +58,9 @@ async fn drain_shard(shard: &Rc<Shard>) {
     connections.close_all(REASON);
 }
 
+/// These logs of a shard free the file descriptors that closing the others concurrently needs.
+const CLOSED_ONE_BY_ONE: usize = 32;
+
 /// Asks a shard to close its logs.
 struct StopQuestion;
 
@@ -78,15 +83,18 @@ impl Question for StopQuestion {
 }
 
 impl ShardStopped {
-    async fn close(&mut self, shard: &Rc<Shard>, log: Log, high_watermark: Offset) {
-        let directories = &shard.node.directories;
-        let mut checkpoint = directories.checkpoint_of(&log, high_watermark);
-        match ring::offload(move || log.close()).await {
+    async fn close(&mut self, shard: &Shard, log: Log, high_watermark: Offset) {
+        let checkpoint = shard.node.directories.checkpoint_of(&log, high_watermark);
+        self.add(shard, checkpoint, ring::offload(move || log.close()).await);
+    }
+
+    fn add(&mut self, shard: &Shard, mut checkpoint: LogCheckpoint, closed: io::Result<Closed>) {
+        match closed {
             Ok(closed) => checkpoint.recovery_point = closed.recovery_point,
             Err(error) => {
                 tracing::error!(partition = %checkpoint.partition, %error, "could not close a log");
                 // A failed directory is not marked as clean in any case.
-                let failed = directories.has_failed(checkpoint.directory);
+                let failed = shard.node.directories.has_failed(checkpoint.directory);
                 self.failed += usize::from(!failed);
             }
         }
@@ -96,15 +104,25 @@ impl ShardStopped {
 
 async fn stop_shard(shard: &Rc<Shard>) -> ShardStopped {
     let _lock = shard.log_creation.lock().await;
-    let mut stopped_logs = ShardStopped::default();
+    let mut logs = Vec::new();
     for partition in shard.partitions() {
         if let Some(copy) = Moves::of(shard).give_up(&partition.key).await {
             let end = copy.log_end_offset();
-            stopped_logs.close(shard, copy, end).await;
+            logs.push((copy, end));
         }
-        if let Some((log, high_watermark)) = partition.retire().await {
-            stopped_logs.close(shard, log, high_watermark).await;
-        }
+        logs.extend(partition.retire().await);
+    }
+    let mut logs = logs.into_iter();
+    let mut stopped_logs = ShardStopped::default();
+    for (log, high_watermark) in logs.by_ref().take(CLOSED_ONE_BY_ONE) {
+        stopped_logs.close(shard, log, high_watermark).await;
+    }
+    let closing = logs.map(|(log, high_watermark)| {
+        let checkpoint = shard.node.directories.checkpoint_of(&log, high_watermark);
+        (checkpoint, ring::offload_concurrent(move || log.close()))
+    });
+    for (checkpoint, closed) in closing.collect::<Vec<_>>() {
+        stopped_logs.add(shard, checkpoint, closed.await);
     }
     stopped_logs
 }
