@@ -18,6 +18,7 @@ pub(crate) mod following;
 pub(crate) mod gather;
 pub(crate) mod kafka_error;
 pub(crate) mod offline;
+mod refusals;
 mod retention;
 mod role;
 pub(crate) mod session_marks;
@@ -56,6 +57,7 @@ use append::Arriving;
 use committing::Uncommitted;
 use delete_records::Deletion;
 pub use exchanging::Held;
+use refusals::Refusal;
 use throttling::Throttled;
 use write_failures::WriteFailures;
 
@@ -192,6 +194,7 @@ struct State {
     live_brokers: Rc<[(BrokerId, BrokerEpoch)]>,
     /// Writes fail.
     write_failures: Option<WriteFailures>,
+    refusal: Option<Refusal>,
     conversion: Conversion,
     throttled: Throttled,
     arriving: Arriving,
@@ -258,6 +261,7 @@ impl Partition {
             min_insync_replicas: settings.min_insync_replicas,
             live_brokers: Rc::default(),
             write_failures: None,
+            refusal: None,
             conversion: settings.conversion,
             throttled: Throttled::new(&settings.throttled, &key),
             arriving: Arriving::default(),
@@ -300,11 +304,6 @@ impl Partition {
         self.on_replica_progress(|leader| {
             leader.require(settings.min_insync_replicas);
         });
-    }
-
-    /// Returns NOT_ENOUGH_REPLICAS if fewer than `min.insync.replicas` are in sync.
-    pub fn require_in_sync(&self) -> Result<(), ErrorCode> {
-        self.leader()?.require_in_sync()
     }
 
     /// The log, for reading.

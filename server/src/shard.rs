@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use controller::Image;
 use controller::image;
+use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 use ring::event::Event;
 
@@ -326,6 +327,15 @@ impl Shard {
     /// A partition of this shard.
     pub fn partition(&self, key: &PartitionKey) -> Option<Rc<Partition>> {
         self.partitions.borrow().get(key).cloned()
+    }
+
+    /// A partition of this shard, or the error for a request that expects it here.
+    pub fn hosted(&self, key: &PartitionKey) -> Result<Rc<Partition>, ErrorCode> {
+        self.partition(key)
+            .ok_or_else(|| match self.node.offline.contains(key) {
+                true => ErrorCode::KafkaStorageError,
+                false => ErrorCode::NotLeaderOrFollower,
+            })
     }
 
     /// All partitions of this shard.

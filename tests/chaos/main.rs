@@ -48,7 +48,7 @@ fn faults_cause_no_anomaly() {
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         run_rounds(&options, &mut cluster, &load);
         load.finish(&cluster);
-        assert_no_anomaly(&load.history());
+        assert_no_anomaly(&load.history(), &options);
         cluster.wait_until_replicas_are_equal();
     }));
     if let Err(panic) = outcome {
@@ -92,7 +92,7 @@ fn run_rounds(options: &Options, cluster: &mut Cluster, load: &Load) {
     }
 }
 
-fn assert_no_anomaly(history: &History) {
+fn assert_no_anomaly(history: &History, options: &Options) {
     println!("{}", history.summary());
     let mut by_kind = BTreeMap::<_, Vec<_>>::new();
     for anomaly in checker::check(history) {
@@ -107,6 +107,8 @@ fn assert_no_anomaly(history: &History) {
             println!("    {line}");
         }
     }
-    by_kind.remove(&checker::Kind::SentInTwoEpochs);
+    if options.kafka > 0 {
+        by_kind.remove(&checker::Kind::SentInTwoEpochs);
+    }
     assert!(by_kind.is_empty(), "anomalies: {:?}", by_kind.keys());
 }

@@ -71,10 +71,7 @@ impl Question for MarkerQuestion {
     fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Vec<ErrorCode>>) {
         let gather = Gather::new(self.markers.len(), |errors| done.put(errors));
         for (slot, (marker, key)) in self.markers.into_iter().enumerate() {
-            let partition = shard.partition(&key);
-            // The image contains the partition, so its log could not be opened.
-            let partition = partition.ok_or(ErrorCode::KafkaStorageError);
-            let ready = partition.and_then(|partition| {
+            let ready = shard.hosted(&key).and_then(|partition| {
                 partition.require_in_sync()?;
                 Ok(partition)
             });

@@ -13,7 +13,7 @@ use replication::Role;
 
 use super::activity::Writer;
 use super::committing::{self, Answers};
-use super::{Acks, AppendOutcome, AppendWait, Partition, State, kafka_error};
+use super::{Acks, AppendOutcome, AppendWait, Partition, State};
 use crate::clock;
 use crate::partition::unflushed::FinishedWrite;
 
@@ -99,7 +99,7 @@ impl Partition {
             state.on_written(&result, now);
             match flushed.clone().and(result) {
                 Ok(appended) => state.written(appended, wait, &mut answers),
-                Err(error) => answers.appends.push((wait, kafka_error::of_append(&error))),
+                Err(error) => answers.appends.push((wait, state.outcome_of(&error, now))),
             }
         }
         drop(state);

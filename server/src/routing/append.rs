@@ -8,7 +8,7 @@ use engine::append::Origin;
 use protocol::error::ErrorCode;
 
 use crate::partition::gather::Gather;
-use crate::partition::{Acks, AppendOutcome, AppendWait, PartitionKey};
+use crate::partition::{Acks, AppendOutcome, AppendWait, Partition, PartitionKey};
 use crate::shard::Shard;
 use crate::shard::mail::{AnswerSender, Question};
 
@@ -45,35 +45,32 @@ impl AppendQuestion {
     /// Appends each part; its outcome goes into the slot of the same index.
     pub fn append(self, shard: &Rc<Shard>, gather: &Rc<Gather<AppendOutcome>>) {
         for (slot, part) in self.parts.into_iter().enumerate() {
-            let refused = match shard.partition(&part.key) {
-                // Its log could not be opened, or the sender had an image from before its deletion.
-                None if shard.node.offline.contains(&part.key) => {
-                    Some(ErrorCode::KafkaStorageError)
-                }
-                None => Some(ErrorCode::UnknownTopicOrPartition),
-                Some(partition) => {
-                    let in_sync = match self.acks {
-                        Acks::All => partition.require_in_sync(),
-                        Acks::None | Acks::Leader => Ok(()),
+            match accepting(shard, &part.key, self.acks) {
+                Err(error) => gather.put(slot, AppendOutcome::refused(error)),
+                Ok(partition) => {
+                    let wait = AppendWait {
+                        acks: self.acks,
+                        deadline: self.deadline,
+                        gather: gather.clone(),
+                        slot,
                     };
-                    match in_sync {
-                        Err(error) => Some(error),
-                        Ok(()) => {
-                            let wait = AppendWait {
-                                acks: self.acks,
-                                deadline: self.deadline,
-                                gather: gather.clone(),
-                                slot,
-                            };
-                            partition.append(part.batches, part.origin, wait);
-                            None
-                        }
-                    }
+                    partition.append(part.batches, part.origin, wait);
                 }
-            };
-            if let Some(error) = refused {
-                gather.put(slot, AppendOutcome::refused(error));
             }
         }
     }
+}
+
+fn accepting(shard: &Shard, key: &PartitionKey, acks: Acks) -> Result<Rc<Partition>, ErrorCode> {
+    let partition = shard.hosted(key).map_err(|error| {
+        match shard.image().topic_by_id(key.topic_id) {
+            Some(_) => error,
+            // The sender had an image from before the deletion.
+            None => ErrorCode::UnknownTopicOrPartition,
+        }
+    })?;
+    if acks == Acks::All {
+        partition.require_in_sync()?;
+    }
+    Ok(partition)
 }

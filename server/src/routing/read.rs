@@ -322,12 +322,7 @@ impl Reading {
 
     /// Plans the read of a partition. The records are included if their position is in memory.
     fn plan(&self, shard: &Shard, part: &ReadPart) -> Result<Planned, ErrorCode> {
-        let partition = shard.partition(&part.key).ok_or_else(|| {
-            match shard.node.offline.contains(&part.key) {
-                true => ErrorCode::KafkaStorageError,
-                false => ErrorCode::NotLeaderOrFollower,
-            }
-        })?;
+        let partition = shard.hosted(&part.key)?;
         self.question.check_role(&partition, part)?;
         check_format(partition.conversion(), self.question.supports)?;
         let mut answer = bounds(&partition, self.question.isolation)?;

@@ -3,9 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
+use bytes::Bytes;
 use controller::member::{assigned_records, assigned_topics, stopped_partitions};
 use controller::zookeeper::{ConfigEntity, Content, Settings, Znode};
 use engine::TopicPartition;
+use engine::append::Origin;
 use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
 use protocol::messages::leader_and_isr::{
     LeaderAndIsrPartitionState, LeaderAndIsrRequest, LeaderAndIsrTopicState,
@@ -27,7 +29,8 @@ use crate::directories::MemberOpening;
 use crate::metadata::change::ChangeQueue;
 use crate::node::Node;
 use crate::node::membership::{Member, Membership, unassigned_partition};
-use crate::partition::{Opening, Partition};
+use crate::partition::{Acks, Opening, Partition};
+use crate::routing::append::{AppendPart, AppendQuestion};
 use crate::shard::mail::PostOffice;
 use crate::shard::observer::Observer;
 use crate::shard::parts::Parts;
@@ -377,6 +380,30 @@ fn replicas_stop_and_are_deleted() {
         assert!(!directory.join("t-1").exists());
         // The partition may return, with an empty log.
         assert_eq!(broker.assign(TOPIC, vec![state(1, ME, 2)]).await, [0]);
+    });
+}
+
+/// KAFKA-9235: coordinators end with the leadership, also if no LeaderAndIsr ends it.
+#[test]
+fn kafka_9235_a_leader_that_is_reassigned_away_resigns() {
+    with_broker(async |broker, _| {
+        assert_eq!(broker.assign(TOPIC, vec![state(0, ME, 3)]).await, [0]);
+        let key = broker.partition(0).unwrap().key;
+        broker.publish(OTHER).await;
+        broker.observed();
+        assert_eq!(broker.stop(0, 4, true).await, 0);
+        assert!(broker.observed().contains(&"leads no more t-0".to_owned()));
+        let append = AppendQuestion {
+            acks: Acks::Leader,
+            deadline: ring::timer::now(),
+            parts: vec![AppendPart {
+                key,
+                batches: Bytes::new(),
+                origin: Origin::Client,
+            }],
+        };
+        let outcomes = broker.shard.ask(METADATA_SHARD, append).await;
+        assert_eq!(outcomes[0].error, ErrorCode::NotLeaderOrFollower);
     });
 }
 
