@@ -2,6 +2,8 @@
 
 use std::panic::catch_unwind;
 
+use controller::cluster_control::{Demand, Event};
+use controller::image::RecoveryState;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Offset};
 
@@ -11,6 +13,7 @@ use crate::fault::Fault;
 use crate::network::Message;
 use crate::real::Real;
 use crate::schedules::{A, B, C, LOSS, text};
+use crate::zookeeper::partition;
 
 /// Plays a schedule in which A leads at first and all replicas have one acknowledged record: with chiplog's
 /// leaders, and with leaders that send no broker epochs, as Kafka's.
@@ -279,4 +282,42 @@ fn kafka_9212_metadata_has_the_epoch_of_a_reassignment() {
             assert_eq!(cluster.real().present.published, Some(stored));
         }
     });
+}
+
+/// KIP-704: C is elected uncleanly, and proposes a follower while it recovers or afterwards.
+#[test]
+fn kip_704_followers_join_only_a_recovered_leader() {
+    for (recovery, isr) in [
+        (RecoveryState::Recovering, &[C][..]),
+        (RecoveryState::Recovered, &[C, B]),
+    ] {
+        play(1, |cluster| {
+            cluster.take_out(B);
+            cluster.take_out(C);
+            cluster.settle();
+            cluster.crash(A, Offset(i64::MAX));
+            cluster.end_session(A);
+            cluster.end_session(B);
+            cluster.settle();
+            cluster
+                .real()
+                .present
+                .events
+                .push(Event::Elect(partition(), Demand::Unclean));
+            cluster.settle();
+            cluster.register_again(B);
+            cluster.settle();
+            cluster.copy(B);
+            cluster.change_isr(C);
+            let Some(Event::AlterPartition(request)) = cluster.real().present.events.last_mut()
+            else {
+                panic!("C proposes B");
+            };
+            request.partitions[0].2.recovery = recovery;
+            cluster.settle();
+            assert_eq!(cluster.isr(), isr);
+            // A leader that was refused waits for its next epoch.
+            cluster.take_out(C);
+        });
+    }
 }

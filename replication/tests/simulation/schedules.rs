@@ -331,6 +331,18 @@ fn kafka_12686_answers_from_before_an_election_change_nothing() {
     });
 }
 
+/// KAFKA-13091: a write waits for C, and no fetch follows the answer that removes C.
+#[test]
+fn kafka_13091_the_answer_that_removes_a_replica_commits_records() {
+    play(None, 1, |cluster| {
+        cluster.write(A, true).expect("A leads");
+        cluster.let_others_lag(A, B);
+        assert_eq!(cluster.answer_writes(A), 0);
+        cluster.change_isr(A);
+        assert_eq!(cluster.answer_writes(A), 1);
+    });
+}
+
 /// KAFKA-14144: the controller's answer is lost, and the proposal is sent again.
 #[test]
 fn kafka_14144_repeated_proposals_are_recognized() {

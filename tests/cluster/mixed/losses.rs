@@ -1,8 +1,8 @@
 //! The schedules of KIP-903 and KIP-966. Shows: three chiplog brokers lose no acknowledged record in them; with
 //! `CHIPLOG_TEST_TARGET=kafka`, that three Kafka brokers do.
 //!
-//! With `CHIPLOG_KAFKA_BROKERS=2,3` these brokers are Kafka, and the losses are only printed. Broker 1 is the
-//! controller.
+//! With `CHIPLOG_KAFKA_BROKERS=2,3` these brokers are Kafka, and only what docs/cluster_protocol.md promises
+//! is asserted. Broker 1 is the controller.
 
 use std::fs::{self, OpenOptions};
 
@@ -62,7 +62,7 @@ fn lose_disk(cluster: &mut Cluster, topic: &str, in_sync_min: usize) {
     cluster.wait_until_gone(leader);
     to_leader.repair();
     cluster.broker_mut(leader).node.start_again();
-    judge(cluster, leader, &[topic]);
+    judge(cluster, leader, &[topic], &[controller]);
 }
 
 /// The followers are cut off. Then the last in-sync replica loses what was not flushed, and returns.
@@ -119,7 +119,9 @@ fn lose_power(cluster: &mut Cluster, name: &str, replicas: [i32; 3]) {
     }
     link.repair();
     cluster.broker_mut(leader).node.start_again();
-    judge(cluster, leader, &topics);
+    // Any broker may succeed a controller that is killed.
+    let protecting: &[i32] = if leader == 1 { &replicas } else { &[1, leader] };
+    judge(cluster, leader, &topics, protecting);
 }
 
 fn kinds() -> [Kind; 3] {
@@ -140,8 +142,9 @@ fn start() -> Cluster {
     })
 }
 
-/// Counts the lost records once all replicas are in sync with the preferred `leader`.
-fn judge(cluster: &Cluster, leader: i32, topics: &[&str]) {
+/// Counts the lost records once all replicas are in sync with the preferred `leader`. There must be none if the
+/// `protecting` brokers are chiplog.
+fn judge(cluster: &Cluster, leader: i32, topics: &[&str], protecting: &[i32]) {
     cluster.wait_until_in_sync();
     let mut lost = 0;
     for topic in topics {
@@ -152,7 +155,10 @@ fn judge(cluster: &Cluster, leader: i32, topics: &[&str]) {
         );
         lost += missing;
     }
-    if kinds() == [Kind::Chiplog; 3] {
+    if protecting
+        .iter()
+        .all(|id| kinds()[*id as usize - 1] == Kind::Chiplog)
+    {
         assert_eq!(lost, 0, "acknowledged records are lost");
     } else if kinds() == [Kind::Kafka; 3] {
         assert_eq!(

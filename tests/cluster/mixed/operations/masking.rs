@@ -22,13 +22,8 @@ const BEFORE_RANDOM: &[&str] = &[
     "server_key=",
 ];
 
-/// Znodes whose numbers are all masked: topics that the cluster places at random, and the block of the broker that
-/// a producer happens to ask.
-const RANDOM_NUMBERS: &[&str] = &[
-    "/brokers/topics/__",
-    "/brokers/topics/placed",
-    "/latest_producer_id_block",
-];
+/// Znodes whose numbers are all masked: topics that the cluster places at random.
+const RANDOM_NUMBERS: &[&str] = &["/brokers/topics/__", "/brokers/topics/placed"];
 
 /// The beginnings of log lines and of stack traces, also of the one with which a tool's exit is intercepted.
 const LOG: &[&str] = &[
@@ -63,6 +58,9 @@ pub fn znodes(all: &Znodes) -> Znodes {
     for (path, data) in all {
         let mut text = match serde_json::from_str::<Value>(data) {
             Ok(mut json) => {
+                if path == "/latest_producer_id_block" {
+                    mask_block(&mut json);
+                }
                 json.sort_all_objects();
                 mask(&json.to_string())
             }
@@ -82,6 +80,15 @@ pub fn znodes(all: &Znodes) -> Znodes {
         }
     }
     masked
+}
+
+/// Each broker that a producer happens to ask takes the next 1,000 ids.
+fn mask_block(block: &mut Value) {
+    block["broker"] = "*".into();
+    for bound in ["block_start", "block_end"] {
+        let id = block[bound].as_str().and_then(|it| it.parse::<u64>().ok());
+        block[bound] = format!("*{:03}", id.expect("a number as text") % 1000).into();
+    }
 }
 
 fn mask(text: &str) -> String {
