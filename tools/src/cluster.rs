@@ -71,9 +71,16 @@ fn describe(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
         topics: None,
         ..Default::default()
     };
-    let metadata = client.retry(|client| client.send_to_any(&request))?;
-    let mut cluster = Cluster::of(metadata);
-    cluster.find_lags(&mut client);
+    let mut silent = BTreeSet::new();
+    // While the tool waits for a silent broker, its partitions get other leaders.
+    let cluster = loop {
+        let metadata = client.retry(|client| client.send_to_any(&request))?;
+        let mut cluster = Cluster::of(metadata);
+        match cluster.find_lags(&mut client, &silent) {
+            Ok(()) => break cluster,
+            Err(broker) => silent.insert(broker),
+        };
+    };
     match options.output.is_json() {
         true => writeln!(out, "{}", cluster.json())?,
         false => cluster.print(options.followers, out)?,
@@ -127,30 +134,27 @@ impl Cluster {
         }
     }
 
-    /// Asks the brokers where their logs end.
-    fn find_lags(&mut self, client: &mut Client) {
+    /// Asks the brokers where their logs end, except the `silent` ones. The error is one more of those.
+    fn find_lags(&mut self, client: &mut Client, silent: &BTreeSet<i32>) -> Result<(), i32> {
         let is_led_by = |id| move |partition: &&Partition| partition.leader == Some(id);
         let is_followed_by =
             |id| move |partition: &&Partition| partition.followers().any(|it| it == id);
         let online = self
             .brokers
             .iter()
-            .filter(|broker| broker.address.is_some());
+            .filter(|broker| broker.address.is_some() && !silent.contains(&broker.id));
         let online: Vec<i32> = online.map(|broker| broker.id).collect();
         let mut leaders = BTreeMap::new();
         for &id in &online {
             let led = self.partitions.iter().filter(is_led_by(id));
-            leaders.extend(log_ends(
-                client,
-                id,
-                led.map(|partition| partition.at.clone()),
-            ));
+            leaders
+                .extend(log_ends(client, id, led.map(|partition| partition.at.clone())).ok_or(id)?);
         }
         let mut lags = BTreeMap::new();
         for &id in &online {
             let followed = self.partitions.iter().filter(is_followed_by(id));
             let ends = log_ends(client, id, followed.map(|partition| partition.at.clone()));
-            for (at, end) in ends {
+            for (at, end) in ends.ok_or(id)? {
                 if let Some(leader) = leaders.get(&at) {
                     lags.insert((id, at), (leader - end).max(0));
                 }
@@ -163,27 +167,29 @@ impl Cluster {
                 partition.lags.insert(id, lag);
             }
         }
+        Ok(())
     }
 }
 
-/// The ends of a broker's logs, as far as they are known.
+/// The ends of a broker's logs, as far as it knows them. None if it does not answer.
 fn log_ends(
     client: &mut Client,
     broker: i32,
     partitions: impl Iterator<Item = TopicPartition>,
-) -> BTreeMap<TopicPartition, i64> {
+) -> Option<BTreeMap<TopicPartition, i64>> {
     let partitions: Vec<_> = partitions.collect();
     if partitions.is_empty() {
-        return BTreeMap::new();
+        return Some(BTreeMap::new());
     }
     match client.log_ends(broker, &partitions) {
-        Ok(ends) => ends
-            .into_iter()
-            .filter_map(|(at, end)| Some((at, end.ok()?)))
-            .collect(),
+        Ok(ends) => Some(
+            ends.into_iter()
+                .filter_map(|(at, end)| Some((at, end.ok()?)))
+                .collect(),
+        ),
         Err(error) => {
             eprintln!("WARN The lag of broker {broker} is not known: {error}");
-            BTreeMap::new()
+            None
         }
     }
 }
