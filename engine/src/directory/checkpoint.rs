@@ -64,7 +64,8 @@ pub(crate) fn read_sound_epochs(path: &Path) -> io::Result<Option<Vec<EpochStart
         Ok(None)
     };
     match read_epochs(path) {
-        Ok(entries) if entries.is_empty() && is_empty_file(path)? => damaged("the file is empty"),
+        // No warning: Kafka leaves the file empty for a follower without records.
+        Ok(entries) if entries.is_empty() && is_empty_file(path)? => Ok(None),
         Err(error) if error.kind() == io::ErrorKind::InvalidData => damaged(&error.to_string()),
         read => read.map(Some),
     }
