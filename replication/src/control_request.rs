@@ -84,6 +84,7 @@ impl Replica {
     pub fn on_stop(&self, epoch: LeaderEpoch) -> Result<(), ErrorCode> {
         match self.log {
             ReplicaLog::Offline => Err(ErrorCode::KafkaStorageError),
+            ReplicaLog::Online(_) if cfg!(feature = "bug-late-stop") => Ok(()),
             ReplicaLog::Online(own)
                 if epoch < own && epoch != TOPIC_DELETED && epoch != LeaderEpoch::NONE =>
             {

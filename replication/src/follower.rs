@@ -130,10 +130,13 @@ impl Follower {
         present: &FetchPosition,
         own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
     ) -> NextStep {
-        if asked != present {
+        if asked != present && !cfg!(feature = "bug-stale-answer") {
             return NextStep::Fetch; // The answer is about an earlier state.
         }
         match answer {
+            FetchAnswer::Records if cfg!(feature = "bug-newer-batches") => NextStep::Append {
+                epoch_max: LeaderEpoch(i32::MAX),
+            },
             FetchAnswer::Records => NextStep::Append {
                 epoch_max: asked.leader_epoch,
             },

@@ -101,6 +101,10 @@ impl Isr {
     /// Proposes `isr`. There must be no other proposal.
     pub(crate) fn propose(&mut self, leader_epoch: LeaderEpoch, isr: Vec<(BrokerId, BrokerEpoch)>) {
         assert!(self.may_propose(), "{isr:?} proposed during {self:?}");
+        if cfg!(feature = "bug-early-shrink") {
+            self.committed
+                .retain(|it| isr.iter().any(|(id, _)| id == it));
+        }
         self.proposal = Proposal::Sent(IsrChange {
             leader_epoch,
             partition_epoch: self.partition_epoch,
@@ -174,7 +178,8 @@ impl Isr {
 
     /// Whether the controller may regard `broker` as in sync, now or once it accepts the proposal.
     pub(crate) fn may_contain(&self, broker: BrokerId) -> bool {
-        self.committed.contains(&broker) || self.proposed().any(|proposed| proposed == broker)
+        let is_proposed = self.proposed().any(|proposed| proposed == broker);
+        self.committed.contains(&broker) || is_proposed && !cfg!(feature = "bug-ignore-proposed")
     }
 
     /// The number of replicas that the controller may regard as in sync.

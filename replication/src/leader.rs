@@ -114,10 +114,12 @@ impl Leader {
         }
         // Below the start of the epoch it may lack records that an earlier leader committed, which this
         // one does not know to be committed yet (KAFKA-7128).
-        let has_committed = follower.log_end >= self.high_watermark.max(self.epoch_start);
+        let has_committed = follower.log_end >= self.high_watermark
+            && (follower.log_end >= self.epoch_start || cfg!(feature = "bug-join-before-epoch"));
         // What the leader has deleted cannot be compared. The next leader may still have it, and would cut the
         // follower's log there.
-        let is_compared = follower.log_start >= log_start;
+        let is_compared =
+            follower.log_start >= log_start || cfg!(feature = "bug-join-before-deletion");
         if has_committed
             && is_compared
             && follower.is_alive()
@@ -236,7 +238,7 @@ impl Leader {
     /// The outcome of a write with acks=all whose last record is before `end`; none while it is not
     /// committed.
     pub fn outcome(&self, end: Offset) -> Option<Result<(), ErrorCode>> {
-        let is_committed = self.high_watermark >= end;
+        let is_committed = self.high_watermark >= end || cfg!(feature = "bug-early-ack");
         is_committed.then(|| match self.has_min_insync(self.isr.len_max()) {
             true => Ok(()),
             false => Err(ErrorCode::NotEnoughReplicasAfterAppend),
@@ -318,7 +320,8 @@ impl Leader {
 
     fn advance(&mut self) -> Option<Offset> {
         // Otherwise records would be committed that the last in-sync replica may lose (KAFKA-15583).
-        if !self.is_alone && !self.has_min_insync(self.isr.committed().len()) {
+        let needs_min = !self.is_alone && !cfg!(feature = "bug-commit-below-min");
+        if needs_min && !self.has_min_insync(self.isr.committed().len()) {
             return None;
         }
         // A replica that is about to join would never reach a high watermark that does not wait for it.

@@ -40,3 +40,6 @@ pub use leader::{Election, Leader, Replicas};
 pub use progress::FollowerFetch;
 pub use role::Role;
 pub use truncation::{EpochEnd, diverging_end};
+
+/// Whether one of the `bug-` features is enabled. They are for the simulation only.
+pub const IS_DEFECTIVE: bool = cfg!(feature = "defective");

@@ -87,7 +87,7 @@ impl Role {
     /// newer one must wait (KIP-320). A negative one is none.
     pub fn check_epoch(&self, known: LeaderEpoch) -> Result<(), ErrorCode> {
         let epoch = self.epoch();
-        if known < LeaderEpoch(0) || known == epoch {
+        if known < LeaderEpoch(0) || known == epoch || cfg!(feature = "bug-any-epoch") {
             return Ok(());
         }
         Err(match known < epoch {

@@ -32,7 +32,7 @@ pub fn diverging_end(
     own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
 ) -> Result<Option<EpochEnd>, ErrorCode> {
     let is_in_range = log.start <= asked.start && asked.start <= log.end;
-    if asked.last_epoch >= LeaderEpoch(0) {
+    if asked.last_epoch >= LeaderEpoch(0) && !cfg!(feature = "bug-no-divergence") {
         let shared = own(asked.last_epoch).ok_or(ErrorCode::OffsetOutOfRange)?;
         // The epochs of deleted records are unknown (KAFKA-12996).
         let is_deleted = asked.start < log.start;
@@ -64,7 +64,8 @@ pub fn truncation(
     high_watermark: Offset,
     log_end: Offset,
 ) -> Truncation {
-    let (end, is_complete) = if leaders.end < Offset::ZERO {
+    let (end, is_complete) = if leaders.end < Offset::ZERO || cfg!(feature = "bug-cut-at-watermark")
+    {
         (high_watermark, true)
     } else if leaders.epoch == LeaderEpoch::NONE {
         (leaders.end, true)

@@ -35,3 +35,8 @@ mod stop;
 mod tests;
 
 pub use start::{ServeError, serve};
+
+const _: () = assert!(
+    !replication::IS_DEFECTIVE,
+    "the features of chiplog-replication lose records"
+);
