@@ -8,7 +8,7 @@ use std::future::{Future, poll_fn};
 use std::rc::Rc;
 use std::sync::mpsc;
 use std::task::{Poll, Waker};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 fn run<F: Future>(future: F) -> F::Output {
     Runtime::new(Options::default()).unwrap().block_on(future)
@@ -175,7 +175,7 @@ fn sleeps_end_in_deadline_order() {
 fn a_timeout_drops_its_future() {
     run(async {
         let forever = std::future::pending::<()>();
-        let start = Instant::now();
+        let start = timer::now();
         assert_eq!(
             timer::timeout(Duration::from_millis(3), forever).await,
             Err(Elapsed)
