@@ -77,7 +77,7 @@ pub fn run(options: Options) -> Result<Report, Error> {
 
 fn find_topic(cluster: &mut Cluster, options: &Options) -> Result<Topic, Error> {
     if options.create_topic {
-        cluster.create_topic(&NewTopic {
+        cluster.controller()?.create_topic(&NewTopic {
             name: options.topic.clone(),
             partitions: options.partitions,
             replication_factor: options.replication_factor,

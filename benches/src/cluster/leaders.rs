@@ -40,14 +40,28 @@ pub struct Leadership {
 impl Cluster {
     /// The brokers and the controller.
     pub fn membership(&mut self) -> Result<Membership, Error> {
-        let request = MetadataRequest {
-            topics: Some(Vec::new()),
-            ..MetadataRequest::default()
-        };
-        let response = self.metadata(&request)?;
+        let response = self.brokers()?;
         Ok(Membership {
             brokers: response.brokers.iter().map(|it| it.node_id).collect(),
             controller: response.controller_id,
+        })
+    }
+
+    /// Connects to the controller: in a cluster with ZooKeeper no other broker creates topics. Without a known
+    /// controller it is this broker again.
+    pub fn controller(&mut self) -> Result<Cluster, Error> {
+        let response = self.brokers()?;
+        let mut brokers = response.brokers.iter();
+        match brokers.find(|it| it.node_id == response.controller_id) {
+            Some(it) => Cluster::connect(&format!("{}:{}", it.host, it.port)),
+            None => Cluster::connect_to(self.address),
+        }
+    }
+
+    fn brokers(&mut self) -> Result<MetadataResponse<'static>, Error> {
+        self.metadata(&MetadataRequest {
+            topics: Some(Vec::new()),
+            ..MetadataRequest::default()
         })
     }
 

@@ -179,13 +179,11 @@ impl Contest<'_> {
             if !options.wants(scenario) {
                 continue;
             }
-            if options.warmup > 0.0 {
-                for (_, cluster) in &clusters {
-                    let load = produce::Options {
-                        duration: Some(options.warmup),
-                        ..load(scenario, options.warmup)
-                    };
-                    cluster.produce("warm", load)?;
+            for (_, cluster) in &clusters {
+                // The maximum rate ends after its GB, long before a JVM is warm.
+                let begin = Nanos::now();
+                while Nanos::now().since(begin).seconds() < options.warmup {
+                    cluster.produce("warm", load(scenario, options.warmup))?;
                 }
             }
             for run in 0..options.runs {
@@ -231,6 +229,7 @@ impl Contest<'_> {
         if run == 0 {
             self.prepare_sendfile()?;
         }
+        self.settle((self.options.produce_gb * 1.5e9) as u64);
         let floor = Contestant::start(Side::Floor, self.options, &self.dir)?;
         let load = loads::load(Scenario::ReplicatedMax, self.options, 0.0);
         let per_gb = |cost: Option<WorkCost>| cost.map_or(0.0, |cost| cost.cpu_seconds_per_gb);
