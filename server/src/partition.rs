@@ -57,7 +57,7 @@ use append::Arriving;
 use committing::Uncommitted;
 use delete_records::Deletion;
 pub use exchanging::Held;
-use refusals::Refusal;
+use refusals::Refusals;
 use throttling::Throttled;
 use write_failures::WriteFailures;
 
@@ -194,7 +194,7 @@ struct State {
     live_brokers: Rc<[(BrokerId, BrokerEpoch)]>,
     /// Writes fail.
     write_failures: Option<WriteFailures>,
-    refusal: Option<Refusal>,
+    refusals: Refusals,
     conversion: Conversion,
     throttled: Throttled,
     arriving: Arriving,
@@ -261,7 +261,7 @@ impl Partition {
             min_insync_replicas: settings.min_insync_replicas,
             live_brokers: Rc::default(),
             write_failures: None,
-            refusal: None,
+            refusals: Refusals::default(),
             conversion: settings.conversion,
             throttled: Throttled::new(&settings.throttled, &key),
             arriving: Arriving::default(),

@@ -1,5 +1,7 @@
 //! Tests one partition with a log on disk and metadata in memory, without sockets.
 
+mod refusal_tests;
+
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -8,15 +10,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use controller::image::{self, PartitionEpoch, RecoveryState};
 use engine::TopicPartition;
-use engine::append::{AppendError, Origin};
+use engine::append::Origin;
 use engine::compact::{Cleanable, Limits, StopSignal, Throttle};
 use engine::config::LogConfig;
 use engine::directory::LogDirectory;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::error::ErrorCode;
-use protocol::ids::{
-    BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Uuid,
-};
+use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
 use replication::FollowerFetch;
 use ring::ThreadPool;
 use ring::event::Event;
@@ -26,7 +26,6 @@ use crate::config::throttled_replicas::ThrottledReplicas;
 use crate::config::topic_log::{Conversion, TopicSettings};
 use crate::partition::delete_records::DeletionWait;
 use crate::partition::gather::Gather;
-use crate::partition::refusals::REMEMBERED_FOR;
 use crate::partition::session_marks::{SessionMark, SessionMarks};
 use crate::partition::truncating::Truncation;
 use crate::partition::watch::Watch;
@@ -121,16 +120,20 @@ fn open(directory: &LogDirectory, log: LogConfig, metadata: &image::Partition) -
 }
 
 fn append(partition: &Rc<Partition>, acks: Acks) -> Produced {
-    append_batch(partition, acks, BatchOptions::default())
+    append_batch(partition, acks, batch(BatchOptions::default()))
 }
 
-fn append_batch(partition: &Rc<Partition>, acks: Acks, options: BatchOptions) -> Produced {
+fn batch(options: BatchOptions) -> Bytes {
     let mut batch = BatchBuilder::new(options);
     batch.append(&NewRecord {
         timestamp: clock::now_ms(),
         value: Some(b"value"),
         ..Default::default()
     });
+    Bytes::from(batch.finish())
+}
+
+fn append_batch(partition: &Rc<Partition>, acks: Acks, batch: Bytes) -> Produced {
     let produced = Produced::default();
     let answered = produced.clone();
     let wait = AppendWait {
@@ -142,7 +145,7 @@ fn append_batch(partition: &Rc<Partition>, acks: Acks, options: BatchOptions) ->
         }),
         slot: 0,
     };
-    partition.append(Bytes::from(batch.finish()), Origin::Client, wait);
+    partition.append(batch, Origin::Client, wait);
     produced
 }
 
@@ -178,43 +181,6 @@ fn a_follower_refuses_what_only_a_leader_may_do() {
             Err(ErrorCode::NotLeaderOrFollower)
         );
         assert!(partition.log().is_ok(), "other brokers' copies are read");
-    });
-}
-
-#[test]
-fn a_batch_behind_a_refused_one_gets_the_same_error() {
-    run(async |directory| {
-        let partition = open(directory, LogConfig::default(), &metadata(3, ME, &[ME]));
-        let send = async |base_sequence| {
-            let options = BatchOptions {
-                producer_id: ProducerId(7),
-                producer_epoch: ProducerEpoch(0),
-                base_sequence,
-                ..BatchOptions::default()
-            };
-            match partition.require_in_sync() {
-                Ok(()) => append_batch(&partition, Acks::All, options).error().await,
-                Err(error) => error,
-            }
-        };
-        assert_eq!(send(0).await, ErrorCode::None);
-        assert_eq!(send(2).await, ErrorCode::OutOfOrderSequenceNumber);
-        partition
-            .follow_metadata(ME, &metadata(4, OTHER, &[ME, OTHER]))
-            .await;
-        assert_eq!(send(1).await, ErrorCode::NotLeaderOrFollower);
-        partition.follow_metadata(ME, &metadata(5, ME, &[ME])).await;
-        assert_eq!(send(2).await, ErrorCode::NotLeaderOrFollower);
-        assert_eq!([send(1).await, send(2).await], [ErrorCode::None; 2]);
-
-        let gap = AppendError::OutOfOrderSequence {
-            producer: ProducerId(7),
-            found: 9,
-            last: 2,
-        };
-        let later = ring::timer::now() + REMEMBERED_FOR;
-        let outcome = partition.state.borrow().outcome_of(&gap, later);
-        assert_eq!(outcome.error, ErrorCode::OutOfOrderSequenceNumber);
     });
 }
 

@@ -45,7 +45,7 @@ impl AppendQuestion {
     /// Appends each part; its outcome goes into the slot of the same index.
     pub fn append(self, shard: &Rc<Shard>, gather: &Rc<Gather<AppendOutcome>>) {
         for (slot, part) in self.parts.into_iter().enumerate() {
-            match accepting(shard, &part.key, self.acks) {
+            match accepting(shard, &part, self.acks) {
                 Err(error) => gather.put(slot, AppendOutcome::refused(error)),
                 Ok(partition) => {
                     let wait = AppendWait {
@@ -61,16 +61,16 @@ impl AppendQuestion {
     }
 }
 
-fn accepting(shard: &Shard, key: &PartitionKey, acks: Acks) -> Result<Rc<Partition>, ErrorCode> {
-    let partition = shard.hosted(key).map_err(|error| {
-        match shard.image().topic_by_id(key.topic_id) {
+fn accepting(shard: &Shard, part: &AppendPart, acks: Acks) -> Result<Rc<Partition>, ErrorCode> {
+    let partition = shard.hosted(&part.key).map_err(|error| {
+        match shard.image().topic_by_id(part.key.topic_id) {
             Some(_) => error,
             // The sender had an image from before the deletion.
             None => ErrorCode::UnknownTopicOrPartition,
         }
     })?;
     if acks == Acks::All {
-        partition.require_in_sync()?;
+        partition.require_committable(&part.batches)?;
     }
     Ok(partition)
 }
