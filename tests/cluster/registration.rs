@@ -33,6 +33,25 @@ fn a_broker_that_was_killed_can_be_started_again_at_once() {
     );
 }
 
+#[test]
+fn a_starting_broker_refuses_replaced_controllers() {
+    const STOP_REPLICA: i16 = 5;
+    const STALE_CONTROLLER_EPOCH: i16 = 11;
+    let zookeeper = ZooKeeper::start();
+    // The controller of this epoch sends nothing.
+    zookeeper.write("/controller_epoch", "7");
+    zookeeper.write(
+        "/controller",
+        r#"{"version":1,"brokerid":2,"timestamp":"0"}"#,
+    );
+    let broker = Node::start_with(member(&zookeeper));
+    let errors = [6, 7].map(|epoch| {
+        let delete_nothing = Body::new().i32(1).i32(epoch).i8(1).i32(0);
+        broker.connect().ask(STOP_REPLICA, 0, &delete_nothing).i16()
+    });
+    assert_eq!(errors, [STALE_CONTROLLER_EPOCH, 0]);
+}
+
 /// Sets a flag at the end of its scope, also after a panic.
 struct Notice<'a>(&'a AtomicBool);
 

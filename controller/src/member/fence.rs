@@ -44,13 +44,19 @@ impl RequestEpochs {
     }
 }
 
-/// The newest controller that has sent a request.
-#[derive(Debug, Default)]
+/// The newest controller that a broker knows of.
+#[derive(Clone, Debug, Default)]
 pub struct ControllerFence {
     newest: ControllerEpoch,
 }
 
 impl ControllerFence {
+    /// For a broker that has read this epoch in ZooKeeper at its start. Its replicas have no leader epoch yet, so
+    /// nothing else keeps a replaced controller from deleting them.
+    pub fn new(newest: ControllerEpoch) -> ControllerFence {
+        ControllerFence { newest }
+    }
+
     /// Refuses an obsolete request to a broker that is registered with the epoch `registered`.
     ///
     /// A later broker epoch is accepted: the controller may learn it before the broker does.

@@ -116,10 +116,11 @@ impl ControlLane {
         image: Arc<LiveImage>,
         zookeeper: Arc<dyn ZooKeeper>,
         requests_max: usize,
+        fence: ControllerFence,
     ) -> ControlLane {
         ControlLane {
             queue: Rc::default(),
-            fence: RefCell::default(),
+            fence: RefCell::new(fence),
             topics: LocalTopics::default(),
             image,
             zookeeper,

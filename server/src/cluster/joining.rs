@@ -7,7 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::Image;
-use controller::zookeeper::{ActiveController, Content, Registration, Znode, broker_record};
+use controller::member::ControllerFence;
+use controller::zookeeper::{
+    ActiveController, Content, ControllerEpoch, Registration, Znode, broker_record,
+};
 use protocol::ids::{BrokerEpoch, BrokerId};
 use ring::event::{First, first_of};
 use ring::signal::Signal;
@@ -67,6 +70,8 @@ pub struct Joined {
     pub settings: ZooKeeperSettings,
     /// The thread that takes part in the controller's election.
     pub controller: Option<ControllerThread>,
+    /// The epoch of the controller when the node was registered.
+    controller_epoch: ControllerEpoch,
 }
 
 impl Joining {
@@ -144,14 +149,12 @@ impl Joining {
         let session = self.session.clone();
         let patience = patience(&self.settings);
         let listener = self.settings.inter_broker_listener.clone();
-        let (registration, epoch, registered_in, controller) =
+        let (registration, epoch, registered_in, (controller, controller_epoch)) =
             run(&self.control, async move || {
                 registration::fit(&*session, id, &listener, &mut registration).await?;
                 let epoch =
                     registration::register(&*session, id, &registration, None, patience).await?;
-                let controller = session.read(&Znode::Controller).await?;
-                let controller = controller.and_then(|it| ActiveController::parse(&it.data).ok());
-                let controller = controller.map(|it| it.broker);
+                let controller = read_controller(&session).await?;
                 Ok((registration, epoch, session.session(), controller))
             })?;
         let own = broker_record(id, epoch, registration.clone());
@@ -170,6 +173,7 @@ impl Joining {
             live,
             settings: self.settings,
             controller: None,
+            controller_epoch,
         };
         Ok((joined, epoch, controller))
     }
@@ -192,7 +196,13 @@ impl Joined {
     /// The lane for the controller's requests.
     pub fn control_lane(&self) -> ControlLane {
         let session = self.session.clone();
-        ControlLane::new(self.live.clone(), session, self.settings.requests_max)
+        let fence = ControllerFence::new(self.controller_epoch);
+        ControlLane::new(
+            self.live.clone(),
+            session,
+            self.settings.requests_max,
+            fence,
+        )
     }
 
     /// The store for changes of the cluster's metadata.
@@ -200,6 +210,17 @@ impl Joined {
         let session = self.session.clone();
         ZooKeeperStore::new(session, self.live.clone(), self.settings.requests_max)
     }
+}
+
+/// The controller, if there is one, and the epoch of the last election.
+async fn read_controller(
+    session: &Session,
+) -> Result<(Option<BrokerId>, ControllerEpoch), ZooKeeperError> {
+    let active = session.read(&Znode::Controller).await?;
+    let active = active.and_then(|it| ActiveController::parse(&it.data).ok());
+    let epoch = session.read(&Znode::ControllerEpoch).await?;
+    let epoch = epoch.and_then(|it| ControllerEpoch::parse(&it.data).ok());
+    Ok((active.map(|it| it.broker), epoch.unwrap_or_default()))
 }
 
 /// How long the registration of an earlier process is waited for. ZooKeeper ends a session up to one
