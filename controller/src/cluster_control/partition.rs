@@ -89,6 +89,9 @@ struct Pending {
     /// Replicas whose broker may have restarted in this leader epoch. A proposal without broker epochs
     /// may mean the earlier process (KIP-903).
     unfenced: BTreeSet<BrokerId>,
+    /// Replicas that an earlier controller may have refused in this leader epoch, for a shutdown that only it knew
+    /// of. Their leader has not waited for them since, and an earlier copy of its proposal may still arrive.
+    maybe_refused: BTreeSet<BrokerId>,
     needs_epoch: bool,
 }
 
@@ -97,6 +100,7 @@ impl Pending {
         self.crashed.extend(other.crashed);
         self.unclean.extend(other.unclean);
         self.unfenced.extend(other.unfenced);
+        self.maybe_refused.extend(other.maybe_refused);
         self.needs_epoch |= other.needs_epoch;
     }
 }
@@ -237,6 +241,7 @@ impl Partition {
     pub fn on_crash(&mut self, broker: BrokerId) {
         self.pending.crashed.insert(broker);
         self.pending.unfenced.insert(broker);
+        self.pending.maybe_refused.remove(&broker);
         self.log_ends.remove(&broker);
         if self.move_replica(broker, ReplicaPhase::Offline).is_none() {
             // Whether it was deleted is not known.
@@ -275,7 +280,9 @@ impl Partition {
         }
         // ZooKeeper does not say when the leader epoch began.
         let outside = self.phases.keys().filter(|id| !state.isr.contains(id));
-        self.pending.unfenced.extend(outside);
+        self.pending.unfenced.extend(outside.clone());
+        let registered = outside.filter(|id| membership.epoch(**id).is_some());
+        self.pending.maybe_refused.extend(registered);
     }
 
     /// Has a leader begin another epoch, even if nothing else changes.
@@ -406,10 +413,11 @@ impl Partition {
         if self.write.is_some() {
             return Step::Wait;
         }
-        if self.is_deleted {
-            return Step::Rest;
-        }
-        if let Some(change) = self.change(here) {
+        let change = match self.is_deleted {
+            true => self.last_state(here),
+            false => self.change(here),
+        };
+        if let Some(change) = change {
             let reason = Reason::Change {
                 pending: std::mem::take(&mut self.pending),
                 recipients: change.recipients,
@@ -417,9 +425,13 @@ impl Partition {
             };
             return self.begin_write(here.attempt, change.state, reason);
         }
+        if self.is_deleted {
+            return Step::Rest;
+        }
         // The state takes all of it into account, but no leader epoch has begun.
         self.pending = Pending {
             unfenced: std::mem::take(&mut self.pending.unfenced),
+            maybe_refused: std::mem::take(&mut self.pending.maybe_refused),
             ..Pending::default()
         };
         if self.awaited_log_ends(here).is_empty() {
@@ -438,9 +450,8 @@ impl Partition {
         let Proposed { from, proposal, .. } = &proposed;
         let epoch = here.controller_epoch;
         let is_ambiguous = |(id, epoch): &(BrokerId, BrokerEpoch)| {
-            *epoch == BrokerEpoch::NONE
-                && self.pending.unfenced.contains(id)
-                && !now.state.isr.contains(id)
+            let is_unfenced = *epoch == BrokerEpoch::NONE && self.pending.unfenced.contains(id);
+            (is_unfenced || self.pending.maybe_refused.contains(id)) && !now.state.isr.contains(id)
         };
         match proposal.check(*from, here.name, now, epoch, here.membership) {
             Verdict::Unchanged => Step::Answer(proposed.ticket, Ok(now.clone())),

@@ -171,7 +171,9 @@ fn check_change(name: &TopicPartition, before: Option<&Stored>, next: &Partition
         assert_eq!(next.leader, before.leader);
         return;
     }
-    assert_eq!(next.leader_epoch, before.leader_epoch.next(), "{name}");
+    let epochs = (next.leader_epoch.0 - before.leader_epoch.0) as usize;
+    let is_deleted = next.leader.is_none() && epochs == before.isr.len();
+    assert!(epochs == 1 || is_deleted, "{name}: {before:?} to {next:?}");
     let is_unclean = next.recovery == RecoveryState::Recovering;
     let is_smaller = next.isr.iter().all(|id| before.is_candidate(*id));
     assert!(is_unclean || is_smaller, "{name}: {before:?} to {next:?}");
@@ -399,7 +401,8 @@ impl Cluster {
             recovery: state.recovery,
         };
         change(&mut proposal);
-        self.alter(state.leader.unwrap(), TopicKey::Id(TOPIC), 0, proposal)
+        let from = state.leader.unwrap_or(state.isr[0]);
+        self.alter(from, TopicKey::Id(TOPIC), 0, proposal)
     }
 
     fn alter(&mut self, from: BrokerId, topic: TopicKey, index: i32, proposal: Proposal) -> Answer {

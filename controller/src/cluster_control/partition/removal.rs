@@ -3,11 +3,12 @@
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
-use super::Partition;
+use super::next_state::Change;
+use super::{Partition, Surroundings};
 use crate::cluster_control::phases::{ReplicaPhase, ReplicaStep};
 
 impl Partition {
-    /// The topic is deleted. Nothing else is decided about the partition from now on.
+    /// The topic is deleted. The partition loses its leader, and nothing else is decided from now on.
     pub fn delete(&mut self) {
         self.is_deleted = true;
         self.uninformed.clear();
@@ -16,6 +17,20 @@ impl Partition {
     /// Whether the topic is being deleted.
     pub fn is_deleted(&self) -> bool {
         self.is_deleted
+    }
+
+    /// The state in which a deleted partition waits for the deletion of its replicas; `None` if it has no leader.
+    /// Kafka's controller arrives there by removing one replica after another from the ISR, each in an epoch of
+    /// its own.
+    pub(super) fn last_state(&self, here: &Surroundings<'_>) -> Option<Change> {
+        let now = &self.stored.as_ref()?.state;
+        now.leader?;
+        let mut change = self.change_to(here, now, None, vec![*now.isr.iter().max()?]);
+        let epochs = now.isr.iter();
+        change.state.leader_epoch = epochs.fold(now.leader_epoch, |epoch, _| epoch.next());
+        change.state.eligible.clear();
+        change.recipients.clear();
+        Some(change)
     }
 
     /// Begins to delete the replicas that have to go, and returns their brokers. Those that are not

@@ -83,6 +83,7 @@ fn replicas_that_are_not_available_are_deleted_later() {
     assert_eq!(cluster.answers, []);
     // Partitions that are being deleted need no leader.
     let state = cluster.state(0);
+    assert_eq!(state, (-1, 2, vec![1]));
     cluster.change_brokers(&[1], &[1]);
     assert_eq!((cluster.state(0), cluster.roles()), (state, Vec::new()));
     cluster.change_brokers(&[], &[2]);
@@ -95,8 +96,10 @@ fn replicas_that_are_not_available_are_deleted_later() {
 fn a_broker_that_restarts_is_asked_again() {
     let mut cluster = Cluster::new(&[&[1, 2]]);
     let deletion = Event::Deletions([("t".into(), 100)].into());
-    let requests = cluster.term.on([deletion]);
-    assert_eq!(requests.len(), 3);
+    let write = cluster.term.on([deletion]).remove(0);
+    let written = cluster.znodes.operate(write, Fault::None);
+    let requests = cluster.term.on([written]);
+    assert_eq!(requests.len(), 2);
     // One of them ends before it answers.
     cluster.change_brokers(&[2], &[2]);
     assert_eq!(
