@@ -65,6 +65,8 @@ public final class ToolRunner {
         Exit.setExitProcedure(ToolRunner::end);
         Exit.setHaltProcedure(ToolRunner::end);
         Exit.setShutdownHookAdder((name, hook) -> CURRENT.get().shutdownHooks.add(hook));
+        // SLF4J prints a warning if a second tool logs while the first one initializes it.
+        org.slf4j.LoggerFactory.getILoggerFactory();
         ClassLoader classes = compile(Path.of(arguments[0]));
         while (true) {
             int id;

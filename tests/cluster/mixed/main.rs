@@ -12,6 +12,7 @@ mod faults;
 mod handover;
 mod link;
 mod load;
+mod load_tools;
 mod losses;
 mod observed;
 mod operations;
