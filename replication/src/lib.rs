@@ -21,9 +21,12 @@
 //! | the answer's records are appended | `on_fetched` |
 //! | the log was cut | `on_truncated` |
 //!
+//! [`duty`] says what begins and ends with a role, [`fetch_session`] which partitions a fetch names, and
 //! [`throttle`] limits the rate of copying.
 
 pub mod control_request;
+pub mod duty;
+pub mod fetch_session;
 pub mod follower;
 pub mod gathering;
 pub mod high_watermark;

@@ -22,6 +22,7 @@ use controller::Image;
 use controller::image;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
+use replication::duty::{Duty, DutyChange};
 use ring::event::Event;
 
 use crate::config::ServerConfig;
@@ -127,10 +128,7 @@ impl Shard {
         let mut partitions = self.partitions.borrow_mut();
         partitions.insert(partition.key, partition.clone());
         drop(partitions);
-        match partition.leader().is_ok() {
-            true => self.begin_leadership(&partition),
-            false => self.begin_following(&partition),
-        }
+        self.notify(&partition, Duty::None.changes_to(partition.duty()));
         partition
     }
 
@@ -141,7 +139,7 @@ impl Shard {
         partition: &Rc<Partition>,
         metadata: &image::Partition,
     ) {
-        let (led, epoch) = (partition.leader().is_ok(), partition.leader_epoch());
+        let (before, epoch) = (partition.duty(), partition.leader_epoch());
         partition
             .follow_metadata(self.node.broker_id, metadata)
             .await;
@@ -149,18 +147,7 @@ impl Shard {
             return;
         }
         self.let_lead_alone(partition);
-        match (led, partition.leader().is_ok()) {
-            (false, true) => {
-                self.end_following(partition);
-                self.begin_leadership(partition);
-            }
-            (true, true) => {}
-            (true, false) => {
-                self.end_leadership(partition);
-                self.begin_following(partition);
-            }
-            (false, false) => self.begin_following(partition),
-        }
+        self.notify(partition, before.changes_to(partition.duty()));
     }
 
     /// The metadata of a former cluster may name other replicas, which a standalone node never has.
@@ -175,46 +162,33 @@ impl Shard {
     /// Ends the leadership of a partition before there is another leader.
     pub fn step_down(self: &Rc<Self>, partition: &Rc<Partition>) {
         partition.step_down();
-        self.end_leadership(partition);
-        self.begin_following(partition);
+        self.notify(partition, Duty::Leading.changes_to(Duty::Following));
     }
 
     /// Lets a partition that follows another broker fetch nothing more in this leader epoch.
-    pub fn stop_following(&self, partition: &Partition) {
-        if partition.leader().is_err() {
-            self.end_following(partition);
+    pub fn stop_following(self: &Rc<Self>, partition: &Rc<Partition>) {
+        if partition.duty() == Duty::Following {
+            self.notify(partition, &[DutyChange::EndFollowing]);
         }
     }
 
     /// Removes a partition from the shard.
-    pub fn remove_partition(&self, key: &PartitionKey) -> Option<Rc<Partition>> {
+    pub fn remove_partition(self: &Rc<Self>, key: &PartitionKey) -> Option<Rc<Partition>> {
         let partition = self.partitions.borrow_mut().remove(key)?;
-        self.end_following(&partition);
-        self.end_leadership(&partition);
+        self.notify(&partition, partition.duty().changes_to(Duty::None));
         Some(partition)
     }
 
-    fn begin_leadership(self: &Rc<Self>, partition: &Rc<Partition>) {
-        for observer in self.observers {
-            observer.leadership_began(self, partition);
-        }
-    }
-
-    fn end_leadership(&self, partition: &Partition) {
-        for observer in self.observers {
-            observer.leadership_ended(self, partition);
-        }
-    }
-
-    fn begin_following(self: &Rc<Self>, partition: &Rc<Partition>) {
-        for observer in self.observers {
-            observer.following_began(self, partition);
-        }
-    }
-
-    fn end_following(&self, partition: &Partition) {
-        for observer in self.observers {
-            observer.following_ended(self, partition);
+    fn notify(self: &Rc<Self>, partition: &Rc<Partition>, changes: &[DutyChange]) {
+        for change in changes {
+            for observer in self.observers {
+                match change {
+                    DutyChange::BeginLeading => observer.leadership_began(self, partition),
+                    DutyChange::EndLeading => observer.leadership_ended(self, partition),
+                    DutyChange::BeginFollowing => observer.following_began(self, partition),
+                    DutyChange::EndFollowing => observer.following_ended(self, partition),
+                }
+            }
         }
     }
 

@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 use controller::zookeeper::ControllerEpoch;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 use replication::control_request::{Assignment, Replica, ReplicaLog};
+use replication::duty::{Duty, DutyChange};
 use replication::{Follower, Leader, Role};
 
 use crate::control::State;
+use crate::disk::Disk;
 use crate::fault::Fault;
 use crate::leading::Write;
 use crate::log::Log;
@@ -20,13 +22,15 @@ pub struct Process {
     pub run: u64,
     pub broker_epoch: BrokerEpoch,
     pub role: Role,
+    /// The process has loaded the groups and transactions of the partition.
+    pub is_coordinator: bool,
     /// The connection on which a fetch has no answer yet.
     pub fetching: Option<u64>,
     /// The connection on which a proposal has no answer yet.
     pub proposing: Option<u64>,
     /// The latest controller that the process has sent a proposal to.
     pub controller_epoch: u64,
-    /// The latest request of the real controller. Earlier ones are refused.
+    /// The latest request of the real controller, or its epoch at the start. Earlier ones are refused.
     pub last_request: Option<(ControllerEpoch, u64)>,
     /// The newest state that the controller has told.
     pub partition_epoch: PartitionEpoch,
@@ -47,6 +51,7 @@ pub struct Process {
 pub struct Broker {
     pub me: BrokerId,
     pub log: Log,
+    pub disk: Disk,
     /// Up to here the log survives a loss of power.
     pub flushed: Offset,
     /// The high watermark in the checkpoint.
@@ -67,6 +72,7 @@ impl Process {
             run,
             broker_epoch,
             role,
+            is_coordinator: false,
             fetching: None,
             proposing: None,
             controller_epoch: 0,
@@ -81,6 +87,25 @@ impl Process {
             writes: Vec::new(),
         }
     }
+
+    /// Takes another role. Writes that wait get no acknowledgement.
+    pub fn change_role(&mut self, change: impl FnOnce(&mut Role)) {
+        let before = Duty::of(&self.role);
+        change(&mut self.role);
+        self.change_duty(before, Duty::of(&self.role));
+        self.writes.clear();
+    }
+
+    fn change_duty(&mut self, before: Duty, next: Duty) {
+        for change in before.changes_to(next) {
+            match change {
+                DutyChange::BeginLeading => self.is_coordinator = true,
+                DutyChange::EndLeading => self.is_coordinator = false,
+                DutyChange::BeginFollowing => self.awaits_epoch = false,
+                DutyChange::EndFollowing => self.awaits_epoch = true,
+            }
+        }
+    }
 }
 
 impl Broker {
@@ -88,6 +113,7 @@ impl Broker {
         Broker {
             me,
             log: Log::default(),
+            disk: Disk::Works,
             flushed: Offset::ZERO,
             checkpoint: Offset::ZERO,
             has_lost_records: false,
@@ -111,8 +137,9 @@ impl Broker {
         self.process.as_ref()?.role.leader()
     }
 
-    pub fn start(&mut self, run: u64, broker_epoch: BrokerEpoch, now: Instant) {
-        self.process = Some(Process::new(run, broker_epoch, self.no_role(), now));
+    pub fn start(&mut self, run: u64, broker_epoch: BrokerEpoch, now: Instant) -> &mut Process {
+        self.process
+            .insert(Process::new(run, broker_epoch, self.no_role(), now))
     }
 
     fn no_role(&self) -> Role {
@@ -134,6 +161,7 @@ impl Broker {
     pub fn crash(&mut self, end: Offset) {
         self.process = None;
         self.is_unclean = true;
+        self.recover_log();
         if end < self.log.end() {
             self.log.truncate(end);
             self.has_lost_records = true;
@@ -179,10 +207,8 @@ impl Broker {
             }
         };
         let process = self.process.as_mut().expect("checked");
-        process.role.become_next(next);
-        process.awaits_epoch = false;
+        process.change_role(|role| role.become_next(next));
         process.partition_epoch = state.partition_epoch;
-        process.writes.clear();
         true
     }
 
@@ -190,7 +216,10 @@ impl Broker {
         let process = self.process.as_ref()?;
         Some(Replica {
             topic_id: None,
-            log: ReplicaLog::Online(process.role.epoch()),
+            log: match self.is_offline() {
+                true => ReplicaLog::Offline,
+                false => ReplicaLog::Online(process.role.epoch()),
+            },
         })
     }
 
@@ -205,6 +234,9 @@ impl Broker {
         self.log.begin_at(Offset::ZERO);
         (self.flushed, self.checkpoint) = (Offset::ZERO, Offset::ZERO);
         let (role, process) = (self.no_role(), self.process.as_mut().expect("checked"));
+        if self.fault != Some(Fault::CoordinatesAfterDeletion) {
+            process.change_duty(Duty::of(&process.role), Duty::None);
+        }
         process.role = role;
         process.writes.clear();
         true

@@ -3,6 +3,7 @@
 
 mod controlling;
 mod recovery;
+mod steps;
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -39,6 +40,7 @@ pub enum Event {
     BegunAnew,
     ReplicaDeleted,
     LostRecords,
+    DiskFailed,
     Acknowledged,
     NotEnoughReplicas,
     /// ZooKeeper refused a write of an earlier controller.
@@ -50,7 +52,7 @@ pub enum Event {
 }
 
 impl Event {
-    const OF_BOTH: [Event; 13] = [
+    const OF_BOTH: [Event; 14] = [
         Event::Elected,
         Event::SessionExpired,
         Event::Joined,
@@ -62,6 +64,7 @@ impl Event {
         Event::BegunAnew,
         Event::ReplicaDeleted,
         Event::LostRecords,
+        Event::DiskFailed,
         Event::Acknowledged,
         Event::NotEnoughReplicas,
     ];
@@ -350,7 +353,12 @@ impl Cluster {
         }
         let registration = self.register(broker);
         let (run, now) = (self.number(), self.now);
-        self.broker(broker).start(run, registration, now);
+        let controller_epoch = self
+            .controller
+            .real()
+            .map(|it| it.zookeeper.controller_epoch);
+        let process = self.broker(broker).start(run, registration, now);
+        process.last_request = controller_epoch.map(|epoch| (epoch, 0));
     }
 
     /// The controller notices that a broker is down, or that it has not been heard of for too long.
@@ -378,6 +386,13 @@ impl Cluster {
         }
     }
 
+    /// Ends a process that shuts down, or whose disk has to be repaired.
+    pub fn finish_shutdown(&mut self, broker: BrokerId) {
+        if self.controller.is_shutting_down(broker) || self.broker(broker).has_failed_disk() {
+            self.crash(broker, Offset(i64::MAX));
+        }
+    }
+
     /// A broker crashes. It loses the records from `end` on, as far as replication tolerates that. If it only
     /// does once the controller has noticed the crash, that comes first.
     pub fn crash(&mut self, broker: BrokerId, end: Offset) {
@@ -395,7 +410,8 @@ impl Cluster {
             true => end.max(broker.flushed).clamp(log_start, log_end),
             false => log_end,
         };
-        let is_clean = is_announced && end == log_end && !broker.is_unclean;
+        let is_clean =
+            is_announced && end == log_end && !broker.is_unclean && !broker.has_failed_disk();
         broker.crash(end);
         broker.is_unclean = !is_clean;
         if end < log_end {

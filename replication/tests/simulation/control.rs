@@ -29,6 +29,8 @@ pub trait Controller {
     /// The broker asks to be relieved of its leaderships. From now on it cannot join.
     fn on_shutdown(&mut self, broker: BrokerId);
     fn is_shutting_down(&self, broker: BrokerId) -> bool;
+    /// The broker reports that a log directory has failed.
+    fn on_failed_disk(&mut self, broker: BrokerId);
     /// Elects `preferred`, if it is in sync.
     fn elect(&mut self, preferred: Option<BrokerId>);
     /// Takes a broker's replica away, or gives one back. Returns what is sent, if it is taken away at once.

@@ -12,19 +12,23 @@ use crate::control::{Answering, Kind, Link, Work};
 use crate::fault::Fault;
 use crate::network::Message;
 use crate::real::Real;
-use crate::schedules::{A, B, C, LOSS, text};
+use crate::schedules::{A, B, C, LOSS, fails_without, text};
 use crate::zookeeper::partition;
 
 /// Plays a schedule in which A leads at first and all replicas have one acknowledged record: with chiplog's
 /// leaders, and with leaders that send no broker epochs, as Kafka's.
 fn play(min_insync_replicas: usize, schedule: impl Fn(&mut Cluster)) {
     for fault in [None, Some(Fault::IgnoresRegistrations)] {
-        let mut cluster = Cluster::new(Kind::Real, 3, min_insync_replicas, fault);
-        cluster.settle();
-        cluster.commit(&[B, C]);
-        schedule(&mut cluster);
-        cluster.recover();
+        play_with(fault, min_insync_replicas, &schedule);
     }
+}
+
+fn play_with(fault: Option<Fault>, min_insync_replicas: usize, schedule: impl Fn(&mut Cluster)) {
+    let mut cluster = Cluster::new(Kind::Real, 3, min_insync_replicas, fault);
+    cluster.settle();
+    cluster.commit(&[B, C]);
+    schedule(&mut cluster);
+    cluster.recover();
 }
 
 impl Cluster {
@@ -98,6 +102,25 @@ fn kip_903_a_late_proposal_does_not_add_an_empty_replica() {
             assert_eq!(cluster.isr(), [A, C]);
         });
     }
+}
+
+/// A sends its proposal twice. The second is refused, since B shuts down, and A commits a record without B. The
+/// first reaches the next controller, which does not know of the shutdown.
+#[test]
+fn the_next_controller_does_not_accept_a_refused_proposal() {
+    play(1, |cluster| {
+        let late = cluster.about_to_join(B);
+        cluster.controller.on_shutdown(B);
+        cluster.change_isr(A);
+        cluster.settle();
+        cluster.write(A, true).expect("A leads");
+        cluster.let_others_lag(A, C);
+        assert_eq!(cluster.answer_writes(A), 1);
+        cluster.controller.fail_over();
+        cluster.finish(late);
+        cluster.settle();
+        assert_eq!(cluster.isr(), [A, C]);
+    });
 }
 
 /// The controller dies before it has written the epoch that fences a proposal.
@@ -320,4 +343,29 @@ fn kip_704_followers_join_only_a_recovered_leader() {
             cluster.take_out(C);
         });
     }
+}
+
+/// KAFKA-9235: the leader is reassigned away. All that it is sent is the request to delete its replica.
+#[test]
+fn kafka_9235_a_leader_that_is_reassigned_away_ends_its_coordinators() {
+    fails_without(Fault::CoordinatesAfterDeletion, "coordinator", |fault| {
+        play_with(fault, 1, |cluster| {
+            cluster.reassign(A);
+            cluster.settle();
+            let processes = cluster.brokers.iter().flat_map(|it| &it.process);
+            let coordinators: Vec<_> = processes.map(|it| it.is_coordinator).collect();
+            assert_eq!(coordinators, [false, true, false]);
+        });
+    });
+}
+
+#[test]
+fn a_leader_whose_disk_fails_is_replaced() {
+    play(2, |cluster| {
+        cluster.broker(A).fail_next_write();
+        assert_eq!(cluster.write(A, true), Err(ErrorCode::KafkaStorageError));
+        cluster.report_failed_disk(A);
+        cluster.settle();
+        assert_eq!((cluster.leader(), cluster.isr()), (Some(B), &[B, C][..]));
+    });
 }

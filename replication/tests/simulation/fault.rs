@@ -52,10 +52,16 @@ pub enum Fault {
     RemovesFollowersFirst,
     /// A replica joins under the registration under which it caught up (KIP-903).
     IgnoresRegistrations,
+    /// A leader whose replica is deleted unloads its coordinators (KAFKA-9235).
+    CoordinatesAfterDeletion,
+    /// A log is offline from its first failed write on (KAFKA-10778).
+    AppendsAfterFailedWrite,
+    /// A partition that fails leaves the fetch session, and the others stay (KIP-461).
+    EndsFetcherAtError,
 }
 
 impl Fault {
-    pub const ALL: [Fault; 24] = [
+    pub const ALL: [Fault; 27] = [
         Fault::AcknowledgesUnreplicated,
         Fault::TruncatesToHighWatermark,
         Fault::HidesEpochStart,
@@ -80,16 +86,22 @@ impl Fault {
         Fault::TrustsEarlierController,
         Fault::RemovesFollowersFirst,
         Fault::IgnoresRegistrations,
+        Fault::CoordinatesAfterDeletion,
+        Fault::AppendsAfterFailedWrite,
+        Fault::EndsFetcherAtError,
     ];
 
     /// Among how many random schedules there is one that fails without the rule. None if only its named schedule
     /// is known.
     pub fn seeds_needed(self) -> Option<u64> {
         match self {
-            Fault::TrustsEarlierController => None,
-            Fault::ServesOtherEpochs
-            | Fault::AdmitsBeforeDeletion
+            Fault::AdmitsBeforeDeletion
             | Fault::AppliesLateAnswer
+            | Fault::TrustsEarlierController
+            | Fault::EndsFetcherAtError => None,
+            Fault::ServesOtherEpochs
+            | Fault::StopsInLaterEpoch
+            | Fault::CoordinatesAfterDeletion
             | Fault::AppendsLaterEpochs
             | Fault::SendsReplacedRecords
             | Fault::IgnoresRegistrations => Some(50_000),

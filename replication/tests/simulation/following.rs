@@ -78,6 +78,10 @@ impl Broker {
     }
 
     fn take_step(&mut self, step: NextStep, fetched: &Fetched) {
+        let writes = matches!(step, NextStep::Append { .. }) && !fetched.records.is_empty();
+        if writes && self.write_to_disk().is_err() {
+            return;
+        }
         let commits_first = self.lacks(Fault::CommitsBeforeTruncation);
         let appends_all = self.lacks(Fault::AppendsLaterEpochs);
         let process = self.process.as_mut().expect("it follows");

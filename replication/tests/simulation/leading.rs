@@ -191,13 +191,13 @@ impl Broker {
 
     /// A client's write. With acks=all it waits for the other replicas.
     pub fn write(&mut self, id: u64, acks_all: bool) -> Result<(), ErrorCode> {
-        let process = self.process.as_mut();
-        let process = process.ok_or(ErrorCode::BrokerNotAvailable)?;
-        let leader = process.role.leader_mut();
-        let leader = leader.ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let leader = self.leader().ok_or(ErrorCode::NotLeaderOrFollower)?;
         if acks_all {
             leader.require_in_sync()?;
         }
+        self.write_to_disk()?;
+        let process = self.process.as_mut().expect("it leads");
+        let leader = process.role.leader_mut().expect("it leads");
         let epoch = leader.epoch();
         let record = Record { epoch, id };
         self.log.append(record);

@@ -1,5 +1,6 @@
 //! Tests the rules of leaders and followers in a simulated cluster: four replicas, a controller, a network that
-//! loses, delays and reorders messages, pauses, crashes that lose records, elections and reassignments.
+//! loses, delays and reorders messages, pauses, crashes that lose records, failed writes, elections and
+//! reassignments.
 //!
 //! What must always hold is in `promises`; without further faults, all replicas must get in sync. `schedules`
 //! has the known defects of Kafka's replication by name, and the random schedules must find the same defects
@@ -13,7 +14,10 @@ mod broker;
 mod cluster;
 mod control;
 mod controller_schedules;
+mod disk;
+mod disk_schedules;
 mod fault;
+mod fetcher;
 mod following;
 mod leading;
 mod log;

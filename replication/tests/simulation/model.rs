@@ -251,6 +251,11 @@ impl Controller for Model {
         }
     }
 
+    /// With one partition the consequences are those of a shutdown.
+    fn on_failed_disk(&mut self, broker: BrokerId) {
+        self.on_shutdown(broker);
+    }
+
     fn elect(&mut self, preferred: Option<BrokerId>) {
         let mut next = self.stored.clone();
         self.choose_leader(&mut next, preferred);

@@ -90,6 +90,12 @@ impl Promises {
         let Some(process) = &broker.process else {
             return;
         };
+        assert_eq!(
+            process.is_coordinator,
+            process.role.leader().is_some(),
+            "broker {} must be the coordinator exactly while it leads",
+            broker.me
+        );
         let (epoch, high_watermark) = (process.role.epoch(), process.role.high_watermark());
         let last = &mut self.brokers[broker.me.0 as usize];
         let is_same_role = (last.run, last.epoch) == (process.run, epoch);

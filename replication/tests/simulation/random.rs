@@ -45,6 +45,8 @@ enum Action {
     Reassign,
     DeleteRecords,
     FailOver,
+    FailWrite,
+    ReportFailedDisk,
 }
 
 /// By how much the frequency of an action differs between seeds.
@@ -54,7 +56,7 @@ const SLOW: Factors = [1, 1, 5, 5];
 const FAULT: Factors = [0, 1, 1, 5];
 
 /// How often each action happens, relative to the others.
-const ACTIONS: [(Action, usize, Factors); 28] = [
+const ACTIONS: [(Action, usize, Factors); 30] = [
     (Action::Deliver, 4_500, SAME),
     (Action::Fetch, 1_400, SAME),
     (Action::Copy, 400, SAME),
@@ -83,6 +85,8 @@ const ACTIONS: [(Action, usize, Factors); 28] = [
     (Action::Reassign, 6, FAULT),
     (Action::DeleteRecords, 20, FAULT),
     (Action::FailOver, 6, FAULT),
+    (Action::FailWrite, 6, FAULT),
+    (Action::ReportFailedDisk, 200, SAME),
 ];
 
 /// What happened in a schedule.
@@ -210,11 +214,7 @@ impl Schedule {
             }
             Action::EndSession => {}
             Action::RegisterAgain => cluster.register_again(broker),
-            Action::FinishShutdown => {
-                if cluster.controller.is_shutting_down(broker) {
-                    cluster.crash(broker, Offset(i64::MAX));
-                }
-            }
+            Action::FinishShutdown => cluster.finish_shutdown(broker),
             Action::ReleaseLate => cluster.network.release_late(),
             Action::Heal => cluster.network.heal(),
             Action::Lose => {
@@ -270,6 +270,8 @@ impl Schedule {
                 cluster.broker(broker).delete_before(log.start + count);
             }
             Action::FailOver => cluster.controller.fail_over(),
+            Action::FailWrite => cluster.broker(broker).fail_next_write(),
+            Action::ReportFailedDisk => cluster.report_failed_disk(broker),
         }
     }
 

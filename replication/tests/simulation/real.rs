@@ -122,6 +122,10 @@ impl Controller for Real {
         registered.is_some_and(|epoch| self.shutting_down.contains(&epoch))
     }
 
+    fn on_failed_disk(&mut self, broker: BrokerId) {
+        self.present.events.push(Event::DirectoryFailed(broker));
+    }
+
     /// As an operator does it: the replica becomes the first, and then the preferred leader is elected.
     fn elect(&mut self, preferred: Option<BrokerId>) {
         let mut target = self.target();

@@ -2,15 +2,13 @@
 //! with the rules, and breaks one without the rule that it is about.
 
 use std::any::Any;
-use std::panic::catch_unwind;
-use std::time::Duration;
+use std::panic::{RefUnwindSafe, catch_unwind};
 
 use protocol::ids::{BrokerId, Offset};
 
 use crate::cluster::Cluster;
 use crate::control::{Answering, Kind};
 use crate::fault::Fault;
-use crate::network::Message;
 
 pub const A: BrokerId = BrokerId(0);
 pub const B: BrokerId = BrokerId(1);
@@ -21,22 +19,34 @@ pub const LOSS: &str = "can be elected and lacks";
 const UNCOMMITTED: &str = "committed";
 const STUCK: &str = "no recovery";
 
-/// Plays a schedule in which A leads at first and all replicas have one record.
-fn play(fault: Option<Fault>, min_insync_replicas: usize, schedule: fn(&mut Cluster)) {
+/// A cluster in which A leads and all replicas have one record.
+pub fn started(fault: Option<Fault>, min_insync_replicas: usize) -> Cluster {
     let mut cluster = Cluster::new(Kind::Model, 3, min_insync_replicas, fault);
     cluster.publish_to_all();
     cluster.write(A, false).expect("A leads");
     cluster.copy(B);
     cluster.copy(C);
     cluster.copy(B);
+    cluster
+}
+
+fn play(fault: Option<Fault>, min_insync_replicas: usize, schedule: fn(&mut Cluster)) {
+    let mut cluster = started(fault, min_insync_replicas);
     schedule(&mut cluster);
     cluster.recover();
 }
 
 /// Checks that a schedule needs a rule.
-fn requires(rule: Fault, broken: &str, min_insync_replicas: usize, schedule: fn(&mut Cluster)) {
-    play(None, min_insync_replicas, schedule);
-    let outcome = catch_unwind(|| play(Some(rule), min_insync_replicas, schedule));
+pub fn requires(rule: Fault, broken: &str, min_insync_replicas: usize, schedule: fn(&mut Cluster)) {
+    fails_without(rule, broken, |fault| {
+        play(fault, min_insync_replicas, schedule)
+    });
+}
+
+/// Checks that `play` succeeds with all rules, and fails with the message `broken` without this one.
+pub fn fails_without(rule: Fault, broken: &str, play: impl Fn(Option<Fault>) + RefUnwindSafe) {
+    play(None);
+    let outcome = catch_unwind(|| play(Some(rule)));
     let message = text(outcome.expect_err("the rule is not needed"));
     assert!(message.contains(broken), "{message}");
 }
@@ -44,82 +54,6 @@ fn requires(rule: Fault, broken: &str, min_insync_replicas: usize, schedule: fn(
 pub fn text(panic: Box<dyn Any + Send>) -> String {
     let formatted = panic.downcast::<String>().map(|text| *text);
     formatted.unwrap_or_else(|panic| panic.downcast_ref::<&str>().expect("a text").to_string())
-}
-
-/// The steps of schedules. Each is complete when it returns, unless it returns a message that is on its way.
-impl Cluster {
-    /// Delivers a message, and what is sent because of it.
-    pub fn finish(&mut self, message: Option<Message>) {
-        let mut next = message;
-        while let Some(message) = next {
-            next = self.deliver(message);
-            self.check();
-        }
-    }
-
-    fn publish_to(&mut self, broker: BrokerId) {
-        let message = self.publish(broker);
-        self.finish(message);
-        self.learn_registrations(broker);
-    }
-
-    pub fn publish_to_all(&mut self) {
-        for broker in self.all() {
-            self.publish_to(broker);
-        }
-    }
-
-    /// A follower fetches once.
-    fn fetch_once(&mut self, broker: BrokerId) {
-        let message = self.fetch(broker);
-        self.finish(message);
-    }
-
-    /// A follower fetches until it has the leader's records, and the leader knows it.
-    pub fn copy(&mut self, broker: BrokerId) {
-        for _ in 0..5 {
-            self.fetch_once(broker);
-        }
-    }
-
-    /// A follower's fetch reaches the leader. The answer is on its way.
-    fn ask(&mut self, broker: BrokerId) -> Option<Message> {
-        let message = self.fetch(broker)?;
-        let answer = self.deliver(message);
-        self.check();
-        answer
-    }
-
-    /// A leader's proposal is sent and answered.
-    pub fn change_isr(&mut self, leader: BrokerId) {
-        let message = self.propose(leader, Answering::Present);
-        self.finish(message);
-    }
-
-    fn elect(&mut self, leader: BrokerId) {
-        self.controller.elect(Some(leader));
-    }
-
-    /// A broker leaves the in-sync replicas, and continues to run.
-    pub fn take_out(&mut self, broker: BrokerId) {
-        self.end_session(broker);
-        self.register_again(broker);
-        self.publish_to_all();
-    }
-
-    /// Time passes until `leader` finds those late that do not fetch. `active` does.
-    fn let_others_lag(&mut self, leader: BrokerId, active: BrokerId) {
-        for _ in 0..4 {
-            self.now += Duration::from_secs(16);
-            self.copy(active);
-            self.check_lag(leader);
-        }
-        self.check();
-    }
-
-    pub fn isr(&self) -> &[BrokerId] {
-        &self.controller.stored().isr
-    }
 }
 
 #[test]

@@ -8,7 +8,6 @@ mod copying;
 mod range;
 mod replica;
 mod request;
-mod session;
 mod throttling;
 mod topic_names;
 

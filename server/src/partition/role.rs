@@ -10,6 +10,7 @@ use std::rc::Rc;
 use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
+use replication::duty::Duty;
 use replication::{Election, Follower, Leader, Replicas, Role};
 
 use super::Partition;
@@ -60,6 +61,11 @@ impl Partition {
     pub fn leader(&self) -> Result<Ref<'_, Leader>, ErrorCode> {
         let leader = Ref::filter_map(self.state.borrow(), |state| state.role.leader());
         leader.map_err(|_| ErrorCode::NotLeaderOrFollower)
+    }
+
+    /// The work that the role requires of the shard.
+    pub fn duty(&self) -> Duty {
+        Duty::of(&self.state.borrow().role)
     }
 
     /// The leader's state for a client that knows the leader epoch `known`, or none if that is negative:

@@ -5,7 +5,9 @@ use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
 /// A map whose keys are hashed as one integer.
-pub type TrustedKeyMap<K, V> = HashMap<K, V, BuildHasherDefault<IntegerHasher>>;
+pub type TrustedKeyMap<K, V> = HashMap<K, V, TrustedKeys>;
+/// The hashing of such keys.
+pub type TrustedKeys = BuildHasherDefault<IntegerHasher>;
 
 /// Hashes one integer.
 #[derive(Default)]

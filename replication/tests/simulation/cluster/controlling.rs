@@ -36,6 +36,15 @@ impl Cluster {
         sent
     }
 
+    /// A broker takes the log directory of a failed write offline, and reports it to the controller.
+    pub fn report_failed_disk(&mut self, id: BrokerId) {
+        if let Some(broker) = self.running(id).filter(|it| it.has_failed_disk()) {
+            broker.go_offline();
+            self.controller.on_failed_disk(id);
+            self.note(Event::DiskFailed);
+        }
+    }
+
     pub(super) fn register(&mut self, id: BrokerId) -> BrokerEpoch {
         let broker = &mut self.brokers[id.0 as usize];
         let start = match self.kind {
@@ -60,12 +69,18 @@ impl Cluster {
     pub(super) fn obey(&mut self, request: Request) -> Option<Message> {
         let (now, min_insync_replicas) = (self.now, self.min_insync_replicas);
         let broker = self.accepting(request.to, request.registration)?;
+        let is_offline = broker.is_offline();
         let process = broker.process.as_mut()?;
         if process.last_request > Some(request.order) {
             return None;
         }
         process.last_request = Some(request.order);
         let answer = match &request.command {
+            Command::TakeRole(_) if is_offline => Some(cluster_control::Event::RolesAnswered {
+                broker: request.to,
+                broker_epoch: request.registration,
+                results: vec![(partition(), ErrorCode::KafkaStorageError)],
+            }),
             Command::TakeRole(state) => {
                 broker.is_unclean = false;
                 broker.on_state(state, min_insync_replicas, now);
@@ -82,6 +97,7 @@ impl Cluster {
                         self.note(Event::ReplicaDeleted);
                         ErrorCode::None
                     }
+                    false if is_offline => ErrorCode::KafkaStorageError,
                     false => ErrorCode::FencedLeaderEpoch,
                 };
                 Some(cluster_control::Event::ReplicasDeleted {
@@ -91,7 +107,7 @@ impl Cluster {
                 })
             }
             Command::ReportLogEnd(query) => {
-                let ends = vec![Some(broker.log.end())];
+                let ends = vec![(!is_offline).then(|| broker.log.end())];
                 self.note(Event::LogCompared);
                 Some(cluster_control::Event::LogEnds(query.clone(), ends))
             }

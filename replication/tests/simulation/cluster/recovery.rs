@@ -7,6 +7,7 @@ use protocol::ids::{BrokerId, Offset};
 use super::Cluster;
 use crate::broker::Broker;
 use crate::control::Answering;
+use crate::disk::Disk;
 
 impl Cluster {
     /// Without further faults all replicas get in sync, and producers are answered.
@@ -14,9 +15,8 @@ impl Cluster {
         self.network.heal();
         self.controller.assign_all();
         for broker in self.all() {
-            if self.controller.is_shutting_down(broker) {
-                self.crash(broker, Offset(i64::MAX));
-            }
+            self.finish_shutdown(broker);
+            self.broker(broker).disk = Disk::Works;
         }
         let mut written_in = None;
         for _ in 0..1_200 {

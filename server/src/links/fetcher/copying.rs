@@ -10,17 +10,17 @@ use std::time::{Duration, Instant};
 use controller::member::shown_id;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
+use replication::fetch_session::Session;
 use ring::event::{Event, First, first_of};
 
 use super::replica::{Activity, Replica};
-use super::session::Session;
 use super::topic_names::TopicNames;
 use crate::links::connection::{Connection, ConnectionError};
 use crate::links::endpoint::endpoint_of;
 use crate::links::retry::Retry;
 use crate::partition::{Partition, PartitionKey};
 use crate::shard::Shard;
-use crate::shard::trusted_keys::TrustedKeyMap;
+use crate::shard::trusted_keys::{TrustedKeyMap, TrustedKeys};
 
 /// How long a broker may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -36,7 +36,7 @@ const WAIT_DURING_WRITES_MAX: Duration = Duration::from_millis(10);
 pub(super) struct Fetcher {
     pub(super) leader: BrokerId,
     pub(super) replicas: RefCell<TrustedKeyMap<PartitionKey, Rc<Replica>>>,
-    pub(super) session: RefCell<Session>,
+    pub(super) session: RefCell<Session<PartitionKey, TrustedKeys>>,
     pub(super) topics: RefCell<TopicNames>,
     /// Whether the session has the names of topics, not their ids.
     pub(super) is_session_by_name: Cell<bool>,

@@ -10,10 +10,10 @@ use protocol::ids::Uuid;
 use protocol::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, ReplicaState,
 };
+use replication::fetch_session::SessionRequest;
 
 use super::copying::{FetchError, Fetcher};
 use super::replica::Activity;
-use super::session::SessionRequest;
 use crate::links::connection::Connection;
 use crate::partition::PartitionKey;
 use crate::shard::Shard;
@@ -70,7 +70,7 @@ impl Fetcher {
 
     /// The next request of the session. One with names cannot continue one with ids, and cannot remove a topic
     /// whose name is forgotten: then a new session begins.
-    fn next_in_session(&self, version: i16) -> SessionRequest {
+    fn next_in_session(&self, version: i16) -> SessionRequest<PartitionKey> {
         let is_by_name = version < BY_ID_SINCE;
         let has_unnamed_topic = self.has_unnamed_topic.take();
         let mut session = self.session.borrow_mut();

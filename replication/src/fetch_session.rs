@@ -1,57 +1,63 @@
 //! A follower's fetch session with a leader (KIP-227): after the first request, only partitions whose
 //! position changed are named.
 //!
-//! Pure. Invariant: in the leader's session are those partitions, and no others, that are to be
+//! Invariant: in the leader's session are those partitions, and no others, that are to be
 //! fetched and were named.
 
 use std::collections::HashSet;
-use std::hash::BuildHasherDefault;
+use std::hash::{BuildHasher, Hash, RandomState};
 
 use protocol::error::ErrorCode;
-
-use crate::partition::PartitionKey;
-use crate::shard::trusted_keys::IntegerHasher;
-
-type Keys = HashSet<PartitionKey, BuildHasherDefault<IntegerHasher>>;
 
 /// The epoch of a request that creates a session. It ends the session whose id it has.
 const INITIAL_EPOCH: i32 = 0;
 
-/// See the module.
-#[derive(Default)]
-pub struct Session {
+/// See the module. `K` identifies a partition, and `S` hashes it.
+pub struct Session<K, S = RandomState> {
     id: i32,
     epoch: i32,
-    wanted: Keys,
+    wanted: HashSet<K, S>,
     /// Those of `wanted` that the next request names.
-    changed: Keys,
+    changed: HashSet<K, S>,
     /// Those that the leader's session has and must not have.
-    unwanted: Keys,
+    unwanted: HashSet<K, S>,
 }
 
 /// The session's part of a fetch request.
 #[derive(Debug, PartialEq, Eq)]
-pub struct SessionRequest {
+pub struct SessionRequest<K> {
     /// The session's id, 0 for none.
     pub id: i32,
     /// The number of the request in the session, from 0.
     pub epoch: i32,
     /// The partitions with their positions.
-    pub named: Vec<PartitionKey>,
+    pub named: Vec<K>,
     /// The partitions that the session loses.
-    pub forgotten: Vec<PartitionKey>,
+    pub forgotten: Vec<K>,
 }
 
-impl Session {
+impl<K, S: Default> Default for Session<K, S> {
+    fn default() -> Self {
+        Session {
+            id: 0,
+            epoch: INITIAL_EPOCH,
+            wanted: HashSet::default(),
+            changed: HashSet::default(),
+            unwanted: HashSet::default(),
+        }
+    }
+}
+
+impl<K: Copy + Eq + Hash, S: BuildHasher> Session<K, S> {
     /// The partition is to be fetched, from a new position.
-    pub fn fetch(&mut self, key: PartitionKey) {
+    pub fn fetch(&mut self, key: K) {
         self.unwanted.remove(&key);
         self.wanted.insert(key);
         self.changed.insert(key);
     }
 
-    /// The partition is not to be fetched for now.
-    pub fn leave_out(&mut self, key: PartitionKey) {
+    /// The partition is not to be fetched for now. The others still are (KIP-461).
+    pub fn leave_out(&mut self, key: K) {
         self.changed.remove(&key);
         if self.wanted.remove(&key) {
             self.unwanted.insert(key);
@@ -64,7 +70,7 @@ impl Session {
     }
 
     /// The next request, which must be sent.
-    pub fn next_request(&mut self) -> SessionRequest {
+    pub fn next_request(&mut self) -> SessionRequest<K> {
         let (changed, unwanted) = (self.changed.drain(), self.unwanted.drain());
         let (named, forgotten) = match self.epoch {
             INITIAL_EPOCH => (self.wanted.iter().copied().collect(), Vec::new()),
@@ -99,57 +105,44 @@ impl Session {
 
 #[cfg(test)]
 mod tests {
-    use protocol::ids::{PartitionIndex, Uuid};
-
     use super::*;
 
-    fn key(partition: i32) -> PartitionKey {
-        PartitionKey {
-            topic_id: Uuid([7; 16]),
-            partition: PartitionIndex(partition),
-        }
-    }
-
     /// The next request as its session id, its epoch, and the named and the forgotten partitions.
-    fn next(session: &mut Session) -> (i32, i32, Vec<i32>, Vec<i32>) {
-        let request = session.next_request();
-        let numbers = |keys: Vec<PartitionKey>| {
-            let mut numbers: Vec<_> = keys.iter().map(|key| key.partition.0).collect();
-            numbers.sort_unstable();
-            numbers
-        };
-        let (named, forgotten) = (numbers(request.named), numbers(request.forgotten));
-        (request.id, request.epoch, named, forgotten)
+    fn next(session: &mut Session<i32>) -> (i32, i32, Vec<i32>, Vec<i32>) {
+        let mut request = session.next_request();
+        request.named.sort_unstable();
+        request.forgotten.sort_unstable();
+        (request.id, request.epoch, request.named, request.forgotten)
     }
 
     #[test]
     fn a_session_names_changes_only() {
         let mut session = Session::default();
         assert!(session.is_empty());
-        (0..3).for_each(|partition| session.fetch(key(partition)));
+        (0..3).for_each(|partition| session.fetch(partition));
         assert_eq!(next(&mut session), (0, 0, vec![0, 1, 2], vec![]));
         session.on_answer(9);
         assert_eq!(next(&mut session), (9, 1, vec![], vec![]));
         session.on_answer(9);
         // 0 has a new position, 1 is written when the next request is sent, 2 before.
-        session.fetch(key(0));
-        session.leave_out(key(1));
-        session.leave_out(key(2));
-        session.fetch(key(2));
+        session.fetch(0);
+        session.leave_out(1);
+        session.leave_out(2);
+        session.fetch(2);
         assert_eq!(next(&mut session), (9, 2, vec![0, 2], vec![1]));
         session.on_answer(9);
-        session.fetch(key(1));
+        session.fetch(1);
         assert_eq!(next(&mut session), (9, 3, vec![1], vec![]));
     }
 
     #[test]
     fn a_lost_session_begins_again_with_all_partitions() {
         let mut session = Session::default();
-        session.fetch(key(0));
-        session.fetch(key(1));
+        session.fetch(0);
+        session.fetch(1);
         session.next_request();
         session.on_answer(9);
-        session.leave_out(key(1));
+        session.leave_out(1);
         session.on_failure(None);
         assert_eq!(next(&mut session), (9, 0, vec![0], vec![]));
         session.on_answer(10);

@@ -1,0 +1,133 @@
+//! Tests the paths of znodes.
+
+use super::*;
+
+#[test]
+fn paths_are_written_and_parsed() {
+    use ConfigEntity as E;
+    use EntityGroup as G;
+    let name = |name: &str| Some(name.to_owned());
+    let topic = || "t.1".to_owned();
+    let config = Znode::Config;
+    for (node, path) in [
+        (Znode::Consumers, "/consumers"),
+        (Znode::Brokers, "/brokers/ids"),
+        (Znode::Broker(BrokerId(7)), "/brokers/ids/7"),
+        (Znode::BrokerSequence, "/brokers/seqid"),
+        (Znode::Topics, "/brokers/topics"),
+        (Znode::Topic(topic()), "/brokers/topics/t.1"),
+        (Znode::Partitions(topic()), "/brokers/topics/t.1/partitions"),
+        (
+            Znode::Partition(topic(), PartitionIndex(3)),
+            "/brokers/topics/t.1/partitions/3",
+        ),
+        (
+            Znode::PartitionState(topic(), PartitionIndex(3)),
+            "/brokers/topics/t.1/partitions/3/state",
+        ),
+        (Znode::Controller, "/controller"),
+        (Znode::ControllerEpoch, "/controller_epoch"),
+        (Znode::ConfigEntities(G::Topics), "/config/topics"),
+        (Znode::ConfigEntities(G::Brokers), "/config/brokers"),
+        (Znode::ConfigEntities(G::Clients), "/config/clients"),
+        (Znode::ConfigEntities(G::Users), "/config/users"),
+        (Znode::ConfigEntities(G::Ips), "/config/ips"),
+        (
+            Znode::ConfigEntities(G::ClientsOf(name("a/b"))),
+            "/config/users/a%2Fb/clients",
+        ),
+        (config(E::Topic(topic())), "/config/topics/t.1"),
+        (config(E::Broker(None)), "/config/brokers/<default>"),
+        (config(E::Broker(Some(BrokerId(1)))), "/config/brokers/1"),
+        (config(E::Client(name("c"))), "/config/clients/c"),
+        (config(E::Client(None)), "/config/clients/<default>"),
+        (
+            config(E::User(name("a b*+~.-_/%é"))),
+            "/config/users/a%20b%2A%2B%7E.-_%2F%25%C3%A9",
+        ),
+        (
+            config(E::User(name("<default>"))),
+            "/config/users/%3Cdefault%3E",
+        ),
+        (
+            config(E::UserClient(name("ann"), None)),
+            "/config/users/ann/clients/<default>",
+        ),
+        (config(E::Ip(name("::1"))), "/config/ips/%3A%3A1"),
+        (
+            Znode::Notifications(Notifications::ConfigChanges),
+            "/config/changes",
+        ),
+        (
+            Znode::Notification(Notifications::ConfigChanges, 12),
+            "/config/changes/config_change_0000000012",
+        ),
+        (
+            Znode::Notification(Notifications::IsrChanges, 0),
+            "/isr_change_notification/isr_change_0000000000",
+        ),
+        (
+            Znode::Notification(Notifications::LogDirFailures, -1),
+            "/log_dir_event_notification/log_dir_event_-000000001",
+        ),
+        (Znode::DeletedTopics, "/admin/delete_topics"),
+        (Znode::DeletedTopic(topic()), "/admin/delete_topics/t.1"),
+        (Znode::Reassignments, "/admin/reassign_partitions"),
+        (
+            Znode::PreferredElections,
+            "/admin/preferred_replica_election",
+        ),
+        (Znode::ProducerIds, "/latest_producer_id_block"),
+        (Znode::ClusterId, "/cluster/id"),
+        (Znode::Features, "/feature"),
+    ] {
+        assert_eq!(node.to_string(), path);
+        assert_eq!(Znode::from_path(path).as_ref(), Some(&node), "{path}");
+        let (parent, name) = path.rsplit_once('/').unwrap();
+        if let Some(parent) = Znode::from_path(parent) {
+            assert_eq!(parent.child(name), Some(node));
+        }
+    }
+    for path in [
+        "",
+        "/",
+        "/brokers",
+        "/brokers/ids/07",
+        "/brokers/topics/t/partitions/x",
+        "/config/ips/::1",
+        "/config/users/%zz",
+        "/config/users/%4",
+        "/config/users/%é",
+        "/config/users/%FF",
+        "/config/changes/config_change_12",
+        "/kafka-acl/Topic",
+        "brokers/ids",
+    ] {
+        assert_eq!(Znode::from_path(path), None, "{path}");
+    }
+}
+
+#[test]
+fn a_broker_creates_the_persistent_znodes_of_kafka() {
+    let mut paths: Vec<String> = Znode::persistent().map(|node| node.to_string()).collect();
+    paths.sort();
+    assert_eq!(
+        paths,
+        [
+            "/admin/delete_topics",
+            "/brokers/ids",
+            "/brokers/seqid",
+            "/brokers/topics",
+            "/config/brokers",
+            "/config/changes",
+            "/config/clients",
+            "/config/ips",
+            "/config/topics",
+            "/config/users",
+            "/consumers",
+            "/isr_change_notification",
+            "/latest_producer_id_block",
+            "/log_dir_event_notification",
+        ]
+    );
+}

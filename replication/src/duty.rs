@@ -1,0 +1,52 @@
+//! The work that a broker does for a partition beside keeping its log, and what begins and ends when its role
+//! changes: a leader coordinates the groups and transactions of an internal partition, a follower fetches.
+
+use crate::role::Role;
+
+/// See the module.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Duty {
+    /// The broker has no replica.
+    None,
+    /// It leads the partition.
+    Leading,
+    /// It has a replica and does not lead.
+    Following,
+}
+
+/// Work that begins or ends. Ending work that has not begun has no effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DutyChange {
+    /// Coordinators load the partition.
+    BeginLeading,
+    /// Coordinators unload it.
+    EndLeading,
+    /// The partition is fetched from the leader of the present epoch.
+    BeginFollowing,
+    /// It is not fetched any more.
+    EndFollowing,
+}
+
+impl Duty {
+    /// The duty of a replica in this role.
+    pub fn of(role: &Role) -> Duty {
+        match role {
+            Role::Leading(_) => Duty::Leading,
+            Role::Following(_) | Role::Retired { .. } => Duty::Following,
+        }
+    }
+
+    /// What to do, in this order, when the replica is created, takes another role, or is deleted.
+    pub fn changes_to(self, next: Duty) -> &'static [DutyChange] {
+        use DutyChange::{BeginFollowing, BeginLeading, EndFollowing, EndLeading};
+        match (self, next) {
+            (Duty::None, Duty::Leading) => &[BeginLeading],
+            (Duty::Following, Duty::Leading) => &[EndFollowing, BeginLeading],
+            (Duty::Leading, Duty::Leading) => &[],
+            (Duty::Leading, Duty::Following) => &[EndLeading, BeginFollowing],
+            (Duty::None | Duty::Following, Duty::Following) => &[BeginFollowing],
+            // A leader that is reassigned away is not sent another role first (KAFKA-9235).
+            (_, Duty::None) => &[EndFollowing, EndLeading],
+        }
+    }
+}

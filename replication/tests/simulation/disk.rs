@@ -1,0 +1,63 @@
+//! A broker's disk that fails a write. The replica is offline from then on, until the broker starts again.
+
+use protocol::error::ErrorCode;
+use protocol::ids::Offset;
+use replication::Role;
+
+use crate::broker::Broker;
+use crate::fault::Fault;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Disk {
+    Works,
+    FailsNextWrite,
+    /// A failed write left part of a record at this offset. Later writes succeed, but the next start ends the log
+    /// there.
+    TornAt(Offset),
+}
+
+impl Broker {
+    pub fn fail_next_write(&mut self) {
+        if self.disk == Disk::Works {
+            self.disk = Disk::FailsNextWrite;
+        }
+    }
+
+    /// Comes before each append to the log.
+    pub fn write_to_disk(&mut self) -> Result<(), ErrorCode> {
+        if self.disk != Disk::FailsNextWrite {
+            return Ok(());
+        }
+        self.disk = Disk::TornAt(self.log.end());
+        if !self.lacks(Fault::AppendsAfterFailedWrite) {
+            self.go_offline();
+        }
+        Err(ErrorCode::KafkaStorageError)
+    }
+
+    pub fn go_offline(&mut self) {
+        if !self.is_offline()
+            && let Some(process) = &mut self.process
+        {
+            process.change_role(Role::retire);
+        }
+    }
+
+    /// What the next process finds of the log.
+    pub fn recover_log(&mut self) {
+        if let Disk::TornAt(end) = std::mem::replace(&mut self.disk, Disk::Works)
+            && end < self.log.end()
+        {
+            self.log.truncate(end);
+        }
+    }
+
+    pub fn has_failed_disk(&self) -> bool {
+        matches!(self.disk, Disk::TornAt(_))
+    }
+
+    pub fn is_offline(&self) -> bool {
+        let role = self.process.as_ref().map(|process| &process.role);
+        matches!(role, Some(Role::Retired { .. }))
+    }
+}

@@ -1,0 +1,51 @@
+//! A follower's fetcher for several partitions of one leader. Each partition is a `Cluster` of the same brokers.
+
+use std::collections::BTreeSet;
+
+use protocol::ids::BrokerId;
+use replication::fetch_session::Session;
+
+use crate::cluster::Cluster;
+use crate::fault::Fault;
+
+pub struct Fetcher {
+    follower: BrokerId,
+    session: Session<usize>,
+    /// The partitions in the leader's half of the session.
+    served: BTreeSet<usize>,
+}
+
+impl Fetcher {
+    pub fn new(follower: BrokerId, partitions: &[Cluster]) -> Fetcher {
+        let mut session = Session::default();
+        (0..partitions.len()).for_each(|index| session.fetch(index));
+        Fetcher {
+            follower,
+            session,
+            served: BTreeSet::new(),
+        }
+    }
+
+    /// One request, and the writes that follow from its answer.
+    pub fn fetch(&mut self, partitions: &mut [Cluster]) {
+        if self.session.is_empty() {
+            return;
+        }
+        let request = self.session.next_request();
+        self.served.extend(request.named);
+        self.served.retain(|it| !request.forgotten.contains(it));
+        self.session.on_answer(1);
+        for index in self.served.iter().copied() {
+            partitions[index].fetch_once(self.follower);
+            let replica = partitions[index].broker(self.follower);
+            if !replica.is_offline() {
+                self.session.fetch(index);
+            } else if replica.lacks(Fault::EndsFetcherAtError) {
+                self.session = Session::default();
+                return;
+            } else {
+                self.session.leave_out(index);
+            }
+        }
+    }
+}
