@@ -3,6 +3,7 @@
 
 pub(crate) mod connection_limits;
 pub(crate) mod copy_throttle;
+pub(crate) mod first_batches;
 pub(crate) mod listener_names;
 pub(crate) mod membership;
 pub(crate) mod memory_budget;
@@ -24,6 +25,7 @@ use crate::config::topic_log::{TopicSettings, topic_settings};
 use crate::directories::Directories;
 use crate::node::connection_limits::ConnectionLimits;
 use crate::node::copy_throttle::CopyThrottle;
+use crate::node::first_batches::FirstBatches;
 use crate::node::listener_names::ListenerNames;
 use crate::node::membership::{Member, Membership};
 use crate::node::memory_budget::MemoryBudget;
@@ -45,6 +47,8 @@ pub struct Node {
     pub directories: Arc<Directories>,
     /// The partitions whose logs are unavailable.
     pub offline: OfflinePartitions,
+    /// The producers whose first batch was refused.
+    pub first_batches: FirstBatches,
     /// The names of the listeners.
     pub listener_names: ListenerNames,
     /// The rate of moves between log directories.
@@ -89,6 +93,7 @@ impl Node {
             memory_budget: MemoryBudget::new(config.queued_max_request_bytes, Path::new("/")),
             directories: Arc::new(directories),
             offline: OfflinePartitions::default(),
+            first_batches: FirstBatches::default(),
             listener_names: ListenerNames::new(&config),
             move_rate: MoveRate::default(),
             leader_throttle: CopyThrottle::default(),

@@ -57,7 +57,7 @@ use append::Arriving;
 use committing::Uncommitted;
 use delete_records::Deletion;
 pub use exchanging::Held;
-use refusals::Refusals;
+use refusals::Refusal;
 use throttling::Throttled;
 use write_failures::WriteFailures;
 
@@ -194,7 +194,7 @@ struct State {
     live_brokers: Rc<[(BrokerId, BrokerEpoch)]>,
     /// Writes fail.
     write_failures: Option<WriteFailures>,
-    refusals: Refusals,
+    refusal: Option<Refusal>,
     conversion: Conversion,
     throttled: Throttled,
     arriving: Arriving,
@@ -261,7 +261,7 @@ impl Partition {
             min_insync_replicas: settings.min_insync_replicas,
             live_brokers: Rc::default(),
             write_failures: None,
-            refusals: Refusals::default(),
+            refusal: None,
             conversion: settings.conversion,
             throttled: Throttled::new(&settings.throttled, &key),
             arriving: Arriving::default(),

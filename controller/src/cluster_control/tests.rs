@@ -172,8 +172,11 @@ fn check_change(name: &TopicPartition, before: Option<&Stored>, next: &Partition
         return;
     }
     let epochs = (next.leader_epoch.0 - before.leader_epoch.0) as usize;
-    let is_deleted = next.leader.is_none() && epochs == before.isr.len();
-    assert!(epochs == 1 || is_deleted, "{name}: {before:?} to {next:?}");
+    let may_be_deleted = next.leader.is_none() && next.isr.len() == 1 && epochs == before.isr.len();
+    assert!(
+        epochs == 1 || may_be_deleted,
+        "{name}: {before:?} to {next:?}"
+    );
     let is_unclean = next.recovery == RecoveryState::Recovering;
     let is_smaller = next.isr.iter().all(|id| before.is_candidate(*id));
     assert!(is_unclean || is_smaller, "{name}: {before:?} to {next:?}");

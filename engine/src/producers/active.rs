@@ -21,6 +21,11 @@ pub struct ActiveProducer {
 }
 
 impl Log {
+    /// Whether the log has state of a producer, and so checks its sequence numbers.
+    pub fn knows_producer(&self, id: ProducerId) -> bool {
+        self.producers.contains(id)
+    }
+
     /// The producers with state in the log, in arbitrary order.
     pub fn active_producers(&self) -> impl ExactSizeIterator<Item = ActiveProducer> {
         self.producers.iter().map(|(id, entry)| ActiveProducer {

@@ -251,6 +251,10 @@ impl ProducerTable {
         self.drop_staged();
     }
 
+    pub(crate) fn contains(&self, producer: ProducerId) -> bool {
+        self.producers.contains_key(&producer)
+    }
+
     /// All producers.
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (ProducerId, &ProducerEntry)> {
         self.producers

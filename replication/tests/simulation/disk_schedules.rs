@@ -42,6 +42,7 @@ fn kip_461_a_failed_partition_does_not_stop_the_others() {
             let acknowledged = partitions.each_mut().map(|it| it.answer_writes(A));
             assert_eq!(acknowledged, [1, 0, 1], "partitions are held up");
         }
+        assert_eq!(fetcher.served, [0, 2].into());
         partitions.iter_mut().for_each(Cluster::recover);
     });
 }

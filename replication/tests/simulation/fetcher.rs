@@ -12,7 +12,7 @@ pub struct Fetcher {
     follower: BrokerId,
     session: Session<usize>,
     /// The partitions in the leader's half of the session.
-    served: BTreeSet<usize>,
+    pub served: BTreeSet<usize>,
 }
 
 impl Fetcher {

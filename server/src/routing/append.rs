@@ -7,6 +7,7 @@ use bytes::Bytes;
 use engine::append::Origin;
 use protocol::error::ErrorCode;
 
+use crate::node::first_batches::ProducedBatch;
 use crate::partition::gather::Gather;
 use crate::partition::{Acks, AppendOutcome, AppendWait, Partition, PartitionKey};
 use crate::shard::Shard;
@@ -45,7 +46,7 @@ impl AppendQuestion {
     /// Appends each part; its outcome goes into the slot of the same index.
     pub fn append(self, shard: &Rc<Shard>, gather: &Rc<Gather<AppendOutcome>>) {
         for (slot, part) in self.parts.into_iter().enumerate() {
-            match accepting(shard, &part, self.acks) {
+            match part.partition(shard, self.acks) {
                 Err(error) => gather.put(slot, AppendOutcome::refused(error)),
                 Ok(partition) => {
                     let wait = AppendWait {
@@ -61,16 +62,37 @@ impl AppendQuestion {
     }
 }
 
-fn accepting(shard: &Shard, part: &AppendPart, acks: Acks) -> Result<Rc<Partition>, ErrorCode> {
-    let partition = shard.hosted(&part.key).map_err(|error| {
-        match shard.image().topic_by_id(part.key.topic_id) {
-            Some(_) => error,
-            // The sender had an image from before the deletion.
-            None => ErrorCode::UnknownTopicOrPartition,
+impl AppendPart {
+    /// The partition, if this node can append to it with these acks.
+    fn partition(&self, shard: &Shard, acks: Acks) -> Result<Rc<Partition>, ErrorCode> {
+        let (first_batches, now) = (&shard.node.first_batches, ring::timer::now());
+        let refuse = |topic: &str, error| {
+            first_batches.on_refused(self.of_topic(topic), error, now);
+            error
+        };
+        let partition = shard.hosted(&self.key).map_err(|error| {
+            match shard.image().topic_by_id(self.key.topic_id) {
+                Some(topic) => refuse(&topic.name, error),
+                // The sender had an image from before the deletion.
+                None => ErrorCode::UnknownTopicOrPartition,
+            }
+        })?;
+        if acks == Acks::All {
+            let in_sync = partition.require_in_sync();
+            in_sync.map_err(|error| refuse(&partition.topic, error))?;
         }
-    })?;
-    if acks == Acks::All {
-        partition.require_committable(&part.batches)?;
+        first_batches.admit(self.of_topic(&partition.topic), now, |producer| {
+            let log = partition.log();
+            log.is_ok_and(|log| log.knows_producer(producer))
+        })?;
+        Ok(partition)
     }
-    Ok(partition)
+
+    fn of_topic<'a>(&'a self, topic: &'a str) -> ProducedBatch<'a> {
+        ProducedBatch {
+            topic,
+            partition: self.key.partition,
+            bytes: &self.batches,
+        }
+    }
 }

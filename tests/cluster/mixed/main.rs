@@ -9,6 +9,7 @@
 mod brokers;
 mod contents;
 mod faults;
+mod first_batches;
 mod handover;
 mod link;
 mod load;

@@ -23,6 +23,7 @@ use protocol::wire::Encoder;
 use crate::coordination::transactional_append;
 use crate::coordination::transactional_append::Transaction;
 use crate::handle::walk::{Step, Walk, yield_between_steps};
+use crate::node::first_batches::ProducedBatch;
 use crate::partition::{Acks, AppendOutcome, PartitionKey};
 use crate::request::Outcome;
 use crate::request::Request;
@@ -97,7 +98,7 @@ async fn append<'a>(
 ) {
     let deadline = ring::timer::now() + Duration::from_millis(body.timeout_ms.max(0) as u64);
     let image = shard.image();
-    let mut known = None;
+    let (mut name, mut known) = (Cow::Borrowed(""), None);
     let walk = Walk::new(&body.topic_data, |topic| topic.partition_data);
     let refused = accepted.as_ref().err().copied();
     let origin = origin_of(shard, &accepted);
@@ -105,10 +106,11 @@ async fn append<'a>(
         Step::Topic(topic) => {
             let topic: TopicProduceData<'a> = topic;
             known = image.topic(&topic.name);
+            name = topic.name;
         }
         Step::End => {}
         Step::Part(part) => match refused.map_or_else(|| key_of(request, known, &part), Err) {
-            Err(error) => scatter.answered(AppendOutcome::refused(error)),
+            Err(error) => scatter.answered(refuse_part(shard, &name, &part, error)),
             Ok(key) => match usable_records(request.version(), &part) {
                 Err(refused) => scatter.answered(refused),
                 Ok(records) => {
@@ -144,6 +146,26 @@ async fn append<'a>(
         }
     };
     walk.ask_with(shard, plan, gather, write).await;
+}
+
+fn refuse_part(
+    shard: &Shard,
+    topic: &str,
+    part: &PartitionProduceData<'_>,
+    error: ErrorCode,
+) -> AppendOutcome {
+    if error == ErrorCode::UnknownTopicOrPartition
+        && let Some(bytes) = part.records.as_ref().and_then(|it| it.bytes())
+    {
+        let batch = ProducedBatch {
+            topic,
+            partition: PartitionIndex(part.index),
+            bytes,
+        };
+        let now = ring::timer::now();
+        shard.node.first_batches.on_refused(batch, error, now);
+    }
+    AppendOutcome::refused(error)
 }
 
 /// The first batch of a transaction in a partition is verified, unless this is disabled.

@@ -6,14 +6,14 @@ use protocol::ids::{ProducerEpoch, ProducerId};
 use super::*;
 use crate::partition::refusals::REMEMBERED_FOR;
 
-async fn send(partition: &Rc<Partition>, producer: i64, base_sequence: i32) -> ErrorCode {
+async fn send(partition: &Rc<Partition>, base_sequence: i32) -> ErrorCode {
     let batch = batch(BatchOptions {
-        producer_id: ProducerId(producer),
+        producer_id: ProducerId(7),
         producer_epoch: ProducerEpoch(0),
         base_sequence,
         ..BatchOptions::default()
     });
-    match partition.require_committable(&batch) {
+    match partition.require_in_sync() {
         Ok(()) => append_batch(partition, Acks::All, batch).error().await,
         Err(error) => error,
     }
@@ -23,7 +23,7 @@ async fn send(partition: &Rc<Partition>, producer: i64, base_sequence: i32) -> E
 fn a_batch_behind_a_refused_one_gets_the_same_error() {
     run(async |directory| {
         let partition = open(directory, LogConfig::default(), &metadata(3, ME, &[ME]));
-        let send = async |sequence| send(&partition, 7, sequence).await;
+        let send = async |sequence| send(&partition, sequence).await;
         assert_eq!(send(0).await, ErrorCode::None);
         assert_eq!(send(2).await, ErrorCode::OutOfOrderSequenceNumber);
         partition
@@ -42,26 +42,5 @@ fn a_batch_behind_a_refused_one_gets_the_same_error() {
         let later = ring::timer::now() + REMEMBERED_FOR;
         let outcome = partition.state.borrow().outcome_of(&gap, later);
         assert_eq!(outcome.error, ErrorCode::OutOfOrderSequenceNumber);
-    });
-}
-
-#[test]
-fn no_batch_overtakes_a_refused_first_one() {
-    run(async |directory| {
-        let partition = open(directory, LogConfig::default(), &metadata(3, ME, &[ME]));
-        let send = async |producer, sequence| send(&partition, producer, sequence).await;
-        let (new, stored, expired) = (7, 8, 9);
-        assert_eq!(send(stored, 0).await, ErrorCode::None);
-        partition
-            .follow_metadata(ME, &metadata(4, OTHER, &[ME, OTHER]))
-            .await;
-        for producer in [new, stored] {
-            assert_eq!(send(producer, 0).await, ErrorCode::NotLeaderOrFollower);
-        }
-        partition.follow_metadata(ME, &metadata(5, ME, &[ME])).await;
-        assert_eq!(send(new, 1).await, ErrorCode::NotLeaderOrFollower);
-        for (producer, sequence) in [(stored, 1), (expired, 40), (new, 0), (new, 1)] {
-            assert_eq!(send(producer, sequence).await, ErrorCode::None);
-        }
     });
 }
