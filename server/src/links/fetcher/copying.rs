@@ -67,7 +67,7 @@ pub(super) enum FetchError {
     Refused(ErrorCode),
     /// Brokers do that with versions that they do not know.
     #[error(
-        "it closed the connection without an answer; if its release is older, \
+        "it closed the connection without an answer; if it still runs and its release is older, \
          inter.broker.protocol.version must be set to that"
     )]
     Unanswered,
