@@ -20,8 +20,11 @@ use super::zookeeper::{Refused, Step, ZooKeeper, ZooKeeperError};
 use crate::logging::repeated;
 use crate::shard::Shard;
 
-/// Changes in this time after a count share the next one.
+/// The average time between counts while the metadata keeps changing. Changes in between share the next count.
 const INTERVAL: Duration = Duration::from_millis(100);
+/// The counts that may follow each other without a pause. One act of an operator causes several changes, and a backup
+/// that is taken right after it must have the count of the last one.
+const BURST: u32 = 20;
 /// The pause after an error.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
@@ -47,14 +50,19 @@ pub async fn count_forever(
             .await;
     });
     let stored = shard.part::<StoredCount>();
+    // When the counts so far would have been done, at one for each `INTERVAL`.
+    let mut paced_until = ring::timer::now();
     loop {
         let (image, seen) = (live.newest(), stored.raised_from());
         match raise(&*zookeeper, &seen).await {
             Ok(count) => {
                 verifier.on_counted(count, image.clone());
                 raised.notify();
+                let now = ring::timer::now();
+                paced_until = paced_until.clamp(now, now + INTERVAL * BURST) + INTERVAL;
+                let pause = (paced_until - now).saturating_sub(INTERVAL * BURST);
                 let changed = async {
-                    ring::timer::sleep(INTERVAL).await;
+                    ring::timer::sleep(pause).await;
                     live.changed_from(&image).await;
                 };
                 first_of(changed, stored.needs_count()).await;
