@@ -1,4 +1,4 @@
-//! Checks that each trap in docs/traps.md names a test, and that these tests exist.
+//! Checks that each trap in tests/traps.md names a test, and that these tests exist.
 
 use std::fs;
 
@@ -6,7 +6,7 @@ use crate::sources::{assert_none, root};
 
 #[test]
 fn traps_name_existing_tests() {
-    let text = fs::read_to_string(root().join("docs/traps.md")).expect("docs/traps.md exists");
+    let text = fs::read_to_string(root().join("tests/traps.md")).expect("tests/traps.md exists");
     let mut faults = Vec::new();
     let mut named = 0;
     for line in text.lines().filter(|line| line.starts_with("| ")) {
