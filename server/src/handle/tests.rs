@@ -1,4 +1,4 @@
-//! Verifies that docs/compatibility.md lists every API of Kafka 3.9 with its state.
+//! Verifies that docs/apis.md lists every API of Kafka 3.9 with its state.
 
 use std::fmt::Write as _;
 
@@ -125,5 +125,5 @@ fn the_table_of_apis_is_current() {
     for spec in &API_TABLE {
         writeln!(table, "{}", row(spec)).expect("a string takes everything");
     }
-    assert_current("compatibility.md", "APIs", &format!("{table}\n"));
+    assert_current("apis.md", "APIs", &format!("{table}\n"));
 }
