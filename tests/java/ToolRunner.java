@@ -13,16 +13,9 @@ import java.io.InputStream;
 import java.io.OutputStream;
 import java.io.PrintStream;
 import java.lang.reflect.InvocationTargetException;
-import java.net.URL;
-import java.net.URLClassLoader;
 import java.nio.charset.StandardCharsets;
-import java.nio.file.Files;
-import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.stream.Stream;
-import javax.tools.JavaCompiler;
-import javax.tools.ToolProvider;
 import org.apache.kafka.common.utils.Exit;
 
 /**
@@ -67,7 +60,6 @@ public final class ToolRunner {
         Exit.setShutdownHookAdder((name, hook) -> CURRENT.get().shutdownHooks.add(hook));
         // SLF4J prints a warning if a second tool logs while the first one initializes it.
         org.slf4j.LoggerFactory.getILoggerFactory();
-        ClassLoader classes = compile(Path.of(arguments[0]));
         while (true) {
             int id;
             try {
@@ -82,14 +74,13 @@ public final class ToolRunner {
                 words[i] = readText(calls);
             }
             Call call = new Call(readBytes(calls));
-            new Thread(() -> answer(answers, id, call, classes, mainClass, words)).start();
+            new Thread(() -> answer(answers, id, call, mainClass, words)).start();
         }
     }
 
-    private static void answer(
-        DataOutputStream answers, int id, Call call, ClassLoader classes, String mainClass, String[] words) {
+    private static void answer(DataOutputStream answers, int id, Call call, String mainClass, String[] words) {
         CURRENT.set(call);
-        int exit = run(call, classes, mainClass, words);
+        int exit = run(call, mainClass, words);
         System.out.flush();
         System.err.flush();
         synchronized (answers) {
@@ -105,9 +96,9 @@ public final class ToolRunner {
         }
     }
 
-    private static int run(Call call, ClassLoader classes, String mainClass, String[] words) {
+    private static int run(Call call, String mainClass, String[] words) {
         try {
-            Class.forName(mainClass, true, classes)
+            Class.forName(mainClass)
                 .getMethod("main", String[].class)
                 .invoke(null, (Object) words);
         } catch (InvocationTargetException failed) {
@@ -133,34 +124,6 @@ public final class ToolRunner {
             call.exit = status;
         }
         throw new Ended();
-    }
-
-    /** Compiles the sources in a directory, and gives a loader that knows them and Kafka's classes. */
-    private static ClassLoader compile(Path sources) throws IOException {
-        Path classes = Files.createTempDirectory("chiplog-tests-classes");
-        List<String> options = new ArrayList<>(
-            List.of("-Xlint:all,-processing", "-Werror", "-d", classes.toString()));
-        options.addAll(List.of("-proc:none", "-cp", System.getProperty("java.class.path")));
-        try (Stream<Path> files = Files.list(sources)) {
-            files.filter(file -> file.toString().endsWith(".java")).map(Path::toString).forEach(options::add);
-        }
-        JavaCompiler compiler = ToolProvider.getSystemJavaCompiler();
-        int status = compiler.run(null, System.err, System.err, options.toArray(new String[0]));
-        if (status != 0) {
-            throw new IllegalStateException("the sources in " + sources + " do not compile");
-        }
-        URLClassLoader loader = new URLClassLoader(
-            new URL[] {classes.toUri().toURL()}, ToolRunner.class.getClassLoader());
-        Runtime.getRuntime().addShutdownHook(new Thread(() -> remove(classes)));
-        return loader;
-    }
-
-    private static void remove(Path directory) {
-        try (Stream<Path> files = Files.walk(directory)) {
-            files.sorted((a, b) -> b.compareTo(a)).forEach(file -> file.toFile().delete());
-        } catch (IOException left) {
-            System.err.println(left);
-        }
     }
 
     private static String readText(DataInputStream calls) throws IOException {

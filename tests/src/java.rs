@@ -7,7 +7,6 @@
 use std::collections::HashMap;
 use std::fs;
 use std::io::{self, BufReader, BufWriter, Read, Write};
-use std::path::PathBuf;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -16,7 +15,8 @@ use std::time::Duration;
 
 use tempfile::NamedTempFile;
 
-use crate::paths::{kafka_class_path, tests_directory};
+use crate::jvm;
+use crate::paths::kafka_class_path;
 use crate::state::reach;
 
 /// The timeout of a tool.
@@ -148,10 +148,10 @@ pub fn run_client(class: &str, arguments: &[&str]) -> Run {
 }
 
 /// The command that runs a class in tests/java/clients in its own JVM, for clients that run beside the
-/// test. The class must not use other files.
+/// test.
 pub fn client_command(class: &str) -> Command {
     let mut command = own_jvm();
-    command.arg(tests_directory().join(format!("java/clients/{class}.java")));
+    command.arg(class);
     command
 }
 
@@ -195,18 +195,24 @@ fn spawn_alone(tool: Tool, arguments: &[&str]) -> (Child, NamedTempFile) {
 }
 
 fn own_jvm() -> Command {
+    java_command("-Xmx256m")
+}
+
+/// A JVM that finds Kafka's classes and those of tests/java.
+fn java_command(memory: &str) -> Command {
+    let class_path = format!(
+        "{}:{}",
+        kafka_class_path(),
+        jvm::compiled_classes().display()
+    );
     let mut command = Command::new("java");
     command
         // Otherwise the output has question marks where no locale is set.
         .env("LC_ALL", "C.UTF-8")
-        .args(["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
-        .arg(format!("-Dlog4j.configuration=file:{}", log4j().display()))
-        .args(["-cp", &kafka_class_path()]);
+        .arg(memory)
+        .args(jvm::options())
+        .args(["-cp", &class_path]);
     command
-}
-
-fn log4j() -> PathBuf {
-    tests_directory().join("java/log4j.properties")
 }
 
 fn call(main_class: &str, arguments: &[&str], input: &[u8]) -> Run {
@@ -224,14 +230,8 @@ struct Jvm {
 
 impl Jvm {
     fn start() -> Jvm {
-        let sources = tests_directory().join("java");
-        let mut child = Command::new("java")
-            .env("LC_ALL", "C.UTF-8")
-            .args(["-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
-            .arg(format!("-Dlog4j.configuration=file:{}", log4j().display()))
-            .args(["-cp", &kafka_class_path()])
-            .arg(sources.join("ToolRunner.java"))
-            .arg(sources.join("clients"))
+        let mut child = java_command("-Xmx1g")
+            .arg("ToolRunner")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()

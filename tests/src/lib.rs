@@ -14,6 +14,7 @@ pub mod command_line;
 pub mod fetched;
 pub mod flights;
 pub mod java;
+mod jvm;
 pub mod loop_disk;
 pub mod messages;
 pub mod node;
@@ -28,3 +29,9 @@ pub mod transactional;
 pub mod uneven;
 pub mod wall_clock;
 pub mod zookeeper;
+
+/// Whether `cargo xtask check --full` runs the test, which may then take more rounds, seeds or
+/// bytes.
+pub fn is_full_check() -> bool {
+    std::env::var_os("CHIPLOG_FULL").is_some_and(|value| value == "1")
+}

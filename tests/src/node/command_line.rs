@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::{Disk, Setup};
-use crate::paths::{chiplog_command, free_port, kafka_class_path, tests_directory};
+use crate::paths::{chiplog_command, free_port, kafka_class_path};
 
 /// The broker that tests run against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -162,12 +162,8 @@ fn kafka_words(place: &NodeLocation<'_>) -> Vec<String> {
 
 /// The beginning of a command line that runs a class of Kafka.
 pub fn java(memory: &str) -> String {
-    let log4j = tests_directory().join("java/log4j.properties");
-    let class_path = kafka_class_path();
-    format!(
-        "java {memory} -XX:TieredStopAtLevel=1 -Dlog4j.configuration=file:{} -cp '{class_path}'",
-        log4j.display()
-    )
+    let options = crate::jvm::options().join("' '");
+    format!("java {memory} '{options}' -cp '{}'", kafka_class_path())
 }
 
 fn kafka_properties(directory: &Path) -> PathBuf {

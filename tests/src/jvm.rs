@@ -1,0 +1,74 @@
+//! What lets the JVMs of tests start with little CPU time: their options, and classes that are
+//! compiled once for all test programs.
+
+use std::fs::{self, File};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+
+use crate::paths::{kafka_class_path, target_directory, tests_directory};
+
+/// The optimising compiler and a concurrent collector do not pay off in seconds.
+const SHORT_LIVED: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+
+/// The options of a JVM whose class path begins with Kafka's jars.
+pub fn options() -> Vec<String> {
+    let log4j = tests_directory().join("java/log4j.properties");
+    let mut options = SHORT_LIVED.map(String::from).to_vec();
+    options.push(format!("-Dlog4j.configuration=file:{}", log4j.display()));
+    // `cargo xtask peers` writes it.
+    let archive = target_directory().join("peers/classes.jsa");
+    if archive.exists() {
+        options.push(format!("-XX:SharedArchiveFile={}", archive.display()));
+        // The warning about an outdated archive would go to standard output.
+        options.push("-Xlog:disable".into());
+    }
+    options
+}
+
+/// The directory with the classes of tests/java. The first process that needs this version of the
+/// sources compiles them.
+pub fn compiled_classes() -> &'static Path {
+    static CLASSES: OnceLock<PathBuf> = OnceLock::new();
+    CLASSES.get_or_init(|| {
+        let (class_path, sources) = (kafka_class_path(), sources());
+        let mut version = DefaultHasher::new();
+        for source in &sources {
+            fs::read(source).expect("readable").hash(&mut version);
+        }
+        let peers = target_directory().join("peers");
+        let classes = peers.join(format!("compiled-{:016x}", version.finish()));
+        let lock = File::create(peers.join("compiled.lock")).expect("writable");
+        lock.lock().expect("files can be locked");
+        if !classes.exists() {
+            let output = tempfile::tempdir_in(&peers).expect("writable");
+            compile(&sources, &class_path, output.path());
+            fs::rename(output.keep(), &classes).expect("writable");
+        }
+        classes
+    })
+}
+
+fn sources() -> Vec<PathBuf> {
+    let java = tests_directory().join("java");
+    let clients = fs::read_dir(java.join("clients")).expect("readable");
+    let mut sources: Vec<_> = clients.map(|file| file.expect("readable").path()).collect();
+    sources.retain(|path| path.extension().is_some_and(|end| end == "java"));
+    sources.sort();
+    sources.push(java.join("ToolRunner.java"));
+    sources
+}
+
+fn compile(sources: &[PathBuf], class_path: &str, output: &Path) {
+    let compiled = Command::new("javac")
+        .args(SHORT_LIVED.map(|option| format!("-J{option}")))
+        .args(["-Xlint:all,-processing", "-Werror", "-proc:none"])
+        .args(["-encoding", "UTF-8", "-cp", class_path, "-d"])
+        .arg(output)
+        .args(sources)
+        .output()
+        .unwrap_or_else(|e| panic!("javac: {e}: cargo xtask peers"));
+    let errors = String::from_utf8_lossy(&compiled.stderr);
+    assert!(compiled.status.success(), "javac: {errors}");
+}
