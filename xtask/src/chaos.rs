@@ -3,10 +3,9 @@
 //! The option `--seed` is passed to the test as the variable `CHIPLOG_CHAOS_SEED`, and so on.
 
 use std::collections::BTreeMap;
-use std::process::Command;
 
 use crate::peers;
-use crate::step::{Failure, Profile, chiplog_command, succeed};
+use crate::step::{Failure, Profile, cargo_command, chiplog_command, succeed};
 
 const USAGE: &str = "\
 usage: cargo xtask chaos [options]
@@ -48,7 +47,7 @@ pub fn run(arguments: &[&str]) -> Result<(), Failure> {
         options.entry("minutes").or_insert("5");
     }
     peers::run()?;
-    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    let mut command = cargo_command();
     command
         .args(["test", "--locked", "--package", "chiplog-chaos-tests", "--"])
         .args(["--exact", "faults_cause_no_anomaly", "--nocapture"])

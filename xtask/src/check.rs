@@ -1,18 +1,32 @@
-//! `cargo xtask check`: all checks that a change must pass, fast ones first. CI runs the same
-//! command.
+//! `cargo xtask check`: all checks that a change must pass. CI runs the same command.
 
+mod build;
+mod jobs;
+mod plan;
+
+use std::thread;
 use std::time::Instant;
 
 use crate::step::{Failure, cargo, timed};
-use crate::{data, peers, without_io_uring};
+use crate::{clients, data, peers};
 
-const TESTS: &[&str] = &[
-    "test",
+/// Which tests run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Coverage {
+    /// One test of every behaviour.
+    Standard,
+    /// Also repetitions, long runs and the clients of other languages.
+    Full,
+}
+
+const LINTS: &[&str] = &[
+    "clippy",
     "--workspace",
-    // These need more than Rust and Java: see `cargo xtask clients`.
-    "--exclude",
-    "chiplog-client-tests",
+    "--all-targets",
     "--locked",
+    "--",
+    "-D",
+    "warnings",
 ];
 
 /// Fast unit tests.
@@ -33,34 +47,30 @@ const QUICK_TESTS: &[&str] = &[
     "--bins",
 ];
 
-/// Runs all steps until one fails.
-pub fn run() -> Result<(), Failure> {
+/// Builds everything once, and runs the test programs and the lints. A failing program does not
+/// stop the others.
+pub fn run(coverage: Coverage) -> Result<(), Failure> {
     let begin = Instant::now();
     format()?;
-    timed("Kafka's jars", "cargo xtask peers", peers::run)?;
-    timed("real data", "cargo xtask data", data::run)?;
-    lints()?;
-    cargo_step(
-        "build of the chiplog command",
-        &["build", "--package", "chiplog", "--locked"],
-    )?;
-    let mut all = TESTS.to_vec();
-    all.push("--no-fail-fast");
-    cargo_step("tests", &all)?;
-    timed(
-        "tests without io_uring",
-        "CHIPLOG_IO=epoll cargo test",
-        || without_io_uring::run(TESTS),
-    )?;
+    let (downloaded, built) = thread::scope(|scope| {
+        // A missing package is reported without waiting for the build.
+        let download = || download(coverage).inspect_err(|failure| eprintln!("{failure}"));
+        let downloads = scope.spawn(download);
+        let built = build::test_programs(coverage);
+        (downloads.join().expect("downloads do not panic"), built)
+    });
+    let programs = built?;
+    downloaded?;
+    jobs::run(plan::schedule(&programs, coverage)?)?;
     println!("check passed in {:.0} s", begin.elapsed().as_secs_f64());
     Ok(())
 }
 
-/// Runs the steps that need no Java, downloads or nodes.
+/// Runs the steps that need no Java, downloads or nodes, until one fails.
 pub fn run_quick() -> Result<(), Failure> {
     let begin = Instant::now();
     format()?;
-    lints()?;
+    cargo_step("lints and documentation of public items", LINTS)?;
     let rules = ["test", "--package=chiplog-tests", "--test=tidy", "--locked"];
     cargo_step("rules for the source code", &rules)?;
     cargo_step("unit tests", QUICK_TESTS)?;
@@ -75,19 +85,13 @@ fn format() -> Result<(), Failure> {
     cargo_step("format", &["fmt", "--all", "--check"])
 }
 
-fn lints() -> Result<(), Failure> {
-    cargo_step(
-        "lints and documentation of public items",
-        &[
-            "clippy",
-            "--workspace",
-            "--all-targets",
-            "--locked",
-            "--",
-            "-D",
-            "warnings",
-        ],
-    )
+fn download(coverage: Coverage) -> Result<(), Failure> {
+    timed("Kafka's jars", "cargo xtask peers", peers::run)?;
+    timed("real data", "cargo xtask data", data::run)?;
+    match coverage {
+        Coverage::Standard => Ok(()),
+        Coverage::Full => clients::download(),
+    }
 }
 
 fn cargo_step(title: &str, arguments: &[&str]) -> Result<(), Failure> {

@@ -1,4 +1,4 @@
-//! `cargo xtask clients`: tests with other clients, which need too many tools for `check`.
+//! `cargo xtask clients`: tests with other clients, which need more tools than `check`.
 //!
 //! The clients are downloaded from their package registries to target/clients, once for each
 //! version that tests/clients selects. NAME selects the tests whose names contain it.
@@ -6,10 +6,9 @@
 mod fetch;
 
 use std::ffi::OsString;
-use std::process::Command;
 
 use crate::peers;
-use crate::step::{Failure, Profile, chiplog_command, succeed, timed};
+use crate::step::{Failure, Profile, cargo_command, chiplog_command, succeed, timed};
 
 const USAGE: &str = "usage: cargo xtask clients [NAME] [--long] [--cluster]";
 
@@ -28,14 +27,7 @@ pub fn run(arguments: &[&str]) -> Result<(), Failure> {
         }
     }
     timed("Kafka's jars", "cargo xtask peers", peers::run)?;
-    let fetch =
-        |title, fetch: fn() -> Result<(), Failure>| timed(title, "cargo xtask clients", fetch);
-    fetch("Python clients", fetch::python)?;
-    fetch("Node clients", fetch::node)?;
-    fetch("Go clients", fetch::go)?;
-    fetch("Java client 4.1", fetch::java)?;
-    fetch("Kafka Streams and Kafka Connect", fetch::streams)?;
-    fetch("a real text", fetch::text)?;
+    download()?;
     let again = format!("cargo xtask clients {}", arguments.join(" "));
     timed("build of the chiplog command", &again, || {
         settings.push(("CHIPLOG_COMMAND", chiplog_command(Profile::Debug)?.into()));
@@ -49,10 +41,21 @@ pub fn run(arguments: &[&str]) -> Result<(), Failure> {
     })
 }
 
+/// Downloads and builds the clients.
+pub fn download() -> Result<(), Failure> {
+    let fetch =
+        |title, fetch: fn() -> Result<(), Failure>| timed(title, "cargo xtask clients", fetch);
+    fetch("Python clients", fetch::python)?;
+    fetch("Node clients", fetch::node)?;
+    fetch("Go clients", fetch::go)?;
+    fetch("Java client 4.1", fetch::java)?;
+    fetch("Kafka Streams and Kafka Connect", fetch::streams)?;
+    fetch("a real text", fetch::text)
+}
+
 /// Runs tests one by one, because most of them start several programs.
 fn test(package: &str, name: Option<&str>, settings: &[(&str, OsString)]) -> Result<(), Failure> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut command = Command::new(cargo);
+    let mut command = cargo_command();
     command
         .args(["test", "--locked", "--package", package, "--"])
         .args(name)

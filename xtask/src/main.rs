@@ -13,18 +13,19 @@ mod fuzz;
 mod gen_messages;
 mod peers;
 mod step;
-mod without_io_uring;
 
 use std::process::ExitCode;
 
+use check::Coverage;
 use gen_messages::Purpose;
 use step::Failure;
 
 const USAGE: &str = "\
 usage: cargo xtask <chore>
-  check [--quick]
-                 format, lints, documentation of public items, build, every test; --quick leaves out
-                 what needs Java, a download or a running node
+  check [--quick | --full]
+                 format, build, lints and one test of every behaviour, with the time of each program;
+                 --quick leaves out what needs Java, a download or a running node; --full adds
+                 repetitions, long simulations, all faults of chaos, and the tests of `clients`
   clients [NAME] [--long] [--cluster]
                  run clients of other languages, Kafka Streams and Kafka Connect against a node
                  (needs Java, Maven, Python, pip, Node and Go); --long for five minutes of a group
@@ -55,7 +56,8 @@ fn main() -> ExitCode {
 fn run(arguments: &[String]) -> Result<(), Failure> {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments.as_slice() {
-        ["check"] => check::run(),
+        ["check"] => check::run(Coverage::Standard),
+        ["check", "--full"] => check::run(Coverage::Full),
         ["check", "--quick"] => check::run_quick(),
         ["clients", arguments @ ..] => clients::run(arguments),
         ["cluster", arguments @ ..] => cluster::run(arguments),

@@ -2,7 +2,8 @@
 //! brokers.
 //!
 //! tests/peers/pom.xml selects the versions. The jars are downloaded to target/peers/libs, with a
-//! copy of the pom; they are downloaded again if the pom changes.
+//! copy of the pom; they are downloaded again if the pom changes. Beside them is an archive of
+//! their classes, with which the JVMs of tests start sooner.
 
 use std::fs;
 use std::path::Path;
@@ -16,14 +17,44 @@ pub fn run() -> Result<(), Failure> {
     let peers = target_directory().join("peers");
     let stamp = peers.join("resolved-pom.xml");
     let wanted = read(&pom)?;
-    if fs::read_to_string(&stamp).is_ok_and(|resolved| resolved == wanted) {
-        return require_java();
+    require_java()?;
+    if !fs::read_to_string(&stamp).is_ok_and(|resolved| resolved == wanted) {
+        // Jars of an earlier pom must not stay on the class path.
+        fs::remove_dir_all(&peers).or_else(ignore_missing)?;
+        resolve(&pom, &peers.join("libs"))?;
+        fs::write(&stamp, wanted).map_err(Failure::at(&stamp))?;
     }
-    let libs = peers.join("libs");
-    // Jars of an earlier pom must not stay on the class path.
-    fs::remove_dir_all(&peers).or_else(ignore_missing)?;
-    resolve(&pom, &libs)?;
-    fs::write(&stamp, wanted).map_err(|e| Failure::new(format!("{}: {e}", stamp.display())))
+    archive_classes(&peers)
+}
+
+/// Writes the archive for the JVM's class data sharing, unless it exists. A JVM ignores an archive
+/// of another version or of other jars.
+fn archive_classes(peers: &Path) -> Result<(), Failure> {
+    let archive = peers.join("classes.jsa");
+    if archive.exists() {
+        return Ok(());
+    }
+    let scratch = peers.join("archiving");
+    fs::remove_dir_all(&scratch).or_else(ignore_missing)?;
+    fs::create_dir(&scratch).map_err(Failure::at(&scratch))?;
+    let (written, tests) = (scratch.join("classes.jsa"), workspace_root().join("tests"));
+    let log4j = tests.join("peers/log4j.properties");
+    succeed(
+        Command::new("java")
+            .args([
+                "-XX:TieredStopAtLevel=1",
+                "-XX:+UseSerialGC",
+                "-Xlog:disable",
+            ])
+            .arg(format!("-XX:ArchiveClassesAtExit={}", written.display()))
+            .arg(format!("-Dlog4j.configuration=file:{}", log4j.display()))
+            .arg("-cp")
+            .arg(peers.join("libs/*"))
+            .arg(tests.join("peers/LoadClasses.java"))
+            .arg(&scratch),
+    )?;
+    fs::rename(&written, &archive).map_err(Failure::at(&written))?;
+    fs::remove_dir_all(&scratch).or_else(ignore_missing)
 }
 
 /// Downloads the dependencies of `pom` to `libs`.
@@ -60,7 +91,7 @@ fn require_java() -> Result<(), Failure> {
 fn ignore_missing(error: std::io::Error) -> Result<(), Failure> {
     match error.kind() {
         std::io::ErrorKind::NotFound => Ok(()),
-        _ => Err(Failure::new(format!("cannot remove the old jars: {error}"))),
+        _ => Err(Failure::new(format!("cannot remove old files: {error}"))),
     }
 }
 

@@ -31,19 +31,19 @@ impl fmt::Display for Failure {
 }
 
 /// Prints `title`, calls `work`, and prints its duration; after a failure also `repeat_with`.
-pub fn timed(
+pub fn timed<T>(
     title: &str,
     repeat_with: &str,
-    work: impl FnOnce() -> Result<(), Failure>,
-) -> Result<(), Failure> {
+    work: impl FnOnce() -> Result<T, Failure>,
+) -> Result<T, Failure> {
     println!("==> {title}");
     let begin = Instant::now();
     let result = work();
     let seconds = begin.elapsed().as_secs_f64();
     match result {
-        Ok(()) => {
+        Ok(value) => {
             println!("    {title}: {seconds:.1} s");
-            Ok(())
+            Ok(value)
         }
         Err(Failure(why)) => Err(Failure(format!(
             "{title} failed after {seconds:.1} s: {why}\nrepeat with: {repeat_with}"
@@ -53,8 +53,14 @@ pub fn timed(
 
 /// Runs `cargo` with `arguments` in the workspace's root.
 pub fn cargo(arguments: &[&str]) -> Result<(), Failure> {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    succeed(Command::new(cargo).args(arguments))
+    succeed(cargo_command().args(arguments))
+}
+
+/// The Cargo that runs this program, in the workspace's root.
+pub fn cargo_command() -> Command {
+    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    command.current_dir(workspace_root());
+    command
 }
 
 /// A profile of Cargo.
@@ -79,15 +85,9 @@ pub fn chiplog_command(profile: Profile) -> Result<PathBuf, Failure> {
 }
 
 /// Runs `command` in the workspace's root; a non-zero exit status is a failure.
-///
-/// Twice as many tests as cores run at once, since most of them wait for servers.
 pub fn succeed(command: &mut Command) -> Result<(), Failure> {
-    if std::env::var_os(TEST_THREADS).is_none() {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        command.env(TEST_THREADS, (2 * cores).to_string());
-    }
     let program = command.get_program().to_string_lossy().into_owned();
-    let status = command
+    let status = set_test_threads(command)
         .current_dir(workspace_root())
         .status()
         .map_err(|error| Failure(format!("cannot start {program}: {error}")))?;
@@ -96,6 +96,15 @@ pub fn succeed(command: &mut Command) -> Result<(), Failure> {
     } else {
         Err(Failure(format!("{program} ended with {status}")))
     }
+}
+
+/// Lets twice as many tests as cores run at once, since most of them wait for servers.
+pub fn set_test_threads(command: &mut Command) -> &mut Command {
+    if std::env::var_os(TEST_THREADS).is_none() {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        command.env(TEST_THREADS, (2 * cores).to_string());
+    }
+    command
 }
 
 /// Whether `program` is installed.

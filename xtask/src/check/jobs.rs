@@ -1,0 +1,166 @@
+//! Runs the programs of a check side by side, and reports what each one took.
+//!
+//! The output of a program is kept in target/check, and printed if the program fails.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Mutex;
+use std::thread;
+use std::time::Instant;
+
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+
+use crate::step::{Failure, set_test_threads, target_directory};
+
+/// The number of test programs at a time: while one waits for its servers, the other one uses the
+/// cores. Each runs more tests at a time on a larger machine.
+const PROGRAMS_AT_A_TIME: usize = 2;
+
+/// The unit of the times in /proc.
+const TICKS_PER_SECOND: f64 = 100.0;
+
+/// One run of a program.
+#[derive(Debug)]
+pub struct Job {
+    /// The name in the report and of the file with the output.
+    pub name: String,
+    /// The program with its arguments and variables.
+    pub command: Command,
+    /// The command line that repeats the run.
+    pub repeat_with: String,
+}
+
+/// The jobs of a check.
+#[derive(Debug)]
+pub struct Schedule {
+    /// These run one by one, before all others.
+    pub exclusive: Vec<Job>,
+    /// These start in this order, [`PROGRAMS_AT_A_TIME`] at a time.
+    pub queued: Vec<Job>,
+    /// These run one by one beside the queued jobs, with the lowest priority.
+    pub background: Vec<Job>,
+}
+
+/// Runs all jobs. The failure lists those that failed.
+pub fn run(schedule: Schedule) -> Result<(), Failure> {
+    run_in(&target_directory().join("check"), schedule)
+}
+
+fn run_in(outputs: &Path, schedule: Schedule) -> Result<(), Failure> {
+    fs::create_dir_all(outputs).map_err(Failure::at(outputs))?;
+    println!("==> tests and lints, with output in {}", outputs.display());
+    let failures = Mutex::new(Vec::new());
+    let run_job = |job| {
+        if let Err(failure) = run_and_report(job, outputs) {
+            let mut failures = failures.lock().expect("lock poisoned");
+            failures.push(failure.to_string());
+        }
+    };
+    schedule.exclusive.into_iter().for_each(run_job);
+    let queue = Mutex::new(schedule.queued.into_iter());
+    let next = || queue.lock().expect("lock poisoned").next();
+    thread::scope(|scope| {
+        for _ in 0..PROGRAMS_AT_A_TIME {
+            scope.spawn(|| std::iter::from_fn(next).for_each(run_job));
+        }
+        scope.spawn(|| {
+            // On Linux this applies to the calling thread and to the processes that it starts.
+            if let Err(error) = rustix::process::nice(19) {
+                eprintln!("cannot lower the priority of background jobs: {error}");
+            }
+            schedule.background.into_iter().for_each(run_job);
+        });
+    });
+    let failures = failures.into_inner().expect("lock poisoned");
+    if failures.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::new(format!("failed:\n{}", failures.join("\n"))))
+}
+
+fn run_and_report(mut job: Job, outputs: &Path) -> Result<(), Failure> {
+    let name = &job.name;
+    let path = outputs.join(name.replace(['/', ':', ' '], "-") + ".log");
+    let begin = Instant::now();
+    let (status, cpu_seconds) = run_to_file(&mut job.command, &path)
+        .map_err(|error| Failure::new(format!("  {name} cannot be run: {error}")))?;
+    let seconds = begin.elapsed().as_secs_f64();
+    let times = format!("{name:<44} {seconds:6.1} s, CPU {cpu_seconds:6.1} s");
+    if status.success() {
+        println!("    {times}");
+        return Ok(());
+    }
+    let output = fs::read(&path).map_err(Failure::at(&path))?;
+    let output = String::from_utf8_lossy(&output);
+    let failure = format!("  {name}: {status}\n    repeat with: {}", job.repeat_with);
+    println!("    {times}  FAILED\n{output}\n{failure}");
+    Err(Failure::new(failure))
+}
+
+/// Returns the exit status and the CPU seconds. The output goes to a file, because a server that
+/// outlives a failed test would keep a pipe open.
+fn run_to_file(command: &mut Command, path: &Path) -> io::Result<(ExitStatus, f64)> {
+    let output = File::create(path)?;
+    let mut child = set_test_threads(command)
+        .stdin(Stdio::null())
+        .stdout(output.try_clone()?)
+        .stderr(output)
+        .spawn()?;
+    let cpu_seconds = cpu_seconds_at_exit(&child);
+    Ok((child.wait()?, cpu_seconds?))
+}
+
+/// Waits for `child` without reaping it. Returns its CPU time, with that of the processes that it
+/// has waited for.
+fn cpu_seconds_at_exit(child: &Child) -> io::Result<f64> {
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+    waitid(WaitId::Pid(Pid::from_child(child)), options)?;
+    let stat = fs::read_to_string(format!("/proc/{}/stat", child.id()))?;
+    let after_name = stat.rsplit(')').next().unwrap_or_default();
+    // utime, stime, cutime and cstime in proc_pid_stat(5).
+    let times = after_name.split_whitespace().skip(11).take(4);
+    let ticks: f64 = times.filter_map(|field| field.parse::<f64>().ok()).sum();
+    Ok(ticks / TICKS_PER_SECOND)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn job(name: &str, script: &str) -> Job {
+        let mut command = Command::new("sh");
+        command.args(["-c", script]);
+        Job {
+            name: name.to_owned(),
+            command,
+            repeat_with: format!("repeat {name}"),
+        }
+    }
+
+    #[test]
+    fn all_jobs_run_and_all_failures_are_listed() {
+        let outputs = tempfile::tempdir().expect("a temporary directory can be created");
+        let schedule = Schedule {
+            exclusive: vec![job("a", "exit 1")],
+            queued: vec![
+                job("b", "exit 2"),
+                job("c", "kill -9 $$"),
+                job("d/e", "echo out; echo error >&2"),
+            ],
+            background: vec![job("f", "nice; exit 3")],
+        };
+        let failure = run_in(outputs.path(), schedule).expect_err("jobs fail");
+        let failure = failure.to_string();
+        let listed = |name: &&str| failure.contains(&format!("repeat {name}"));
+        let failed: Vec<_> = ["a", "b", "c", "d/e", "f"]
+            .into_iter()
+            .filter(listed)
+            .collect();
+        assert_eq!(failed, ["a", "b", "c", "f"]);
+        let output = |name| fs::read_to_string(outputs.path().join(name)).expect("it is kept");
+        assert_eq!(output("d-e.log"), "out\nerror\n");
+        assert_eq!(output("f.log"), "19\n");
+    }
+}

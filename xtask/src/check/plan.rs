@@ -1,0 +1,185 @@
+//! Decides which programs a check runs, with which tests and variables, and in which order.
+
+use std::process::Command;
+
+use super::build::{TestProgram, cargo_for_check};
+use super::jobs::{Job, Schedule};
+use super::{Coverage, LINTS};
+use crate::step::{Failure, workspace_root};
+
+/// It reads the source tree, in which tests of `ring` create and delete files.
+const TIDY: &str = "tests:tidy";
+const END_TO_END: &str = "tests:end_to_end";
+const CHAOS: &str = "tests/chaos:chaos";
+const CLIENTS: &str = "tests/clients:clients";
+
+/// The programs that take long. They start first, so that none of them runs alone at the end.
+const LONGEST_FIRST: &[&str] = &[
+    "tests/cluster:mixed",
+    END_TO_END,
+    "tests/cluster:cluster",
+    CLIENTS,
+    "engine",
+    "tests/crowd:crowd",
+    CHAOS,
+];
+
+/// The end-to-end tests that every check repeats with epoll, one group for each use of the ring:
+/// sockets and reads from disk, timers, flushes, offloaded calls, stop and kill -9.
+const EPOLL_END_TO_END: &[&str] = &[
+    "compaction::",
+    "fetch_wait::",
+    "librdkafka::",
+    "metadata_durability::",
+    "record_durability::",
+    "zero_padding::",
+];
+/// Those that a full check repeats too.
+const EPOLL_END_TO_END_FULL: &[&str] = &["groups::", "moves::", "round_trip::"];
+/// The engine's tests that only a full check repeats with epoll: they replace the results of the
+/// disk's calls or damage files, which is the same with both interfaces.
+const EPOLL_ENGINE_SKIPPED: &[&str] = &[
+    "--skip=tests::call_sites::",
+    "--skip=tests::crash::",
+    "--skip=tests::damage::",
+    "--skip=tests::power_loss::",
+];
+
+/// The variables with which a full check runs the random tests of a program for longer.
+const LONG_RUNS: &[(&str, &str, &str)] = &[
+    ("controller", "CHIPLOG_CONTROL_SEEDS", "3000"),
+    ("engine", "CHIPLOG_CRASH_RUNS", "100"),
+    ("engine", "CHIPLOG_DAMAGE_RUNS", "300"),
+    ("tests/cleaner:cleaner", "CHIPLOG_CLEANER_HISTORIES", "6"),
+    (CHAOS, "CHIPLOG_CHAOS_FAULTS", "all"),
+];
+
+/// The long simulation of replication, with only the simulated crates optimised.
+const REPLICATION_SIMULATION: &[&str] = &[
+    "test",
+    "--workspace",
+    "--locked",
+    "--config=profile.dev.package.chiplog-replication.opt-level=2",
+    "--config=profile.dev.package.chiplog-controller.opt-level=1",
+    "--test=simulation",
+    "random_schedules_keep",
+];
+const REPLICATION_SEEDS: Variable = ("CHIPLOG_REPLICATION_SEEDS", "100000");
+
+type Variable = (&'static str, &'static str);
+
+/// Returns the jobs for `programs`. Fails if one that this file names does not exist, since its
+/// additional runs would be lost.
+pub fn schedule(programs: &[TestProgram], coverage: Coverage) -> Result<Schedule, Failure> {
+    let named = LONG_RUNS.iter().map(|(name, ..)| *name);
+    for name in named.chain([TIDY, END_TO_END, "ring"]) {
+        if !programs.iter().any(|program| program.name() == name) {
+            return Err(Failure::new(format!("no test program is named {name}")));
+        }
+    }
+    let mut programs: Vec<_> = programs.iter().collect();
+    programs.sort_by_cached_key(|program| {
+        let name = program.name();
+        let rank = LONGEST_FIRST.iter().position(|long| *long == name);
+        (rank.unwrap_or(LONGEST_FIRST.len()), name)
+    });
+    let mut runs = Vec::new();
+    for program in &programs {
+        runs.push(first_run(program, coverage));
+        runs.extend(epoll_run(program, coverage));
+    }
+    let (exclusive, queued) = runs.into_iter().partition(|job| job.name == TIDY);
+    let mut background = vec![cargo_job("lints", LINTS, &[])];
+    if programs.iter().any(|program| program.has_doc_tests) {
+        let arguments = ["test", "--workspace", "--doc", "--locked"];
+        background.push(cargo_job("doc tests", &arguments, &[]));
+    }
+    if coverage == Coverage::Full {
+        let name = "long simulation of replication";
+        background.push(cargo_job(
+            name,
+            REPLICATION_SIMULATION,
+            &[REPLICATION_SEEDS],
+        ));
+    }
+    Ok(Schedule {
+        exclusive,
+        queued,
+        background,
+    })
+}
+
+fn first_run(program: &TestProgram, coverage: Coverage) -> Job {
+    let name = program.name();
+    if coverage == Coverage::Standard {
+        return test_job(name, program, &["--skip=long::"], &[]);
+    }
+    let long_runs = LONG_RUNS.iter().filter(|(of, ..)| *of == name);
+    let mut variables: Vec<_> = long_runs.map(|(_, key, value)| (*key, *value)).collect();
+    variables.push(("CHIPLOG_FULL", "1"));
+    // Most tests of clients start several programs.
+    let arguments = (name == CLIENTS).then_some("--test-threads=1");
+    test_job(name, program, arguments.as_slice(), &variables)
+}
+
+/// The second run of a program that uses the ring, with epoll instead of io_uring.
+fn epoll_run(program: &TestProgram, coverage: Coverage) -> Option<Job> {
+    let name = program.name();
+    let (mut arguments, mut variables) = (Vec::new(), vec![("CHIPLOG_IO", "epoll")]);
+    match (name.as_str(), coverage) {
+        (END_TO_END, Coverage::Standard) => arguments.extend(EPOLL_END_TO_END),
+        (END_TO_END, Coverage::Full) => {
+            arguments.extend(EPOLL_END_TO_END.iter().chain(EPOLL_END_TO_END_FULL));
+        }
+        ("engine", Coverage::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
+        _ if ["ring", "engine"].contains(&program.directory.as_str()) => {}
+        _ => return None,
+    }
+    match coverage {
+        Coverage::Standard => arguments.push("--skip=long::"),
+        Coverage::Full => variables.push(("CHIPLOG_FULL", "1")),
+    }
+    let name = format!("{name} with epoll");
+    Some(test_job(name, program, &arguments, &variables))
+}
+
+/// Runs `program` in the directory of its package, as `cargo test` does.
+fn test_job(
+    name: String,
+    program: &TestProgram,
+    arguments: &[&str],
+    variables: &[Variable],
+) -> Job {
+    let package = workspace_root().join(&program.directory);
+    let mut command = Command::new(&program.path);
+    command
+        .args(arguments)
+        .envs(variables.iter().copied())
+        .env("CARGO_MANIFEST_DIR", &package)
+        .current_dir(package);
+    let manifest = format!("--manifest-path={}/Cargo.toml", program.directory);
+    let selection = ["test", &manifest, &program.selection, "--"];
+    Job {
+        name,
+        command,
+        repeat_with: cargo_line(&[&selection, arguments].concat(), variables),
+    }
+}
+
+fn cargo_job(name: &str, arguments: &[&str], variables: &[Variable]) -> Job {
+    let mut command = cargo_for_check(arguments);
+    command.envs(variables.iter().copied());
+    Job {
+        name: name.to_owned(),
+        command,
+        repeat_with: cargo_line(arguments, variables),
+    }
+}
+
+fn cargo_line(arguments: &[&str], variables: &[Variable]) -> String {
+    let assignments = variables
+        .iter()
+        .map(|(key, value)| format!("{key}={value} "));
+    let assignments: String = assignments.collect();
+    format!("{assignments}cargo {}", arguments.join(" "))
+}
