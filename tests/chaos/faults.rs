@@ -4,13 +4,13 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use chiplog_tests::cluster::{Cluster, Cut, Dropped, Host, POLL};
+use chiplog_tests::load::Progress;
 use chiplog_tests::state::{SOON, reach_in_steps};
 use rustix::process::Signal;
 
-use crate::cluster::{Cluster, POLL, SESSION_TIMEOUT};
-use crate::network::{Cut, Dropped, Host};
-use crate::progress::Progress;
-use crate::schedule::{Fault, Restart};
+use crate::SESSION_TIMEOUT;
+use crate::schedule::{Fault, Restart, other_hosts};
 
 /// A partition between two brokers lasts long enough for leaders to give up on a follower.
 const PARTITION_TIME: Duration = SESSION_TIMEOUT.saturating_mul(2);
@@ -21,25 +21,21 @@ const OUTAGE_GAP_MAX: Duration = Duration::from_secs(10);
 pub fn apply(fault: Fault, cluster: &mut Cluster, progress: &Progress) {
     match fault {
         Fault::Kill(id, when) => {
-            cluster.broker_mut(id).kill();
+            cluster[id].kill();
             restart(id, when, cluster, progress);
         }
         Fault::Stop(id, when) => {
-            cluster.broker_mut(id).stop();
+            cluster[id].stop();
             restart(id, when, cluster, progress);
         }
-        Fault::Pause(id) => {
-            cluster.broker_mut(id).signal(Signal::STOP);
-            wait_for_fail_over(id, cluster, progress);
-            cluster.broker_mut(id).signal(Signal::CONT);
-        }
+        Fault::Pause(id) => cluster.pause(id, || wait_for_fail_over(id, cluster, progress)),
         Fault::Isolate(id) => {
-            let others = Host::Broker(id).others().into_iter();
+            let others = other_hosts(Host::Broker(id)).into_iter();
             let cuts: Vec<_> = others
                 .flat_map(|it| both_ways(Host::Broker(id), it))
                 .collect();
             let during = || wait_for_fail_over(id, cluster, progress);
-            cluster.network.with_cuts(&cuts, during);
+            cluster.namespaces().with_cuts(&cuts, during);
         }
         Fault::TwoWay(one, other) => partition(&both_ways(one, other), cluster, progress),
         Fault::OneWay(cut) => partition(&[cut], cluster, progress),
@@ -49,22 +45,16 @@ pub fn apply(fault: Fault, cluster: &mut Cluster, progress: &Progress) {
             while begin.elapsed() < outage {
                 progress.wait_for_acknowledgements(OUTAGE_GAP_MAX);
             }
-            println!("    while it was down: {}", progress.take_longest_gaps());
+            println!("    while it was down: {}", progress.figures_since(begin));
             cluster.zookeeper.start_again();
             // Sessions that the brokers have given up expire only now.
             hold(2 * SESSION_TIMEOUT);
         }
         Fault::KillAll => {
-            cluster
-                .brokers
-                .iter()
-                .for_each(|it| it.signal(Signal::KILL));
+            cluster.stop_all_by(Signal::KILL);
             thread::scope(|scope| {
-                for broker in &mut cluster.brokers {
-                    scope.spawn(|| {
-                        broker.kill();
-                        broker.start_again();
-                    });
+                for broker in cluster.brokers_mut() {
+                    scope.spawn(|| broker.start_again());
                 }
             });
         }
@@ -83,13 +73,13 @@ fn restart(id: i32, when: Restart, cluster: &mut Cluster, progress: &Progress) {
     if when == Restart::AfterFailOver {
         wait_for_fail_over(id, cluster, progress);
     }
-    cluster.broker_mut(id).start_again();
+    cluster[id].start_again();
 }
 
 /// Cuts the link between two hosts.
 fn partition(cuts: &[Cut], cluster: &Cluster, progress: &Progress) {
     cluster
-        .network
+        .namespaces()
         .with_cuts(cuts, || match (cuts[0].from, cuts[0].to) {
             (Host::Broker(id), Host::ZooKeeper) | (Host::ZooKeeper, Host::Broker(id)) => {
                 wait_for_fail_over(id, cluster, progress);
@@ -101,7 +91,7 @@ fn partition(cuts: &[Cut], cluster: &Cluster, progress: &Progress) {
 
 /// Waits until all partitions acknowledge records without the broker.
 fn wait_for_fail_over(id: i32, cluster: &Cluster, progress: &Progress) {
-    cluster.wait_until_replaced(id);
+    cluster.wait_until_gone(id);
     progress.wait_for_acknowledgements(SOON);
 }
 

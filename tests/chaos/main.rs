@@ -1,36 +1,31 @@
 //! Shows: clients of three brokers observe no anomaly while brokers are killed, paused and cut off, and while
 //! ZooKeeper is down. After each fault the cluster recovers, and at the end all replicas are equal.
 //!
-//! `schedule` draws faults from a seed, and `faults` applies them to `cluster` and `network`. The clients of
-//! `load` record a `history`, which `checker` examines. A seed repeats the faults, but not the timing of the
-//! processes. `cargo xtask chaos` selects longer runs.
+//! `schedule` draws faults from a seed, and `faults` applies them. A seed repeats the faults, but not the timing of
+//! the processes. `cargo xtask chaos` selects longer runs.
 
-mod checker;
-mod cluster;
 mod faults;
-mod history;
-mod load;
-mod network;
 mod options;
-mod progress;
 mod schedule;
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::time::Instant;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
 
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataService, Network};
+use chiplog_tests::load::{Load, LoadOptions};
 use chiplog_tests::own_network;
 use chiplog_tests::paths::target_directory;
 
-use cluster::Cluster;
-use history::History;
-use load::Load;
 use options::Options;
 use schedule::Schedule;
 
-/// How many anomalies of each kind are printed.
-const SHOWN_ANOMALIES: usize = 5;
+/// The ids of the brokers.
+const BROKERS: [i32; 3] = [1, 2, 3];
+/// The time after which ZooKeeper gives up on a broker, and a leader on a follower.
+const SESSION_TIMEOUT: Duration = Duration::from_secs(4);
 
 #[test]
 fn faults_cause_no_anomaly() {
@@ -43,19 +38,26 @@ fn faults_cause_no_anomaly() {
         return;
     }
     println!("{options}");
-    let mut cluster = Cluster::start(options.kafka);
-    let mut load = Load::start(&cluster, options.acks);
+    let mut cluster = start_cluster(options.kafka);
+    let mut load = Load::start(
+        &cluster,
+        LoadOptions {
+            acks: options.acks,
+            short_timeouts: true,
+            consumer_group: false,
+            copiers: false,
+            streams: false,
+        },
+    );
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         run_rounds(&options, &mut cluster, &load);
         load.finish(&cluster);
-        assert_no_anomaly(&load.history(), &options);
-        cluster.wait_until_replicas_are_equal();
     }));
     if let Err(panic) = outcome {
         let directory = target_directory().join(format!("chaos/{}", options.seed));
         fs::create_dir_all(&directory).expect("writable");
-        fs::write(directory.join("history.txt"), load.history().to_string()).expect("writable");
-        cluster.save_logs(&directory);
+        fs::write(directory.join("history.txt"), load.history()).expect("writable");
+        save_logs(&cluster, &directory);
         drop(cluster);
         println!(
             "history and logs: {}\nrepeat with: {options}",
@@ -67,10 +69,6 @@ fn faults_cause_no_anomaly() {
 }
 
 fn run_rounds(options: &Options, cluster: &mut Cluster, load: &Load) {
-    let progress = load.progress();
-    progress.wait_for_all();
-    cluster.wait_until_settled();
-    println!("start: {}", progress.take_longest_gaps());
     let begin = Instant::now();
     let faults = Schedule::new(options.seed, &options.faults, options.outage);
     for (round, fault) in (1..).zip(faults) {
@@ -80,35 +78,49 @@ fn run_rounds(options: &Options, cluster: &mut Cluster, load: &Load) {
         let (seconds, controller) = (begin.elapsed().as_secs(), cluster.controller());
         println!("{round:3} at {seconds:4} s, controller {controller}: {fault:?}");
         let fault_begin = Instant::now();
-        faults::apply(fault, cluster, progress);
-        cluster.wait_until_settled();
-        progress.wait_for_all();
+        let figures = load.measure(|| {
+            faults::apply(fault, cluster, load.progress());
+            cluster.wait_until_settled();
+        });
         let seconds = fault_begin.elapsed().as_secs_f64();
-        println!(
-            "    recovered after {seconds:.1} s; {}",
-            progress.take_longest_gaps()
-        );
+        println!("    recovered after {seconds:.1} s; {figures}");
         faults::hold(options.interval.saturating_sub(fault_begin.elapsed()));
     }
 }
 
-fn assert_no_anomaly(history: &History, options: &Options) {
-    println!("{}", history.summary());
-    let mut by_kind = BTreeMap::<_, Vec<_>>::new();
-    for anomaly in checker::check(history) {
-        by_kind
-            .entry(anomaly.kind)
-            .or_default()
-            .push(anomaly.evidence);
+/// The first `kafka` brokers are Kafka.
+fn start_cluster(kafka: usize) -> Cluster {
+    let timeout_ms = SESSION_TIMEOUT.as_millis().to_string();
+    let mut kinds = [BrokerKind::Chiplog; 3];
+    kinds[..kafka].fill(BrokerKind::Kafka);
+    Cluster::start(ClusterOptions {
+        adapt: &|_, setup| {
+            setup
+                .set("zookeeper.session.timeout.ms", &timeout_ms)
+                .set("replica.lag.time.max.ms", &timeout_ms)
+                .set("auto.create.topics.enable", "false")
+                // Recovery and truncation cross the ends of segments.
+                .set("log.segment.bytes", "65536")
+                // Replicas would be compacted at different times, and are compared.
+                .set("log.cleaner.enable", "false")
+        },
+        network: Network::Namespaces,
+        metadata: MetadataService::own_zookeeper(),
+        ..ClusterOptions::replicated(kinds)
+    })
+}
+
+/// Writes each broker's log, its description of the cluster and its data to `directory`.
+fn save_logs(cluster: &Cluster, directory: &Path) {
+    for (broker, id) in cluster.brokers().zip(BROKERS) {
+        let text = format!("{}{:#?}\n", broker.output(), broker.describe());
+        fs::write(directory.join(format!("broker-{id}.log")), text).expect("writable");
+        let data = directory.join(format!("broker-{id}"));
+        // An earlier run may have had the same seed. Files that vanish while they are copied do no harm.
+        let _ = fs::remove_dir_all(&data);
+        let _ = Command::new("cp")
+            .arg("-r")
+            .args([broker.log_directory(), data])
+            .output();
     }
-    for (kind, evidence) in &by_kind {
-        println!("{kind:?}: {} times", evidence.len());
-        for line in evidence.iter().take(SHOWN_ANOMALIES) {
-            println!("    {line}");
-        }
-    }
-    if options.kafka > 0 {
-        by_kind.remove(&checker::Kind::SentInTwoEpochs);
-    }
-    assert!(by_kind.is_empty(), "anomalies: {:?}", by_kind.keys());
 }

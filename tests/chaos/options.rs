@@ -4,7 +4,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::load::Acks;
+use chiplog_tests::load::Acks;
+
 use crate::schedule::KINDS;
 
 /// The faults of the short run, each once.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use chiplog_tests::cluster::{Cut, Dropped, Host};
 use chiplog_tests::rng::Rng;
 
-use crate::cluster::BROKERS;
-use crate::network::{Cut, Dropped, Host};
+use crate::BROKERS;
 
 /// A fault, with the id of its broker. Every broker leads partitions and coordinates clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,7 +82,7 @@ impl Schedule {
 
     fn cut(&mut self) -> Cut {
         let broker = Host::Broker(self.broker());
-        let other = self.one_of(&broker.others());
+        let other = self.one_of(&other_hosts(broker));
         let (from, to, dropped) = self.one_of(&[
             (broker, other, Dropped::Requests),
             (broker, other, Dropped::Everything),
@@ -94,6 +94,15 @@ impl Schedule {
     fn one_of<T: Copy>(&mut self, choices: &[T]) -> T {
         choices[self.rng.below(choices.len())]
     }
+}
+
+/// All hosts but this one.
+pub fn other_hosts(host: Host) -> Vec<Host> {
+    let all = BROKERS
+        .map(Host::Broker)
+        .into_iter()
+        .chain([Host::ZooKeeper]);
+    all.filter(|other| *other != host).collect()
 }
 
 impl Iterator for Schedule {

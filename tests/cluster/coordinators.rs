@@ -6,18 +6,18 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
+use chiplog_tests::is_full_check;
 use chiplog_tests::java::Tool;
-use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::node::Node;
 use chiplog_tests::state::{SOON, reach};
-use chiplog_tests::zookeeper::ZooKeeper;
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, Rebalance};
 use rdkafka::error::KafkaResult;
 use rdkafka::producer::{BaseProducer, BaseRecord, DeliveryResult, Producer, ProducerContext};
 use rdkafka::{ClientContext, Offset, TopicPartitionList};
 
-use super::replication::reach_in_sync;
-use super::{Cluster, ask, member};
+use super::{CHIPLOG, CONTROLLER, KAFKA, ask, in_pair, kafka_in_full_check, pair, registration};
 
 /// Both internal topics have two partitions, the first led by chiplog, the second by Kafka. Groups and
 /// transactional ids with these names are in the first and in the second one.
@@ -27,27 +27,15 @@ const AT_KAFKA: &str = "a";
 const POLL: Duration = Duration::from_millis(100);
 
 fn start() -> Cluster {
-    start_with("3.9")
+    start_with(BrokerKind::Kafka, "3.9")
 }
 
-/// Starts both brokers with this `inter.broker.protocol.version`.
-pub fn start_with(protocol: &str) -> Cluster {
-    let zookeeper = ZooKeeper::start();
-    let port = zookeeper.port();
-    let two_partitions = |setup: Setup| {
-        setup
-            .set("offsets.topic.num.partitions", "2")
-            .set("transaction.state.log.num.partitions", "2")
-            .set("group.initial.rebalance.delay.ms", "0")
-            .set("inter.broker.protocol.version", protocol)
-    };
-    let kafka = Setup::new().of(Target::KafkaWithZooKeeper { port });
-    let kafka = Node::start_with(two_partitions(kafka));
-    let cluster = Cluster {
-        chiplog: Node::start_with(two_partitions(member(&zookeeper))),
-        kafka,
-        zookeeper,
-    };
+/// Starts this controller and chiplog with this `inter.broker.protocol.version`.
+pub fn start_with(controller: BrokerKind, protocol: &str) -> Cluster {
+    let cluster = Cluster::start(ClusterOptions {
+        adapt: &|id, setup| in_pair(id, setup).set("inter.broker.protocol.version", protocol),
+        ..pair(controller)
+    });
     for topic in ["__consumer_offsets", "__transaction_state"] {
         create(&cluster, topic, &["--config", "cleanup.policy=compact"]);
     }
@@ -63,16 +51,18 @@ fn create(cluster: &Cluster, topic: &str, settings: &[&str]) {
         "--replica-assignment",
         "2:1,1:2",
     ];
-    ask(Tool::Topics, &cluster.kafka, &[&create, settings].concat());
-    let both = [&cluster.kafka, &cluster.chiplog];
-    reach_in_sync(&both, topic, 2, &[1, 2]);
+    ask(
+        Tool::Topics,
+        &cluster[CONTROLLER],
+        &[&create, settings].concat(),
+    );
+    cluster.wait_for_isr(&[CONTROLLER, CHIPLOG], topic, 2, &[1, 2]);
 }
 
 /// The settings of a client that knows both brokers.
 fn client(cluster: &Cluster) -> ClientConfig {
-    let brokers = [&cluster.kafka, &cluster.chiplog].map(Node::bootstrap);
     let mut config = ClientConfig::new();
-    config.set("bootstrap.servers", brokers.join(","));
+    config.set("bootstrap.servers", cluster.bootstrap());
     config
 }
 
@@ -149,15 +139,15 @@ fn members_stay_while_their_coordinator_moves() {
             }
         });
         let end = SetOnDrop(&has_ended);
-        for _ in 0..2 {
-            cluster.chiplog.stop();
-            reach_in_sync(&[&cluster.kafka], "__consumer_offsets", 1, &[1]);
+        for _ in 0..if is_full_check() { 2 } else { 1 } {
+            cluster[CHIPLOG].stop();
+            cluster.wait_for_isr(&[KAFKA], "__consumer_offsets", 1, &[1]);
             wait_for_commit();
-            cluster.chiplog.start_again();
-            reach_in_sync(&[&cluster.kafka], "__consumer_offsets", 1, &[1, 2]);
+            cluster[CHIPLOG].start_again();
+            cluster.wait_for_isr(&[KAFKA], "__consumer_offsets", 1, &[1, 2]);
             let preferred = ["--election-type", "preferred", "--all-topic-partitions"];
-            ask(Tool::LeaderElection, &cluster.kafka, &preferred);
-            reach_in_sync(&[&cluster.kafka], "__consumer_offsets", 2, &[1, 2]);
+            ask(Tool::LeaderElection, &cluster[KAFKA], &preferred);
+            cluster.wait_for_isr(&[KAFKA], "__consumer_offsets", 2, &[1, 2]);
             wait_for_commit();
         }
         drop(end);
@@ -243,12 +233,12 @@ pub fn check_transactions(cluster: &Cluster) {
         );
     }
     expected.sort();
-    assert_eq!(read_committed(&cluster.kafka, expected.len()), expected);
+    assert_eq!(read_committed(&cluster[KAFKA], expected.len()), expected);
 }
 
 #[test]
 fn producers_see_no_error_when_chiplog_stops() {
-    let mut cluster = start();
+    let mut cluster = start_with(kafka_in_full_check(), "3.9");
     let mut config = client(&cluster);
     config.set("acks", "all").set("enable.idempotence", "true");
     let producer: BaseProducer<Failures> = config
@@ -262,15 +252,15 @@ fn producers_see_no_error_when_chiplog_stops() {
                 producer.poll(Duration::from_millis(1));
             }
         });
-        cluster.chiplog.stop();
+        cluster[CHIPLOG].stop();
         has_stopped.store(true, Ordering::Relaxed);
     });
     producer.flush(SOON).expect("all is delivered");
     assert_eq!(producer.context().0.load(Ordering::Relaxed), 0);
-    let output = cluster.chiplog.output();
+    let output = cluster[CHIPLOG].output();
     assert!(
         output.contains("the controller has moved the leaderships"),
         "{output}"
     );
-    assert_eq!(cluster.registration(), None);
+    assert_eq!(registration(&cluster), None);
 }

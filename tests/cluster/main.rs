@@ -1,4 +1,4 @@
-//! chiplog as a broker in a Kafka cluster with ZooKeeper, whose controller is Kafka 3.9.1.
+//! chiplog as a member of a cluster with ZooKeeper: beside Kafka 3.9.1, and among its own kind.
 
 mod controller;
 mod coordinators;
@@ -19,57 +19,66 @@ mod tools;
 mod wrong_zookeeper;
 mod zookeeper_client;
 
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, POLL};
+use chiplog_tests::is_full_check;
 use chiplog_tests::java::{Tool, run};
-use chiplog_tests::node::{Node, Setup, Target};
-use chiplog_tests::state::{SOON, reach};
-use chiplog_tests::zookeeper::ZooKeeper;
+use chiplog_tests::node::{Node, Setup};
+use chiplog_tests::state::{SOON, reach_in_steps};
 
-/// The time without contact after which ZooKeeper ends the session of the chiplog broker.
+/// The time without contact after which ZooKeeper ends the session of a broker that a test disturbs.
 const SESSION_TIMEOUT: (&str, &str) = ("zookeeper.session.timeout.ms", "6000");
 
-/// A cluster of Kafka as broker 1, which is the controller, and chiplog as broker 2.
-struct Cluster {
-    // Dropped in this order.
-    chiplog: Node,
-    kafka: Node,
-    zookeeper: ZooKeeper,
-}
+/// The first broker of a [`pair`].
+const CONTROLLER: i32 = 1;
+/// The same, where it is always Kafka.
+const KAFKA: i32 = CONTROLLER;
+/// The second broker, which is never the controller.
+const CHIPLOG: i32 = 2;
 
-impl Cluster {
-    fn start() -> Cluster {
-        Cluster::start_after(|_| ())
-    }
-
-    /// Calls `prepare` with Kafka before chiplog joins the cluster.
-    fn start_after(prepare: impl FnOnce(&Node)) -> Cluster {
-        let zookeeper = ZooKeeper::start();
-        let port = zookeeper.port();
-        let kafka = Node::start_with(Setup::new().of(Target::KafkaWithZooKeeper { port }));
-        prepare(&kafka);
-        Cluster {
-            chiplog: Node::start_with(member(&zookeeper)),
-            kafka,
-            zookeeper,
-        }
-    }
-
-    /// The registration of the chiplog broker, if there is one. Each has another time.
-    fn registration(&self) -> Option<String> {
-        self.zookeeper.znodes().remove("/brokers/ids/2")
+/// A controller of this kind, and chiplog.
+fn pair(controller: BrokerKind) -> ClusterOptions<'static> {
+    ClusterOptions {
+        brokers: vec![(CONTROLLER, controller), (CHIPLOG, BrokerKind::Chiplog)],
+        settings: &[
+            ("offsets.topic.num.partitions", "2"),
+            ("transaction.state.log.num.partitions", "2"),
+            ("group.initial.rebalance.delay.ms", "0"),
+        ],
+        adapt: &in_pair,
+        ..ClusterOptions::default()
     }
 }
 
-/// The setup of a chiplog broker that is never the controller.
-fn member(zookeeper: &ZooKeeper) -> Setup {
-    Setup::new()
-        .of(Target::Chiplog)
-        .set("broker.id", "2")
-        .set("chiplog.controller.enable", "false")
-        .set(SESSION_TIMEOUT.0, SESSION_TIMEOUT.1)
-        .set(
-            "zookeeper.connect",
-            &format!("127.0.0.1:{}", zookeeper.port()),
-        )
+fn in_pair(id: i32, setup: Setup) -> Setup {
+    match id {
+        CONTROLLER => setup.set("offsets.topic.replication.factor", "1"),
+        _ => setup
+            .set("chiplog.controller.enable", "false")
+            .set(SESSION_TIMEOUT.0, SESSION_TIMEOUT.1),
+    }
+}
+
+/// Starts Kafka and chiplog.
+fn start() -> Cluster {
+    Cluster::start(pair(BrokerKind::Kafka))
+}
+
+/// The controller of a test whose subject is the other broker. chiplog starts much faster than Kafka.
+fn kafka_in_full_check() -> BrokerKind {
+    match is_full_check() {
+        true => BrokerKind::Kafka,
+        false => BrokerKind::Chiplog,
+    }
+}
+
+/// The setup of a pair's second broker.
+fn member(cluster: &Cluster) -> Setup {
+    in_pair(CHIPLOG, cluster.setup(CHIPLOG, BrokerKind::Chiplog))
+}
+
+/// The registration of a pair's second broker, if there is one. Each has another time.
+fn registration(cluster: &Cluster) -> Option<String> {
+    cluster.zookeeper.znodes().remove("/brokers/ids/2")
 }
 
 /// Runs a tool of Kafka with a broker. Returns its output.
@@ -81,9 +90,8 @@ fn ask(tool: Tool, broker: &Node, arguments: &[&str]) -> String {
 
 /// Waits until both brokers describe the same, and that contains `expected`.
 fn reach_same(cluster: &Cluster, tool: Tool, arguments: &[&str], expected: &[&str]) {
-    reach(&format!("both answer {arguments:?}"), SOON, || {
-        let [kafka, chiplog] =
-            [&cluster.kafka, &cluster.chiplog].map(|node| ask(tool, node, arguments));
+    reach_in_steps(POLL, &format!("both answer {arguments:?}"), SOON, || {
+        let [kafka, chiplog] = [KAFKA, CHIPLOG].map(|id| ask(tool, &cluster[id], arguments));
         let is_complete = expected.iter().all(|it| kafka.contains(it));
         (is_complete && kafka == chiplog).then_some(())
     });

@@ -6,38 +6,28 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use chiplog_tests::batch::{Batch, Record};
-use chiplog_tests::command_line::chiplog;
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
 use chiplog_tests::messages::{GZIP, Message, gzip};
-use chiplog_tests::node::{Node, Setup, Target};
-use chiplog_tests::raw::{Body, batch, produce_to};
+use chiplog_tests::raw::{Body, produce_to};
 use chiplog_tests::state::{SOON, reach};
 use chiplog_tests::zookeeper::ZooKeeper;
 use tempfile::TempDir;
+
+use super::{CHIPLOG, KAFKA};
 
 const ALTER_REPLICA_LOG_DIRS: i16 = 34;
 /// The position of the format in a message or a batch.
 const MAGIC_AT: usize = 16;
 
-fn member(zookeeper: &ZooKeeper, target: Target, id: i32) -> Setup {
-    let port = zookeeper.port();
-    let target = match target {
-        Target::Chiplog => Target::Chiplog,
-        _ => Target::KafkaWithZooKeeper { port },
-    };
-    Setup::new()
-        .of(target)
-        .set("broker.id", &id.to_string())
-        .set("zookeeper.connect", &format!("127.0.0.1:{port}"))
-        .set("zookeeper.connection.timeout.ms", "60000")
-        .set("controlled.shutdown.retry.backoff.ms", "100")
-        .set("replica.fetch.backoff.ms", "100")
-        .set("log.cleaner.dedupe.buffer.size", "2097152")
-}
+const BACKOFF: (&str, &str) = ("replica.fetch.backoff.ms", "100");
 
-/// Runs a tool of chiplog, whose arguments contain no spaces. Returns its output.
-fn tool(broker: &Node, command: &str) -> String {
-    let command = format!("{command} --bootstrap-server {}", broker.bootstrap());
-    chiplog(&command.split(' ').collect::<Vec<_>>()).succeeded()
+/// Starts these brokers; the first is the controller.
+fn start(brokers: &[(i32, BrokerKind)], settings: &[(&str, &str)]) -> Cluster {
+    Cluster::start(ClusterOptions {
+        brokers: brokers.to_vec(),
+        settings,
+        ..ClusterOptions::default()
+    })
 }
 
 /// The segments of a log, one after the other. A segment may be deleted meanwhile.
@@ -50,37 +40,25 @@ fn stored(log: &Path) -> Vec<u8> {
 }
 
 /// Waits until both brokers say that this one leads all partitions, and that both are in sync.
-fn reach_in_sync(brokers: [&Node; 2], leader: i32) {
-    for broker in brokers {
-        reach(&format!("all are in sync with {leader}"), SOON, || {
-            let partitions = broker.describe()?.partitions;
-            let mut each = partitions.iter();
-            let is_so = each.all(|it| it.leader == leader && it.in_sync.len() == 2);
-            (is_so && !partitions.is_empty()).then_some(())
-        });
-    }
-}
-
-fn append(leader: &Node, topic: &str) {
-    let mut connection = leader.connect();
-    reach(&format!("{topic} takes records"), SOON, || {
-        let records = batch(&[b"one", b"two", b"three"]);
-        let (error, _) = produce_to(&mut connection, topic, &records).expect("a response");
-        (error == 0).then_some(())
+fn reach_in_sync(cluster: &Cluster, leader: i32) {
+    cluster.wait_until_all_say(&format!("all are in sync with {leader}"), |described| {
+        let mut each = described.partitions.iter();
+        each.len() > 0 && each.all(|it| it.leader == leader && it.in_sync.len() == 2)
     });
 }
 
 #[test]
 fn old_formats_are_replicated_between_kafka_and_chiplog() {
-    let zookeeper = ZooKeeper::start();
     // With this protocol Kafka still writes a topic's own format, and keeps no leader epochs for it.
-    let setup = |target, id| {
-        member(&zookeeper, target, id)
-            .set("inter.broker.protocol.version", "2.8")
-            .set("auto.leader.rebalance.enable", "false")
-    };
-    let mut ours = Node::start_with(setup(Target::Chiplog, 2));
-    let mut kafka = Node::start_with(setup(Target::Kafka, 1));
+    let settings = [
+        BACKOFF,
+        ("inter.broker.protocol.version", "2.8"),
+        ("auto.leader.rebalance.enable", "false"),
+    ];
+    let mut cluster = start(
+        &[(CHIPLOG, BrokerKind::Chiplog), (KAFKA, BrokerKind::Kafka)],
+        &settings,
+    );
     let mut topics = Vec::new();
     for (magic, version) in [(0, "0.9.0"), (1, "0.10.2")] {
         for codec in ["uncompressed", "gzip", "snappy", "lz4"] {
@@ -89,34 +67,34 @@ fn old_formats_are_replicated_between_kafka_and_chiplog() {
                 "topics --create --topic {topic} --replica-assignment 1:2 --config \
                  message.format.version={version} --config compression.type={codec}"
             );
-            tool(&kafka, &create);
+            cluster.run(KAFKA, &create).succeeded();
             topics.push((topic, magic));
         }
     }
     // The leader appends, and then both have the same bytes.
-    let assert_replicated = |leader: &Node, follower: &Node, id| {
-        reach_in_sync([leader, follower], id);
+    let assert_replicated = |cluster: &Cluster, leader, follower| {
+        reach_in_sync(cluster, leader);
         for (topic, magic) in &topics {
-            append(leader, topic);
-            let log = |node: &Node| stored(&node.log_directory().join(format!("{topic}-0")));
+            cluster.produce(leader, topic, &[b"one", b"two", b"three"]);
+            let log = |id| stored(&cluster.log(id, &format!("{topic}-0")));
             assert_eq!(log(leader)[MAGIC_AT], *magic, "{topic}");
             assert_eq!(log(leader), log(follower), "{topic}");
         }
     };
-    assert_replicated(&kafka, &ours, 1);
+    assert_replicated(&cluster, KAFKA, CHIPLOG);
 
-    kafka.stop();
+    cluster[KAFKA].stop();
     for (topic, _) in &topics {
-        let log = kafka.log_directory().join(format!("{topic}-0"));
+        let log = cluster[KAFKA].log_directory().join(format!("{topic}-0"));
         fs::remove_dir_all(log).expect("Kafka has the log");
     }
-    kafka.start_again();
-    assert_replicated(&ours, &kafka, 2);
+    cluster[KAFKA].start_again();
+    assert_replicated(&cluster, CHIPLOG, KAFKA);
 
     // chiplog's log now ends with a leader epoch that Kafka does not know.
-    ours.stop();
-    ours.start_again();
-    assert_replicated(&kafka, &ours, 1);
+    cluster[CHIPLOG].stop();
+    cluster[CHIPLOG].start_again();
+    assert_replicated(&cluster, KAFKA, CHIPLOG);
 }
 
 fn message(magic: i8, offset: i64, key: &[u8], value: &[u8]) -> Vec<u8> {
@@ -207,35 +185,39 @@ fn old_directories(id: i32, segments: &[(&str, i64, &[u8])]) -> [TempDir; 2] {
 
 #[test]
 fn a_log_that_ends_within_a_wrapper_of_the_leader_gets_that_wrapper() {
-    let zookeeper = ZooKeeper::start();
-    zookeeper.write("/controller_epoch", "4");
-    write_old_topic(&zookeeper, "old", r#""retention.ms":"-1""#);
+    let mut cluster = start(&[], &[BACKOFF]);
+    cluster.zookeeper.write("/controller_epoch", "4");
+    write_old_topic(&cluster.zookeeper, "old", r#""retention.ms":"-1""#);
     let plain = |end| (0..end).flat_map(|offset| message(1, offset, b"a", b"plain"));
     let leaders: Vec<u8> = plain(3).chain(wrapper(5)).collect();
     let followers: Vec<u8> = plain(4).collect();
-    let brokers = [(1, &leaders), (2, &followers)].map(|(id, log)| {
+    let directories = [(1, &leaders), (2, &followers)].map(|(id, log)| {
         let [directory, _] = old_directories(id, &[("old", 0, log)]);
         let checkpoint = directory.path().join("replication-offset-checkpoint");
         fs::write(checkpoint, "0\n1\nold 0 4\n").expect("it is writable");
-        let setup = member(&zookeeper, Target::Chiplog, id)
+        let setup = cluster
+            .setup(id, BrokerKind::Chiplog)
             .set("log.dirs", &directory.path().to_string_lossy());
-        (Node::start_with(setup), directory)
+        cluster.add(vec![(id, setup)]);
+        directory
     });
-    reach_in_sync([&brokers[0].0, &brokers[1].0], 1);
+    reach_in_sync(&cluster, 1);
     reach("the follower has the leader's messages", SOON, || {
-        (stored(&brokers[1].1.path().join("old-0")) == leaders).then_some(())
+        (stored(&directories[1].path().join("old-0")) == leaders).then_some(())
     });
 }
 
 #[test]
 fn brokers_take_over_the_files_and_znodes_of_an_old_cluster() {
-    let zookeeper = ZooKeeper::start();
-    zookeeper.write("/controller_epoch", "4");
-    zookeeper.write("/consumers/ancient/offsets/old/0", "1");
+    let mut cluster = start(&[], &[BACKOFF]);
+    cluster.zookeeper.write("/controller_epoch", "4");
+    cluster
+        .zookeeper
+        .write("/consumers/ancient/offsets/old/0", "1");
     let settings = r#""retention.ms":"-1","message.format.version":"0.9.0""#;
-    write_old_topic(&zookeeper, "old", settings);
+    write_old_topic(&cluster.zookeeper, "old", settings);
     let compact = r#""cleanup.policy":"compact""#;
-    write_old_topic(&zookeeper, "__consumer_offsets", compact);
+    write_old_topic(&cluster.zookeeper, "__consumer_offsets", compact);
     // The first message is larger than `max.message.bytes` and `replica.fetch.max.bytes`. Offset 2 is
     // removed by compaction.
     let large = message(0, 0, b"a", &vec![b'x'; 1_200_000]);
@@ -254,15 +236,15 @@ fn brokers_take_over_the_files_and_znodes_of_an_old_cluster() {
         ),
         old_directories(2, &[("old", 0, &not_committed)]),
     ];
-    let start = |id: i32, directories: &[TempDir; 2]| {
+    for (id, directories) in (1..).zip(&directories) {
         let paths = directories.each_ref().map(|it| it.path().to_string_lossy());
-        let setup = member(&zookeeper, Target::selected(), id)
+        let setup = cluster
+            .setup(id, BrokerKind::selected())
             .set("log.dirs", &paths.join(","))
             .set("log.cleaner.backoff.ms", "100");
-        Node::start_with(setup)
-    };
-    let (mut one, two) = (start(1, &directories[0]), start(2, &directories[1]));
-    reach_in_sync([&one, &two], 1);
+        cluster.add(vec![(id, setup)]);
+    }
+    reach_in_sync(&cluster, 1);
     let all = [first, second].concat();
     let log = |broker: usize, at: usize| stored(&directories[broker][at].path().join("old-0"));
     assert!(log(1, 0) == all, "the follower has the leader's messages");
@@ -270,12 +252,18 @@ fn brokers_take_over_the_files_and_znodes_of_an_old_cluster() {
     let target = directories[1][1].path().to_string_lossy();
     let request = Body::new().i32(1).string(&target).i32(1).string("old");
     let request = request.i32(1).i32(0);
-    two.connect().ask(ALTER_REPLICA_LOG_DIRS, 1, &request);
+    cluster[2]
+        .connect()
+        .ask(ALTER_REPLICA_LOG_DIRS, 1, &request);
     reach("the log is moved", SOON, || {
         (log(1, 1) == all).then_some(())
     });
 
-    let offset_at = |time| tool(&one, &format!("get-offsets --topic old --time {time}"));
+    let offset_at = |time| {
+        cluster
+            .run(1, &format!("get-offsets --topic old --time {time}"))
+            .succeeded()
+    };
     assert_eq!(offset_at(1500), "old:0:4\n");
     let plan = tempfile::NamedTempFile::new().expect("a file can be made");
     let before_1 = r#"{"partitions":[{"topic":"old","partition":0,"offset":1}]}"#;
@@ -284,29 +272,38 @@ fn brokers_take_over_the_files_and_znodes_of_an_old_cluster() {
         "delete-records --offset-json-file {}",
         plan.path().display()
     );
-    assert!(tool(&one, &delete).contains("low_watermark: 1"));
+    assert!(
+        cluster
+            .run(1, &delete)
+            .succeeded()
+            .contains("low_watermark: 1")
+    );
 
     // Now the follower serves what it has copied.
-    one.stop();
+    cluster[1].stop();
     for (group, offset) in [("first", 1), ("second", 2)] {
         let describe = format!("consumer-groups --describe --group {group} --output json");
-        let described = tool(&two, &format!("{describe} --timeout 60000"));
+        let described = cluster
+            .run(2, &format!("{describe} --timeout 60000"))
+            .succeeded();
         let expected = format!(r#""currentOffset":{offset}"#);
         assert!(described.contains(&expected), "{described}");
     }
     let consume = "console-consumer --topic old --from-beginning --max-messages";
     assert_eq!(
-        tool(&two, &format!("{consume} 5")),
+        cluster.run(2, &format!("{consume} 5")).succeeded(),
         "kept\ninner\ninner\ninner\nlast\n"
     );
 
-    one.start_again();
+    cluster[1].start_again();
     let compacted = "cleanup.policy=compact,min.cleanable.dirty.ratio=0,segment.ms=1";
-    tool(
-        &two,
-        &format!("configs --alter --topic old --add-config {compacted}"),
-    );
-    let mut leader = two.connect();
+    cluster
+        .run(
+            2,
+            &format!("configs --alter --topic old --add-config {compacted}"),
+        )
+        .succeeded();
+    let mut leader = cluster[2].connect();
     let has = |log: &[u8], value: &[u8]| log.windows(value.len()).any(|it| it == value);
     reach("leader and follower are compacted", SOON, || {
         let record = Record {
@@ -318,5 +315,8 @@ fn brokers_take_over_the_files_and_znodes_of_an_old_cluster() {
         let is_compacted = |log: &Vec<u8>| has(log, b"last") && !has(log, b"kept");
         logs.iter().all(is_compacted).then_some(())
     });
-    assert_eq!(tool(&two, &format!("{consume} 3")), "inner\ninner\nlast\n");
+    assert_eq!(
+        cluster.run(2, &format!("{consume} 3")).succeeded(),
+        "inner\ninner\nlast\n"
+    );
 }

@@ -3,110 +3,63 @@
 
 mod logs;
 
-use chiplog_tests::command_line::chiplog;
-use chiplog_tests::java::Run;
-use chiplog_tests::node::{Description, Node, Setup, Target};
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
+use chiplog_tests::node::Target;
 use chiplog_tests::raw::{Body, CREATE_TOPICS, DELETE_TOPICS, batch, produce_to};
-use chiplog_tests::state::{SOON, reach, reach_in_steps};
-use chiplog_tests::zookeeper::ZooKeeper;
+use chiplog_tests::state::{SOON, reach};
 
 const ELECT_LEADERS: i16 = 43;
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const REQUEST_TIMED_OUT: i16 = 7;
 const NOT_CONTROLLER: i16 = 41;
 
-/// Brokers with the ids 0, 1 and so on, of which only the first is elected.
-struct Brokers {
-    nodes: Vec<Node>,
-    zookeeper: ZooKeeper,
-}
-
-impl Brokers {
-    fn start(count: usize, settings: &[(&str, &str)]) -> Brokers {
-        let zookeeper = ZooKeeper::start();
-        let port = zookeeper.port();
-        let target = match Target::selected() {
-            Target::Chiplog => Target::Chiplog,
-            _ => Target::KafkaWithZooKeeper { port },
-        };
-        let start = |id: usize| {
-            let common = Setup::new()
-                .of(target)
-                .set("broker.id", &id.to_string())
+/// Starts brokers with the ids 0, 1 and so on, of which only the first is elected.
+fn start(count: i32, options: ClusterOptions<'_>) -> Cluster {
+    Cluster::start(ClusterOptions {
+        brokers: BrokerKind::selected().with_ids(0..count),
+        adapt: &|id, setup| {
+            setup
                 .set("chiplog.controller.enable", &(id == 0).to_string())
-                .set("zookeeper.connect", &format!("127.0.0.1:{port}"))
-                .set("zookeeper.connection.timeout.ms", "60000")
-                .set("controlled.shutdown.retry.backoff.ms", "100")
                 .set("group.initial.rebalance.delay.ms", "0")
                 .set("offsets.topic.num.partitions", "2")
-                .set("offsets.topic.replication.factor", &count.to_string());
-            let settings = settings.iter();
-            Node::start_with(settings.fold(common, |setup, (key, value)| setup.set(key, value)))
-        };
-        let nodes = (0..count).map(start).collect();
-        let brokers = Brokers { nodes, zookeeper };
-        for id in 0..count {
-            brokers.wait_until(id, "the cluster is complete", |it| it.is_settled(count));
-        }
-        brokers
-    }
+                .set("offsets.topic.replication.factor", &count.to_string())
+        },
+        ..options
+    })
+}
 
-    fn wait_until(&self, id: usize, what: &str, is_met: impl Fn(&Description) -> bool) {
-        reach_in_steps(SOON / 2000, what, SOON, || {
-            self.nodes[id].describe().filter(&is_met)
-        });
-    }
+fn create(cluster: &Cluster, topic: &str, replicas: &str) {
+    let create = format!("topics --create --topic {topic} --replica-assignment {replicas}");
+    cluster.run(0, &create).succeeded();
+}
 
-    /// Runs a tool, whose arguments are separated by spaces.
-    fn run(&self, command: &str) -> Run {
-        let command = format!("{command} --bootstrap-server {}", self.nodes[0].bootstrap());
-        chiplog(&command.split(' ').collect::<Vec<_>>())
-    }
-
-    fn create(&self, topic: &str, replicas: &str) {
-        self.run(&format!(
-            "topics --create --topic {topic} --replica-assignment {replicas}"
-        ))
-        .succeeded();
-    }
-
-    /// Writes a record to partition 0, as soon as this broker accepts it.
-    fn write(&self, id: usize, topic: &str) {
-        let mut client = self.nodes[id].connect();
-        reach("a record is acknowledged", SOON, || {
-            let (error, _) = produce_to(&mut client, topic, &batch(&[b"x"])).unwrap();
-            (error == 0).then_some(())
-        });
-    }
-
-    /// Sends a request about one topic to the controller, and returns the topic's error code.
-    fn error_of(&self, api: i16, body: &Body) -> i16 {
-        let mut answer = self.nodes[0].connect().ask(api, 0, body);
-        assert_eq!(answer.i32(), 1);
-        answer.string(); // topic
-        answer.i16()
-    }
+/// Sends a request about one topic to the controller, and returns the topic's error code.
+fn error_of(cluster: &Cluster, api: i16, body: &Body) -> i16 {
+    let mut answer = cluster[0].connect().ask(api, 0, body);
+    assert_eq!(answer.i32(), 1);
+    answer.string(); // topic
+    answer.i16()
 }
 
 #[test]
 fn a_deletion_does_not_wait_for_a_stuck_reassignment() {
-    let cluster = Brokers::start(1, &[]);
-    cluster.create("t", "0");
-    cluster.write(0, "t");
+    let cluster = start(1, ClusterOptions::default());
+    create(&cluster, "t", "0");
+    cluster.produce(0, "t", &[b"x"]);
     let plan = r#"{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[9]}]}"#;
     cluster.zookeeper.write("/admin/reassign_partitions", plan);
-    cluster.wait_until(0, "the reassignment has begun", |it| {
+    cluster.wait_until_says(0, "the reassignment has begun", |it| {
         it.first_of("t").is_some_and(|it| it.replicas == [9, 0])
     });
     let deletion = Body::new().i32(1).string("t").i32(20_000);
-    assert_eq!(cluster.error_of(DELETE_TOPICS, &deletion), 0);
-    let (error, _) = produce_to(&mut cluster.nodes[0].connect(), "t", &batch(&[b"x"])).unwrap();
+    assert_eq!(error_of(&cluster, DELETE_TOPICS, &deletion), 0);
+    let (error, _) = produce_to(&mut cluster[0].connect(), "t", &batch(&[b"x"])).unwrap();
     assert_eq!(error, UNKNOWN_TOPIC_OR_PARTITION);
-    if cluster.nodes[0].target() != Target::Chiplog {
+    if cluster[0].target() != Target::Chiplog {
         return; // Kafka keeps the name in use until broker 9 has come.
     }
     reach("the name is free", SOON, || {
-        (cluster.run("topics --create --topic t").exit == 0).then_some(())
+        (cluster.run(0, "topics --create --topic t").exit == 0).then_some(())
     });
     assert!(
         !cluster
@@ -118,26 +71,26 @@ fn a_deletion_does_not_wait_for_a_stuck_reassignment() {
 
 #[test]
 fn a_topic_whose_brokers_are_down_is_not_reported_as_created() {
-    let mut cluster = Brokers::start(2, &[]);
-    cluster.nodes[1].stop();
-    cluster.wait_until(0, "broker 1 is gone", |it| it.brokers == [0]);
+    let mut cluster = start(2, ClusterOptions::default());
+    cluster[1].stop();
+    cluster.wait_until_says(0, "broker 1 is gone", |it| it.brokers == [0]);
     let topic = Body::new().i32(1).string("t").i32(-1).i16(-1);
     let on_broker_1 = topic.i32(1).i32(0).i32(1).i32(1).i32(0).i32(300);
     assert_eq!(
-        cluster.error_of(CREATE_TOPICS, &on_broker_1),
+        error_of(&cluster, CREATE_TOPICS, &on_broker_1),
         REQUEST_TIMED_OUT
     );
-    cluster.nodes[1].start_again();
-    cluster.write(1, "t");
+    cluster[1].start_again();
+    cluster.produce(1, "t", &[b"x"]);
 }
 
 #[test]
 fn only_the_controller_reports_that_no_election_is_needed() {
-    let cluster = Brokers::start(2, &[]);
-    cluster.create("t", "0");
-    cluster.wait_until(1, "the topic is known", |it| it.first_of("t").is_some());
+    let cluster = start(2, ClusterOptions::default());
+    create(&cluster, "t", "0");
+    cluster.wait_until_says(1, "the topic is known", |it| it.first_of("t").is_some());
     let of_all = Body::new().i8(0).i32(-1).i32(20_000);
-    let mut answer = cluster.nodes[1].connect().ask(ELECT_LEADERS, 1, &of_all);
+    let mut answer = cluster[1].connect().ask(ELECT_LEADERS, 1, &of_all);
     answer.i32(); // throttle time
     assert_eq!((answer.i16(), answer.i32()), (0, 1), "one topic has errors");
     assert_eq!(answer.string().as_deref(), Some("t"));
@@ -149,18 +102,18 @@ fn only_the_controller_reports_that_no_election_is_needed() {
 
 #[test]
 fn settings_are_written_although_the_broker_believes_that_it_has_them() {
-    let cluster = Brokers::start(1, &[]);
-    cluster.create("t", "0");
+    let cluster = start(1, ClusterOptions::default());
+    create(&cluster, "t", "0");
     for (entity, path, key) in [
         ("--topic t", "/config/topics/t", "retention.ms"),
         ("--client c", "/config/clients/c", "producer_byte_rate"),
     ] {
         let alter = format!("configs --alter {entity} --add-config {key}=100000");
-        cluster.run(&alter).succeeded();
+        cluster.run(0, &alter).succeeded();
         // Another broker has changed it, and the notification is on its way.
         let other = format!(r#"{{"version":1,"config":{{"{key}":"7"}}}}"#);
         cluster.zookeeper.write(path, &other);
-        cluster.run(&alter).succeeded();
+        cluster.run(0, &alter).succeeded();
         let stored = &cluster.zookeeper.znodes()[path];
         assert!(stored.contains("100000"), "{stored}");
     }
@@ -169,18 +122,18 @@ fn settings_are_written_although_the_broker_believes_that_it_has_them() {
 #[test]
 fn groups_keep_their_offsets_when_a_tool_adds_partitions_to_their_topic() {
     const ZNODE: &str = "/brokers/topics/__consumer_offsets";
-    let mut cluster = Brokers::start(1, &[]);
-    cluster.create("t", "0");
-    cluster.write(0, "t");
+    let mut cluster = start(1, ClusterOptions::default());
+    create(&cluster, "t", "0");
+    cluster.produce(0, "t", &[b"x"]);
     for group in 0..8 {
         let reset = "consumer-groups --reset-offsets --to-latest --topic t --execute";
         cluster
-            .run(&format!("{reset} --group g{group}"))
+            .run(0, &format!("{reset} --group g{group}"))
             .succeeded();
     }
-    let assert_kept = |cluster: &Brokers| {
+    let assert_kept = |cluster: &Cluster| {
         for group in 0..8 {
-            let described = cluster.run(&format!("consumer-groups --describe --group g{group}"));
+            let described = cluster.run(0, &format!("consumer-groups --describe --group g{group}"));
             let mut rows = described
                 .output
                 .lines()
@@ -192,21 +145,24 @@ fn groups_keep_their_offsets_when_a_tool_adds_partitions_to_their_topic() {
     let stored = &cluster.zookeeper.znodes()[ZNODE];
     let grown = stored.replace(r#""1":[0]"#, r#""1":[0],"2":[0],"3":[0],"4":[0]"#);
     cluster.zookeeper.write(ZNODE, &grown);
-    cluster.wait_until(0, "the partitions are added", |it| {
+    cluster.wait_until_says(0, "the partitions are added", |it| {
         it.leader("__consumer_offsets", 4).is_some()
     });
     assert_kept(&cluster);
-    if cluster.nodes[0].target() != Target::Chiplog {
+    if cluster[0].target() != Target::Chiplog {
         return; // Kafka hides them from its next start on.
     }
-    cluster.nodes[0].wait_for_line(&["WARN", "partitions were added to an internal topic"]);
-    let refused = cluster.run("topics --alter --topic __consumer_offsets --partitions 6");
+    cluster[0].wait_for_line(&["WARN", "partitions were added to an internal topic"]);
+    let refused = cluster.run(
+        0,
+        "topics --alter --topic __consumer_offsets --partitions 6",
+    );
     assert!(
         format!("{refused:?}").contains("would lose their committed offsets"),
         "{refused:?}"
     );
-    cluster.nodes[0].stop();
-    cluster.nodes[0].start_again();
-    cluster.wait_until(0, "the partitions have leaders", |it| it.is_settled(1));
+    cluster[0].stop();
+    cluster[0].start_again();
+    cluster.wait_until_says(0, "the partitions have leaders", |it| it.is_settled(1));
     assert_kept(&cluster);
 }

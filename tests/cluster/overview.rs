@@ -7,12 +7,12 @@ use chiplog_tests::node::Node;
 use chiplog_tests::state::{SOON, reach};
 use serde_json::{Value, json};
 
-use super::replication::{produce, reach_in_sync};
-use super::{Cluster, ask};
+use super::replication::produce;
+use super::{CHIPLOG, KAFKA, ask};
 
 #[test]
 fn the_cluster_command_finds_late_followers() {
-    let mut cluster = Cluster::start();
+    let mut cluster = super::start();
     let create = [
         "--create",
         "--topic",
@@ -20,9 +20,9 @@ fn the_cluster_command_finds_late_followers() {
         "--replica-assignment",
         "1:2,2:1",
     ];
-    ask(Tool::Topics, &cluster.kafka, &create);
-    produce(&cluster.kafka, "t", "none");
-    reach_in_sync(&[&cluster.kafka, &cluster.chiplog], "t", 1, &[1, 2]);
+    ask(Tool::Topics, &cluster[KAFKA], &create);
+    produce(&cluster[KAFKA], "t", "none");
+    cluster.wait_for_isr(&[KAFKA, CHIPLOG], "t", 1, &[1, 2]);
     let state = |broker: &Node| -> Value {
         let bootstrap = broker.bootstrap();
         let words = [
@@ -35,19 +35,19 @@ fn the_cluster_command_finds_late_followers() {
         serde_json::from_str(&chiplog(&words).succeeded()).expect("it is JSON")
     };
     reach("no follower is behind", SOON, || {
-        let [of_kafka, of_chiplog] = [&cluster.kafka, &cluster.chiplog].map(state);
+        let [of_kafka, of_chiplog] = [&cluster[KAFKA], &cluster[CHIPLOG]].map(state);
         (of_kafka == of_chiplog
             && of_kafka["brokers"][0]["lag"] == 0
             && of_kafka["brokers"][1]["lag"] == 0)
             .then_some(())
     });
-    let balanced = state(&cluster.chiplog);
+    let balanced = state(&cluster[CHIPLOG]);
     assert_eq!(balanced["controller"], 1);
     assert_eq!(balanced["followers"].as_array().map(Vec::len), Some(2));
     assert_eq!(balanced["underReplicated"], json!([]));
-    cluster.chiplog.stop();
-    reach_in_sync(&[&cluster.kafka], "t", 1, &[1]);
-    let without = state(&cluster.kafka);
+    cluster[CHIPLOG].stop();
+    cluster.wait_for_isr(&[KAFKA], "t", 1, &[1]);
+    let without = state(&cluster[KAFKA]);
     assert_eq!(without["brokers"][0]["leads"], 2);
     assert_eq!(without["brokers"][1]["address"], Value::Null);
     assert_eq!(without["underReplicated"].as_array().map(Vec::len), Some(2));

@@ -4,18 +4,19 @@
 
 use std::fs;
 
+use chiplog_tests::cluster::Cluster;
 use chiplog_tests::java::{Tool, run, run_with_input};
 use chiplog_tests::node::Node;
 use chiplog_tests::raw::{batch, produce_to};
 use chiplog_tests::state::{SOON, reach};
 
-use super::{Cluster, ask, reach_same};
+use super::{CHIPLOG, CONTROLLER, KAFKA, ask, kafka_in_full_check, pair, reach_same};
 
 const MESSAGE_TOO_LARGE: i16 = 10;
 
 fn create(cluster: &Cluster, topic: &str, arguments: &[&str]) {
     let create = [&["--create", "--topic", topic], arguments].concat();
-    ask(Tool::Topics, &cluster.kafka, &create);
+    ask(Tool::Topics, &cluster[CONTROLLER], &create);
     let describe = ["--describe", "--topic", topic];
     reach_same(cluster, Tool::Topics, &describe, &["Leader: 2"]);
 }
@@ -46,7 +47,7 @@ fn consume(broker: &Node, topic: &str, group: &str, count: usize) -> String {
 
 #[test]
 fn a_topic_is_created_written_read_and_deleted() {
-    let cluster = Cluster::start();
+    let cluster = super::start();
     let alone = [
         "--replica-assignment",
         "2",
@@ -54,49 +55,52 @@ fn a_topic_is_created_written_read_and_deleted() {
         "max.message.bytes=500",
     ];
     create(&cluster, "t", &alone);
-    let large = produce_to(&mut cluster.chiplog.connect(), "t", &batch(&[&[7; 600]]));
+    let large = produce_to(&mut cluster[CHIPLOG].connect(), "t", &batch(&[&[7; 600]]));
     assert_eq!(large.unwrap().0, MESSAGE_TOO_LARGE);
-    produce(&cluster.kafka, "t", "a\nb\n");
-    produce(&cluster.chiplog, "t", "c\n");
+    produce(&cluster[KAFKA], "t", "a\nb\n");
+    produce(&cluster[CHIPLOG], "t", "c\n");
     // Neighbouring partitions of the offsets topic, one on each broker.
     for group in ["g", "h"] {
-        assert_eq!(consume(&cluster.kafka, "t", group, 2), "a\nb\n");
-        assert_eq!(consume(&cluster.chiplog, "t", group, 1), "c\n");
+        assert_eq!(consume(&cluster[KAFKA], "t", group, 2), "a\nb\n");
+        assert_eq!(consume(&cluster[CHIPLOG], "t", group, 1), "c\n");
     }
 
     ask(
         Tool::Topics,
-        &cluster.chiplog,
+        &cluster[CHIPLOG],
         &["--delete", "--topic", "t"],
     );
-    let log = cluster.chiplog.log_directory().join("t-0");
+    let log = cluster[CHIPLOG].log_directory().join("t-0");
     reach("the log is deleted", SOON, || (!log.exists()).then_some(()));
     reach("the controller forgets the topic", SOON, || {
         let znodes = cluster.zookeeper.znodes();
         (!znodes.contains_key("/admin/delete_topics/t")).then_some(())
     });
     assert_eq!(
-        ask(Tool::Topics, &cluster.chiplog, &["--list"]).trim(),
+        ask(Tool::Topics, &cluster[CHIPLOG], &["--list"]).trim(),
         "__consumer_offsets"
     );
     create(&cluster, "t", &["--replica-assignment", "2"]);
-    let first = produce_to(&mut cluster.chiplog.connect(), "t", &batch(&[&[7; 600]]));
+    let first = produce_to(&mut cluster[CHIPLOG].connect(), "t", &batch(&[&[7; 600]]));
     assert_eq!(
         first.unwrap(),
         (0, 0),
         "it has neither the records nor the settings of the former"
     );
+
+    produce(&cluster[CHIPLOG], "on-demand", "a\n");
+    assert_eq!(consume(&cluster[KAFKA], "on-demand", "i", 1), "a\n");
 }
 
 #[test]
 fn partitions_are_led_again_after_a_crash() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start(pair(kafka_in_full_check()));
     create(&cluster, "t", &["--replica-assignment", "2,2,1"]);
-    produce(&cluster.kafka, "t", "a\nb\nc\nd\n");
-    cluster.chiplog.kill();
-    cluster.chiplog.start_again();
-    produce(&cluster.chiplog, "t", "e\n");
-    let read = consume(&cluster.kafka, "t", "g", 5);
+    produce(&cluster[CONTROLLER], "t", "a\nb\nc\nd\n");
+    cluster[CHIPLOG].kill();
+    cluster[CHIPLOG].start_again();
+    produce(&cluster[CHIPLOG], "t", "e\n");
+    let read = consume(&cluster[CONTROLLER], "t", "g", 5);
     let mut read: Vec<&str> = read.lines().collect();
     read.sort_unstable();
     assert_eq!(read, ["a", "b", "c", "d", "e"]);
@@ -104,11 +108,11 @@ fn partitions_are_led_again_after_a_crash() {
 
 #[test]
 fn partitions_are_served_while_there_is_no_controller() {
-    let mut cluster = Cluster::start();
+    let mut cluster = super::start();
     create(&cluster, "t", &["--replica-assignment", "2,2"]);
-    cluster.kafka.kill();
-    produce(&cluster.chiplog, "t", "a\nb\n");
-    cluster.kafka.start_again();
+    cluster[KAFKA].kill();
+    produce(&cluster[CHIPLOG], "t", "a\nb\n");
+    cluster[KAFKA].start_again();
     // The next controller repeats what its predecessor has assigned.
     let grow = [
         "--alter",
@@ -119,25 +123,25 @@ fn partitions_are_served_while_there_is_no_controller() {
         "--replica-assignment",
         "2,2,2",
     ];
-    ask(Tool::Topics, &cluster.chiplog, &grow);
+    ask(Tool::Topics, &cluster[CHIPLOG], &grow);
     let describe = ["--describe", "--topic", "t"];
     reach_same(&cluster, Tool::Topics, &describe, &["PartitionCount: 3"]);
-    let read = consume(&cluster.chiplog, "t", "g", 2);
+    let read = consume(&cluster[CHIPLOG], "t", "g", 2);
     assert_eq!(read, "a\nb\n");
 }
 
 #[test]
 fn a_partition_is_led_again_once_its_log_can_be_opened() {
-    let mut cluster = Cluster::start();
+    let mut cluster = super::start();
     create(&cluster, "t", &["--replica-assignment", "2"]);
-    produce(&cluster.kafka, "t", "a\n");
-    cluster.chiplog.stop();
-    let log = cluster.chiplog.log_directory().join("t-0");
+    produce(&cluster[KAFKA], "t", "a\n");
+    cluster[CHIPLOG].stop();
+    let log = cluster[CHIPLOG].log_directory().join("t-0");
     let index = log.join("00000000000000000000.index");
     let aside = log.join("aside");
     fs::rename(&index, &aside).expect("the index exists");
     fs::create_dir(&index).expect("nothing has this name");
-    cluster.chiplog.start_again();
+    cluster[CHIPLOG].start_again();
     let describe = ["--describe", "--topic", "t"];
     reach_same(&cluster, Tool::Topics, &describe, &["Leader: none"]);
     fs::remove_dir(&index).expect("it is empty");
@@ -151,18 +155,11 @@ fn a_partition_is_led_again_once_its_log_can_be_opened() {
         "--partition",
         "0",
     ];
-    let bootstrap = cluster.chiplog.bootstrap();
+    let bootstrap = cluster[CHIPLOG].bootstrap();
     let elect = [&["--bootstrap-server", &*bootstrap], &elect[..]].concat();
     reach("the replica can lead", SOON, || {
         (run(Tool::LeaderElection, &elect).exit == 0).then_some(())
     });
     reach_same(&cluster, Tool::Topics, &describe, &["Leader: 2"]);
-    assert_eq!(consume(&cluster.kafka, "t", "g", 1), "a\n");
-}
-
-#[test]
-fn a_topic_is_created_on_demand() {
-    let cluster = Cluster::start();
-    produce(&cluster.chiplog, "new", "a\n");
-    assert_eq!(consume(&cluster.kafka, "new", "g", 1), "a\n");
+    assert_eq!(consume(&cluster[KAFKA], "t", "g", 1), "a\n");
 }

@@ -3,47 +3,34 @@
 //! a replica in their rack they read from the leader, also when their follower is gone.
 
 use std::sync::atomic::{AtomicI32, Ordering};
-use std::time::Duration;
 
-use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, POLL};
 use chiplog_tests::state::{SOON, reach};
-use chiplog_tests::zookeeper::ZooKeeper;
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerContext};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{ClientContext, Message, Offset, Statistics, TopicPartitionList};
 
-use super::replication::{create, reach_in_sync};
-use super::{Cluster, member};
-
-const KAFKA: i32 = 1;
-const CHIPLOG: i32 = 2;
-const POLL: Duration = Duration::from_millis(50);
+use super::replication::create;
+use super::{CHIPLOG, KAFKA, in_pair, pair};
 
 fn start() -> Cluster {
-    let zookeeper = ZooKeeper::start();
-    let port = zookeeper.port();
-    let in_rack = |setup: Setup, rack: &str| {
-        let selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
-        setup
-            .set("broker.rack", rack)
-            .set("replica.selector.class", selector)
-            .set("transaction.state.log.num.partitions", "1")
-    };
-    let kafka = Setup::new().of(Target::KafkaWithZooKeeper { port });
-    let kafka = Node::start_with(in_rack(kafka, "a"));
-    Cluster {
-        chiplog: Node::start_with(in_rack(member(&zookeeper), "b")),
-        kafka,
-        zookeeper,
-    }
+    let selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
+    Cluster::start(ClusterOptions {
+        adapt: &|id, setup| {
+            in_pair(id, setup)
+                .set("broker.rack", if id == KAFKA { "a" } else { "b" })
+                .set("replica.selector.class", selector)
+                .set("transaction.state.log.num.partitions", "1")
+        },
+        ..pair(BrokerKind::Kafka)
+    })
 }
 
 /// The settings of a client that knows both brokers.
 fn client(cluster: &Cluster) -> ClientConfig {
-    let brokers = [&cluster.kafka, &cluster.chiplog].map(Node::bootstrap);
     let mut config = ClientConfig::new();
-    config.set("bootstrap.servers", brokers.join(","));
+    config.set("bootstrap.servers", cluster.bootstrap());
     config
 }
 
@@ -117,8 +104,8 @@ fn consumers_read_from_the_replica_in_their_rack() {
     let mut cluster = start();
     let topics = [("of-kafka", "1:2", KAFKA), ("of-chiplog", "2:1", CHIPLOG)];
     for (topic, replicas, leader) in topics {
-        create(&cluster.kafka, topic, replicas);
-        reach_in_sync(&[&cluster.kafka], topic, leader, &[KAFKA, CHIPLOG]);
+        create(&cluster[KAFKA], topic, replicas);
+        cluster.wait_for_isr(&[KAFKA], topic, leader, &[KAFKA, CHIPLOG]);
     }
     let mut config = client(&cluster);
     let plain: BaseProducer = config.create().expect("valid settings");
@@ -160,11 +147,11 @@ fn consumers_read_from_the_replica_in_their_rack() {
     }
 
     let [reader, ..] = &mut readers;
-    cluster.chiplog.stop();
+    cluster[CHIPLOG].stop();
     send(&plain, "of-kafka", "without chiplog");
     reader.reach("without chiplog", KAFKA);
-    cluster.chiplog.start_again();
-    reach_in_sync(&[&cluster.kafka], "of-kafka", KAFKA, &[KAFKA, CHIPLOG]);
+    cluster[CHIPLOG].start_again();
+    cluster.wait_for_isr(&[KAFKA], "of-kafka", KAFKA, &[KAFKA, CHIPLOG]);
     send(&plain, "of-kafka", "with chiplog");
     reader.reach("with chiplog", CHIPLOG);
     let expected = ["first", "second", "without chiplog", "with chiplog"];

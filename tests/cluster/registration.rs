@@ -5,29 +5,28 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataService};
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::paths::free_port;
 use chiplog_tests::raw::{Body, METADATA};
 use chiplog_tests::state::{SOON, reach};
-use chiplog_tests::zookeeper::{ZooKeeper, wait_until_deleted};
-use rustix::process::Signal;
 
-use super::{Cluster, member};
+use super::{CHIPLOG, KAFKA, kafka_in_full_check, member, pair, registration};
 
 #[test]
 fn a_broker_that_was_killed_can_be_started_again_at_once() {
-    let mut cluster = Cluster::start();
-    let first = cluster.registration().expect("the broker is registered");
-    cluster.chiplog.kill();
-    assert_eq!(cluster.registration().as_ref(), Some(&first));
-    cluster.chiplog.start_again();
-    let next = cluster.registration().expect("the broker is registered");
+    let mut cluster = Cluster::start(pair(kafka_in_full_check()));
+    let first = registration(&cluster).expect("the broker is registered");
+    cluster[CHIPLOG].kill();
+    assert_eq!(registration(&cluster).as_ref(), Some(&first));
+    cluster[CHIPLOG].start_again();
+    let next = registration(&cluster).expect("the broker is registered");
     assert_ne!(next, first);
     let waits = "waiting for ZooKeeper to remove the registration of an earlier process";
-    assert!(cluster.chiplog.output().contains(waits));
-    cluster.chiplog.stop();
+    assert!(cluster[CHIPLOG].output().contains(waits));
+    cluster[CHIPLOG].stop();
     assert_eq!(
-        cluster.registration(),
+        registration(&cluster),
         None,
         "the registration ends with the shutdown"
     );
@@ -37,14 +36,14 @@ fn a_broker_that_was_killed_can_be_started_again_at_once() {
 fn a_starting_broker_refuses_replaced_controllers() {
     const STOP_REPLICA: i16 = 5;
     const STALE_CONTROLLER_EPOCH: i16 = 11;
-    let zookeeper = ZooKeeper::start();
+    let cluster = Cluster::start(ClusterOptions::default());
     // The controller of this epoch sends nothing.
-    zookeeper.write("/controller_epoch", "7");
-    zookeeper.write(
+    cluster.zookeeper.write("/controller_epoch", "7");
+    cluster.zookeeper.write(
         "/controller",
         r#"{"version":1,"brokerid":2,"timestamp":"0"}"#,
     );
-    let broker = Node::start_with(member(&zookeeper));
+    let broker = Node::start_with(member(&cluster));
     let errors = [6, 7].map(|epoch| {
         let delete_nothing = Body::new().i32(1).i32(epoch).i8(1).i32(0);
         broker.connect().ask(STOP_REPLICA, 0, &delete_nothing).i16()
@@ -63,12 +62,15 @@ impl Drop for Notice<'_> {
 
 #[test]
 fn the_session_lives_through_an_outage_of_zookeeper() {
-    let mut cluster = Cluster::start();
-    let before = cluster.registration();
+    let mut cluster = Cluster::start(ClusterOptions {
+        metadata: MetadataService::own_zookeeper(),
+        ..pair(kafka_in_full_check())
+    });
+    let before = registration(&cluster);
+    let mut connection = cluster[CHIPLOG].connect();
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
         let client = scope.spawn(|| {
-            let mut connection = cluster.chiplog.connect();
             let mut answers = 0;
             while !is_over.load(Ordering::Relaxed) {
                 let mut answer = connection.ask(METADATA, 1, &Body::new().i32(0));
@@ -81,44 +83,46 @@ fn the_session_lives_through_an_outage_of_zookeeper() {
         cluster.zookeeper.kill();
         let gave_up = "resuming the session with ZooKeeper";
         reach("no contact for longer than the time-out", SOON, || {
-            cluster.chiplog.output().contains(gave_up).then_some(())
+            cluster[CHIPLOG].output().contains(gave_up).then_some(())
         });
         cluster.zookeeper.start_again();
         let is_back = "connected to ZooKeeper again";
         reach("ZooKeeper is back", SOON, || {
-            cluster.chiplog.output().contains(is_back).then_some(())
+            cluster[CHIPLOG].output().contains(is_back).then_some(())
         });
         drop(end);
         assert!(client.join().expect("clients are served all the time") > 0);
     });
-    assert_eq!(cluster.registration(), before);
+    assert_eq!(registration(&cluster), before);
 }
 
 #[test]
 fn a_broker_whose_session_has_expired_registers_again() {
-    let cluster = Cluster::start();
-    let before = cluster.registration();
-    cluster.chiplog.signal(Signal::STOP);
-    wait_until_deleted(cluster.zookeeper.port(), "/brokers/ids/2");
-    cluster.chiplog.signal(Signal::CONT);
+    let cluster = Cluster::start(pair(kafka_in_full_check()));
+    let before = registration(&cluster);
+    cluster.pause(CHIPLOG, || {
+        cluster.zookeeper.wait_until_deleted("/brokers/ids/2")
+    });
     let next = reach("the broker is registered again", SOON, || {
-        cluster.registration()
+        registration(&cluster)
     });
     assert_ne!(Some(next), before);
 }
 
 #[test]
 fn a_broker_without_an_id_gets_one_from_the_cluster() {
-    let zookeeper = ZooKeeper::start();
-    let port = zookeeper.port();
+    let cluster = Cluster::start(ClusterOptions::default());
     // The first server does not exist, and the cluster is not at the root.
-    let servers = format!("127.0.0.1:{},127.0.0.1:{port}/kafka/a", free_port());
-    let start =
-        |target| Node::start_with(Setup::new().of(target).set("zookeeper.connect", &servers));
-    let _kafka = start(Target::KafkaWithZooKeeper { port });
-    let mut chiplog = start(Target::Chiplog);
+    let servers = format!(
+        "127.0.0.1:{},{}/kafka/a",
+        free_port(),
+        cluster.zookeeper.connect()
+    );
+    let start = |setup: Setup| Node::start_with(setup.set("zookeeper.connect", &servers));
+    let _kafka = start(cluster.setup(KAFKA, BrokerKind::Kafka));
+    let mut chiplog = start(Setup::new().of(Target::Chiplog));
     let is_registered = || {
-        let znodes = zookeeper.znodes();
+        let znodes = cluster.zookeeper.znodes();
         znodes.contains_key("/kafka/a/brokers/ids/1001")
     };
     assert!(is_registered());
@@ -130,11 +134,11 @@ fn a_broker_without_an_id_gets_one_from_the_cluster() {
 
 #[test]
 fn directories_of_a_standalone_node_are_refused() {
-    let zookeeper = ZooKeeper::start();
+    let cluster = Cluster::start(ClusterOptions::default());
     let mut node = Node::start_with(Setup::new().of(Target::Chiplog));
     node.stop();
     let directory = node.log_directory().display().to_string();
-    let of_the_node = member(&zookeeper).set("log.dirs", &directory);
+    let of_the_node = member(&cluster).set("log.dirs", &directory);
     let failed = Node::try_start_with(of_the_node).expect_err("it has other topics");
     let reason = format!("{directory} belongs to a standalone node");
     assert!(failed.output.contains(&reason), "{}", failed.output);

@@ -5,6 +5,7 @@
 use std::fs;
 
 use chiplog_tests::certificates::{Authority, PASSWORD};
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataService};
 use chiplog_tests::java::Tool;
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::paths::free_port;
@@ -16,7 +17,8 @@ use super::{SESSION_TIMEOUT, ask};
 
 /// A ZooKeeper server with a port for TLS, which requires a certificate of the authority.
 struct Secured {
-    zookeeper: ZooKeeper,
+    /// It has no brokers.
+    cluster: Cluster,
     port: u16,
     authority: Authority,
 }
@@ -61,8 +63,12 @@ impl Secured {
             path("ca.pem")
         );
         let options = format!("-Djava.security.auth.login.config={}", path("server.jaas"));
+        let metadata = MetadataService::ZooKeeper(ZooKeeper::start_with(&settings, &options));
         Secured {
-            zookeeper: ZooKeeper::start_with(&settings, &options),
+            cluster: Cluster::start(ClusterOptions {
+                metadata,
+                ..ClusterOptions::default()
+            }),
             port,
             authority,
         }
@@ -73,10 +79,10 @@ impl Secured {
     }
 
     /// The settings of a broker, for Kafka and chiplog.
-    fn broker(&self, target: Target, id: &str) -> Setup {
-        let setup = Setup::new()
-            .of(target)
-            .set("broker.id", id)
+    fn broker(&self, kind: BrokerKind, id: i32) -> Setup {
+        let setup = self
+            .cluster
+            .setup(id, kind)
             .set(SESSION_TIMEOUT.0, SESSION_TIMEOUT.1)
             .set(
                 "zookeeper.connect",
@@ -102,12 +108,10 @@ impl Secured {
 #[test]
 fn chiplog_joins_with_the_settings_of_a_kafka_broker() {
     let secured = Secured::start();
-    let zookeeper = &secured.zookeeper;
+    let zookeeper = &secured.cluster.zookeeper;
     let port = zookeeper.port();
-    // The first handshake of a JVM on a busy machine outlasts the session's time-out.
-    let kafka = secured.broker(Target::KafkaWithZooKeeper { port }, "1");
-    let kafka = Node::start_with(kafka.set("zookeeper.connection.timeout.ms", "60000"));
-    let mut chiplog = Node::start_with(secured.broker(Target::Chiplog, "2"));
+    let kafka = Node::start_with(secured.broker(BrokerKind::Kafka, 1));
+    let mut chiplog = Node::start_with(secured.broker(BrokerKind::Chiplog, 2));
     for (node, user) in [(&kafka, "a"), (&chiplog, "b")] {
         let entity = ["--alter", "--entity-type", "users", "--entity-name", user];
         let setting = ["--add-config", "consumer_byte_rate=1000000"];
@@ -149,7 +153,7 @@ fn chiplog_joins_with_the_settings_of_a_kafka_broker() {
     );
     for (trust_store, key_store) in [("trust.jks", "openssl.p12"), ("old.jks", "old.jks")] {
         let setup = secured
-            .broker(Target::Chiplog, "2")
+            .broker(BrokerKind::Chiplog, 2)
             .set(
                 "zookeeper.connect",
                 &format!("localhost:{}/kafka", secured.port),
@@ -170,11 +174,11 @@ fn chiplog_joins_with_the_settings_of_a_kafka_broker() {
 #[test]
 fn the_session_is_resumed_with_encryption_and_login() {
     let mut secured = Secured::start();
-    let setup = secured.broker(Target::Chiplog, "2");
+    let setup = secured.broker(BrokerKind::Chiplog, 2);
     let setup = setup.set(SESSION_TIMEOUT.0, "18000");
     let chiplog = Node::start_with(secured.with_login(setup, "broker.jaas"));
-    secured.zookeeper.kill();
-    secured.zookeeper.start_again();
+    secured.cluster.zookeeper.kill();
+    secured.cluster.zookeeper.start_again();
     reach("the broker is connected", SOON, || {
         let is_back = "connected to ZooKeeper again";
         chiplog.output().contains(is_back).then_some(())
@@ -194,7 +198,7 @@ fn mistakes_end_the_start_with_their_reason() {
         .authority
         .keytool("-importcert -alias ca -file ca.pem -keystore trust.p12");
     let trust_store = secured.path("trust.p12");
-    let plain = format!("127.0.0.1:{}", secured.zookeeper.port());
+    let plain = format!("127.0.0.1:{}", secured.cluster.zookeeper.port());
     let by_name = format!("localhost:{}", secured.port);
     let location = "zookeeper.ssl.truststore.location";
     let key_store = "zookeeper.ssl.keystore.location";
@@ -239,7 +243,11 @@ fn mistakes_end_the_start_with_their_reason() {
             "is this its port for TLS?",
         ),
     ];
-    let broker = || secured.broker(Target::Chiplog, "2");
+    let broker = || {
+        secured
+            .broker(BrokerKind::Chiplog, 2)
+            .set("zookeeper.connection.timeout.ms", "6000")
+    };
     let fails = |setup: Setup, expected: &str| {
         let failed = Node::try_start_with(setup).expect_err(expected);
         assert!(

@@ -4,11 +4,12 @@
 
 use std::time::{Duration, Instant};
 
+use chiplog_tests::cluster::Cluster;
 use chiplog_tests::java::Tool;
 
-use super::replication::{produce, reach_in_sync};
+use super::replication::produce;
 use super::tools::reassignment;
-use super::{Cluster, ask};
+use super::{CHIPLOG, KAFKA, ask};
 
 /// The size of a topic: 3,000 records of 1,000 bytes.
 const BYTES: u64 = 3_000_000;
@@ -22,12 +23,12 @@ fn set_rate(cluster: &Cluster, rate: u64) {
     );
     let of_chiplog = ["--entity-type", "brokers", "--entity-name", "2"];
     let alter = [&["--alter", "--add-config", &*rates], &of_chiplog[..]].concat();
-    ask(Tool::Configs, &cluster.chiplog, &alter);
+    ask(Tool::Configs, &cluster[CHIPLOG], &alter);
 }
 
 #[test]
 fn only_replicas_that_are_not_in_sync_keep_to_the_rate() {
-    let cluster = Cluster::start();
+    let cluster = super::start();
     let rate = 400_000;
     set_rate(&cluster, rate);
     let topics = [
@@ -39,8 +40,8 @@ fn only_replicas_that_are_not_in_sync_keep_to_the_rate() {
         let throttled = format!("{role}.replication.throttled.replicas=*");
         let create = ["--create", "--topic", topic, "--replica-assignment"];
         let create = [&create[..], &[&leader, "--config", &throttled]].concat();
-        ask(Tool::Topics, &cluster.kafka, &create);
-        produce(&cluster.kafka, topic, "none");
+        ask(Tool::Topics, &cluster[KAFKA], &create);
+        produce(&cluster[KAFKA], topic, "none");
     }
     let begin = Instant::now();
     for (topic, _, replicas, _) in topics {
@@ -48,11 +49,10 @@ fn only_replicas_that_are_not_in_sync_keep_to_the_rate() {
         let file = file.path().display().to_string();
         let execute = ["--execute", "--additional", "--reassignment-json-file"];
         let execute = [&execute[..], &[&file]].concat();
-        ask(Tool::ReassignPartitions, &cluster.chiplog, &execute);
+        ask(Tool::ReassignPartitions, &cluster[CHIPLOG], &execute);
     }
-    let both = [&cluster.kafka, &cluster.chiplog];
     for (topic, leader, ..) in topics {
-        reach_in_sync(&both, topic, leader, &[1, 2]);
+        cluster.wait_for_isr(&[KAFKA, CHIPLOG], topic, leader, &[1, 2]);
         let least = Duration::from_secs((BYTES - AHEAD) / rate);
         let taken = begin.elapsed();
         assert!(taken >= least, "{topic} took {taken:?}");
@@ -60,7 +60,7 @@ fn only_replicas_that_are_not_in_sync_keep_to_the_rate() {
     // At this rate, a replica that is held back would not be in sync again for an hour.
     set_rate(&cluster, 1000);
     for (topic, leader, ..) in topics {
-        produce(&cluster.kafka, topic, "none");
-        reach_in_sync(&both, topic, leader, &[1, 2]);
+        produce(&cluster[KAFKA], topic, "none");
+        cluster.wait_for_isr(&[KAFKA, CHIPLOG], topic, leader, &[1, 2]);
     }
 }

@@ -5,43 +5,26 @@ use std::fs;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use chiplog_tests::command_line::{chiplog, chiplog_with_input};
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
+use chiplog_tests::command_line::chiplog;
 use chiplog_tests::java::Run;
-use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::state::{SOON, reach};
-use chiplog_tests::zookeeper::ZooKeeper;
 
 /// The coordinator of the first group leads partition 0 of `__consumer_offsets`, that of the second one
 /// partition 1.
 const GROUPS: [&str; 2] = ["served-2", "orphaned"];
 
-fn broker(zookeeper: &ZooKeeper, id: i32) -> Node {
-    let address = format!("127.0.0.1:{}", zookeeper.port());
-    let setup = Setup::new()
-        .of(Target::Chiplog)
-        .set("broker.id", &id.to_string())
-        .set("zookeeper.connect", &address)
-        .set("zookeeper.connection.timeout.ms", "60000")
-        .set("zookeeper.session.timeout.ms", "20000")
-        // Without broker 2 there is no controller.
-        .set("chiplog.controller.enable", &(id == 2).to_string())
-        .set("group.initial.rebalance.delay.ms", "0");
-    Node::start_with(setup)
-}
-
-/// Runs a tool, whose arguments contain no spaces.
-fn run(broker: &Node, command: &str) -> Run {
-    run_with_input(broker, command, "")
-}
-
-fn run_with_input(broker: &Node, command: &str, input: &str) -> Run {
-    let (tool, arguments) = command.split_once(' ').unwrap_or((command, ""));
-    let command = format!(
-        "{tool} --bootstrap-server {} {arguments}",
-        broker.bootstrap()
-    );
-    let words: Vec<&str> = command.split_whitespace().collect();
-    chiplog_with_input(&words, input.as_bytes())
+/// Starts these brokers. Without the first there is no controller.
+fn start(ids: &[i32]) -> Cluster {
+    Cluster::start(ClusterOptions {
+        brokers: BrokerKind::Chiplog.with_ids(ids.iter().copied()),
+        settings: &[
+            ("zookeeper.session.timeout.ms", "20000"),
+            ("group.initial.rebalance.delay.ms", "0"),
+        ],
+        adapt: &|id, setup| setup.set("chiplog.controller.enable", &(id == ids[0]).to_string()),
+        ..ClusterOptions::default()
+    })
 }
 
 #[track_caller]
@@ -50,31 +33,30 @@ fn assert_partial(run: &Run, has: &str, lacks: &str) {
     assert!(is_partial, "has {has:?} and lacks {lacks:?}: {run:?}");
 }
 
-/// Creates "t" and the internal topics with partition 0 on broker 1 and partition 1 on this one, and lets both
+/// Creates "t" and the internal topics with partition 0 on broker 1 and partition 1 on broker 3, and lets both
 /// groups read "t".
-fn fill(broker: &Node, other: i32) {
+fn fill(cluster: &Cluster) {
     for topic in ["t", "__consumer_offsets", "__transaction_state"] {
-        let create = format!("topics --create --topic {topic} --replica-assignment 1,{other}");
-        run(broker, &create).succeeded();
+        let create = format!("topics --create --topic {topic} --replica-assignment 1,3");
+        cluster.run(1, &create).succeeded();
     }
     let keyed = "console-producer --topic t --property parse.key=true --property key.separator=:";
     let lines: String = (0..8).map(|key| format!("{key}:value\n")).collect();
-    run_with_input(broker, keyed, &lines).succeeded();
+    cluster.run_with_input(1, keyed, &lines).succeeded();
     for group in GROUPS {
         let read = "console-consumer --topic t --from-beginning --max-messages 8";
-        run(broker, &format!("{read} --group {group}")).succeeded();
+        cluster
+            .run(1, &format!("{read} --group {group}"))
+            .succeeded();
     }
 }
 
 #[test]
 fn tools_report_what_they_have_and_name_what_they_lack() {
-    let zookeeper = ZooKeeper::start();
-    let mut controller = broker(&zookeeper, 2);
-    let (one, mut three) = (broker(&zookeeper, 1), broker(&zookeeper, 3));
-    reach("three brokers are known", SOON, || {
-        one.describe().filter(|it| it.brokers.len() == 3)
-    });
-    fill(&one, 3);
+    let mut cluster = start(&[2, 1, 3]);
+    fill(&cluster);
+    // They are stopped while tools use the cluster.
+    let (mut controller, mut three) = (cluster.remove(2), cluster.remove(3));
     let file = |text: &str| {
         let file = tempfile::NamedTempFile::new().expect("a file can be made");
         fs::write(file.path(), text).expect("it is writable");
@@ -84,21 +66,18 @@ fn tools_report_what_they_have_and_name_what_they_lack() {
     let hurried = |command: &str| {
         let (tool, arguments) = command.split_once(' ').unwrap_or((command, ""));
         let config = config.path().display();
-        run(
-            &one,
-            &format!("{tool} --command-config {config} {arguments}"),
-        )
+        cluster.run(1, &format!("{tool} --command-config {config} {arguments}"))
     };
 
     three.stop();
     reach("partition 1 has no leader", SOON, || {
-        let described = one.describe()?;
+        let described = cluster[1].describe()?;
         (described.brokers.len() == 2 && described.leader("t", 1).is_none()).then_some(())
     });
     let begin = Instant::now();
-    assert_partial(&run(&one, "get-offsets --topic t"), "t:0:", "t-1");
+    assert_partial(&cluster.run(1, "get-offsets --topic t"), "t:0:", "t-1");
     assert!(begin.elapsed() < Duration::from_secs(40));
-    let groups = |action: &str| run(&one, &format!("consumer-groups --timeout 500 {action}"));
+    let groups = |action: &str| cluster.run(1, &format!("consumer-groups --timeout 500 {action}"));
     let [served, orphaned] = GROUPS;
     let no_coordinator = "partitions 1 of __consumer_offsets";
     assert_partial(&groups("--list"), served, no_coordinator);
@@ -115,7 +94,7 @@ fn tools_report_what_they_have_and_name_what_they_lack() {
     let hanging = hurried("transactions find-hanging --topic t");
     assert_partial(&hanging, "StartOffset", "t-1");
     let read = "console-consumer --topic t --from-beginning --timeout-ms 2000";
-    assert_partial(&run(&one, read), "value", "t-1");
+    assert_partial(&cluster.run(1, read), "value", "t-1");
     let before_1 = |at| format!(r#"{{"topic":"t","partition":{at},"offset":1}}"#);
     let plan = file(&format!(
         r#"{{"partitions":[{},{}]}}"#,
@@ -133,7 +112,7 @@ fn tools_report_what_they_have_and_name_what_they_lack() {
     // The cluster lists a killed broker until its session ends, and without a controller for ever.
     three.start_again();
     reach("partition 1 has a leader", SOON, || {
-        one.describe()?.leader("t", 1)
+        cluster[1].describe()?.leader("t", 1)
     });
     controller.stop();
     three.kill();
@@ -142,7 +121,7 @@ fn tools_report_what_they_have_and_name_what_they_lack() {
     assert_partial(&configs, "Default configs", "broker 3");
     assert_partial(&groups("--list"), served, "broker 3");
     assert_partial(&hurried("cluster"), "Controller", "broker 3");
-    assert_partial(&run(&one, read), "value", "t-1");
+    assert_partial(&cluster.run(1, read), "value", "t-1");
     let described = hurried("topics --describe --topic t");
     assert_partial(&described, "Partition: 1", "controller");
     assert_eq!(hurried("topics --create --topic more").exit, 1);
@@ -155,22 +134,20 @@ fn tools_report_what_they_have_and_name_what_they_lack() {
 
 #[test]
 fn a_consumer_commits_to_the_next_coordinator() {
-    let zookeeper = ZooKeeper::start();
-    let (controller, mut one) = (broker(&zookeeper, 2), broker(&zookeeper, 1));
-    reach("both brokers are known", SOON, || {
-        controller.describe().filter(|it| it.brokers.len() == 2)
-    });
+    let mut cluster = start(&[2, 1]);
+    // It is stopped while tools use the cluster.
+    let mut one = cluster.remove(1);
     for (topic, replicas) in [("t", "2"), ("__consumer_offsets", "1:2")] {
         let create = format!("topics --create --topic {topic} --replica-assignment {replicas}");
-        run(&controller, &create).succeeded();
+        cluster.run(2, &create).succeeded();
     }
-    let produce =
-        |line| run_with_input(&controller, "console-producer --topic t", line).succeeded();
+    let produce = |line| {
+        cluster
+            .run_with_input(2, "console-producer --topic t", line)
+            .succeeded()
+    };
     let is_at = |offset: i64| {
-        let described = run(
-            &controller,
-            "consumer-groups --describe --group g --output json",
-        );
+        let described = cluster.run(2, "consumer-groups --describe --group g --output json");
         let expected = format!(r#""currentOffset":{offset}"#);
         described.output.contains(&expected).then_some(())
     };
@@ -178,7 +155,7 @@ fn a_consumer_commits_to_the_next_coordinator() {
     let read = "console-consumer --topic t --group g --from-beginning --max-messages 2 \
                 --timeout-ms 60000 --consumer-property auto.commit.interval.ms=100";
     thread::scope(|scope| {
-        let consumer = scope.spawn(|| run(&controller, read));
+        let consumer = scope.spawn(|| cluster.run(2, read));
         produce("before\n");
         reach("the first line is committed", SOON, || is_at(1));
         one.stop();

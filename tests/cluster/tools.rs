@@ -2,18 +2,17 @@
 //! the same status, as with a Kafka broker.
 
 use std::io::Write;
-use std::thread;
 use std::time::Instant;
 
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
 use chiplog_tests::java::{Run, Tool, run, run_until};
-use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::node::{Node, Setup};
 use chiplog_tests::paths::free_port;
 use chiplog_tests::state::SOON;
-use chiplog_tests::zookeeper::ZooKeeper;
 use tempfile::NamedTempFile;
 
-use super::replication::{produce, reach_in_sync};
-use super::{Cluster, ask, member};
+use super::replication::produce;
+use super::{CHIPLOG, KAFKA, ask, member, pair};
 
 /// Commands in their order. `$` is the name of a topic, group or user that each broker has for itself, `#` the id
 /// of that broker. `{[2],[1,2]}` is a file that assigns these replicas to the partitions of `$`, `{}` one that
@@ -224,8 +223,8 @@ pub fn reassignment(topic: &str, replicas: &str) -> NamedTempFile {
 /// listeners ask any broker.
 const ONLY: &str = "ONLY";
 
-/// A broker with a listener of its own, at the returned address.
-fn start_with_own_listener(setup: Setup, id: usize) -> (Node, String) {
+/// Gives a broker a listener of its own, at the returned address.
+fn with_own_listener(setup: Setup, id: i32) -> (Setup, String) {
     let port = free_port();
     let listeners = format!("PLAINTEXT://127.0.0.1:{{port}},{ONLY}{id}://127.0.0.1:{port}");
     let setup = setup
@@ -235,7 +234,7 @@ fn start_with_own_listener(setup: Setup, id: usize) -> (Node, String) {
             "listener.security.protocol.map",
             &format!("PLAINTEXT:PLAINTEXT,{ONLY}{id}:PLAINTEXT"),
         );
-    (Node::start_with(setup), format!("127.0.0.1:{port}"))
+    (setup, format!("127.0.0.1:{port}"))
 }
 
 /// Whether any broker can answer. Then each is asked alone.
@@ -253,16 +252,16 @@ const DETAILS: [&str; 2] = [
 
 #[test]
 fn tools_print_the_same_with_chiplog_as_with_kafka() {
-    let zookeeper = ZooKeeper::start();
-    let port = zookeeper.port();
-    let kafka = Setup::new().of(Target::KafkaWithZooKeeper { port });
+    let mut cluster = Cluster::start(ClusterOptions {
+        brokers: Vec::new(),
+        ..pair(BrokerKind::Kafka)
+    });
+    let (kafka, kafka_only) = with_own_listener(cluster.setup(KAFKA, BrokerKind::Kafka), KAFKA);
+    let (chiplog, chiplog_only) = with_own_listener(member(&cluster), CHIPLOG);
     // chiplog registers first, since it refuses to start without a listener that all others have. It answers once
     // Kafka is the controller.
-    let ((kafka, kafka_only), (chiplog, chiplog_only)) = thread::scope(|scope| {
-        let kafka = scope.spawn(|| start_with_own_listener(kafka, 1));
-        let chiplog = start_with_own_listener(member(&zookeeper), 2);
-        (kafka.join().expect("Kafka starts"), chiplog)
-    });
+    cluster.add(vec![(CHIPLOG, chiplog), (KAFKA, kafka)]);
+    let (kafka, chiplog) = (&cluster[KAFKA], &cluster[CHIPLOG]);
     let create = [
         "--create",
         "--topic",
@@ -270,15 +269,16 @@ fn tools_print_the_same_with_chiplog_as_with_kafka() {
         "--replica-assignment",
         "1:2,2:1",
     ];
-    ask(Tool::Topics, &kafka, &create);
-    produce(&kafka, "t", "none");
+    ask(Tool::Topics, kafka, &create);
+    produce(kafka, "t", "none");
+    verify_replicas(&cluster);
     let commands = COMMANDS.iter();
     let commands = commands.flat_map(|(tool, all)| all.iter().map(|command| (*tool, *command)));
     let mut differences = Vec::new();
     for (number, (tool, command)) in commands.enumerate() {
         let addresses = match is_for_any_broker(tool, command) {
             true => [kafka_only.clone(), chiplog_only.clone()],
-            false => [&kafka, &chiplog].map(Node::bootstrap),
+            false => [kafka, chiplog].map(Node::bootstrap),
         };
         let is_query = ["--describe", "--list", "--verify"];
         let is_query = is_query.iter().any(|it| command.contains(it));
@@ -301,7 +301,7 @@ fn tools_print_the_same_with_chiplog_as_with_kafka() {
         if number == 0 {
             for _ in 0..2 {
                 for topic in NAMES {
-                    produce(&kafka, topic, "none");
+                    produce(kafka, topic, "none");
                 }
             }
         }
@@ -309,23 +309,10 @@ fn tools_print_the_same_with_chiplog_as_with_kafka() {
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
-#[test]
-fn replicas_are_verified() {
-    let cluster = Cluster::start();
-    ask(
-        Tool::Topics,
-        &cluster.kafka,
-        &[
-            "--create",
-            "--topic",
-            "t",
-            "--replica-assignment",
-            "1:2,2:1",
-        ],
-    );
-    produce(&cluster.kafka, "t", "none");
-    reach_in_sync(&[&cluster.kafka, &cluster.chiplog], "t", 1, &[1, 2]);
-    let servers = cluster.chiplog.bootstrap();
+/// `kafka-replica-verification` never ends, so it is not among the commands.
+fn verify_replicas(cluster: &Cluster) {
+    cluster.wait_for_isr(&[KAFKA, CHIPLOG], "t", 1, &[1, 2]);
+    let servers = cluster[CHIPLOG].bootstrap();
     let words = [
         "--broker-list",
         &servers,

@@ -4,146 +4,160 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-use chiplog_tests::command_line::{chiplog, chiplog_with_input};
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataService};
+use chiplog_tests::command_line::chiplog;
 use chiplog_tests::java::Run;
-use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::node::Node;
 use chiplog_tests::raw::{Body, INIT_PRODUCER_ID};
-use chiplog_tests::state::{SOON, reach, reach_in_steps};
-use chiplog_tests::zookeeper::{Backup, ZooKeeper, wait_until_deleted};
+use chiplog_tests::state::{SOON, reach_in_steps};
+use chiplog_tests::zookeeper::Backup;
 use rustix::process::Signal;
 
+/// A topic whose settings are lost would lose its records at once.
+const SETTINGS: &[(&str, &str)] = &[
+    super::SESSION_TIMEOUT,
+    ("min.insync.replicas", "2"),
+    ("offsets.topic.num.partitions", "2"),
+    ("group.initial.rebalance.delay.ms", "0"),
+    ("log.retention.ms", "1"),
+    ("log.initial.task.delay.ms", "0"),
+    ("log.retention.check.interval.ms", "50"),
+];
+
 /// Brokers 0 to 2, with the lines that were written to each topic.
-struct Three {
-    brokers: Vec<Node>,
-    zookeeper: ZooKeeper,
+struct FilledCluster {
+    cluster: Cluster,
     written: BTreeMap<&'static str, String>,
 }
 
 #[test]
 fn an_empty_zookeeper_and_another_clusters_are_not_used() {
-    let mut cluster = Three::start();
-    cluster.commit_offset();
-    cluster.brokers[2].stop();
-    let own = cluster.zookeeper.restore(&Backup::empty());
-    let refused = cluster.brokers[2].try_start_again().unwrap_err().output;
-    assert_eq!(cluster.znodes(), BTreeMap::new(), "{refused}");
+    let mut filled = FilledCluster::start();
+    filled.commit_offset();
+    filled.cluster[2].stop();
+    let own = filled.cluster.zookeeper.restore(&Backup::empty());
+    let refused = filled.cluster[2].try_start_again().unwrap_err().output;
+    assert_eq!(filled.znodes(), BTreeMap::new(), "{refused}");
     assert!(
         refused.contains("a ZooKeeper without a cluster"),
         "{refused}"
     );
-    cluster.reach_lines(0..2, "ZooKeeper has no cluster id");
-    assert_eq!(cluster.znodes(), BTreeMap::new());
-    cluster.write("t", "while it is empty");
+    filled.reach_lines(0..2, "ZooKeeper has no cluster id");
+    assert_eq!(filled.znodes(), BTreeMap::new());
+    filled.write("t", "while it is empty");
 
-    let mut other = Node::start_with(setup(&cluster.zookeeper, 7));
+    let mut other = Node::start_with(filled.cluster.setup(7, BrokerKind::Chiplog));
     other.create_topic_with("t", 1, &[("retention.ms", "1")]);
-    cluster.reach_lines(0..2, "but this broker belongs to cluster");
+    filled.reach_lines(0..2, "but this broker belongs to cluster");
     assert_eq!(other.describe().expect("it runs").brokers, [7]);
-    cluster.write("t", "while it is another cluster's");
+    filled.write("t", "while it is another cluster's");
     other.kill();
 
-    cluster.zookeeper.restore(&own);
-    cluster.reach_lines(0..2, "the right ZooKeeper is back");
-    cluster.brokers[2].start_again();
-    cluster.create("later", "2:1:0");
+    filled.cluster.zookeeper.restore(&own);
+    filled.reach_lines(0..2, "the right ZooKeeper is back");
+    filled.cluster[2].start_again();
+    filled.create("later", "2:1:0");
 
-    let id = cluster.znodes().remove("/cluster/id").expect("it is back");
-    cluster
+    let id = filled.znodes().remove("/cluster/id").expect("it is back");
+    filled
+        .cluster
         .zookeeper
         .write("/cluster/id", r#"{"version":"1","id":"edited"}"#);
-    cluster.reach_lines(0..3, "ZooKeeper has cluster edited");
-    cluster.zookeeper.write("/cluster/id", &id);
-    cluster.reach_lines(2..3, "the right ZooKeeper is back");
-    cluster.create("last", "2:1:0");
-    cluster.assert_complete();
-    cluster.assert_offset();
+    filled.reach_lines(0..3, "ZooKeeper has cluster edited");
+    filled.cluster.zookeeper.write("/cluster/id", &id);
+    filled.reach_lines(2..3, "the right ZooKeeper is back");
+    filled.create("last", "2:1:0");
+    filled.assert_complete();
+    filled.assert_offset();
 }
 
 #[test]
 fn a_restored_zookeeper_is_not_used_until_it_is_recovered() {
-    let mut cluster = Three::start();
-    let backup = cluster.zookeeper.back_up();
-    cluster.create("newer", "1:2");
-    cluster.commit_offset();
+    let mut filled = FilledCluster::start();
+    let backup = filled.cluster.zookeeper.back_up();
+    filled.create("newer", "1:2");
+    filled.commit_offset();
     // From here on only brokers 1 and 2 have all records, and the backup has broker 0 as their leader.
-    cluster.brokers[0].stop();
-    cluster.write("t", "without the former leader");
-    let producer_ids = [1, 2].map(|id| producer_id(&cluster.brokers[id]));
+    filled.cluster[0].stop();
+    filled.write("t", "without the former leader");
+    let producer_ids = [1, 2].map(|id| producer_id(&filled.cluster[id]));
 
-    let own = cluster.zookeeper.restore(&backup);
-    let before = cluster.znodes();
-    let refused = cluster.brokers[0].try_start_again();
+    let own = filled.cluster.zookeeper.restore(&backup);
+    let before = filled.znodes();
+    let refused = filled.cluster[0].try_start_again();
     let refused = refused.expect_err("it would cut the others' logs").output;
     assert!(refused.contains("went back in time"), "{refused}");
-    cluster.reach_lines(1..3, "went back in time");
-    cluster.write("t", "while it is older");
-    cluster.write("newer", "while it is older");
-    assert_eq!(cluster.znodes(), before);
-    cluster.zookeeper.restore(&own);
-    cluster.reach_lines(1..3, "the right ZooKeeper is back");
-    cluster.create("newest", "2:1");
+    filled.reach_lines(1..3, "went back in time");
+    filled.write("t", "while it is older");
+    filled.write("newer", "while it is older");
+    assert_eq!(filled.znodes(), before);
+    filled.cluster.zookeeper.restore(&own);
+    filled.reach_lines(1..3, "the right ZooKeeper is back");
+    filled.create("newest", "2:1");
 
-    cluster.zookeeper.restore(&backup);
-    let beside_a_broker = cluster.recover(1);
+    filled.cluster.zookeeper.restore(&backup);
+    let beside_a_broker = filled.recover(1);
     assert!(beside_a_broker.errors.contains("in use by the process"));
-    cluster.stop_all();
-    cluster.recover_all();
-    cluster.assert_complete();
-    cluster.assert_offset();
-    for broker in &cluster.brokers {
+    filled.cluster.stop_all_by(Signal::TERM);
+    filled.recover_all();
+    filled.assert_complete();
+    filled.assert_offset();
+    for broker in filled.cluster.brokers() {
         assert!(Some(&producer_id(broker)) > producer_ids.iter().max());
     }
 }
 
 #[test]
 fn a_lost_zookeeper_is_recovered_from_the_logs() {
-    let mut cluster = Three::start();
-    cluster.commit_offset();
-    cluster.brokers[0].stop();
-    cluster.write("t", "without the preferred leader");
-    let ids = cluster.topic_ids();
-    cluster.brokers[1..].iter_mut().for_each(Node::kill);
-    cluster.zookeeper.restore(&Backup::empty());
-    let last = cluster.recover_all();
+    let mut filled = FilledCluster::start();
+    filled.commit_offset();
+    filled.cluster[0].stop();
+    filled.write("t", "without the preferred leader");
+    let ids = filled.topic_ids();
+    filled.cluster.brokers_mut().skip(1).for_each(Node::kill);
+    filled.cluster.zookeeper.restore(&Backup::empty());
+    let last = filled.recover_all();
     assert!(last.contains("t was not in ZooKeeper"), "{last}");
-    cluster.assert_complete();
-    cluster.assert_offset();
-    assert_eq!(cluster.topic_ids(), ids);
+    filled.assert_complete();
+    filled.assert_offset();
+    assert_eq!(filled.topic_ids(), ids);
 }
 
 /// The recipe that is known for Kafka. The first replica of the new topic has a shorter log than the others.
 #[test]
 fn new_topics_continue_logs_without_ids() {
-    let mut cluster = Three::start();
-    cluster.brokers[0].stop();
-    cluster.write("t", "without the preferred leader");
-    cluster.stop_all();
-    cluster.zookeeper.restore(&Backup::empty());
-    for broker in &mut cluster.brokers {
+    let mut filled = FilledCluster::start();
+    filled.cluster[0].stop();
+    filled.write("t", "without the preferred leader");
+    filled.cluster.stop_all_by(Signal::TERM);
+    filled.cluster.zookeeper.restore(&Backup::empty());
+    for broker in filled.cluster.brokers_mut() {
         for file in ["meta.properties", "t-0/partition.metadata"] {
             fs::remove_file(broker.log_directory().join(file)).expect("the broker has stopped");
         }
         broker.start_again();
     }
     // The logs wait for their topic, whatever the default retention is.
-    cluster.brokers[1].stop();
-    cluster.brokers[1].start_again();
-    cluster.create("t", "0:1:2");
-    cluster.assert_complete();
+    filled.cluster[1].stop();
+    filled.cluster[1].start_again();
+    filled.create("t", "0:1:2");
+    filled.assert_complete();
 }
 
-impl Three {
-    fn start() -> Three {
-        let zookeeper = ZooKeeper::start();
-        let brokers = (0..3).map(|id| Node::start_with(setup(&zookeeper, id)));
-        let mut cluster = Three {
-            brokers: brokers.collect(),
-            zookeeper,
+impl FilledCluster {
+    fn start() -> FilledCluster {
+        let options = ClusterOptions {
+            brokers: BrokerKind::Chiplog.with_ids(0..3),
+            settings: SETTINGS,
+            metadata: MetadataService::own_zookeeper(),
+            ..ClusterOptions::default()
+        };
+        let mut filled = FilledCluster {
+            cluster: Cluster::start(options),
             written: BTreeMap::new(),
         };
-        cluster.reach_in_sync();
-        cluster.create("t", "0:1:2");
-        cluster
+        filled.create("t", "0:1:2");
+        filled
     }
 
     /// Creates a topic of one partition that keeps its records, and writes the first one.
@@ -155,16 +169,10 @@ impl Three {
     }
 
     fn write(&mut self, topic: &'static str, line: &str) {
-        let bootstrap = self.brokers[1].bootstrap();
-        let arguments = ["--bootstrap-server", &bootstrap, "--topic", topic];
-        let plain = ["--producer-property", "enable.idempotence=false"];
-        let producer = [
-            &["console-producer", "--request-required-acks=-1"],
-            &arguments[..],
-            &plain,
-        ]
-        .concat();
-        chiplog_with_input(&producer, line.as_bytes()).succeeded();
+        let producer = format!(
+            "console-producer --request-required-acks=-1 --topic {topic} --producer-property enable.idempotence=false"
+        );
+        self.cluster.run_with_input(1, &producer, line).succeeded();
         *self.written.entry(topic).or_default() += &format!("{line}\n");
     }
 
@@ -197,7 +205,7 @@ impl Three {
             let consumer = ["console-consumer", "--topic", topic, &count];
             assert_eq!(self.run(&[&consumer[..], &from].concat()), *written);
         }
-        for broker in &self.brokers {
+        for broker in self.cluster.brokers() {
             let entries = fs::read_dir(broker.log_directory()).expect("it exists");
             let names = entries.map(|entry| entry.expect("it is readable").file_name());
             let strays: Vec<_> = names
@@ -208,39 +216,18 @@ impl Three {
     }
 
     fn reach_in_sync(&self) {
-        reach_in_steps(SOON / 1000, "all replicas are in sync", SOON, || {
-            let is_in_sync = |broker: &Node| {
-                broker.describe().is_some_and(|cluster| {
-                    let mut partitions = cluster.partitions.iter();
-                    cluster.brokers.len() == 3
-                        && partitions
-                            .all(|it| it.leader >= 0 && it.in_sync.len() == it.replicas.len())
-                })
-            };
-            self.brokers.iter().all(is_in_sync).then_some(())
-        });
-    }
-
-    fn reach_lines(&self, brokers: std::ops::Range<usize>, line: &str) {
-        for broker in &self.brokers[brokers] {
-            reach_in_steps(SOON / 1000, line, SOON, || {
-                broker.output().contains(line).then_some(())
+        self.cluster
+            .wait_until_all_say("all replicas are in sync", |described| {
+                let mut partitions = described.partitions.iter();
+                described.brokers.len() == 3
+                    && partitions.all(|it| it.leader >= 0 && it.in_sync.len() == it.replicas.len())
             });
-        }
     }
 
-    fn stop_all(&mut self) {
-        let running = self
-            .brokers
-            .iter_mut()
-            .filter_map(|it| it.is_running().then_some(it));
-        let running: Vec<_> = running.collect();
-        running
-            .iter()
-            .for_each(|broker| broker.signal(Signal::TERM));
-        for broker in running {
-            reach("the broker ends", SOON, || {
-                (!broker.is_running()).then_some(())
+    fn reach_lines(&self, brokers: std::ops::Range<i32>, line: &str) {
+        for id in brokers {
+            reach_in_steps(SOON / 1000, line, SOON, || {
+                self.cluster[id].output().contains(line).then_some(())
             });
         }
     }
@@ -248,19 +235,21 @@ impl Three {
     /// Recovers ZooKeeper and starts all brokers. Returns the output for the last one.
     fn recover_all(&mut self) -> String {
         for id in 0..3 {
-            wait_until_deleted(self.zookeeper.port(), &format!("/brokers/ids/{id}"));
+            self.cluster
+                .zookeeper
+                .wait_until_deleted(&format!("/brokers/ids/{id}"));
         }
         assert!(self.recover(0).succeeded().contains("command for: 1, 2"));
-        let early = self.brokers[0].try_start_again().unwrap_err().output;
+        let early = self.cluster[0].try_start_again().unwrap_err().output;
         assert!(early.contains("ZooKeeper is being recovered"), "{early}");
         let outputs = [2, 2, 1].map(|id| self.recover(id).succeeded());
         assert!(outputs[2].contains("ZooKeeper is recovered"), "{outputs:?}");
-        self.brokers.iter_mut().for_each(Node::start_again);
+        self.cluster.brokers_mut().for_each(Node::start_again);
         outputs[2].clone()
     }
 
-    fn recover(&self, broker: usize) -> Run {
-        let options = self.brokers[broker].options();
+    fn recover(&self, broker: i32) -> Run {
+        let options = self.cluster[broker].options();
         let mut arguments = vec!["recover-zookeeper", "--brokers", "0, 1,2"];
         arguments.extend(options.iter().map(String::as_str));
         chiplog(&arguments)
@@ -268,7 +257,7 @@ impl Three {
 
     /// The persistent znodes of the cluster.
     fn znodes(&self) -> BTreeMap<String, String> {
-        let mut znodes = self.zookeeper.znodes();
+        let mut znodes = self.cluster.zookeeper.znodes();
         znodes.retain(|path, _| {
             !path.starts_with("/zookeeper")
                 && !path.starts_with("/brokers/ids/")
@@ -285,29 +274,8 @@ impl Three {
     }
 
     fn run(&self, arguments: &[&str]) -> String {
-        let bootstrap = self.brokers[1].bootstrap();
-        chiplog(&[arguments, &["--bootstrap-server", &bootstrap]].concat()).succeeded()
+        self.cluster.run(1, &arguments.join(" ")).succeeded()
     }
-}
-
-/// A topic whose settings are lost would lose its records at once.
-fn setup(zookeeper: &ZooKeeper, id: i32) -> Setup {
-    Setup::new()
-        .of(Target::Chiplog)
-        .set("broker.id", &id.to_string())
-        .set(
-            "zookeeper.connect",
-            &format!("127.0.0.1:{}", zookeeper.port()),
-        )
-        .set("zookeeper.connection.timeout.ms", "60000")
-        .set(super::SESSION_TIMEOUT.0, super::SESSION_TIMEOUT.1)
-        .set("controlled.shutdown.retry.backoff.ms", "100")
-        .set("min.insync.replicas", "2")
-        .set("offsets.topic.num.partitions", "2")
-        .set("group.initial.rebalance.delay.ms", "0")
-        .set("log.retention.ms", "1")
-        .set("log.initial.task.delay.ms", "0")
-        .set("log.retention.check.interval.ms", "50")
 }
 
 fn producer_id(broker: &Node) -> i64 {

@@ -9,6 +9,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataService};
 use chiplog_tests::java::run_client;
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::own_network;
@@ -21,19 +22,19 @@ use proxy::{Fault, Proxy};
 
 const POLL: Duration = Duration::from_millis(20);
 
+/// A cluster without brokers, whose ZooKeeper has no other sessions.
+fn start() -> Cluster {
+    Cluster::start(ClusterOptions {
+        metadata: MetadataService::own_zookeeper(),
+        ..ClusterOptions::default()
+    })
+}
+
 /// Broker 1, which is alone and so the controller.
-fn broker(zookeeper: &ZooKeeper, connect: &str) -> Setup {
-    let target = match Target::selected() {
-        Target::Chiplog => Target::Chiplog,
-        _ => Target::KafkaWithZooKeeper {
-            port: zookeeper.port(),
-        },
-    };
-    Setup::new()
-        .of(target)
-        .set("broker.id", "1")
+fn broker(cluster: &Cluster, connect: &str) -> Setup {
+    cluster
+        .setup(1, BrokerKind::selected())
         .set("zookeeper.connect", connect)
-        .set("zookeeper.connection.timeout.ms", "40000")
 }
 
 /// Creates a topic, and waits until the controller has given it a leader.
@@ -74,18 +75,18 @@ fn a_controller_with_many_topics_decides_again_at_once() {
         Ok(topics) => (topics, Duration::from_secs(2)),
         Err(_) => ("1600".to_owned(), Duration::from_secs(15)),
     };
-    let mut zookeeper = ZooKeeper::start();
+    let mut cluster = start();
     run_client(
         "Znodes",
-        &["topics", &zookeeper.port().to_string(), &topics],
+        &["topics", &cluster.zookeeper.port().to_string(), &topics],
     )
     .succeeded();
-    let proxy = Proxy::to(zookeeper.port());
-    let broker = Node::start_with(broker(&zookeeper, &proxy.listen().to_string()));
+    let proxy = Proxy::to(cluster.zookeeper.port());
+    let broker = Node::start_with(broker(&cluster, &proxy.listen().to_string()));
     for topic in ["during", "after", "restarted"] {
         decide(&broker, topic);
     }
-    let before = session(&zookeeper);
+    let before = session(&cluster.zookeeper);
     let grow = |zookeeper: &ZooKeeper, topic: &str| {
         let port = zookeeper.port().to_string();
         run_client("Znodes", &["grow", &port, topic]).succeeded();
@@ -104,31 +105,31 @@ fn a_controller_with_many_topics_decides_again_at_once() {
         assert!(took < limit, "{outage}: {took:?}");
     };
     proxy.set(Fault::Closes);
-    grow(&zookeeper, "during");
+    grow(&cluster.zookeeper, "during");
     proxy.set(Fault::None);
     decides_again("lost-connection", "during");
     // Only a watch that was set again reports this.
-    grow(&zookeeper, "after");
+    grow(&cluster.zookeeper, "after");
     reach_in_steps(POLL, "the watch is set again", SOON, || {
         try_end_offset(&mut broker.connect(), "after", 1).ok()
     });
     proxy.set(Fault::Closes);
-    grow(&zookeeper, "restarted");
-    zookeeper.kill();
+    grow(&cluster.zookeeper, "restarted");
+    cluster.zookeeper.kill();
     proxy.set(Fault::None);
-    zookeeper.start_again();
-    sessions(&zookeeper);
+    cluster.zookeeper.start_again();
+    sessions(&cluster.zookeeper);
     decides_again("restart", "restarted");
-    assert_eq!(session(&zookeeper), before);
+    assert_eq!(session(&cluster.zookeeper), before);
 }
 
 #[test]
 fn an_outage_of_12_seconds_does_not_expire_a_session_of_18() {
-    let zookeeper = ZooKeeper::start();
-    let proxy = Proxy::to(zookeeper.port());
+    let cluster = start();
+    let proxy = Proxy::to(cluster.zookeeper.port());
     let servers = [(); 3].map(|()| proxy.listen().to_string()).join(",");
-    let broker = Node::start_with(broker(&zookeeper, &servers));
-    let before = session(&zookeeper);
+    let broker = Node::start_with(broker(&cluster, &servers));
+    let before = session(&cluster.zookeeper);
     decide(&broker, "before");
     proxy.set(Fault::Closes);
     let lost = Instant::now();
@@ -139,7 +140,7 @@ fn an_outage_of_12_seconds_does_not_expire_a_session_of_18() {
     let back = Instant::now();
     decide(&broker, "after");
     println!("decided {:?} after the outage", back.elapsed());
-    assert_eq!(session(&zookeeper), before);
+    assert_eq!(session(&cluster.zookeeper), before);
     if broker.target() == Target::Chiplog {
         let reason = "it refuses or closes the connection";
         assert!(broker.output().contains(reason));
@@ -148,10 +149,10 @@ fn an_outage_of_12_seconds_does_not_expire_a_session_of_18() {
 
 #[test]
 fn a_broker_starts_although_each_first_response_is_lost() {
-    let zookeeper = ZooKeeper::start();
-    let proxy = Proxy::to(zookeeper.port());
+    let cluster = start();
+    let proxy = Proxy::to(cluster.zookeeper.port());
     proxy.set(Fault::LosesFirstResponses);
-    let setup = broker(&zookeeper, &format!("{}/kafka", proxy.listen()));
+    let setup = broker(&cluster, &format!("{}/kafka", proxy.listen()));
     let mut broker = Node::start_with(setup.set("broker.id", "-1"));
     // Kafka pauses for up to 2 s at each loss, and says that a topic exists if it has lost that response.
     if broker.target() == Target::Chiplog {
@@ -160,7 +161,11 @@ fn a_broker_starts_although_each_first_response_is_lost() {
     println!("{} responses were lost", proxy.lost_responses());
     assert!(proxy.lost_responses() > 20);
     proxy.set(Fault::None);
-    let registrations = || sessions(&zookeeper).matches("/kafka/brokers/ids/").count();
+    let registrations = || {
+        sessions(&cluster.zookeeper)
+            .matches("/kafka/brokers/ids/")
+            .count()
+    };
     assert_eq!(registrations(), 1);
     broker.stop();
     assert_eq!(registrations(), 0);
@@ -172,33 +177,36 @@ fn zookeeper_connect_has_the_forms_of_kafka() {
     if !own_network::enter(test, "localhost", "127.0.0.1 localhost\n") {
         return;
     }
-    let zookeeper = ZooKeeper::start();
-    let (port, closed) = (zookeeper.port(), free_port());
+    let cluster = start();
+    let (port, closed) = (cluster.zookeeper.port(), free_port());
     Proxy::to(port).listen_at("127.0.0.1:2181");
     for (connect, root) in [
         (format!("127.0.0.1:{closed}, 127.0.0.1:{port}"), ""),
         (format!(",unknown:{port},,[::1]:{port} , /a/b"), "/a/b"),
         ("localhost:0,localhost:/c,d/e".to_owned(), "/c,d/e"),
     ] {
-        let _broker = Node::start_with(broker(&zookeeper, &connect));
+        let _broker = Node::start_with(broker(&cluster, &connect));
         let registration = format!("\t{root}/brokers/ids/1");
-        assert!(sessions(&zookeeper).contains(&registration), "{connect}");
+        assert!(
+            sessions(&cluster.zookeeper).contains(&registration),
+            "{connect}"
+        );
     }
 }
 
 #[test]
 fn servers_that_hang_are_left_for_one_that_responds() {
-    let zookeeper = ZooKeeper::start();
-    let proxies = [(); 2].map(|()| Proxy::to(zookeeper.port()));
+    let cluster = start();
+    let proxies = [(); 2].map(|()| Proxy::to(cluster.zookeeper.port()));
     let servers = proxies.each_ref().map(|it| it.listen().to_string());
     proxies[0].set(Fault::Hangs);
-    let setup = broker(&zookeeper, &servers.join(","));
+    let setup = broker(&cluster, &servers.join(","));
     let broker = Node::start_with(setup.set("zookeeper.session.timeout.ms", "10000"));
-    let before = session(&zookeeper);
+    let before = session(&cluster.zookeeper);
     proxies[0].set(Fault::None);
     proxies[1].set(Fault::Hangs);
     decide(&broker, "t");
-    assert_eq!(session(&zookeeper), before);
+    assert_eq!(session(&cluster.zookeeper), before);
 }
 
 #[test]
@@ -206,13 +214,13 @@ fn connections_without_a_response_do_not_expire_the_session() {
     if Target::selected() != Target::Chiplog {
         return; // Java's client waits for the whole time-out of the session.
     }
-    let zookeeper = ZooKeeper::start();
-    let proxy = Proxy::to(zookeeper.port());
-    let broker = Node::start_with(broker(&zookeeper, &proxy.listen().to_string()));
-    let before = session(&zookeeper);
+    let cluster = start();
+    let proxy = Proxy::to(cluster.zookeeper.port());
+    let broker = Node::start_with(broker(&cluster, &proxy.listen().to_string()));
+    let before = session(&cluster.zookeeper);
     proxy.ignore_next_connections(3);
     decide(&broker, "t");
-    assert_eq!(session(&zookeeper), before);
+    assert_eq!(session(&cluster.zookeeper), before);
 }
 
 /// Makes an address drop packets: the queue of its listener is full for as long as the result exists.
@@ -235,14 +243,14 @@ fn names_may_come_late_have_silent_addresses_and_move() {
         let lines: String = addresses.iter().map(|it| format!("{it} zk\n")).collect();
         fs::write("/etc/hosts", format!("127.0.0.1 localhost\n{lines}")).expect("it is writable");
     };
-    let zookeeper = ZooKeeper::start();
-    let proxies = [(); 2].map(|()| Proxy::to(zookeeper.port()));
+    let cluster = start();
+    let proxies = [(); 2].map(|()| Proxy::to(cluster.zookeeper.port()));
     proxies[0].listen_at("127.0.0.200:2181");
     proxies[1].listen_at("127.0.0.201:2181");
     let _silent = silence("127.0.0.2:2181");
     let witness = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port is free");
     let servers = format!("zk,{}", witness.local_addr().expect("it is bound"));
-    let setup = broker(&zookeeper, &servers).variable("KAFKA_OPTS", "-Dsun.net.inetaddr.ttl=0");
+    let setup = broker(&cluster, &servers).variable("KAFKA_OPTS", "-Dsun.net.inetaddr.ttl=0");
     let broker = thread::scope(|scope| {
         scope.spawn(|| {
             // After two connections to the other server the name was looked up in vain.
@@ -252,12 +260,12 @@ fn names_may_come_late_have_silent_addresses_and_move() {
         });
         Node::start_with(setup)
     });
-    let before = session(&zookeeper);
+    let before = session(&cluster.zookeeper);
     name(&["127.0.0.2", "127.0.0.201"]);
     proxies[0].set(Fault::Closes);
     decide(&broker, "t");
     if broker.target() == Target::Chiplog {
         // Java's client picks an address at random, and may wait for the silent one until the session expires.
-        assert_eq!(session(&zookeeper), before);
+        assert_eq!(session(&cluster.zookeeper), before);
     }
 }

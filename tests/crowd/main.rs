@@ -13,12 +13,14 @@ mod crowd;
 
 use std::time::Duration;
 
+use chiplog_tests::is_full_check;
 use chiplog_tests::node::{Node, Setup};
 
 use crowd::{CommitMode, Crowd};
 
-/// The default duration.
-const SECONDS: u64 = 15;
+/// The default durations of `check` and of `check --full`.
+const SECONDS: u64 = 10;
+const SECONDS_FULL: u64 = 30;
 
 fn number_of(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;
@@ -30,7 +32,12 @@ fn number_of(variable: &str) -> Option<u64> {
 
 fn run_group(mode: CommitMode, pause_members: bool) {
     let seed = number_of("CHIPLOG_CROWD_SEED").unwrap_or_else(|| u64::from(std::process::id()));
-    let seconds = number_of("CHIPLOG_CROWD_SECONDS").unwrap_or(SECONDS);
+    let default = if is_full_check() {
+        SECONDS_FULL
+    } else {
+        SECONDS
+    };
+    let seconds = number_of("CHIPLOG_CROWD_SECONDS").unwrap_or(default);
     println!("CHIPLOG_CROWD_SEED={seed} CHIPLOG_CROWD_SECONDS={seconds}");
     let node = Node::start_alone_or_in_cluster(
         Setup::new()

@@ -10,11 +10,13 @@
 
 pub mod batch;
 pub mod certificates;
+pub mod cluster;
 pub mod command_line;
 pub mod fetched;
 pub mod flights;
 pub mod java;
 mod jvm;
+pub mod load;
 pub mod loop_disk;
 pub mod messages;
 pub mod node;

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
+use crate::cluster::Cluster;
 use crate::paths::free_port;
 use crate::raw::{API_VERSIONS, Body, CREATE_TOPICS, Connection, METADATA, try_end_offset};
 use crate::state::{SOON, reach};
@@ -38,7 +39,7 @@ pub struct Node {
     port: u16,
     first_answer_after: Duration,
     directory: TempDir,
-    peers: Option<peers::Peers>,
+    peers: Option<Box<Cluster>>,
 }
 
 /// The result of a start that failed.
@@ -133,8 +134,9 @@ impl Node {
             directory: self.directory.path(),
         };
         if let Target::KafkaWithZooKeeper { port } = self.target {
-            let id = command_line::broker_id(self.directory.path());
-            zookeeper::wait_until_deleted(port, &format!("/brokers/ids/{id}"));
+            // That of a killed process exists until its session expires, and Kafka does not start before that.
+            let registration = command_line::registration_path(self.directory.path());
+            zookeeper::wait_for_ephemeral(port, &registration, false);
         }
         let begin = Instant::now();
         self.child = spawn(self.target, &place, &self.setup);

@@ -1,6 +1,6 @@
 //! A ZooKeeper server for the brokers of a test, from Kafka's jars.
 //!
-//! Invariant: the process has ended when its [`ZooKeeper`] is dropped.
+//! Invariant: the process has ended when its [`ZooKeeper`] is dropped. The shared server ends with this process.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,6 +8,8 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tempfile::TempDir;
@@ -21,14 +23,22 @@ use crate::state::{SOON, reach, reach_in_steps};
 const TICK_MS: u32 = 1000;
 /// The folder with snapshots and transaction logs.
 const DATA: &str = "version-2";
+const NOT_SHARED: &str = "a test that disturbs ZooKeeper has a server of its own";
 
-/// A ZooKeeper server, which may be stopped.
+/// A ZooKeeper server, which may be stopped, or a chroot in the shared one.
 #[derive(Debug)]
 pub struct ZooKeeper {
-    child: Child,
     port: u16,
-    /// Options of its JVM.
-    options: String,
+    /// The prefix of all paths, which is empty in a server of its own.
+    chroot: String,
+    server: Option<ServerProcess>,
+}
+
+#[derive(Debug)]
+struct ServerProcess {
+    child: Child,
+    /// The shell command that starts it.
+    command: String,
     directory: TempDir,
 }
 
@@ -51,6 +61,32 @@ impl ZooKeeper {
 
     /// Starts a server with more lines in its configuration file and more options of its JVM.
     pub fn start_with(settings: &str, options: &str) -> ZooKeeper {
+        ZooKeeper::start_by(settings, |directory| {
+            format!("exec {}", java_command(directory, options))
+        })
+    }
+
+    /// Returns a new chroot in the one server of this process, for a test that does not disturb it. The first
+    /// broker or [`ZooKeeper::write`] creates the chroot's znode.
+    pub fn shared() -> ZooKeeper {
+        static SERVER: OnceLock<ZooKeeper> = OnceLock::new();
+        static CHROOTS: AtomicUsize = AtomicUsize::new(0);
+        // A static is never dropped. The shell's standard input is closed however this process ends.
+        let command = |directory: &Path| {
+            let (java, directory) = (java_command(directory, ""), directory.display());
+            format!(
+                "(exec {java}) & trap '' HUP INT TERM; read _; kill -9 $!; wait; rm -r '{directory}'"
+            )
+        };
+        let start = || ZooKeeper::start_by("maxClientCnxns=0\nforceSync=no\n", command);
+        ZooKeeper {
+            port: SERVER.get_or_init(start).port,
+            chroot: format!("/cluster{}", CHROOTS.fetch_add(1, Ordering::Relaxed)),
+            server: None,
+        }
+    }
+
+    fn start_by(settings: &str, command: impl FnOnce(&Path) -> String) -> ZooKeeper {
         let directory = TempDir::new().expect("a temporary directory can be made");
         let port = free_port();
         let configuration = format!(
@@ -58,12 +94,15 @@ impl ZooKeeper {
             directory.path().display()
         );
         fs::write(configuration_file(directory.path()), configuration).expect("it can be written");
-        let child = spawn(directory.path(), options);
+        let command = command(directory.path());
         let zookeeper = ZooKeeper {
-            child,
             port,
-            options: options.to_owned(),
-            directory,
+            chroot: String::new(),
+            server: Some(ServerProcess {
+                child: spawn(&command),
+                command,
+                directory,
+            }),
         };
         zookeeper.wait_until_it_serves();
         zookeeper
@@ -71,20 +110,22 @@ impl ZooKeeper {
 
     /// Kills the server. Its sessions go on when it is started again.
     pub fn kill(&mut self) {
-        self.child.kill().expect("the server is a child");
-        self.child.wait().expect("the server is a child");
+        let child = &mut self.server.as_mut().expect(NOT_SHARED).child;
+        child.kill().expect("the server is a child");
+        child.wait().expect("the server is a child");
     }
 
     /// Starts the server again with the same port and data.
     pub fn start_again(&mut self) {
-        self.child = spawn(self.directory.path(), &self.options);
+        let server = self.server.as_mut().expect(NOT_SHARED);
+        server.child = spawn(&server.command);
         self.wait_until_it_listens();
     }
 
     /// Copies the server's data, as a backup does.
     pub fn back_up(&self) -> Backup {
         let backup = Backup::empty();
-        copy_files(&self.directory.path().join(DATA), backup.0.path());
+        copy_files(&self.data(), backup.0.path());
         backup
     }
 
@@ -92,7 +133,7 @@ impl ZooKeeper {
     pub fn restore(&mut self, backup: &Backup) -> Backup {
         self.kill();
         let replaced = self.back_up();
-        let data = self.directory.path().join(DATA);
+        let data = self.data();
         fs::remove_dir_all(&data).expect("the server has ended");
         fs::create_dir(&data).expect("the directory is writable");
         copy_files(backup.0.path(), &data);
@@ -103,8 +144,8 @@ impl ZooKeeper {
 
     /// All paths with their data.
     pub fn znodes(&self) -> BTreeMap<String, String> {
-        let port = self.port.to_string();
-        let output = run_client("Znodes", &["read", &port]).succeeded();
+        let root = format!("{}{}", self.port, self.chroot);
+        let output = run_client("Znodes", &["read", &root]).succeeded();
         let lines = output.lines().map(|line| line.split_once('\t'));
         let znodes = lines.map(|line| line.expect("a path and data"));
         znodes
@@ -115,8 +156,8 @@ impl ZooKeeper {
     /// The access control lists of znodes, as a client without a login sees them: none if it may not read
     /// the znode.
     pub fn access(&self, paths: &[&str]) -> Vec<String> {
-        let port = self.port.to_string();
-        let output = run_client("Znodes", &[&["access", &port], paths].concat()).succeeded();
+        let root = format!("{}{}", self.port, self.chroot);
+        let output = run_client("Znodes", &[&["access", &root], paths].concat()).succeeded();
         output.lines().map(str::to_owned).collect()
     }
 
@@ -124,12 +165,42 @@ impl ZooKeeper {
     /// ends in `_`.
     pub fn write(&self, path: &str, data: &str) {
         let port = self.port.to_string();
-        run_client("Znodes", &["write", &port, path, data]).succeeded();
+        run_client("Znodes", &["write", &port, &self.absolute(path), data]).succeeded();
     }
 
     /// Deletes a znode that has no children.
     pub fn delete(&self, path: &str) {
-        run_client("Znodes", &["delete", &self.port.to_string(), path]).succeeded();
+        let port = self.port.to_string();
+        run_client("Znodes", &["delete", &port, &self.absolute(path)]).succeeded();
+    }
+
+    /// Waits until an ephemeral znode exists.
+    pub fn wait_until_created(&self, path: &str) {
+        wait_for_ephemeral(self.port, &self.absolute(path), true);
+    }
+
+    /// Waits until an ephemeral znode is deleted.
+    pub fn wait_until_deleted(&self, path: &str) {
+        wait_for_ephemeral(self.port, &self.absolute(path), false);
+    }
+
+    /// The value of `zookeeper.connect`.
+    pub fn connect(&self) -> String {
+        format!("127.0.0.1:{}{}", self.port, self.chroot)
+    }
+
+    /// The end of `zookeeper.connect` after the servers.
+    pub fn chroot(&self) -> &str {
+        &self.chroot
+    }
+
+    fn absolute(&self, path: &str) -> String {
+        format!("{}{path}", self.chroot)
+    }
+
+    fn data(&self) -> PathBuf {
+        let server = self.server.as_ref().expect(NOT_SHARED);
+        server.directory.path().join(DATA)
     }
 
     fn wait_until_it_listens(&self) {
@@ -163,36 +234,34 @@ fn configuration_file(directory: &Path) -> PathBuf {
     directory.join("zoo.cfg")
 }
 
-fn spawn(directory: &Path, options: &str) -> Child {
+fn java_command(directory: &Path, options: &str) -> String {
     let class = "org.apache.zookeeper.server.ZooKeeperServerMain";
-    let command = format!(
-        "exec {} -Dzookeeper.admin.enableServer=false -Dzookeeper.4lw.commands.whitelist=dump \
+    format!(
+        "{} -Dzookeeper.admin.enableServer=false -Dzookeeper.4lw.commands.whitelist=dump \
          {options} {class} {}",
         java("-Xmx256m"),
         configuration_file(directory).display()
-    );
+    )
+}
+
+fn spawn(command: &str) -> Child {
     Command::new("sh")
-        .args(["-c", &command])
-        .stdin(Stdio::null())
+        .args(["-c", command])
+        .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
         .expect("a shell")
 }
 
-/// Waits until the server on `port` has deleted the ephemeral znode `path`. The znode of a killed
-/// process exists until its session expires, and Kafka does not start before that.
-pub fn wait_until_deleted(port: u16, path: &str) {
-    reach(&format!("ZooKeeper forgets {path}"), SOON, || {
-        (!has_ephemeral(port, path)).then_some(())
-    });
-}
-
-/// Waits until the server on `port` has the ephemeral znode `path`.
-pub fn wait_until_created(port: u16, path: &str) {
-    reach(&format!("ZooKeeper has {path}"), SOON, || {
-        has_ephemeral(port, path).then_some(())
-    });
+/// Waits until the server on `port` has the ephemeral znode `path`, or has deleted it.
+pub(crate) fn wait_for_ephemeral(port: u16, path: &str, exists: bool) {
+    reach_in_steps(
+        SOON / 3000,
+        &format!("{path} exists: {exists}"),
+        SOON,
+        || (has_ephemeral(port, path) == exists).then_some(()),
+    );
 }
 
 fn has_ephemeral(port: u16, path: &str) -> bool {
@@ -214,7 +283,7 @@ fn sessions(port: u16, within: Duration) -> std::io::Result<String> {
     Ok(answer)
 }
 
-impl Drop for ZooKeeper {
+impl Drop for ServerProcess {
     fn drop(&mut self) {
         // It may have ended already.
         let _ = self.child.kill();

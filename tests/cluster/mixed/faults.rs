@@ -1,52 +1,47 @@
 //! Faults of a broker. Each function waits until the others have noticed the fault, repairs it, and returns
 //! when all replicas are in sync again.
 
-use rustix::process::Signal;
+use chiplog_tests::cluster::Cluster;
+use chiplog_tests::load::PLAIN;
 
-use super::brokers::Cluster;
-use super::load::NUMBERED;
+/// A fault of the broker with an id, and its name.
+pub type Fault = (&'static str, fn(&mut Cluster, i32));
 
-/// A fault of the broker with an id.
-pub type Fault = fn(&mut Cluster, i32);
+const RESTART: Fault = ("stopped and started", restart);
+pub const KILL: Fault = ("killed and started", kill);
+pub const PAUSE: Fault = ("paused past its session", pause);
+pub const CUT_OFF_FROM_BROKER: Fault = ("cut off from a broker", cut_off_from_broker);
+const CUT_OFF_FROM_ZOOKEEPER: Fault = ("cut off from ZooKeeper", cut_off_from_zookeeper);
 
-/// All faults with their names.
-pub const FAULTS: &[(&str, Fault)] = &[
-    ("stopped and started", restart),
-    ("killed and started", kill),
-    ("paused past its session", pause),
-    ("cut off from a broker", cut_off_from_broker),
-    ("cut off from ZooKeeper", cut_off_from_zookeeper),
+/// All faults.
+pub const FAULTS: [Fault; 5] = [
+    RESTART,
+    KILL,
+    PAUSE,
+    CUT_OFF_FROM_BROKER,
+    CUT_OFF_FROM_ZOOKEEPER,
 ];
-
 /// The faults of a controller. Without a connection to it, a leader could not go on without a follower.
-pub const CONTROLLER_FAULTS: &[(&str, Fault)] = &[
-    ("paused past its session", pause),
-    ("stopped and started", restart),
-    ("killed and started", kill),
-    ("cut off from ZooKeeper", cut_off_from_zookeeper),
-];
+pub const CONTROLLER_FAULTS: [Fault; 4] = [PAUSE, RESTART, KILL, CUT_OFF_FROM_ZOOKEEPER];
 
 fn restart(cluster: &mut Cluster, id: i32) {
-    let node = &mut cluster.broker_mut(id).node;
+    let node = &mut cluster[id];
     node.stop();
     node.start_again();
-    cluster.wait_until_in_sync();
+    cluster.wait_until_settled();
 }
 
 fn kill(cluster: &mut Cluster, id: i32) {
-    let node = &mut cluster.broker_mut(id).node;
+    let node = &mut cluster[id];
     node.kill();
     node.start_again();
-    cluster.wait_until_in_sync();
+    cluster.wait_until_settled();
 }
 
 /// Pauses the process until ZooKeeper has ended its session.
 fn pause(cluster: &mut Cluster, id: i32) {
-    let node = &cluster.broker(id).node;
-    node.signal(Signal::STOP);
-    cluster.wait_until_gone(id);
-    node.signal(Signal::CONT);
-    cluster.wait_until_in_sync();
+    cluster.pause(id, || cluster.wait_until_gone(id));
+    cluster.wait_until_settled();
 }
 
 /// Interrupts the connections with another broker, which is not the controller.
@@ -56,28 +51,28 @@ fn cut_off_from_broker(cluster: &mut Cluster, id: i32) {
     let peer = peer.expect("there are three brokers");
     let ends = [(id, peer), (peer, id)];
     for (from, to) in ends {
-        let process = cluster.broker(from).node.process_id();
-        cluster.broker(to).proxies().from_brokers.cut(process);
+        let process = cluster[from].process_id();
+        cluster.links(to).from_brokers.cut(process);
     }
     cluster.wait_until_all_say("leaders go on without the follower", |described| {
         // Replicas of partitions without new records stay in sync.
         let partitions = described.partitions.iter();
-        let mut written = partitions.filter(|it| it.topic == NUMBERED);
+        let mut written = partitions.filter(|it| it.topic == PLAIN);
         written.all(|it| {
             let mut lost = ends.iter().filter(|(leader, _)| *leader == it.leader);
             lost.all(|(_, follower)| !it.in_sync.contains(follower))
         })
     });
     for (_, to) in ends {
-        cluster.broker(to).proxies().from_brokers.repair();
+        cluster.links(to).from_brokers.repair();
     }
-    cluster.wait_until_in_sync();
+    cluster.wait_until_settled();
 }
 
 fn cut_off_from_zookeeper(cluster: &mut Cluster, id: i32) {
-    let broker = cluster.broker(id);
-    broker.proxies().to_zookeeper.cut(broker.node.process_id());
+    let link = &cluster.links(id).to_zookeeper;
+    link.cut(cluster[id].process_id());
     cluster.wait_until_gone(id);
-    broker.proxies().to_zookeeper.repair();
-    cluster.wait_until_in_sync();
+    link.repair();
+    cluster.wait_until_settled();
 }

@@ -1,9 +1,8 @@
 //! Shows: if a broker refuses the first batch of an idempotent producer and leads a moment later, it does not store
 //! the second one before it. Kafka does (`CHIPLOG_TEST_TARGET=kafka`), and refuses the first one for ever.
 
+use chiplog_tests::cluster::BrokerKind;
 use chiplog_tests::raw::{batch_by, produce_to};
-
-use super::brokers::{Cluster, Kind};
 
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
@@ -11,18 +10,17 @@ const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;
 
 #[test]
 fn no_batch_overtakes_a_refused_first_one() {
-    let _shared = super::light_cluster();
-    let mut cluster = Cluster::start([Kind::selected(); 3], |_, setup| {
+    let mut cluster = crate::start([BrokerKind::selected(); 3], |_, setup| {
         setup.set("zookeeper.session.timeout.ms", "18000")
     });
-    let mut client = cluster.broker(3).node.connect();
+    let mut client = cluster[3].connect();
     let mut send = |topic, sequence| {
         let answer = produce_to(&mut client, topic, &batch_by(7, 0, sequence, &[b"a"]));
         answer.expect("the broker answers").0
     };
-    let second_first_second = |refusal| match Kind::selected() {
-        Kind::Chiplog => [refusal, 0, 0],
-        Kind::Kafka => [0, OUT_OF_ORDER_SEQUENCE_NUMBER, 0],
+    let second_first_second = |refusal| match BrokerKind::selected() {
+        BrokerKind::Chiplog => [refusal, 0, 0],
+        BrokerKind::Kafka => [0, OUT_OF_ORDER_SEQUENCE_NUMBER, 0],
     };
 
     assert_eq!(send("new", 0), UNKNOWN_TOPIC_OR_PARTITION);
@@ -32,7 +30,7 @@ fn no_batch_overtakes_a_refused_first_one() {
 
     cluster.create_topic_on("moved", &[2, 3], 1);
     assert_eq!(send("moved", 0), NOT_LEADER_OR_FOLLOWER);
-    cluster.broker_mut(2).node.stop();
+    cluster[2].stop();
     cluster.wait_until_gone(2);
     let errors = [1, 0, 1].map(|sequence| send("moved", sequence));
     assert_eq!(errors, second_first_second(NOT_LEADER_OR_FOLLOWER));

@@ -2,28 +2,23 @@
 //! the controller. After the thaw it is in sync again.
 
 use std::io;
-use std::sync::OnceLock;
 
+use chiplog_tests::cluster::{BrokerKind, Cluster, POLL};
 use chiplog_tests::loop_disk::LoopDisk;
-use chiplog_tests::node::Setup;
 use chiplog_tests::raw::{PRODUCE, batch, end_offset, produce, produce_to};
 use chiplog_tests::state::{SOON, reach_in_steps};
 
-use super::brokers::{Cluster, Kind, POLL};
-
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 
-/// The log directories of broker 2.
-static LOG_DIRS: OnceLock<String> = OnceLock::new();
-/// The same in the test of a new leader epoch.
-static LOG_DIRS_OF_LEADER: OnceLock<String> = OnceLock::new();
-
-fn adapt(id: i32, setup: Setup) -> Setup {
-    let setup = setup.set("replica.lag.time.max.ms", "8000");
-    match id {
-        2 => setup.set("log.dirs", LOG_DIRS.get().expect("the disk is mounted")),
-        _ => setup,
-    }
+/// Broker 2 has its first log directory on the disk.
+fn start(disk: &LoopDisk, lag_ms: &str) -> Cluster {
+    crate::start([BrokerKind::Chiplog; 3], |id, setup| {
+        let setup = setup.set("replica.lag.time.max.ms", lag_ms);
+        match id {
+            2 => setup.set("log.dirs", &disk.log_dirs()),
+            _ => setup,
+        }
+    })
 }
 
 #[test]
@@ -31,11 +26,10 @@ fn a_frozen_disk_costs_only_its_own_replicas() -> io::Result<()> {
     let Some(mut disk) = LoopDisk::mount() else {
         return Ok(());
     };
-    LOG_DIRS.get_or_init(|| disk.log_dirs());
-    let mut cluster = Cluster::start([Kind::Chiplog; 3], adapt);
+    let mut cluster = start(&disk, "8000");
     let records = batch(&[b"record"]);
     let append = |cluster: &Cluster, leader, topic| {
-        let mut client = cluster.broker(leader).node.connect();
+        let mut client = cluster[leader].connect();
         let appended = produce_to(&mut client, topic, &records);
         appended
             .unwrap_or_else(|error| panic!("{topic} is not written: {error}"))
@@ -56,14 +50,14 @@ fn a_frozen_disk_costs_only_its_own_replicas() -> io::Result<()> {
     }
 
     let frozen = disk.freeze();
-    let mut waiting = cluster.broker(2).node.connect();
+    let mut waiting = cluster[2].connect();
     let sent = waiting.send(PRODUCE, 7, &produce("frozen-led", -1, &records))?;
-    let mut client = cluster.broker(3).node.connect();
+    let mut client = cluster[3].connect();
     client.try_ask(PRODUCE, 7, &produce("frozen-followed", 1, &records))?;
     reach_in_steps(POLL, "the frozen replicas are not in sync", SOON, || {
         assert_eq!(append(&cluster, 2, "healthy-led"), 0);
         assert_eq!(append(&cluster, 3, "healthy-followed"), 0);
-        let described = cluster.broker(1).node.describe()?;
+        let described = cluster[1].describe()?;
         let has_it = |topic| {
             described
                 .first_of(topic)
@@ -82,26 +76,23 @@ fn a_frozen_disk_costs_only_its_own_replicas() -> io::Result<()> {
     assert_eq!(append(&cluster, 1, "frozen-led"), 0);
 
     // A replica whose write hangs gets a new leader, and a healthy one is elected.
-    cluster.broker_mut(3).node.stop();
+    cluster[3].stop();
     cluster.wait_until_others_say(3, "both have new leaders", |it| {
         it.leader("frozen-followed", 0) == Some(1) && it.leader("healthy-followed", 0) == Some(2)
     });
     assert_eq!(append(&cluster, 2, "healthy-followed"), 0);
-    let output = cluster.broker(2).node.output();
+    let output = cluster[2].output();
     assert!(
         output.contains("its write hangs, check the disk"),
         "{output}"
     );
 
     drop(frozen);
-    cluster.broker_mut(3).node.start_again();
-    cluster.wait_until_in_sync();
+    cluster[3].start_again();
+    cluster.wait_until_settled();
     // The append that was refused is not in the log.
     assert_eq!(append(&cluster, 2, "frozen-led"), 0);
-    assert_eq!(
-        end_offset(&mut cluster.broker(2).node.connect(), "frozen-led"),
-        3
-    );
+    assert_eq!(end_offset(&mut cluster[2].connect(), "frozen-led"), 3);
     Ok(())
 }
 
@@ -110,23 +101,19 @@ fn a_leader_that_cannot_begin_its_next_epoch_acknowledges_nothing() -> io::Resul
     let Some(mut disk) = LoopDisk::mount() else {
         return Ok(());
     };
-    LOG_DIRS_OF_LEADER.get_or_init(|| disk.log_dirs());
-    let mut cluster = Cluster::start([Kind::Chiplog; 3], |id, setup| match id {
-        2 => setup.set("log.dirs", LOG_DIRS_OF_LEADER.get().expect("it is mounted")),
-        _ => setup,
-    });
+    let mut cluster = start(&disk, "4000");
     let records = batch(&[b"record"]);
     cluster.create_topic_on("frozen", &[2, 1, 3], 1);
-    let mut waiting = cluster.broker(2).node.connect();
+    let mut waiting = cluster[2].connect();
     assert_eq!(produce_to(&mut waiting, "frozen", &records)?, (0, 0));
     assert!(disk.log_directory().join("frozen-0").exists());
 
     let frozen = disk.freeze();
     let sent = waiting.send(PRODUCE, 7, &produce("frozen", 1, &records))?;
-    cluster.broker(2).node.wait_for_line(&["a write hangs"]);
+    cluster[2].wait_for_line(&["a write hangs"]);
     // The leader gets a new epoch when a follower stops.
-    cluster.broker_mut(3).node.stop();
-    let leader = &cluster.broker(2).node;
+    cluster[3].stop();
+    let leader = &cluster[2];
     leader.wait_for_line(&["the replica cannot take its role"]);
     cluster.wait_until_others_say(3, "broker 1 leads", |it| it.leader("frozen", 0) == Some(1));
     let mut late = leader.connect();
@@ -137,7 +124,7 @@ fn a_leader_that_cannot_begin_its_next_epoch_acknowledges_nothing() -> io::Resul
         let _ = (answer.i32(), answer.string(), answer.i32(), answer.i32());
         assert_eq!(answer.i16(), NOT_LEADER_OR_FOLLOWER);
     }
-    cluster.broker_mut(3).node.start_again();
-    cluster.wait_until_in_sync();
+    cluster[3].start_again();
+    cluster.wait_until_settled();
     Ok(())
 }

@@ -5,11 +5,10 @@
 //! do not reach it. Then the controller is cut off from ZooKeeper while it writes the states of a new topic, and
 //! more work is requested by znodes that it never reads.
 
+use chiplog_tests::cluster::{BrokerKind, Cluster, POLL};
 use chiplog_tests::raw::{Body, CREATE_TOPICS};
 use chiplog_tests::state::{SOON, reach_in_steps};
 
-use super::brokers::{Cluster, Kind, POLL};
-use super::only_cluster;
 use super::operations::command::run_tool;
 use super::records::{count_missing, write};
 
@@ -26,13 +25,15 @@ struct Handover<'a> {
 
 #[test]
 fn the_other_kind_completes_the_work_of_a_killed_controller() {
-    let _only = only_cluster();
-    let kinds = [Kind::selected(), Kind::Kafka, Kind::Chiplog];
-    let mut cluster = Cluster::start(kinds, |id, setup| {
+    let kinds = [
+        BrokerKind::selected(),
+        BrokerKind::Kafka,
+        BrokerKind::Chiplog,
+    ];
+    let mut cluster = crate::start_with_proxies(kinds, |id, setup| {
         setup
             .set("chiplog.controller.enable", &(id != 3).to_string())
             .set("auto.leader.rebalance.enable", "false")
-            .set("zookeeper.session.timeout.ms", "6000")
             .set("replica.lag.time.max.ms", "30000")
     });
     for (old, new) in [(1, 2), (2, 1)] {
@@ -57,7 +58,7 @@ impl Handover<'_> {
             for (operation, replicas) in topics {
                 let topic = format!("{operation}-by-{way}{old}");
                 cluster.create_topic_on(&topic, replicas, 2);
-                write(&cluster.broker(replicas[0]).node, &topic, 0..RECORDS);
+                write(&cluster[replicas[0]], &topic, 0..RECORDS);
             }
             let topic = format!("elected-by-{way}{old}");
             self.reassign(&topic);
@@ -72,8 +73,8 @@ impl Handover<'_> {
 
     fn begin_by_requests(&self) {
         let Handover { cluster, old, new } = self;
-        let process = cluster.broker(*old).node.process_id();
-        cluster.broker(3).proxies().from_brokers.cut(process);
+        let process = cluster[*old].process_id();
+        cluster.links(3).from_brokers.cut(process);
         self.run(&format!(
             "kafka-topics --create --topic created{old} --replica-assignment 3:{new}"
         ));
@@ -85,7 +86,7 @@ impl Handover<'_> {
             (!self.has_log(*new, &deleted)).then_some(())
         });
 
-        let znodes = cluster.zookeeper().znodes();
+        let znodes = cluster.zookeeper.znodes();
         assert!(znodes.contains_key(&format!("/admin/delete_topics/{deleted}")));
         assert!(self.has_log(3, &deleted) && !self.has_log(3, &format!("created{old}")));
         let moved = &znodes[&format!("/brokers/topics/moved-by-request{old}")];
@@ -94,7 +95,7 @@ impl Handover<'_> {
 
     fn kill_during_creation(&mut self) {
         let Handover { cluster, old, new } = self;
-        let (controller, zookeeper) = (cluster.broker(*old), cluster.zookeeper());
+        let (controller, zookeeper) = (&cluster[*old], &cluster.zookeeper);
         let head = Body::new()
             .i32(1)
             .string(&format!("half{old}"))
@@ -105,9 +106,9 @@ impl Handover<'_> {
             "/brokers/topics/half{old}/partitions/{}/state",
             PARTITIONS / 2
         );
-        let mut client = controller.node.connect();
-        let link = &controller.proxies().to_zookeeper;
-        link.cut_at(controller.node.process_id(), state.as_bytes(), || {
+        let mut client = controller.connect();
+        let link = &cluster.links(*old).to_zookeeper;
+        link.cut_at(controller.process_id(), state.as_bytes(), || {
             client
                 .send(CREATE_TOPICS, 2, &create)
                 .expect("the controller runs");
@@ -125,7 +126,7 @@ impl Handover<'_> {
                 &format!(r#"{{"version":1,"partitions":[{partition}]}}"#),
             );
         }
-        cluster.broker_mut(*old).node.kill();
+        cluster[*old].kill();
     }
 
     fn assert_completed(&mut self) {
@@ -150,14 +151,14 @@ impl Handover<'_> {
                     })
                 });
             assert_eq!(
-                count_missing(&self.cluster.broker(leader).node, &topic, records),
+                count_missing(&self.cluster[leader], &topic, records),
                 0,
                 "{topic}"
             );
         }
 
         // Deletions wait for all replicas.
-        self.cluster.broker_mut(old).node.start_again();
+        self.cluster[old].start_again();
         self.cluster
             .wait_until_all_say("all partitions are created", |described| {
                 let half = described
@@ -171,7 +172,7 @@ impl Handover<'_> {
                 let is_request = path.starts_with("/admin/") && path != "/admin/delete_topics";
                 is_request || path.contains("/deleted-") || data.contains(r#"ing_replicas":{""#)
             };
-            (!self.cluster.zookeeper().znodes().iter().any(is_work)).then_some(())
+            (!self.cluster.zookeeper.znodes().iter().any(is_work)).then_some(())
         });
         for topic in ["request", "znode"].map(|way| format!("deleted-by-{way}{old}")) {
             assert_eq!(
@@ -192,11 +193,11 @@ impl Handover<'_> {
     }
 
     fn run(&self, command: &str) {
-        run_tool(command, &self.cluster.broker(self.new).node).succeeded();
+        run_tool(command, &self.cluster[self.new]).succeeded();
     }
 
     fn has_log(&self, id: i32, topic: &str) -> bool {
-        let directory = self.cluster.broker(id).node.log_directory();
+        let directory = self.cluster[id].log_directory();
         directory.join(format!("{topic}-0")).exists()
     }
 }

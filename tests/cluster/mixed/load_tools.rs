@@ -1,27 +1,21 @@
 //! Shows: the tools that measure, verify and dump records work on three brokers with three replicas, through a
 //! broker that is not the controller. Their output has times, so they are not in the transcript of `operations`.
 
+use chiplog_tests::cluster::BrokerKind;
 use chiplog_tests::command_line::{assert_same, chiplog};
 use chiplog_tests::java::{Tool, run, run_alone, run_until};
 use serde_json::Value;
 
-use super::brokers::{Cluster, Kind};
-use super::replicas;
-
 #[test]
 fn tools_write_read_and_compare_replicas() {
-    let _shared = super::light_cluster();
-    let cluster = Cluster::start([Kind::selected(); 3], |_, setup| {
+    let cluster = crate::start([BrokerKind::selected(); 3], |_, setup| {
         // The harness does not follow a leader that moves.
         setup.set("zookeeper.session.timeout.ms", "18000")
     });
-    let server = cluster
-        .broker(cluster.controller() % 3 + 1)
-        .node
-        .bootstrap();
+    let server = cluster[cluster.controller() % 3 + 1].bootstrap();
     write_900_records(&server);
     read_900_records(&server);
-    replicas::assert_equal(&cluster);
+    cluster.assert_replicas_are_equal();
 
     let verify =
         format!("--broker-list {server} --topics-include t --time -2 --report-interval-ms 100");
@@ -29,8 +23,8 @@ fn tools_write_read_and_compare_replicas() {
     let output = run_until(Tool::ReplicaVerification, &words(&verify), is_complete);
     assert!(!output.contains("match"), "{output}");
 
-    for broker in cluster.brokers() {
-        let segment = broker.log("t-0").join("00000000000000000000.log");
+    for id in 1..=3 {
+        let segment = cluster.log(id, "t-0").join("00000000000000000000.log");
         let arguments = ["--deep-iteration", "--files", &segment.to_string_lossy()];
         let dumped = assert_same(Tool::DumpLog, "dump-log", &arguments).succeeded();
         assert!(dumped.contains("| offset: 0 "), "{dumped}");

@@ -4,53 +4,60 @@
 //!
 //! Prints how long clients waited, and their errors, for the same faults of chiplog and of Kafka. With
 //! `CHIPLOG_TEST_TARGET=kafka` the third broker is Kafka too. Each kind fails under a controller of the other
-//! kind, and is paused as the controller; with `CHIPLOG_CONTROLLER_FAULTS=all` controllers have the other faults too.
+//! kind, and as the controller.
 
-mod brokers;
-mod contents;
 mod faults;
 mod first_batches;
 mod frozen_disk;
 mod handover;
-mod link;
-mod load;
 mod load_tools;
 mod losses;
-mod observed;
 mod older_copies;
 mod operations;
 mod records;
-mod replicas;
 mod rolling;
 
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, Network};
+use chiplog_tests::load::{Acks, Load, LoadOptions};
+use chiplog_tests::node::Setup;
 
-use brokers::{Cluster, Kind};
-use faults::{CONTROLLER_FAULTS, FAULTS, Fault};
-use load::Load;
-use observed::Figures;
+use faults::{CUT_OFF_FROM_BROKER, Fault, KILL, PAUSE};
 
-/// Poisoning is ignored: a failed test says nothing about the next one.
-static MACHINE: RwLock<()> = RwLock::new(());
-
-/// Excludes other clusters of this program: on a busy machine Kafka's short session expires while it starts.
-fn only_cluster() -> RwLockWriteGuard<'static, ()> {
-    MACHINE.write().unwrap_or_else(PoisonError::into_inner)
+/// Starts brokers 1, 2 and 3, of which the first is the controller.
+fn start(kinds: [BrokerKind; 3], adapt: impl Fn(i32, Setup) -> Setup) -> Cluster {
+    Cluster::start(ClusterOptions {
+        adapt: &adapt,
+        ..ClusterOptions::replicated(kinds)
+    })
 }
 
-/// For a cluster of chiplog alone, which may run beside others of its kind.
-fn light_cluster() -> RwLockReadGuard<'static, ()> {
-    MACHINE.read().unwrap_or_else(PoisonError::into_inner)
+/// Like [`start`], with connections that can be interrupted.
+fn start_with_proxies(kinds: [BrokerKind; 3], adapt: impl Fn(i32, Setup) -> Setup) -> Cluster {
+    Cluster::start(ClusterOptions {
+        adapt: &adapt,
+        network: Network::Proxies,
+        ..ClusterOptions::replicated(kinds)
+    })
 }
 
-#[test]
-fn no_acknowledged_record_is_lost() {
-    let _only = only_cluster();
-    let kinds = [Kind::Kafka, Kind::Kafka, Kind::selected()];
-    let mut cluster = Cluster::start(kinds, |_, setup| setup);
-    let load = Load::start(&cluster);
-    println!("{}", Figures::HEAD);
-    let mut disturb = |(name, fault): &(&str, Fault), id: i32, controller: i32| {
+/// Starts all kinds of clients; Kafka Streams only with `CHIPLOG_STREAMS=1`.
+fn start_load(cluster: &Cluster) -> Load {
+    let options = LoadOptions {
+        acks: Acks::All,
+        short_timeouts: false,
+        consumer_group: true,
+        copiers: true,
+        streams: std::env::var_os("CHIPLOG_STREAMS").is_some(),
+    };
+    Load::start(cluster, options)
+}
+
+/// Applies each fault to a broker under a controller. Brokers 1 and 2 are Kafka.
+fn assert_faults_lose_nothing(faults: impl IntoIterator<Item = (Fault, i32, i32)>) {
+    let kinds = [BrokerKind::Kafka, BrokerKind::Kafka, BrokerKind::selected()];
+    let mut cluster = start_with_proxies(kinds, |_, setup| setup);
+    let mut load = start_load(&cluster);
+    for ((name, fault), id, controller) in faults {
         cluster.move_controller_to(controller);
         let figures = load.measure(|| fault(&mut cluster, id));
         let role = if id == controller {
@@ -58,23 +65,29 @@ fn no_acknowledged_record_is_lost() {
         } else {
             "broker"
         };
-        println!("{figures}  {} {role} {name}", cluster.broker(id).name());
-    };
-    for fault in FAULTS {
-        disturb(fault, 3, 1);
+        println!("{:?} {role} {name}: {figures}", cluster.kind(id));
     }
-    for fault in FAULTS {
-        disturb(fault, 2, 3);
+    load.finish(&cluster);
+}
+
+#[test]
+fn no_acknowledged_record_is_lost() {
+    assert_faults_lose_nothing([(KILL, 3, 1), (CUT_OFF_FROM_BROKER, 2, 3), (PAUSE, 3, 3)]);
+}
+
+mod long {
+    use super::assert_faults_lose_nothing;
+    use super::faults::{CONTROLLER_FAULTS, FAULTS};
+
+    #[test]
+    fn no_fault_of_a_broker_loses_a_record() {
+        let under = |id, controller| FAULTS.map(|fault| (fault, id, controller));
+        assert_faults_lose_nothing([under(3, 1), under(2, 3)].concat());
     }
-    let of_controllers = match std::env::var_os("CHIPLOG_CONTROLLER_FAULTS") {
-        Some(_) => CONTROLLER_FAULTS,
-        None => &CONTROLLER_FAULTS[..1],
-    };
-    for fault in of_controllers {
-        disturb(fault, 3, 3);
-        disturb(fault, 1, 1);
+
+    #[test]
+    fn no_fault_of_a_controller_loses_a_record() {
+        let faults = CONTROLLER_FAULTS.map(|fault| [(fault, 3, 3), (fault, 1, 1)]);
+        assert_faults_lose_nothing(faults.concat());
     }
-    load.finish();
-    cluster.wait_until_in_sync();
-    replicas::assert_equal(&cluster);
 }

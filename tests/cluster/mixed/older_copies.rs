@@ -8,11 +8,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use chiplog_tests::cluster::{BrokerKind, Cluster, POLL};
 use chiplog_tests::node::Node;
 use chiplog_tests::state::{SOON, reach_in_steps};
 use tempfile::TempDir;
 
-use super::brokers::{Cluster, Kind, POLL};
 use super::operations::command::run_tool;
 use super::records::{count_missing, write};
 
@@ -42,7 +42,7 @@ fn a_cold_backup_of_the_last_leader_cuts_no_replica() {
         trial.stop(&[3, 2, 1]);
         trial.restore(1, &DIRECTORIES);
         trial.start(&[1, 2, 3]);
-        if Kind::selected() == Kind::Chiplog {
+        if BrokerKind::selected() == BrokerKind::Chiplog {
             let output = trial.node(1).output();
             let is_reported = |partition: &str, text: &str| {
                 let mut lines = output.lines();
@@ -101,16 +101,15 @@ fn other_older_directories_cut_no_replica() {
         }),
         ("of-a-deleted-topic", |trial| {
             trial.back_up(1);
-            let zookeeper = trial.cluster.zookeeper();
+            let zookeeper = &trial.cluster.zookeeper;
             for (topic, in_sync_min) in trial.topics.iter().zip([1, 2]) {
                 let path = format!("/brokers/topics/{topic}");
                 zookeeper.write(&format!("/admin/delete_topics/{topic}"), "");
                 reach_in_steps(POLL, "the topic is deleted", SOON, || {
-                    let is_known = trial.cluster.brokers().iter().any(|it| {
-                        it.node
-                            .describe()
-                            .is_none_or(|it| it.first_of(topic).is_some())
-                    });
+                    let is_known = trial
+                        .cluster
+                        .brokers()
+                        .any(|it| it.describe().is_none_or(|it| it.first_of(topic).is_some()));
                     (!is_known && !zookeeper.znodes().keys().any(|it| it.ends_with(topic)))
                         .then_some(())
                 });
@@ -118,7 +117,7 @@ fn other_older_directories_cut_no_replica() {
                     .cluster
                     .create_topic_on(topic, &[1, 2, 3], in_sync_min);
                 write(
-                    trial.node(leader_in_sync(trial.cluster, topic)),
+                    trial.node(trial.cluster.leader_in_sync(topic)),
                     topic,
                     0..RECORDS,
                 );
@@ -185,24 +184,23 @@ fn missing_or_shortened_logs_cut_no_replica() {
 
 #[test]
 fn a_deleted_topic_keeps_no_other_partition_waiting() {
-    let _shared = super::light_cluster();
     let mut cluster = start();
     cluster.create_topic_on("a", &[1, 3], 2);
     cluster.create_topic_on("b", &[1, 2, 3], 2);
-    write(&cluster.broker(1).node, "a", 0..COPIED);
-    let deleted = cluster.broker(1).log("b-0");
-    cluster.broker_mut(3).node.stop();
+    write(&cluster[1], "a", 0..COPIED);
+    let deleted = cluster.log(1, "b-0");
+    cluster[3].stop();
     cluster.wait_until_gone(3);
     // The deletion ends only when broker 3 is back.
-    cluster.zookeeper().write("/admin/delete_topics/b", "");
+    cluster.zookeeper.write("/admin/delete_topics/b", "");
     reach_in_steps(POLL, "broker 1 deletes its log", SOON, || {
         (!deleted.exists()).then_some(())
     });
     let restart = |cluster: &mut Cluster, meanwhile: &dyn Fn(&Path)| {
-        cluster.broker_mut(1).node.stop();
-        meanwhile(&cluster.broker(1).log("a-0"));
-        cluster.broker_mut(1).node.start_again();
-        let node = &cluster.broker(1).node;
+        cluster[1].stop();
+        meanwhile(&cluster.log(1, "a-0"));
+        cluster[1].start_again();
+        let node = &cluster[1];
         reach_in_steps(POLL, "broker 1 leads again", SOON, || {
             (node.describe()?.first_of("a")?.leader == 1).then_some(())
         });
@@ -219,7 +217,7 @@ fn a_deleted_topic_keeps_no_other_partition_waiting() {
 }
 
 fn start() -> Cluster {
-    Cluster::start([Kind::selected(); 3], |_, setup| {
+    crate::start([BrokerKind::selected(); 3], |_, setup| {
         setup
             .set("log.dirs", "{directory}/data,{directory}/more-data")
             .set("log.segment.bytes", "1024")
@@ -233,7 +231,6 @@ fn start() -> Cluster {
 
 /// Carries out the acts one after another in one cluster, each with topics of its own.
 fn assert_nothing_is_lost(acts: &[(&str, Act)]) {
-    let _shared = super::light_cluster();
     let mut cluster = start();
     let mut losses = Vec::new();
     for (name, act) in acts {
@@ -242,20 +239,6 @@ fn assert_nothing_is_lost(acts: &[(&str, Act)]) {
         losses.extend(trial.losses());
     }
     assert!(losses.is_empty(), "lost of {RECORDS} records: {losses:?}");
-}
-
-/// Waits until all replicas of a topic are in sync, and returns its leader.
-fn leader_in_sync(cluster: &Cluster, topic: &str) -> i32 {
-    reach_in_steps(POLL, &format!("{topic} is in sync"), 2 * SOON, || {
-        let mut leaders = cluster.brokers().iter().map(|broker| {
-            let described = broker.node.describe()?;
-            let partition = described.first_of(topic)?;
-            let is_in_sync = partition.in_sync.len() == partition.replicas.len();
-            (is_in_sync && partition.leader > 0).then_some(partition.leader)
-        });
-        let leader = leaders.next()??;
-        leaders.all(|it| it == Some(leader)).then_some(leader)
-    })
 }
 
 /// Replaces a directory by a copy of another one.
@@ -285,8 +268,8 @@ impl<'a> Trial<'a> {
         let topics = [1, 2].map(|in_sync_min| {
             let topic = format!("{name}-{in_sync_min}");
             cluster.create_topic_on(&topic, &[1, 2, 3], in_sync_min);
-            let leader = leader_in_sync(cluster, &topic);
-            write(&cluster.broker(leader).node, &topic, 0..COPIED);
+            let leader = cluster.leader_in_sync(&topic);
+            write(&cluster[leader], &topic, 0..COPIED);
             topic
         });
         Trial {
@@ -298,13 +281,13 @@ impl<'a> Trial<'a> {
 
     fn stop(&mut self, brokers: &[i32]) {
         for id in brokers {
-            self.cluster.broker_mut(*id).node.stop();
+            self.cluster[*id].stop();
         }
     }
 
     fn start(&mut self, brokers: &[i32]) {
         for id in brokers {
-            self.cluster.broker_mut(*id).node.start_again();
+            self.cluster[*id].start_again();
             let node = self.node(*id);
             // An older copy that could lead would do so now, before the next broker is back.
             reach_in_steps(POLL, "the controller has sent the partitions", SOON, || {
@@ -324,7 +307,7 @@ impl<'a> Trial<'a> {
 
     fn write_rest(&self) {
         for topic in &self.topics {
-            let leader = leader_in_sync(self.cluster, topic);
+            let leader = self.cluster.leader_in_sync(topic);
             write(self.node(leader), topic, COPIED..RECORDS);
         }
     }
@@ -354,7 +337,7 @@ impl<'a> Trial<'a> {
     fn losses(&self) -> Vec<(String, usize)> {
         let mut losses = Vec::new();
         for topic in &self.topics {
-            let leader = leader_in_sync(self.cluster, topic);
+            let leader = self.cluster.leader_in_sync(topic);
             let missing = count_missing(self.node(leader), topic, RECORDS);
             losses.extend((missing > 0).then(|| (topic.clone(), missing)));
         }
@@ -366,7 +349,7 @@ impl<'a> Trial<'a> {
     }
 
     fn node(&self, id: i32) -> &Node {
-        &self.cluster.broker(id).node
+        &self.cluster[id]
     }
 
     fn folder(&self, id: i32) -> PathBuf {
@@ -380,7 +363,7 @@ impl<'a> Trial<'a> {
 
     /// The logs of the topics on broker 1.
     fn logs(&self) -> [PathBuf; 2] {
-        let log = |topic| self.cluster.broker(1).log(&format!("{topic}-0"));
+        let log = |topic| self.cluster.log(1, &format!("{topic}-0"));
         self.topics.each_ref().map(log)
     }
 

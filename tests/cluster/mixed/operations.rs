@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::time::{Duration, Instant};
 
+use chiplog_tests::cluster::{BrokerKind, Cluster, POLL};
 use chiplog_tests::node::Node;
 use chiplog_tests::paths::tests_directory;
 use chiplog_tests::raw::{batch, produce_to};
@@ -19,7 +20,6 @@ use serde_json::{Value, json};
 
 use self::command::run_tool;
 use self::masking::Znodes;
-use super::brokers::{Cluster, Kind, POLL};
 use super::records::write;
 
 /// A cluster that executes commands.
@@ -32,7 +32,6 @@ struct Session {
 
 #[test]
 fn tools_print_and_write_the_same_as_with_kafka() {
-    let _shared = super::light_cluster();
     let path = tests_directory().join("cluster/mixed/operations/transcript.txt");
     let transcript = fs::read_to_string(path).expect("the transcript is readable");
     let recording = std::env::var_os("CHIPLOG_TRANSCRIPT");
@@ -68,9 +67,9 @@ fn tools_print_and_write_the_same_as_with_kafka() {
 
 /// The lines of a result that hold for the brokers under test.
 fn of_selected_kind<'a>(lines: &[&'a str]) -> Vec<&'a str> {
-    let (own, other) = match Kind::selected() {
-        Kind::Kafka => ("kafka: ", "chiplog: "),
-        Kind::Chiplog => ("chiplog: ", "kafka: "),
+    let (own, other) = match BrokerKind::selected() {
+        BrokerKind::Kafka => ("kafka: ", "chiplog: "),
+        BrokerKind::Chiplog => ("chiplog: ", "kafka: "),
     };
     let lines = lines.iter().filter(|line| !line.starts_with(other));
     lines.map(|line| line.trim_start_matches(own)).collect()
@@ -90,7 +89,7 @@ fn is_stable() -> impl FnMut(&[String]) -> bool {
 
 impl Session {
     fn start() -> Session {
-        let cluster = Cluster::start([Kind::selected(); 3], |id, setup| {
+        let cluster = crate::start_with_proxies([BrokerKind::selected(); 3], |id, setup| {
             setup
                 .set("delete.topic.enable", &(id != 3).to_string())
                 .set("auto.leader.rebalance.enable", "false")
@@ -121,7 +120,7 @@ impl Session {
                 let found = self.execute(command);
                 return (is_final(&found) || is_late).then_some(found);
             };
-            let all = self.cluster.zookeeper().znodes();
+            let all = self.cluster.zookeeper.znodes();
             let znodes = masking::znodes(&all);
             let mut found = [output.clone(), changes(&self.znodes, &znodes)].concat();
             let outdated = self.outdated_broker(&all);
@@ -138,17 +137,17 @@ impl Session {
         match command.split(' ').collect::<Vec<_>>()[..] {
             ["stop", id] => {
                 self.running.remove(&number(id));
-                self.cluster.broker_mut(number(id)).node.stop();
+                self.cluster[number(id)].stop();
             }
             ["start", id] => {
                 self.running.insert(number(id));
-                self.cluster.broker_mut(number(id)).node.start_again();
+                self.cluster[number(id)].start_again();
             }
-            ["fill", topic, id] => fill(&self.cluster.broker(number(id)).node, topic),
-            ["write", path, ref data @ ..] => self.cluster.zookeeper().write(path, &data.concat()),
+            ["fill", topic, id] => fill(&self.cluster[number(id)], topic),
+            ["write", path, ref data @ ..] => self.cluster.zookeeper.write(path, &data.concat()),
             _ => {
                 let last = self.running.last().expect("a broker runs");
-                return masking::output(&run_tool(command, &self.cluster.broker(*last).node));
+                return masking::output(&run_tool(command, &self.cluster[*last]));
             }
         }
         Vec::new()
@@ -175,21 +174,17 @@ impl Session {
         let states: BTreeMap<_, _> = states.collect();
         let controller = read("/controller").unwrap_or_default();
         self.running.iter().copied().find(|id| {
-            self.cluster
-                .broker(*id)
-                .node
-                .describe()
-                .is_none_or(|described| {
-                    let known = described.partitions.iter().map(|it| {
-                        (
-                            format!("{}-{}", it.topic, it.number),
-                            json!([it.leader, it.in_sync, it.replicas]),
-                        )
-                    });
-                    known.collect::<BTreeMap<_, _>>() != states
-                        || controller["brokerid"] != described.controller
-                        || described.brokers.len() != self.running.len()
-                })
+            self.cluster[*id].describe().is_none_or(|described| {
+                let known = described.partitions.iter().map(|it| {
+                    (
+                        format!("{}-{}", it.topic, it.number),
+                        json!([it.leader, it.in_sync, it.replicas]),
+                    )
+                });
+                known.collect::<BTreeMap<_, _>>() != states
+                    || controller["brokerid"] != described.controller
+                    || described.brokers.len() != self.running.len()
+            })
         })
     }
 }

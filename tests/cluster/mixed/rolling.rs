@@ -8,12 +8,9 @@
 
 use std::collections::BTreeMap;
 
-use chiplog_tests::node::Target;
-
-use super::brokers::Cluster;
-use super::load::Load;
-use super::observed::Figures;
-use super::{only_cluster, replicas};
+use chiplog_tests::cluster::BrokerKind::{self, Chiplog, Kafka};
+use chiplog_tests::cluster::{Cluster, ClusterOptions};
+use chiplog_tests::load::{Figures, Load};
 
 /// How a broker ends.
 #[derive(Clone, Copy, Debug)]
@@ -33,25 +30,26 @@ struct Rolling {
 
 #[test]
 fn kafka_brokers_become_chiplog_and_return() {
-    let _only = only_cluster();
     let rounds = std::env::var("CHIPLOG_ROLLING_ROUNDS").ok();
     let rounds = rounds.map(|rounds| rounds.parse().expect("a number of rounds"));
-    let cluster = Cluster::start_of_kafka();
+    let cluster = Cluster::start(ClusterOptions {
+        brokers: Kafka.with_ids(1..=3),
+        properties: Some(include_str!("server.properties")),
+        ..ClusterOptions::default()
+    });
     let mut rolling = Rolling {
-        load: Load::start(&cluster),
+        load: super::start_load(&cluster),
         cluster,
         measured: BTreeMap::new(),
     };
-    println!("{}", Figures::HEAD);
-    let kafka = rolling.cluster.kafka();
     if let Some(rounds) = rounds {
         for end in [End::Stopped, End::Killed].repeat(rounds) {
-            for next in [kafka, Target::Chiplog, Target::Chiplog, kafka] {
+            for next in [Kafka, Chiplog, Chiplog, Kafka] {
                 rolling.roll([end; 3], next);
             }
         }
     } else {
-        for next in [Target::Chiplog, kafka] {
+        for next in [Chiplog, Kafka] {
             rolling.roll([End::Stopped, End::Killed, End::Stopped], next);
         }
     }
@@ -60,8 +58,8 @@ fn kafka_brokers_become_chiplog_and_return() {
 
 impl Rolling {
     /// Replaces all brokers. The controller is next whenever it is one of the rest, so that it moves most often.
-    fn roll(&mut self, ends: [End; 3], next: Target) {
-        let before = self.cluster.broker(1).name();
+    fn roll(&mut self, ends: [End; 3], next: BrokerKind) {
+        let before = self.cluster.kind(1);
         let mut rest = vec![1, 2, 3];
         let mut figures = Figures::default();
         for end in ends {
@@ -69,43 +67,40 @@ impl Rolling {
             let id = rest.remove(rest.iter().position(|id| *id == controller).unwrap_or(0));
             figures.include(&self.replace(id, end, next));
         }
-        let name = format!("{ends:?}: {before}, then {}", self.cluster.broker(1).name());
-        println!("{figures}  all {name}\n");
+        let name = format!("{ends:?}: {before:?}, then {next:?}");
+        println!("all {name}: {figures}\n");
         self.measured.entry(name).or_default().push(figures);
     }
 
     /// Ends a broker, and starts `next` in its place. Returns when all replicas are in sync again.
-    fn replace(&mut self, id: i32, end: End, next: Target) -> Figures {
+    fn replace(&mut self, id: i32, end: End, next: BrokerKind) -> Figures {
         let role = match self.cluster.controller() == id {
             true => "controller",
             false => "broker",
         };
-        let before = self.cluster.broker(id).name();
+        let before = self.cluster.kind(id);
         let cluster = &mut self.cluster;
         let figures = self.load.measure(|| {
-            let node = &mut cluster.broker_mut(id).node;
+            let node = &mut cluster[id];
             match end {
                 End::Stopped => _ = node.stop(),
                 End::Killed => node.kill(),
             }
-            node.start_again_as(next);
-            cluster.wait_until_in_sync();
+            cluster.replace(id, next);
+            cluster.wait_until_settled();
         });
-        let after = self.cluster.broker(id).name();
-        let controller = self.cluster.broker(self.cluster.controller()).name();
-        println!("{figures}  {role} {end:?}: {before}, then {after}, under {controller}");
+        let controller = self.cluster.kind(self.cluster.controller());
+        println!("{role} {end:?}: {before:?}, then {next:?}, under {controller:?}: {figures}");
         figures
     }
 
     /// Checks all records, and prints a summary if there was more than one round.
-    fn finish(self) {
-        self.load.finish();
-        self.cluster.wait_until_in_sync();
-        replicas::assert_equal(&self.cluster);
+    fn finish(mut self) {
+        self.load.finish(&self.cluster);
         for (name, mut figures) in self.measured {
             if figures.len() > 1 {
-                figures.sort_by_key(|it| it.produce);
-                let gap = |at: usize| figures[at].produce.as_secs_f64();
+                figures.sort_by_key(Figures::acknowledgement_gap);
+                let gap = |at: usize| figures[at].acknowledgement_gap().as_secs_f64();
                 let [low, median, high] = [0, figures.len() / 2, figures.len() - 1].map(gap);
                 let errors: usize = figures.iter().flat_map(|it| it.errors.values()).sum();
                 println!("{median:.2} s ({low:.2} to {high:.2}), {errors} errors  {name}");

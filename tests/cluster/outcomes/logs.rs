@@ -1,5 +1,6 @@
 //! What the logs of a cluster say.
 
+use chiplog_tests::cluster::MetadataService;
 use chiplog_tests::raw::{FIND_COORDINATOR, PRODUCE};
 use rustix::process::Signal;
 
@@ -9,24 +10,27 @@ const NOT_ENOUGH_REPLICAS: i16 = 19;
 
 #[test]
 fn elections_and_lost_records_are_logged() {
-    let mut cluster = Brokers::start(3, &[]);
-    cluster.create("t", "1:2");
-    cluster.write(1, "t");
-    cluster.nodes[2].stop();
+    let mut cluster = start(3, ClusterOptions::default());
+    create(&cluster, "t", "1:2");
+    cluster.produce(1, "t", &[b"x"]);
+    cluster[2].stop();
     for _ in 0..5 {
-        cluster.write(1, "t");
+        cluster.produce(1, "t", &[b"x"]);
     }
-    cluster.nodes[1].stop();
-    cluster.nodes[2].start_again();
+    cluster[1].stop();
+    cluster[2].start_again();
     cluster
-        .run("configs --alter --topic t --add-config unclean.leader.election.enable=true")
+        .run(
+            0,
+            "configs --alter --topic t --add-config unclean.leader.election.enable=true",
+        )
         .succeeded();
-    cluster.write(2, "t");
-    cluster.nodes[1].start_again();
-    cluster.wait_until(0, "both are in sync", |it| {
+    cluster.produce(2, "t", &[b"x"]);
+    cluster[1].start_again();
+    cluster.wait_until_says(0, "both are in sync", |it| {
         it.first_of("t").is_some_and(|it| it.in_sync.len() == 2)
     });
-    cluster.nodes[2].stop();
+    cluster[2].stop();
     for parts in [
         [
             "INFO",
@@ -42,27 +46,31 @@ fn elections_and_lost_records_are_logged() {
             "broker 2 is in a controlled shutdown",
         ],
     ] {
-        cluster.nodes[0].wait_for_line(&[&parts[..], &["partitions=t-0@"]].concat());
+        cluster[0].wait_for_line(&[&parts[..], &["partitions=t-0@"]].concat());
     }
-    cluster.nodes[1].wait_for_line(&["WARN", "t-0", "5 committed records are lost"]);
+    cluster[1].wait_for_line(&["WARN", "t-0", "5 committed records are lost"]);
 }
 
 #[test]
 fn what_keeps_clients_waiting_is_logged_at_a_limited_rate() {
-    let mut cluster = Brokers::start(
+    let settings = &[
+        ("min.insync.replicas", "2"),
+        ("transaction.state.log.replication.factor", "2"),
+    ];
+    let mut cluster = start(
         2,
-        &[
-            ("min.insync.replicas", "2"),
-            ("transaction.state.log.replication.factor", "2"),
-        ],
+        ClusterOptions {
+            settings,
+            ..ClusterOptions::default()
+        },
     );
-    cluster.create("t", "0:1");
-    cluster.create("offline", "1");
+    create(&cluster, "t", "0:1");
+    create(&cluster, "offline", "1");
     let reset = "consumer-groups --reset-offsets --to-latest --topic t --execute --group g";
-    cluster.run(reset).succeeded();
-    cluster.nodes[1].stop();
-    let broker = &cluster.nodes[0];
-    cluster.wait_until(0, "a request for metadata is logged", |_| {
+    cluster.run(0, reset).succeeded();
+    cluster[1].stop();
+    let broker = &cluster[0];
+    cluster.wait_until_says(0, "a request for metadata is logged", |_| {
         broker
             .output()
             .contains("WARN clients cannot use a partition: it has no leader")
@@ -97,9 +105,9 @@ fn what_keeps_clients_waiting_is_logged_at_a_limited_rate() {
 
 #[test]
 fn a_cluster_without_a_controller_says_so() {
-    let mut cluster = Brokers::start(2, &[]);
-    cluster.nodes[0].stop();
-    cluster.nodes[1].wait_for_line(&["WARN", "the cluster has no controller:"]);
+    let mut cluster = start(2, ClusterOptions::default());
+    cluster[0].stop();
+    cluster[1].wait_for_line(&["WARN", "the cluster has no controller:"]);
 }
 
 #[test]
@@ -108,7 +116,14 @@ fn a_fail_over_of_many_partitions_names_all_in_few_lines() {
     // The controller cannot reach brokers without its listener, so no logs are created.
     const REGISTRATION: &str = r#"{"version":5,"jmx_port":-1,"endpoints":["OTHER://localhost:1"],
         "listener_security_protocol_map":{"OTHER":"PLAINTEXT"}}"#;
-    let cluster = Brokers::start(1, &[]);
+    let metadata = MetadataService::own_zookeeper();
+    let cluster = start(
+        1,
+        ClusterOptions {
+            metadata,
+            ..ClusterOptions::default()
+        },
+    );
     for id in [8, 9] {
         cluster
             .zookeeper
@@ -120,7 +135,7 @@ fn a_fail_over_of_many_partitions_names_all_in_few_lines() {
     let topic = format!(r#"{{"partitions":{{{}}}}}"#, replicas.join(","));
     cluster.zookeeper.write("/brokers/topics/t", &topic);
     let wait_for_isr = |isr: &[i32]| {
-        cluster.wait_until(0, "all have this ISR", |it| {
+        cluster.wait_until_says(0, "all have this ISR", |it| {
             it.partitions.iter().filter(|it| it.in_sync == isr).count() == PARTITIONS
         });
     };
@@ -129,7 +144,7 @@ fn a_fail_over_of_many_partitions_names_all_in_few_lines() {
     let begin = std::time::Instant::now();
     wait_for_isr(&[9]);
     println!("the fail-over took {:?}", begin.elapsed());
-    let output = cluster.nodes[0].output();
+    let output = cluster[0].output();
     let lines: Vec<_> = output
         .lines()
         .filter(|it| it.contains("leader 8 -> 9"))
@@ -140,12 +155,12 @@ fn a_fail_over_of_many_partitions_names_all_in_few_lines() {
 
 #[test]
 fn a_write_that_times_out_names_the_follower() {
-    let cluster = Brokers::start(2, &[]);
-    cluster.create("t", "0:1");
-    cluster.write(0, "t");
-    cluster.nodes[1].signal(Signal::STOP);
+    let cluster = start(2, ClusterOptions::default());
+    create(&cluster, "t", "0:1");
+    cluster.produce(0, "t", &[b"x"]);
+    cluster[1].signal(Signal::STOP);
     let within_100_ms = Body::new().i16(-1).i16(-1).i32(100).i32(1).string("t");
     let request = within_100_ms.i32(1).i32(0).bytes(&batch(&[b"x"]));
-    cluster.nodes[0].connect().ask(PRODUCE, 7, &request);
-    cluster.nodes[0].wait_for_line(&["WARN", "acks=all have timed out", "t-0", "behind=[1]"]);
+    cluster[0].connect().ask(PRODUCE, 7, &request);
+    cluster[0].wait_for_line(&["WARN", "acks=all have timed out", "t-0", "behind=[1]"]);
 }

@@ -170,12 +170,15 @@ fn kafka_properties(directory: &Path) -> PathBuf {
     directory.join("server.properties")
 }
 
-/// The last `broker.id` in Kafka's configuration file.
-pub fn broker_id(directory: &Path) -> String {
+/// The znode of the broker with the last `broker.id` and `zookeeper.connect` in Kafka's configuration file.
+pub fn registration_path(directory: &Path) -> String {
     let text = fs::read_to_string(kafka_properties(directory)).expect("the node was prepared");
-    let mut lines = text.lines().rev();
-    let id = lines.find_map(|line| line.strip_prefix("broker.id="));
-    id.expect("brokers with ZooKeeper have an id").to_owned()
+    let [id, connect] = ["broker.id=", "zookeeper.connect="].map(|key| {
+        let value = text.lines().rev().find_map(|line| line.strip_prefix(key));
+        value.expect("brokers with ZooKeeper have both")
+    });
+    let chroot = connect.find('/').map_or("", |at| &connect[at..]);
+    format!("{chroot}/brokers/ids/{id}")
 }
 
 /// The properties of a node that is its own controller.

@@ -4,12 +4,10 @@
 //! The node is the first controller. If the test kills it, the others take over; a restart returns when it
 //! leads its partitions again.
 
-use std::time::Duration;
-
-use super::{Description, Node, Setup, Target};
+use super::{Description, Node, Setup};
+use crate::cluster::{BrokerKind, Cluster, ClusterOptions, POLL};
 use crate::raw::Connection;
 use crate::state::{SOON, reach_in_steps};
-use crate::zookeeper::ZooKeeper;
 
 const SETTINGS: &[(&str, &str)] = &[
     ("default.replication.factor", "3"),
@@ -23,37 +21,24 @@ const SETTINGS: &[(&str, &str)] = &[
     ("leader.imbalance.per.broker.percentage", "0"),
 ];
 
-const POLL: Duration = Duration::from_millis(50);
-
-/// The other servers of a node's cluster.
-#[derive(Debug)]
-pub(super) struct Peers {
-    // Dropped in this order.
-    brokers: Vec<Node>,
-    _zookeeper: ZooKeeper,
-}
-
 impl Node {
     /// Like [`Node::start_with`]; if `CHIPLOG_TEST_CLUSTER` is set, with a ZooKeeper and two more brokers.
-    pub fn start_alone_or_in_cluster(mut setup: Setup) -> Node {
+    pub fn start_alone_or_in_cluster(setup: Setup) -> Node {
         if std::env::var_os("CHIPLOG_TEST_CLUSTER").is_none() {
             return Node::start_with(setup);
         }
-        let zookeeper = ZooKeeper::start();
-        let port = zookeeper.port();
-        if Target::selected() == Target::Kafka {
-            setup = setup.of(Target::KafkaWithZooKeeper { port });
-        }
-        setup = setup.set("zookeeper.connect", &format!("127.0.0.1:{port}"));
-        for (key, value) in SETTINGS {
-            setup = setup.set(key, value);
-        }
-        let start = |id| Node::start_with(setup.clone().set("broker.id", id));
-        let mut node = start("1");
-        node.peers = Some(Peers {
-            brokers: vec![start("2"), start("3")],
-            _zookeeper: zookeeper,
+        let mut cluster = Cluster::start(ClusterOptions {
+            brokers: BrokerKind::selected().with_ids(1..=3),
+            settings: SETTINGS,
+            adapt: &|_, member| Setup {
+                settings: [setup.settings.clone(), member.settings].concat(),
+                target: member.target,
+                ..setup.clone()
+            },
+            ..ClusterOptions::default()
         });
+        let mut node = cluster.remove(1);
+        node.peers = Some(Box::new(cluster));
         node.wait_for_peers();
         node
     }
@@ -74,7 +59,7 @@ impl Node {
 
     /// The node and its peers in the order of their ids.
     pub(super) fn brokers(&self) -> impl Iterator<Item = &Node> {
-        let peers = self.peers.iter().flat_map(|peers| &peers.brokers);
+        let peers = self.peers.iter().flat_map(|peers| peers.brokers());
         std::iter::once(self).chain(peers)
     }
 

@@ -9,23 +9,22 @@ const DELETED: &[u8] = b"the deleted key";
 
 #[test]
 fn a_replica_that_moves_back_does_not_use_its_stale_log() {
-    let _shared = crate::light_cluster();
     let mut cluster = start();
     // One replica moves back while its broker is still down.
     let topics = ["back-while-down", "back-later"];
     topics.iter().for_each(|it| create_with_key(&cluster, it));
-    cluster.broker_mut(3).node.stop();
+    cluster[3].stop();
     cluster.wait_until_gone(3);
     reassign(&cluster, &topics, "1,2");
     cluster.wait_until_others_say(3, "the replicas have moved", |described| {
         described.partitions.iter().all(|it| it.replicas == [1, 2])
     });
     // The next controller does not know that broker 3 has logs to delete.
-    cluster.broker_mut(1).node.stop();
-    cluster.broker_mut(1).node.start_again();
+    cluster[1].stop();
+    cluster[1].start_again();
     topics.iter().for_each(|it| delete_key(&cluster, it));
     reassign(&cluster, &topics[..1], "1,2,3");
-    cluster.broker_mut(3).node.start_again();
+    cluster[3].start_again();
     reassign(&cluster, &topics[1..], "1,2,3");
     cluster.wait_until_all_say("the replicas are back", |described| {
         described.partitions.iter().all(|it| it.in_sync.len() == 3)
@@ -36,7 +35,6 @@ fn a_replica_that_moves_back_does_not_use_its_stale_log() {
 
 #[test]
 fn a_backup_of_a_follower_does_not_bring_a_deleted_key_back() {
-    let _shared = crate::light_cluster();
     let mut cluster = start();
     create_with_key(&cluster, "compacted");
     let mut trial = Trial::begin(&mut cluster, "other");
@@ -45,7 +43,7 @@ fn a_backup_of_a_follower_does_not_bring_a_deleted_key_back() {
     trial.stop(&[3]);
     trial.restore(3, &DIRECTORIES);
     trial.start(&[3]);
-    leader_in_sync(&cluster, "compacted");
+    cluster.leader_in_sync("compacted");
     assert!(!has_key(&cluster, 3, "compacted"), "the key is back");
 }
 
@@ -54,8 +52,8 @@ fn create_with_key(cluster: &Cluster, topic: &str) {
         "chiplog topics --create --topic {topic} --replica-assignment 1:2:3 --config cleanup.policy=compact \
          --config delete.retention.ms=0 --config min.compaction.lag.ms=0 --config min.cleanable.dirty.ratio=0"
     );
-    run_tool(&command, &cluster.broker(1).node).succeeded();
-    leader_in_sync(cluster, topic);
+    run_tool(&command, &cluster[1]).succeeded();
+    cluster.leader_in_sync(topic);
     put(cluster, topic, DELETED, Some(b"value"));
     assert!(has_key(cluster, 3, topic));
 }
@@ -63,7 +61,7 @@ fn create_with_key(cluster: &Cluster, topic: &str) {
 /// Requests it in ZooKeeper, since Kafka's tool refuses brokers that are down.
 fn reassign(cluster: &Cluster, topics: &[&str], replicas: &str) {
     const ZNODE: &str = "/admin/reassign_partitions";
-    let zookeeper = cluster.zookeeper();
+    let zookeeper = &cluster.zookeeper;
     reach_in_steps(POLL, "earlier reassignments have ended", SOON, || {
         (!zookeeper.znodes().contains_key(ZNODE)).then_some(())
     });
@@ -94,7 +92,7 @@ fn put(cluster: &Cluster, topic: &str, key: &[u8], value: Option<&[u8]>) {
     reach_in_steps(POLL, &format!("{topic} takes a record"), SOON, || {
         let mut leaders = [1, 2].into_iter();
         leaders.find(|id| {
-            let mut client = cluster.broker(*id).node.connect();
+            let mut client = cluster[*id].connect();
             matches!(produce_to(&mut client, topic, &records), Ok((0, _)))
         })
     });
@@ -102,7 +100,7 @@ fn put(cluster: &Cluster, topic: &str, key: &[u8], value: Option<&[u8]>) {
 
 /// Whether a segment of the broker contains the key, as a record or as a tombstone.
 fn has_key(cluster: &Cluster, id: i32, topic: &str) -> bool {
-    let log = cluster.broker(id).log(&format!("{topic}-0"));
+    let log = cluster.log(id, &format!("{topic}-0"));
     let files = fs::read_dir(log).expect("the log is readable").flatten();
     // The cleaner renames segments meanwhile, so all files count, except those that wait for their removal.
     let mut files = files.filter(|file| file.path().extension().is_none_or(|it| it != "deleted"));

@@ -6,29 +6,36 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::message::Message;
 use rdkafka::{Offset, TopicPartitionList};
 
-use super::{CALL_TIMEOUT, Context, LAST_WRITER, all_partitions, decode};
-use crate::history::Read;
-use crate::progress::Work;
+use super::history::Read;
+use super::progress::Work;
+use super::{CALL_TIMEOUT, Context, LAST_WRITER, TOPICS, all_partitions, decode, partitions};
 
-/// Passes all records to `observe`, from offset 0 to the last record of each partition.
-pub fn run(context: &Context, observe: impl Fn(Read)) {
+/// A consumer of all partitions of these topics, from offset 0. It reports their ends as errors if `reports_ends`.
+pub fn consumer(context: &Context, topics: &[&'static str], reports_ends: bool) -> BaseConsumer {
     let consumer: BaseConsumer = context
         .settings()
         .set("group.id", "unused")
         .set("enable.auto.commit", "false")
+        .set("enable.partition.eof", reports_ends.to_string())
         .set("isolation.level", "read_committed")
         .set("check.crcs", "true")
         // A position that no longer exists then appears in the history as a read that went back.
         .set("auto.offset.reset", "earliest")
         .create()
         .expect("valid settings");
-    let mut unfinished: BTreeSet<_> = all_partitions().collect();
     let mut assignment = TopicPartitionList::new();
-    for (topic, number) in &unfinished {
-        let added = assignment.add_partition_offset(topic, *number, Offset::Offset(0));
+    for (topic, number) in topics.iter().copied().flat_map(partitions) {
+        let added = assignment.add_partition_offset(topic, number, Offset::Offset(0));
         added.expect("a valid offset");
     }
     consumer.assign(&assignment).expect("a valid assignment");
+    consumer
+}
+
+/// Passes all records to `observe`, from offset 0 to the last record of each partition.
+pub fn run(context: &Context, observe: impl Fn(Read)) {
+    let consumer = consumer(context, &TOPICS, false);
+    let mut unfinished: BTreeSet<_> = all_partitions().collect();
     while !unfinished.is_empty() {
         match consumer.poll(CALL_TIMEOUT) {
             Some(Ok(message)) => {

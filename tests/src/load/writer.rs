@@ -7,18 +7,18 @@ use std::ops::RangeFrom;
 use std::sync::Arc;
 use std::time::Duration;
 
-use chiplog_tests::state::SOON;
+use crate::state::SOON;
 use rdkafka::ClientContext;
 use rdkafka::error::KafkaResult;
 use rdkafka::message::Message;
 use rdkafka::producer::{BaseRecord, DeliveryResult, Producer, ProducerContext, ThreadedProducer};
 
+use super::history::{Outcome, Record, Sent};
+use super::progress::Work;
 use super::{
     Acks, CALL_TIMEOUT, Context, LAST_WRITER, PLAIN, TOPICS, TRANSACTIONAL, decode, encode,
     partitions,
 };
-use crate::history::{Outcome, Record, Sent};
-use crate::progress::Work;
 
 const BETWEEN_RECORDS: Duration = Duration::from_millis(50);
 /// How long a transaction stays open after its records, so that most faults find one open.
@@ -28,8 +28,8 @@ const TRANSACTIONS_PER_ABORT: u64 = 4;
 const IDEMPOTENT: (&str, &str) = ("enable.idempotence", "true");
 
 /// Writes without transactions until the load is stopped.
-pub fn write_plain(name: &'static str, acks: Acks, context: &Arc<Context>) {
-    let setting = match acks {
+pub fn write_plain(name: &'static str, context: &Arc<Context>) {
+    let setting = match context.options.acks {
         Acks::All => IDEMPOTENT,
         Acks::Leader => ("acks", "1"),
     };
@@ -75,10 +75,15 @@ struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     fn new(name: &'static str, (key, value): (&str, &str), context: &'a Arc<Context>) -> Self {
+        let timeout_ms = if context.options.short_timeouts {
+            "2000"
+        } else {
+            "5000"
+        };
         let producer = context
             .settings()
             .set(key, value)
-            .set("request.timeout.ms", "2000")
+            .set("request.timeout.ms", timeout_ms)
             .create_with_context(Deliveries(Arc::clone(context)))
             .expect("valid settings");
         Writer {

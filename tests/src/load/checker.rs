@@ -6,7 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::history::{GroupEvent, History, Outcome, Read, Record};
+use super::history::{GroupEvent, History, MemberEvent, Outcome, Read, Record};
+
+/// How many anomalies of each kind are printed.
+const SHOWN_ANOMALIES: usize = 5;
 
 /// A broken rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +38,14 @@ pub enum Kind {
     ReadSkipped,
     /// A group's committed offset is not the last acknowledged one, nor one with an unknown outcome.
     CommitWentBack,
+    /// An offset of the topic without transactions has no record.
+    OffsetGap,
+    /// A member of the consumer group read a record below an acknowledged commit.
+    MemberWentBack,
+    /// The members left out a record, or did not read and commit exactly up to the end.
+    MemberSkipped,
+    /// A copier's copies are not those of all records, once each and in their order.
+    WrongCopy,
 }
 
 /// A broken rule with the observations that show it.
@@ -43,8 +54,28 @@ pub struct Anomaly {
     pub evidence: String,
 }
 
-/// Returns all anomalies.
-pub fn check(history: &History) -> Vec<Anomaly> {
+/// Prints the anomalies, and panics if there are any.
+pub fn assert_no_anomaly(history: &History, allows_two_epochs: bool) {
+    let mut by_kind = BTreeMap::<_, Vec<_>>::new();
+    for anomaly in check(history) {
+        by_kind
+            .entry(anomaly.kind)
+            .or_default()
+            .push(anomaly.evidence);
+    }
+    for (kind, evidence) in &by_kind {
+        println!("{kind:?}: {} times", evidence.len());
+        for line in evidence.iter().take(SHOWN_ANOMALIES) {
+            println!("    {line}");
+        }
+    }
+    if allows_two_epochs {
+        by_kind.remove(&Kind::SentInTwoEpochs);
+    }
+    assert!(by_kind.is_empty(), "anomalies: {:?}", by_kind.keys());
+}
+
+fn check(history: &History) -> Vec<Anomaly> {
     let mut checker = Checker {
         history,
         remaining: history.final_reads.iter().map(|it| it.record).collect(),
@@ -60,6 +91,9 @@ pub fn check(history: &History) -> Vec<Anomaly> {
     for (group, events) in &history.groups {
         checker.check_group(group, events);
     }
+    checker.check_gaps();
+    checker.check_members();
+    checker.check_copies();
     checker.anomalies
 }
 
@@ -187,6 +221,64 @@ impl Checker<'_> {
         }
     }
 
+    fn check_gaps(&mut self) {
+        let mut positions = BTreeMap::new();
+        for read in self.history.plain_reads() {
+            let position = positions.insert(read.record.partition, read.offset + 1);
+            if read.offset > position.unwrap_or(0) {
+                self.report(Kind::OffsetGap, format!("before {read}"));
+            }
+        }
+    }
+
+    fn check_members(&mut self) {
+        // For each partition: the highest acknowledged commit, and the offset below which all was read.
+        let mut offsets = BTreeMap::<i32, (i64, i64)>::new();
+        for event in &self.history.members {
+            let (MemberEvent::Read(partition, offset) | MemberEvent::Committed(partition, offset)) =
+                *event;
+            let (committed, read) = offsets.entry(partition).or_default();
+            if let MemberEvent::Committed(..) = event {
+                *committed = offset.max(*committed);
+                continue;
+            }
+            if offset < *committed {
+                self.report(
+                    Kind::MemberWentBack,
+                    format!("{event:?} after a commit of {committed}"),
+                );
+            } else if offset > *read {
+                self.report(Kind::MemberSkipped, format!("{event:?} at position {read}"));
+            }
+            *read = (offset + 1).max(*read);
+        }
+        let ends = self.history.plain_ends();
+        for (partition, found) in offsets {
+            if ends.get(&partition).map(|end| (*end, *end)) != Some(found) {
+                self.report(
+                    Kind::MemberSkipped,
+                    format!("partition {partition}: {found:?} of {ends:?}"),
+                );
+            }
+        }
+    }
+
+    fn check_copies(&mut self) {
+        let mut originals: Vec<_> = self.history.plain_reads().map(|it| it.record).collect();
+        originals.sort_by_key(|it| it.partition);
+        for (copier, copies) in &self.history.copies {
+            let mut copies = copies.clone();
+            copies.sort_by_key(|it| it.partition);
+            let mut pairs = (0..=originals.len()).map(|at| (copies.get(at), originals.get(at)));
+            if let Some((copy, original)) = pairs.find(|(copy, original)| copy != original) {
+                self.report(
+                    Kind::WrongCopy,
+                    format!("{copier} copied {copy:?} for {original:?}"),
+                );
+            }
+        }
+    }
+
     fn report(&mut self, kind: Kind, evidence: String) {
         self.anomalies.push(Anomaly { kind, evidence });
     }
@@ -199,8 +291,9 @@ fn all_reads(history: &History) -> impl Iterator<Item = &Read> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::GroupEvent::{CommitUnknown, Committed, Fetched};
-    use crate::history::Sent;
+    use crate::load::PLAIN;
+    use crate::load::history::GroupEvent::{CommitUnknown, Committed, Fetched};
+    use crate::load::history::Sent;
 
     fn record(number: u64) -> Record {
         Record {
@@ -362,5 +455,72 @@ mod tests {
         assert_eq!(found(&[Some(1)]), [Kind::CommitWentBack]);
         assert_eq!(found(&[None]), [Kind::CommitWentBack]);
         assert_eq!(found(&[Some(3), Some(2)]), [Kind::CommitWentBack]);
+    }
+
+    /// Partition 0 of the topic without transactions has the records 0, 1, 2 and so on at these offsets.
+    fn plain(offsets: &[i64]) -> History {
+        let mut history = History::default();
+        for (number, &offset) in (0..).zip(offsets) {
+            let record = Record {
+                partition: (PLAIN, 0),
+                ..record(number)
+            };
+            let sent = Sent {
+                outcome: Outcome::Unknown,
+                offset: None,
+            };
+            history.sent.insert(record, sent);
+            history.final_reads.push(Read { record, offset });
+        }
+        history
+    }
+
+    #[test]
+    fn gaps_without_transactions_are_found() {
+        assert_eq!(kinds(plain(&[0, 1])), []);
+        assert_eq!(kinds(plain(&[0, 2])), [Kind::OffsetGap]);
+    }
+
+    #[test]
+    fn members_that_go_back_or_skip_are_found() {
+        let (read, commit) = (
+            |at| MemberEvent::Read(0, at),
+            |at| MemberEvent::Committed(0, at),
+        );
+        let found = |events: &[_]| {
+            kinds(History {
+                members: events.to_vec(),
+                ..plain(&[0, 1])
+            })
+        };
+        assert_eq!(found(&[read(0), read(0), read(1), commit(2)]), []);
+        assert_eq!(
+            found(&[read(0), read(1), commit(2), read(1)]),
+            [Kind::MemberWentBack]
+        );
+        assert_eq!(found(&[read(1), commit(2)]), [Kind::MemberSkipped]);
+        assert_eq!(
+            found(&[read(0), read(1), read(2), commit(2)]),
+            [Kind::MemberSkipped]
+        );
+    }
+
+    #[test]
+    fn wrong_copies_are_found_for_each_copier() {
+        let found = |numbers: &[usize]| {
+            let mut history = plain(&[0, 1]);
+            let copies = |numbers: &[usize]| {
+                numbers
+                    .iter()
+                    .map(|at| history.final_reads[*at].record)
+                    .collect()
+            };
+            history.copies = [("a", copies(&[0, 1])), ("b", copies(numbers))].into();
+            kinds(history)
+        };
+        assert_eq!(found(&[0, 1]), []);
+        for wrong in [&[0][..], &[0, 0], &[1, 0], &[0, 1, 1]] {
+            assert_eq!(found(wrong), [Kind::WrongCopy]);
+        }
     }
 }

@@ -6,21 +6,19 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::process::{Child, Command};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use chiplog_tests::paths::target_directory;
-use chiplog_tests::state::{SOON, reach};
+use crate::paths::target_directory;
+use crate::state::{SOON, reach};
 use rdkafka::consumer::BaseConsumer;
-use rdkafka::error::KafkaError;
 use rdkafka::message::Message;
 use rdkafka::producer::{BaseRecord, DefaultProducerContext, ThreadedProducer};
 use tempfile::TempDir;
 
-use super::{PARTITIONS, client, code, reader, text};
-use crate::brokers::Cluster;
-use crate::observed::{Observed, Work};
+use super::progress::Work;
+use super::{Context, PARTITIONS, reader, text};
+use crate::cluster::Cluster;
 
 const LINES: &str = "lines";
 const COUNTS: &str = "counts";
@@ -33,7 +31,6 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The application and the thread that checks it.
 pub struct WordCount {
     application: Application,
-    stop: Sender<()>,
     checker: JoinHandle<()>,
 }
 
@@ -45,21 +42,17 @@ struct Application {
 
 impl WordCount {
     /// Creates the topics and starts to count.
-    pub fn start(cluster: &Cluster, observed: &Arc<Observed>) -> WordCount {
+    pub fn start(cluster: &Cluster, context: &Arc<Context>) -> WordCount {
         cluster.create_topic(LINES, PARTITIONS);
         cluster.create_topic(COUNTS, PARTITIONS);
-        let (bootstrap, observed) = (cluster.bootstrap(), Arc::clone(observed));
-        let (stop, stopped) = channel();
         WordCount {
-            application: Application::start(&bootstrap),
-            stop,
-            checker: thread::spawn(move || check(&bootstrap, &stopped, &observed)),
+            application: Application::start(&context.bootstrap),
+            checker: context.spawn(|it| check(it)),
         }
     }
 
     /// Waits until all lines are counted, and ends the application.
     pub fn finish(self) {
-        drop(self.stop);
         self.checker.join().expect("each word is counted once");
         drop(self.application);
     }
@@ -98,9 +91,10 @@ impl Drop for Application {
     }
 }
 
-/// Writes lines and reads counts until the sender of `stopped` is dropped.
-fn check(bootstrap: &str, stopped: &Receiver<()>, observed: &Observed) {
-    let producer: ThreadedProducer<DefaultProducerContext> = client(bootstrap)
+/// Writes lines and reads counts until the load is stopped.
+fn check(context: &Context) {
+    let producer: ThreadedProducer<DefaultProducerContext> = context
+        .settings()
         .set("enable.idempotence", "true")
         .create()
         .expect("valid settings");
@@ -110,12 +104,12 @@ fn check(bootstrap: &str, stopped: &Receiver<()>, observed: &Observed) {
         sent.map_err(|(error, _)| error)
             .expect("the queue has room");
     };
-    let consumer = reader(bootstrap, COUNTS);
+    let consumer = reader::consumer(context, &[COUNTS], false);
     let (mut lines, mut counts) = (0, BTreeMap::new());
-    while stopped.recv_timeout(PAUSE) == Err(RecvTimeoutError::Timeout) {
+    while context.goes_on_after(PAUSE) {
         send(LINE, lines % PARTITIONS);
         lines += 1;
-        read_counts(&consumer, &mut counts, observed);
+        read_counts(&consumer, &mut counts, context);
     }
     (0..PARTITIONS).for_each(|partition| send(LAST_LINE, partition));
     let expected = LINE
@@ -126,7 +120,7 @@ fn check(bootstrap: &str, stopped: &Receiver<()>, observed: &Observed) {
         .map(|(word, count)| (word.to_owned(), count))
         .collect();
     reach("all lines are counted", 2 * SOON, || {
-        read_counts(&consumer, &mut counts, observed);
+        read_counts(&consumer, &mut counts, context);
         expected
             .iter()
             .all(|(word, count)| counts.get(word) >= Some(count))
@@ -137,7 +131,7 @@ fn check(bootstrap: &str, stopped: &Receiver<()>, observed: &Observed) {
 }
 
 /// Reads the counts that have arrived.
-fn read_counts(consumer: &BaseConsumer, counts: &mut BTreeMap<String, i32>, observed: &Observed) {
+fn read_counts(consumer: &BaseConsumer, counts: &mut BTreeMap<String, i32>, context: &Context) {
     while let Some(result) = consumer.poll(Duration::from_millis(1)) {
         match result {
             Ok(message) => {
@@ -145,10 +139,9 @@ fn read_counts(consumer: &BaseConsumer, counts: &mut BTreeMap<String, i32>, obse
                 let count = counts.entry(word.to_string()).or_default();
                 *count += 1;
                 assert_eq!(text(&message), count.to_string(), "the count of {word}");
-                observed.succeed(Work::Count);
+                context.progress.succeed(Work::Count);
             }
-            Err(KafkaError::PartitionEOF(_)) => {}
-            Err(error) => observed.fail("read counts", code(&error)),
+            Err(error) => context.count_error("read counts", &error),
         }
     }
 }

@@ -10,7 +10,8 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::cluster::BROKERS;
+use crate::node::Setup;
+use crate::zookeeper::ZooKeeper;
 
 /// The priority of the rules that discard packets. Lower numbers come first.
 const CUT_PRIORITY: u32 = 10;
@@ -20,15 +21,20 @@ const LISTENING_PORTS: &str = "1-32767";
 /// A server with an address of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Host {
+    /// The ZooKeeper server.
     ZooKeeper,
+    /// The broker with this id.
     Broker(i32),
 }
 
 /// A loss of packets in one direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cut {
+    /// The sender of the packets.
     pub from: Host,
+    /// Their receiver.
     pub to: Host,
+    /// Which of them are lost.
     pub dropped: Dropped,
 }
 
@@ -49,27 +55,23 @@ impl Host {
             Host::Broker(id) => Ipv4Addr::new(10, 0, u8::try_from(id).expect("a small id"), 2),
         }
     }
-
-    /// All hosts but this one.
-    pub fn others(self) -> Vec<Host> {
-        let all = BROKERS
-            .map(Host::Broker)
-            .into_iter()
-            .chain([Host::ZooKeeper]);
-        all.filter(|host| *host != self).collect()
-    }
 }
 
 /// The namespaces, which are mounted on files and so outlast the brokers' processes.
-pub struct Network {
+#[derive(Debug)]
+pub struct Namespaces {
+    brokers: Vec<i32>,
     directory: TempDir,
 }
 
-impl Network {
+impl Namespaces {
     /// Creates the namespaces. The caller must have entered a network of its own.
-    pub fn create() -> Network {
+    pub(super) fn create(brokers: &[i32]) -> Namespaces {
         let directory = TempDir::new().expect("a temporary directory can be created");
-        let network = Network { directory };
+        let network = Namespaces {
+            brokers: brokers.to_vec(),
+            directory,
+        };
         // A reverse path filter would extend a cut to the other direction. Local addresses are looked up after
         // the cuts, so that these apply to ZooKeeper too.
         shell(&format!(
@@ -83,7 +85,7 @@ impl Network {
             Host::ZooKeeper.address(),
             CUT_PRIORITY + 1
         ));
-        for id in BROKERS {
+        for &id in brokers {
             shell(&format!(
                 "namespace='{}'
                  inside() {{ nsenter --net=\"$namespace\" \"$@\"; }}
@@ -102,8 +104,24 @@ impl Network {
         network
     }
 
+    /// Puts a broker into its namespace.
+    pub(super) fn connect(&self, id: i32, setup: Setup, zookeeper: &ZooKeeper) -> Setup {
+        let (host, server) = (Host::Broker(id).address(), Host::ZooKeeper.address());
+        let listener = format!("PLAINTEXT://{host}:{{port}}");
+        let connect = format!("{server}:{}{}", zookeeper.port(), zookeeper.chroot());
+        setup
+            .at(host)
+            .through(&[
+                "nsenter",
+                &format!("--net={}", self.namespace(id).display()),
+            ])
+            .set("listeners", &listener)
+            .set("advertised.listeners", &listener)
+            .set("zookeeper.connect", &connect)
+    }
+
     /// The file of a broker's namespace, for `nsenter`.
-    pub fn namespace(&self, id: i32) -> PathBuf {
+    fn namespace(&self, id: i32) -> PathBuf {
         self.directory.path().join(id.to_string())
     }
 
@@ -121,11 +139,11 @@ impl Network {
     }
 }
 
-impl Drop for Network {
+impl Drop for Namespaces {
     fn drop(&mut self) {
         // A failure only leaves empty files behind.
         let _ = Command::new("umount")
-            .args(BROKERS.map(|id| self.namespace(id)))
+            .args(self.brokers.iter().map(|id| self.namespace(*id)))
             .output();
     }
 }

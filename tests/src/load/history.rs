@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use super::PLAIN;
+
 /// A topic's name and the number of a partition.
 pub type Partition = (&'static str, i32);
 
@@ -51,6 +53,14 @@ pub enum GroupEvent {
     Fetched(Option<i64>),
 }
 
+/// A step of a member of the consumer group, with a partition of the topic without transactions and an offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MemberEvent {
+    Read(i32, i64),
+    /// The commit was acknowledged.
+    Committed(i32, i64),
+}
+
 /// The observations of all clients. It is displayed with one in each line.
 #[derive(Clone, Default)]
 pub struct History {
@@ -65,8 +75,10 @@ pub struct History {
     /// The producer epoch of each offset at the end, in the topic without transactions. Consumers do not return
     /// it, so it comes from the segments.
     pub epochs: BTreeMap<(Partition, i64), i16>,
-    /// How often each error was reported to a client. Errors are no anomalies.
-    pub errors: BTreeMap<String, usize>,
+    /// The steps of all members of the consumer group, in their order.
+    pub members: Vec<MemberEvent>,
+    /// The records of which each copier has committed copies, in the order of the copies.
+    pub copies: BTreeMap<&'static str, Vec<Record>>,
 }
 
 impl History {
@@ -77,7 +89,22 @@ impl History {
         Some(transaction.copied().unwrap_or(sent.outcome))
     }
 
-    /// The numbers of operations and errors.
+    /// The final reads of the topic without transactions.
+    pub fn plain_reads(&self) -> impl Iterator<Item = &Read> {
+        self.final_reads
+            .iter()
+            .filter(|it| it.record.partition.0 == PLAIN)
+    }
+
+    /// The end offsets of the partitions of that topic.
+    pub fn plain_ends(&self) -> BTreeMap<i32, i64> {
+        let ends = self
+            .plain_reads()
+            .map(|it| (it.record.partition.1, it.offset + 1));
+        ends.collect()
+    }
+
+    /// The numbers of operations.
     pub fn summary(&self) -> String {
         let count = |outcome| {
             self.transactions
@@ -94,8 +121,7 @@ impl History {
             "records: {} sent, {} acknowledged, {} read at the end\n\
              transactions: {} committed, {} aborted, {} unknown\n\
              commits of offsets: {}\n\
-             highest epoch of an idempotent producer: {}\n\
-             errors: {:?}",
+             highest epoch of an idempotent producer: {}",
             self.sent.len(),
             acknowledged.count(),
             self.final_reads.len(),
@@ -106,7 +132,6 @@ impl History {
                 .filter(|it| matches!(it, GroupEvent::Committed(_)))
                 .count(),
             self.epochs.values().max().unwrap_or(&0),
-            self.errors
         )
     }
 }
@@ -129,6 +154,14 @@ impl fmt::Display for History {
             events
                 .iter()
                 .try_for_each(|event| writeln!(f, "group {group}: {event:?}"))?;
+        }
+        for event in &self.members {
+            writeln!(f, "member: {event:?}")?;
+        }
+        for (copier, records) in &self.copies {
+            records
+                .iter()
+                .try_for_each(|record| writeln!(f, "{copier} copied {record}"))?;
         }
         Ok(())
     }

@@ -8,9 +8,9 @@ use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::error::KafkaResult;
 use rdkafka::{Offset, TopicPartitionList};
 
+use super::history::GroupEvent;
+use super::progress::Work;
 use super::{CALL_TIMEOUT, Context, PLAIN};
-use crate::history::GroupEvent;
-use crate::progress::Work;
 
 const BETWEEN_COMMITS: Duration = Duration::from_millis(200);
 

@@ -8,23 +8,23 @@ use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread;
 
-use chiplog_tests::state::{SOON, reach};
+use crate::state::{SOON, reach};
 
 /// A proxy for the connections to one port.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Link {
     port: u16,
     cuts: Arc<Cuts>,
 }
 
 /// The interruptions of a proxy, shared with the threads of its connections.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Cuts {
     state: Mutex<State>,
     changed: Condvar,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct State {
     /// The processes whose connections are interrupted.
     processes: BTreeSet<u32>,

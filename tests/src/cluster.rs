@@ -1,0 +1,314 @@
+//! Brokers of either kind with their metadata service. All tests of several brokers start them here.
+//!
+//! [`ClusterOptions`] describes a cluster. `cluster[id]` is the [`Node`] of a broker, which can be stopped, killed
+//! and started again. `waits` has the states that tests wait for, and `replicas` compares logs. `link` and
+//! `namespaces` interrupt connections.
+
+mod link;
+mod namespaces;
+mod options;
+mod replicas;
+mod waits;
+
+use std::collections::BTreeMap;
+use std::ops::{Index, IndexMut};
+use std::thread;
+
+use rustix::process::Signal;
+
+use crate::command_line::chiplog_with_input;
+use crate::java::Run;
+use crate::node::{Node, Setup, Target};
+use crate::paths::free_port;
+use crate::raw::{Body, CREATE_TOPICS, batch, produce_to};
+use crate::state::{SOON, reach, reach_in_steps};
+use crate::zookeeper::ZooKeeper;
+
+pub use link::Link;
+pub use namespaces::{Cut, Dropped, Host, Namespaces};
+pub use options::{BrokerKind, ClusterOptions, MetadataService, Network};
+pub use replicas::stored_batches;
+pub use waits::POLL;
+
+/// The settings of all brokers, before those of the options.
+const SETTINGS: &[(&str, &str)] = &[
+    // The first connection of a JVM on a busy machine outlasts a session's timeout.
+    ("zookeeper.connection.timeout.ms", "60000"),
+    ("controlled.shutdown.retry.backoff.ms", "100"),
+    ("log.cleaner.dedupe.buffer.size", "2097152"),
+];
+
+/// The servers, which end in the order of the fields when it is dropped.
+#[derive(Debug)]
+pub struct Cluster {
+    brokers: BTreeMap<i32, Node>,
+    /// The metadata service.
+    pub zookeeper: ZooKeeper,
+    links: BTreeMap<i32, BrokerLinks>,
+    namespaces: Option<Namespaces>,
+    settings: Vec<(String, String)>,
+    properties: Option<String>,
+}
+
+/// The proxies of a broker in [`Network::Proxies`].
+#[derive(Debug)]
+pub struct BrokerLinks {
+    /// The connections from other brokers.
+    pub from_brokers: Link,
+    /// The connections to ZooKeeper.
+    pub to_zookeeper: Link,
+    listener_port: u16,
+}
+
+impl Cluster {
+    /// Starts the servers, and waits until all brokers know each other.
+    pub fn start(options: ClusterOptions<'_>) -> Cluster {
+        let zookeeper = match options.metadata {
+            MetadataService::SharedZooKeeper => ZooKeeper::shared(),
+            MetadataService::ZooKeeper(zookeeper) => zookeeper,
+        };
+        let ids: Vec<_> = options.brokers.iter().map(|(id, _)| *id).collect();
+        let proxied = ids.iter().filter(|_| options.network == Network::Proxies);
+        let settings = SETTINGS.iter().chain(options.settings);
+        let mut cluster = Cluster {
+            brokers: BTreeMap::new(),
+            links: proxied
+                .map(|id| (*id, BrokerLinks::start(&zookeeper)))
+                .collect(),
+            zookeeper,
+            namespaces: (options.network == Network::Namespaces).then(|| Namespaces::create(&ids)),
+            settings: settings
+                .map(|&(key, value)| (key.into(), value.into()))
+                .collect(),
+            properties: options.properties.map(str::to_owned),
+        };
+        // The first broker is alone until it is the controller.
+        let (first, others) = options.brokers.split_at(ids.len().min(1));
+        for brokers in [first, others] {
+            let setup = |&(id, kind)| (id, (options.adapt)(id, cluster.setup(id, kind)));
+            cluster.add(brokers.iter().map(setup).collect());
+        }
+        cluster.wait_until_all_say("all brokers are alive", |it| it.brokers.len() == ids.len());
+        cluster
+    }
+
+    /// The setup of a member of this cluster, for [`Cluster::add`] or for a start that must fail.
+    pub fn setup(&self, id: i32, kind: BrokerKind) -> Setup {
+        let setup = Setup::new().of(self.target(kind));
+        if let Some(text) = &self.properties {
+            let text = text.replace("{id}", &id.to_string());
+            return setup.properties(&text.replace("{zookeeper}", &self.zookeeper.connect()));
+        }
+        let mut setup = setup
+            .set("broker.id", &id.to_string())
+            .set("zookeeper.connect", &self.zookeeper.connect());
+        if let Some(links) = self.links.get(&id) {
+            setup = links.connect(setup, &self.zookeeper);
+        }
+        if let Some(namespaces) = &self.namespaces {
+            setup = namespaces.connect(id, setup, &self.zookeeper);
+        }
+        let settings = self.settings.iter();
+        settings.fold(setup, |setup, (key, value)| setup.set(key, value))
+    }
+
+    /// Starts more brokers at the same time, and waits until each one responds.
+    pub fn add(&mut self, brokers: Vec<(i32, Setup)>) {
+        thread::scope(|scope| {
+            let start = |(id, setup)| scope.spawn(move || (id, Node::start_with(setup)));
+            let starts: Vec<_> = brokers.into_iter().map(start).collect();
+            let started = starts.into_iter().map(|it| it.join().expect("it starts"));
+            self.brokers.extend(started);
+        });
+    }
+
+    /// Hands a broker over to the caller.
+    pub fn remove(&mut self, id: i32) -> Node {
+        self.brokers.remove(&id).expect("the broker exists")
+    }
+
+    /// All brokers in the order of their ids.
+    pub fn brokers(&self) -> impl Iterator<Item = &Node> {
+        self.brokers.values()
+    }
+
+    /// All brokers in the order of their ids.
+    pub fn brokers_mut(&mut self) -> impl DoubleEndedIterator<Item = &mut Node> {
+        self.brokers.values_mut()
+    }
+
+    /// The program that a broker runs.
+    pub fn kind(&self, id: i32) -> BrokerKind {
+        BrokerKind::of(self[id].target())
+    }
+
+    /// The proxies of a broker.
+    pub fn links(&self, id: i32) -> &BrokerLinks {
+        self.links.get(&id).expect("the network has proxies")
+    }
+
+    /// The network namespaces of the brokers.
+    pub fn namespaces(&self) -> &Namespaces {
+        self.namespaces.as_ref().expect("the network has them")
+    }
+
+    /// The value of `bootstrap.servers` for clients.
+    pub fn bootstrap(&self) -> String {
+        let each: Vec<_> = self.brokers().map(Node::bootstrap).collect();
+        each.join(",")
+    }
+
+    /// Starts this program in the place of a broker that has ended, with its port and directories.
+    pub fn replace(&mut self, id: i32, kind: BrokerKind) {
+        let target = self.target(kind);
+        self[id].start_again_as(target);
+    }
+
+    /// Pauses a broker's process while `during` runs.
+    pub fn pause(&self, id: i32, during: impl FnOnce()) {
+        self[id].signal(Signal::STOP);
+        during();
+        self[id].signal(Signal::CONT);
+    }
+
+    /// Sends a signal to all running brokers at once, and waits until they have ended.
+    pub fn stop_all_by(&mut self, signal: Signal) {
+        for broker in self.brokers_mut() {
+            if broker.is_running() {
+                broker.signal(signal);
+            }
+        }
+        reach("all brokers end", SOON, || {
+            self.brokers_mut().all(|it| !it.is_running()).then_some(())
+        });
+    }
+
+    /// Makes a broker with proxies the controller: the others learn of the election only when it is over.
+    pub fn move_controller_to(&self, id: i32) {
+        if self.controller() == id {
+            return;
+        }
+        // The first use of the ZooKeeper client takes longer than a session lasts without contact.
+        self.zookeeper.znodes();
+        let others = || self.links.iter().filter(|(other, _)| **other != id);
+        for (other, links) in others() {
+            links.to_zookeeper.cut(self[*other].process_id());
+        }
+        self.zookeeper.delete("/controller");
+        self.zookeeper.wait_until_created("/controller");
+        others().for_each(|(_, links)| links.to_zookeeper.repair());
+        self.wait_until_all_say("the controller has moved", |it| it.controller == id);
+        self.wait_until_settled();
+    }
+
+    /// Creates a topic with three replicas, and waits until all brokers know it.
+    pub fn create_topic(&self, topic: &str, partitions: i32) {
+        let head = Body::new().i32(1).string(topic).i32(partitions).i16(3);
+        let body = head.i32(0).i32(0).i32(30_000).i8(0);
+        let mut response = self[self.controller()]
+            .connect()
+            .ask(CREATE_TOPICS, 2, &body);
+        response.i32(); // throttle time
+        assert_eq!(
+            (response.i32(), response.string().as_deref()),
+            (1, Some(topic))
+        );
+        assert_eq!(
+            response.i16(),
+            0,
+            "{topic} is created: {:?}",
+            response.string()
+        );
+        self.wait_until_all_say("the topic is known", |it| it.leader(topic, 0).is_some());
+    }
+
+    /// Creates a topic with one partition on these brokers, and waits until all brokers know it.
+    pub fn create_topic_on(&self, topic: &str, replicas: &[i32], in_sync_min: usize) {
+        let assignment: Vec<_> = replicas.iter().map(i32::to_string).collect();
+        let command = format!(
+            "topics --create --topic {topic} --replica-assignment {} --config min.insync.replicas={in_sync_min}",
+            assignment.join(":")
+        );
+        self.run(replicas[0], &command).succeeded();
+        self.wait_until_all_say("the topic exists", |it| it.first_of(topic).is_some());
+    }
+
+    /// Writes a batch to partition 0 with acks=all. Like a producer, it sends it again until the broker accepts it.
+    pub fn produce(&self, id: i32, topic: &str, values: &[&[u8]]) {
+        let (mut client, records) = (self[id].connect(), batch(values));
+        reach_in_steps(POLL, &format!("{topic} takes records"), SOON, || {
+            let (error, _) = produce_to(&mut client, topic, &records).expect("the broker responds");
+            (error == 0).then_some(())
+        });
+    }
+
+    /// Runs a tool of chiplog with this broker as its bootstrap server. Spaces separate its arguments.
+    pub fn run(&self, id: i32, command: &str) -> Run {
+        self.run_with_input(id, command, "")
+    }
+
+    /// Like [`Cluster::run`], with standard input.
+    pub fn run_with_input(&self, id: i32, command: &str, input: &str) -> Run {
+        let bootstrap = self[id].bootstrap();
+        let mut words: Vec<_> = command.split_whitespace().collect();
+        words.splice(1..1, ["--bootstrap-server", &bootstrap]);
+        chiplog_with_input(&words, input.as_bytes())
+    }
+
+    fn target(&self, kind: BrokerKind) -> Target {
+        let port = self.zookeeper.port();
+        match kind {
+            BrokerKind::Chiplog => Target::Chiplog,
+            BrokerKind::Kafka => Target::KafkaWithZooKeeper { port },
+        }
+    }
+}
+
+impl Index<i32> for Cluster {
+    type Output = Node;
+
+    fn index(&self, id: i32) -> &Node {
+        &self.brokers[&id]
+    }
+}
+
+impl IndexMut<i32> for Cluster {
+    fn index_mut(&mut self, id: i32) -> &mut Node {
+        self.brokers.get_mut(&id).expect("the broker exists")
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        if thread::panicking() {
+            for (id, broker) in &self.brokers {
+                eprintln!("broker {id} says: {:?}", broker.describe());
+            }
+        }
+    }
+}
+
+impl BrokerLinks {
+    fn start(zookeeper: &ZooKeeper) -> BrokerLinks {
+        let listener_port = free_port();
+        BrokerLinks {
+            from_brokers: Link::to(listener_port),
+            to_zookeeper: Link::to(zookeeper.port()),
+            listener_port,
+        }
+    }
+
+    fn connect(&self, setup: Setup, zookeeper: &ZooKeeper) -> Setup {
+        let listeners = |port| format!("PLAINTEXT://127.0.0.1:{{port}},BROKERS://127.0.0.1:{port}");
+        let proxy = format!("127.0.0.1:{}", self.to_zookeeper.port());
+        setup
+            .set("listeners", &listeners(self.listener_port))
+            .set("advertised.listeners", &listeners(self.from_brokers.port()))
+            .set("inter.broker.listener.name", "BROKERS")
+            .set(
+                "listener.security.protocol.map",
+                "PLAINTEXT:PLAINTEXT,BROKERS:PLAINTEXT",
+            )
+            .set("zookeeper.connect", &(proxy + zookeeper.chroot()))
+    }
+}

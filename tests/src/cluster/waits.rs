@@ -1,0 +1,98 @@
+//! Waits for states of a cluster, as its brokers describe them in Metadata responses.
+
+use std::time::Duration;
+
+use super::Cluster;
+use crate::node::{Description, Node};
+use crate::state::{SOON, reach_in_steps};
+
+/// The pause between two looks at a state, which cost brokers processor time.
+pub const POLL: Duration = Duration::from_millis(50);
+
+impl Cluster {
+    /// The id of the controller, once all brokers know it.
+    pub fn controller(&self) -> i32 {
+        self.agreed("the controller", |it| {
+            Some(it.controller).filter(|id| *id >= 0)
+        })
+    }
+
+    /// The leader of a topic's partition 0, once all brokers know it and all replicas are in sync.
+    pub fn leader_in_sync(&self, topic: &str) -> i32 {
+        self.agreed(&format!("{topic} is in sync"), |described| {
+            let partition = described.first_of(topic)?;
+            let is_in_sync = partition.in_sync.len() == partition.replicas.len();
+            described.leader(topic, 0).filter(|_| is_in_sync)
+        })
+    }
+
+    /// Waits until all brokers are alive, all replicas are in sync, and the preferred ones lead.
+    pub fn wait_until_settled(&self) {
+        let brokers = self.brokers.len();
+        self.agreed("the cluster is settled", |it| {
+            it.is_settled(brokers).then_some(())
+        });
+    }
+
+    /// Waits until the brokers `ids` say that a topic's partition 0 has this leader and these in-sync replicas.
+    pub fn wait_for_isr(&self, ids: &[i32], topic: &str, leader: i32, isr: &[i32]) {
+        for id in ids {
+            self.wait_until_says(
+                *id,
+                &format!("{topic}: {isr:?} in sync with {leader}"),
+                |it| {
+                    it.first_of(topic).is_some_and(|it| {
+                        let has_all = isr.iter().all(|id| it.in_sync.contains(id));
+                        it.leader == leader && has_all && it.in_sync.len() == isr.len()
+                    })
+                },
+            );
+        }
+    }
+
+    /// Waits until ZooKeeper has ended the broker's session, and the others know it.
+    pub fn wait_until_gone(&self, id: i32) {
+        let what = format!("broker {id} is not alive");
+        self.wait_until_others_say(id, &what, |it| !it.brokers.contains(&id));
+    }
+
+    /// Waits until a condition is met by what each broker says about the cluster.
+    pub fn wait_until_all_say(&self, what: &str, is_met: impl Fn(&Description) -> bool) {
+        for id in self.brokers.keys() {
+            self.wait_until_says(*id, what, &is_met);
+        }
+    }
+
+    /// Like [`Cluster::wait_until_all_say`], without the broker `id`.
+    pub fn wait_until_others_say(
+        &self,
+        id: i32,
+        what: &str,
+        is_met: impl Fn(&Description) -> bool,
+    ) {
+        for other in self.brokers.keys().filter(|other| **other != id) {
+            self.wait_until_says(*other, what, &is_met);
+        }
+    }
+
+    /// Like [`Cluster::wait_until_all_say`], with only the broker `id`.
+    pub fn wait_until_says(&self, id: i32, what: &str, is_met: impl Fn(&Description) -> bool) {
+        reach_in_steps(POLL, &format!("broker {id} says: {what}"), 2 * SOON, || {
+            self[id].describe().filter(&is_met)
+        });
+    }
+
+    /// Waits until all brokers have the same value at the same time.
+    fn agreed<T: PartialEq>(&self, what: &str, value: impl Fn(&Description) -> Option<T>) -> T {
+        reach_in_steps(
+            POLL,
+            &format!("all brokers agree: {what}"),
+            2 * SOON,
+            || {
+                let mut said = self.brokers().map(Node::describe).map(|it| value(&it?));
+                let first = said.next()??;
+                said.all(|it| it.as_ref() == Some(&first)).then_some(first)
+            },
+        )
+    }
+}
