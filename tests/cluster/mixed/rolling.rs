@@ -32,9 +32,14 @@ struct Rolling {
 fn kafka_brokers_become_chiplog_and_return() {
     let rounds = std::env::var("CHIPLOG_ROLLING_ROUNDS").ok();
     let rounds = rounds.map(|rounds| rounds.parse().expect("a number of rounds"));
+    let mut properties = include_str!("server.properties").to_owned();
+    if rounds.is_none() {
+        // Beside other tests Kafka's session could expire while it starts.
+        properties += "zookeeper.session.timeout.ms=6000\n";
+    }
     let cluster = Cluster::start(ClusterOptions {
         brokers: Kafka.with_ids(1..=3),
-        properties: Some(include_str!("server.properties")),
+        properties: Some(&properties),
         ..ClusterOptions::default()
     });
     let mut rolling = Rolling {

@@ -134,11 +134,12 @@ impl Cuts {
 
 /// Forwards both directions of a connection that was accepted on `port`.
 fn connect(client: TcpStream, port: u16, target: u16, cuts: &Arc<Cuts>) -> io::Result<()> {
+    // First, since clients of a server that is down come often, and finding their process is slow.
+    let server = TcpStream::connect((Ipv4Addr::LOCALHOST, target))?;
     let client_port = client.peer_addr()?.port();
     // The kernel's table can omit a socket while others are closed. Such a connection could not be interrupted,
     // so its client has to connect again.
     let process = process_of(client_port, port).ok_or(io::ErrorKind::NotFound)?;
-    let server = TcpStream::connect((Ipv4Addr::LOCALHOST, target))?;
     let requests = (client.try_clone()?, server.try_clone()?, true);
     for (from, to, is_from_client) in [requests, (server, client, false)] {
         from.set_nodelay(true)?;
@@ -176,7 +177,9 @@ fn process_of(local: u16, remote: u16) -> Option<u32> {
     let socket = format!("socket:[{}]", inode_of(local, remote)?);
     let processes = fs::read_dir("/proc").ok()?.flatten();
     let numbers = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    numbers.into_iter().find(|process: &u32| {
+    // Brokers are among the youngest processes.
+    let numbers: Vec<u32> = numbers.collect();
+    numbers.into_iter().rev().find(|process: &u32| {
         // Processes of others, and those that have ended, cannot be read.
         let files = fs::read_dir(format!("/proc/{process}/fd"));
         let mut files = files.into_iter().flatten().flatten();
