@@ -1,49 +1,22 @@
 //! Base64 as Java's basic encoder writes it (RFC 4648, section 4).
 
-const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+use data_encoding::{BASE64, BASE64_NOPAD};
 
 /// Encodes bytes, with padding.
 pub fn encode(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for chunk in bytes.chunks(3) {
-        let mut bits = [0; 4];
-        bits[1..=chunk.len()].copy_from_slice(chunk);
-        let bits = u32::from_be_bytes(bits);
-        for place in 0..4 {
-            let six = (bits >> (18 - 6 * place)) as usize & 63;
-            let letter = if place <= chunk.len() {
-                LETTERS[six]
-            } else {
-                b'='
-            };
-            text.push(char::from(letter));
-        }
-    }
-    text
+    BASE64.encode(bytes)
 }
 
-/// Decodes a text with or without padding; `None` if it is not base64.
+/// Decodes a text with or without padding; `None` if it is not base64. Unused bits of the last
+/// character are ignored, as in Java.
 pub fn decode(text: &str) -> Option<Vec<u8>> {
-    let letters = text.trim_end_matches('=').as_bytes();
-    let padding = text.len() - letters.len();
-    let is_whole = matches!(
-        (letters.len() % 4, padding),
-        (0 | 2 | 3, 0) | (2, 2) | (3, 1)
-    );
-    if !is_whole {
+    let letters = text.trim_end_matches('=');
+    if letters != text && text.len() != letters.len().next_multiple_of(4) {
         return None;
     }
-    let mut bytes = Vec::with_capacity(letters.len() * 3 / 4);
-    for chunk in letters.chunks(4) {
-        let mut bits = 0;
-        for place in 0..4 {
-            let letter = chunk.get(place);
-            let six = letter.map_or(Some(0), |letter| LETTERS.iter().position(|it| it == letter));
-            bits = bits << 6 | u32::try_from(six?).ok()?;
-        }
-        bytes.extend(&bits.to_be_bytes()[1..chunk.len()]);
-    }
-    Some(bytes)
+    let mut lenient = BASE64_NOPAD.specification();
+    lenient.check_trailing_bits = false;
+    lenient.encoding().ok()?.decode(letters.as_bytes()).ok()
 }
 
 #[cfg(test)]
@@ -64,7 +37,10 @@ mod tests {
             assert_eq!(decode(text), decoded);
             assert_eq!(decode(text.trim_end_matches('=')), decoded);
         }
-        for invalid in ["Y", "YQ=", "YQ===", "Y=Q=", "YQ-_", "é"] {
+        assert_eq!(decode("YR=="), Some(b"a".to_vec()));
+        for invalid in [
+            "Y", "Y===", "====", "YQ==YQ==", "YQ\n", "YQ=", "YQ===", "Y=Q=", "YQ-_", "é",
+        ] {
             assert_eq!(decode(invalid), None, "{invalid}");
         }
     }

@@ -5,6 +5,7 @@
 
 use hmac::digest::KeyInit;
 use hmac::{Hmac, Mac};
+use pbkdf2::pbkdf2_hmac_array;
 use sha2::{Digest, Sha256, Sha512};
 
 /// A SCRAM mechanism, with Kafka's number in requests and records.
@@ -51,16 +52,10 @@ impl ScramMechanism {
 
     /// `Hi` of RFC 5802: salts and hashes the password `iterations` times, at least once.
     pub fn salted_password(self, password: &[u8], salt: &[u8], iterations: u32) -> Vec<u8> {
-        let mut last = self.hmac(password, &[salt, &[0, 0, 0, 1]]);
-        let mut salted = last.clone();
-        for _ in 1..iterations {
-            last = self.hmac(password, &[&last]);
-            salted
-                .iter_mut()
-                .zip(&last)
-                .for_each(|(byte, more)| *byte ^= more);
+        match self {
+            Self::Sha256 => pbkdf2_hmac_array::<Sha256, 32>(password, salt, iterations).to_vec(),
+            Self::Sha512 => pbkdf2_hmac_array::<Sha512, 64>(password, salt, iterations).to_vec(),
         }
-        salted
     }
 
     /// Derives the stored keys from a salted password.

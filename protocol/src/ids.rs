@@ -6,6 +6,9 @@
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub};
 use std::str::FromStr;
+use std::sync::LazyLock;
+
+use data_encoding::{BASE64URL_NOPAD, Encoding};
 
 macro_rules! number {
     ($(#[$doc:meta])* $name:ident($raw:ty)) => {
@@ -176,8 +179,6 @@ pub struct Uuid(pub [u8; 16]);
 #[error("expected an id of 22 characters of URL-safe base64")]
 pub struct InvalidUuid;
 
-const BASE64_URL: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-
 impl Uuid {
     /// No id.
     pub const ZERO: Self = Self([0; 16]);
@@ -194,13 +195,7 @@ impl Uuid {
 
 impl fmt::Display for Uuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bits = u128::from_be_bytes(self.0);
-        let mut text = [0u8; 22];
-        for (at, letter) in text.iter_mut().enumerate().take(21) {
-            *letter = BASE64_URL[(bits >> (122 - 6 * at)) as usize & 63];
-        }
-        text[21] = BASE64_URL[(bits << 4) as usize & 63];
-        f.pad(std::str::from_utf8(&text).expect("base64 is ASCII"))
+        f.pad(&BASE64URL_NOPAD.encode(&self.0))
     }
 }
 
@@ -214,28 +209,26 @@ impl FromStr for Uuid {
     type Err = InvalidUuid;
 
     fn from_str(text: &str) -> Result<Self, InvalidUuid> {
-        if text.len() != 22 {
-            return Err(InvalidUuid);
-        }
-        let mut bits = 0u128;
-        for (at, letter) in text.bytes().enumerate() {
-            let six = BASE64_URL
-                .iter()
-                .position(|&b| b == letter)
-                .ok_or(InvalidUuid)? as u128;
-            bits = if at < 21 {
-                bits << 6 | six
-            } else {
-                bits << 2 | six >> 4
-            };
-        }
-        Ok(Self(bits.to_be_bytes()))
+        // Like Java, this ignores the unused bits of the last character.
+        static LENIENT: LazyLock<Encoding> = LazyLock::new(|| {
+            let mut lenient = BASE64URL_NOPAD.specification();
+            lenient.check_trailing_bits = false;
+            lenient.encoding().expect("the specification is valid")
+        });
+        let bytes = LENIENT.decode(text.as_bytes()).map_err(|_| InvalidUuid)?;
+        bytes.try_into().map(Self).map_err(|_| InvalidUuid)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unused_bits_of_a_uuid_are_ignored() {
+        assert_eq!("AAAAAAAAAAAAAAAAAAAAAR".parse(), Ok(Uuid::METADATA_TOPIC));
+        assert_eq!("AAAAAAAAAAAAAAAAAAAAAQ==".parse::<Uuid>(), Err(InvalidUuid));
+    }
 
     #[test]
     fn uuids_have_the_text_of_kafka() {
