@@ -8,6 +8,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use chiplog_tests::rng::Rng;
 use engine::TopicPartition;
 use engine::append::{Append, Origin};
 use engine::config::{Cleanup, LogConfig};
@@ -20,7 +21,6 @@ use protocol::ids::{
 };
 
 use crate::legacy_messages;
-use crate::rng::Rng;
 
 /// The timestamp of the first record.
 pub const BEGIN_MS: i64 = 1_700_000_000_000;
@@ -151,7 +151,7 @@ impl Writer {
         let mut log = directory
             .create_log(&topic_partition(), id, config.clone(), now)
             .expect("the directory is empty");
-        let mut rng = Rng::new(seed);
+        let mut rng = Rng::skipping(seed);
         let mut records = Vec::new();
         if let Begins::Old(count) = begins {
             let place = log.directory().to_path_buf();
@@ -294,7 +294,7 @@ impl Writer {
         let rng = &mut self.rng;
         let timestamp = self.now_ms - i64::try_from(rng.below(1_000)).expect("small");
         let (key, value) = key_and_value(rng);
-        let name = rng.next().to_le_bytes();
+        let name = rng.bits().to_le_bytes();
         let headers = [("name", Some(&name[..])), ("nothing", None)];
         builder.append_at(
             Offset(offset),
@@ -395,11 +395,11 @@ pub fn key_and_value(rng: &mut Rng) -> (Option<Vec<u8>>, Option<Vec<u8>>) {
     let key = (!rng.permille(2)).then(|| key.into_bytes());
     let value = (!rng.permille(100)).then(|| {
         let len = rng.below(160);
-        let same = rng.next().to_le_bytes()[0];
+        let same = rng.bits().to_le_bytes()[0];
         let mut value: Vec<u8> = (0..len)
             .map(|at| same.wrapping_add((at / 7) as u8))
             .collect();
-        value.extend(rng.next().to_le_bytes());
+        value.extend(rng.bits().to_le_bytes());
         value
     });
     (key, value)

@@ -5,12 +5,12 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use chiplog_tests::rng::Rng;
 use protocol::batch::Compression;
 use protocol::ids::{Offset, TimestampMs};
 use protocol::legacy_record_set::{LegacyBuilder, LegacyMagic};
 
 use crate::history::{BEGIN_MS, Written, key_and_value};
-use crate::rng::Rng;
 
 /// The age of every other segment. Tombstones that old are deleted.
 const LONG_AGO: Duration = Duration::from_secs(400 * 24 * 60 * 60);

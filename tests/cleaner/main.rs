@@ -23,7 +23,6 @@ mod engine_cleaner;
 mod history;
 mod legacy_messages;
 mod model;
-mod rng;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};

@@ -23,7 +23,6 @@ pub mod node;
 pub mod own_network;
 pub mod paths;
 pub mod raw;
-pub mod rng;
 pub mod sandbox;
 pub mod session_reader;
 pub mod state;
@@ -31,6 +30,8 @@ pub mod transactional;
 pub mod uneven;
 pub mod wall_clock;
 pub mod zookeeper;
+
+pub use test_rng as rng;
 
 /// Whether `cargo xtask check --full` runs the test, which may then take more rounds, seeds or
 /// bytes.

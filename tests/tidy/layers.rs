@@ -47,6 +47,8 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("tests/clients", &["tests"]),
     ("tests/cluster", &["tests"]),
     ("tests/crowd", &["tests"]),
+    // The tests of any crate may use it.
+    ("tests/rng", &[]),
     // Kafka's znodes are compared with what this code writes.
     ("tests/znodes", &["protocol", "controller", "tests"]),
     // Only its tests do.

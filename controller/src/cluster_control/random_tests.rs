@@ -31,7 +31,7 @@ struct Process {
 }
 
 struct World {
-    random: u64,
+    random: test_rng::Rng,
     znodes: Znodes,
     /// The czxid of the requested deletion.
     deletion_requested_at: Option<i64>,
@@ -53,7 +53,7 @@ impl World {
         let epoch = ControllerEpoch(1);
         let (term, _) = Term::begin(epoch, RULES, Found::default());
         let mut world = Self {
-            random: seed,
+            random: test_rng::Rng::new(seed),
             znodes: Znodes::default(),
             deletion_requested_at: None,
             unclean: BTreeMap::new(),
@@ -105,13 +105,9 @@ impl World {
             .collect()
     }
 
-    /// A random number below `end` (SplitMix64).
+    /// A random number below `end`.
     fn below(&mut self, end: u64) -> u64 {
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut bits = self.random;
-        bits = (bits ^ bits >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        bits = (bits ^ bits >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (bits ^ bits >> 31) % end
+        self.random.below(end)
     }
 
     fn any_broker(&mut self) -> BrokerId {

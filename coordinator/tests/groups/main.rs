@@ -10,7 +10,6 @@ mod client;
 mod invariants;
 mod log;
 mod requests;
-mod rng;
 mod watch;
 mod world;
 

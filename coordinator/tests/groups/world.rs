@@ -12,11 +12,11 @@ use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, TimestampMs};
 use protocol::messages::describe_groups::DescribedGroup;
+use test_rng::Rng;
 
 use super::client::{Client, Phase};
 use super::invariants::Invariants;
 use super::log::{Log, Parsed, Place, Value, parse};
-use super::rng::Rng;
 use super::watch::{Cause, Look, Watch};
 
 pub const GROUPS: [&str; 2] = ["g", "h"];
@@ -169,7 +169,7 @@ fn known(group: &str) -> &'static str {
 impl World {
     /// Creates the environment for a seed.
     pub fn new(seed: u64) -> World {
-        let mut rng = Rng::new(seed);
+        let mut rng = Rng::scrambled(seed);
         let clients = (0..6)
             .map(|n| {
                 let group = GROUPS[usize::from(n == 5)];

@@ -8,7 +8,6 @@
 
 mod partition;
 mod producer;
-mod rng;
 mod world;
 
 use std::collections::BTreeMap;

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use coordinator::machine::{Producer, Token};
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
-
-use crate::rng::Rng;
+use test_rng::Rng;
 
 /// A request of a client.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -19,10 +19,10 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 use protocol::records::transaction::{TransactionLogKey, TransactionLogValue};
 use protocol::wire::{Decoder, Encoder};
+use test_rng::Rng;
 
 use crate::partition::{Partition, Tag};
 use crate::producer::{Ask, Client};
-use crate::rng::Rng;
 
 const IDS: usize = 3;
 const CLIENTS: usize = 5;
@@ -177,7 +177,7 @@ impl World {
             _ => EXPIRATION_MS,
         };
         let mut world = World {
-            rng: Rng::new(seed),
+            rng: Rng::scrambled(seed),
             now: TimestampMs(1_000_000),
             loaded_at: TimestampMs(1_000_000),
             wall_ahead_ms: 0,

@@ -3,7 +3,6 @@
 //!
 //! `ENGINE_COMPACTION_SEED=<seed>` replays one history.
 
-use super::model::Rng;
 use super::*;
 use crate::compact::{Cleaned, CompactionFailure, Limits, Step, StopSignal, Swap, Throttle};
 use crate::config::Cleanup;
@@ -15,6 +14,7 @@ use protocol::batch::{Compression, RecordView};
 use rustix::io::Errno;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use test_rng::Rng;
 
 const SEEDS: u64 = 30;
 const PRODUCERS: i64 = 3;

@@ -5,12 +5,12 @@
 //! seed, and `CHIPLOG_CRASH_SEED=<seed>` replays it. If the count is set, every call gets every
 //! error; otherwise one of them.
 
-use super::model::Rng;
 use super::*;
 use crate::append::flush::FlushTo;
 use crate::disk::fault;
 use crate::disk::fault::{Durable, InjectedFault};
 use rustix::io::Errno;
+use test_rng::Rng;
 
 const STEPS: usize = 60;
 const DEFAULT_RUNS: u64 = 24;

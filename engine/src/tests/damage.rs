@@ -4,7 +4,6 @@
 //!
 //! `CHIPLOG_DAMAGE_RUNS=<count>` sets the number of runs; `CHIPLOG_DAMAGE_SEED=<seed>` replays one.
 
-use super::model::Rng;
 use super::producers::{marker, transactional};
 use super::*;
 use crate::directory::meta_properties::{MetaProperties, MetaVersion};
@@ -18,6 +17,7 @@ use protocol::batch::control::TransactionResult;
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
+use test_rng::Rng;
 
 const DEFAULT_RUNS: u64 = 150;
 /// Size of the fields not covered by the CRC: base offset, length, leader epoch, format, and the

@@ -11,29 +11,10 @@ use crate::read::Read;
 use crate::read::offset_lookup::OffsetQuery;
 use protocol::batch::{Compression, PATCHED_LEN};
 use protocol::error::ErrorCode;
+use test_rng::Rng;
 
 const SEEDS: u64 = 40;
 const STEPS: usize = 120;
-
-/// A SplitMix64 random number generator.
-pub(super) struct Rng(pub(super) u64);
-
-impl Rng {
-    pub(super) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        z ^ (z >> 31)
-    }
-
-    pub(super) fn below(&mut self, end: i64) -> i64 {
-        (self.next() % end.max(1) as u64) as i64
-    }
-
-    pub(super) fn one_in(&mut self, times: i64) -> bool {
-        self.below(times) == 0
-    }
-}
 
 /// A batch as expected in the log.
 #[derive(Clone)]

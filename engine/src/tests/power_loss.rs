@@ -4,11 +4,11 @@
 //! Each call gets one loss. `CHIPLOG_CRASH_RUNS=<count>` sets `count / 50` losses for each call.
 //! `CHIPLOG_POWER="<scenario>/<call>/<seed>"` replays one.
 
-use super::model::Rng;
 use super::scenarios::{ALL, Scenario};
 use super::world::World;
 use crate::disk::fault;
 use crate::disk::fault::{InjectedFault, Site};
+use test_rng::Rng;
 
 /// Excludes scenarios that damage files, and truncations, which no flush makes durable.
 const SCENARIOS: [&str; 8] = [

@@ -2,9 +2,9 @@
 //! as in large clusters, even without the additional 64 KiB.
 
 use crate::layout::{self, Fill};
-use crate::seed::Seed;
 use protocol::api::{AnyRequest, AnyResponse, ApiKey};
 use protocol::wire::{DecodeError, Decoder};
+use test_rng::Rng;
 
 const MANY: usize = 1_000;
 
@@ -24,7 +24,7 @@ fn long_lists_are_within_the_budget() {
             continue;
         };
         for version in layout.versions.low..=layout.versions.high {
-            let frame = layout.frame(version, Fill::Many(MANY), &mut Seed::new(1));
+            let frame = layout.frame(version, Fill::Many(MANY), &mut Rng::new(1));
             let is_from_peer = layout.kind == "response" || BETWEEN_BROKERS.contains(&key);
             let budget_bytes = frame.len() * if is_from_peer { 16 } else { 4 };
             let mut d = Decoder::with_budget(&frame, budget_bytes);

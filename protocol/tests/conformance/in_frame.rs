@@ -5,7 +5,7 @@ use protocol::messages as m;
 use protocol::wire::Decoder;
 
 use crate::layout::{self, Fill};
-use crate::seed::Seed;
+use test_rng::Rng;
 
 const FRAMES_OF_EACH_VERSION: u64 = 40;
 const CHANGES_OF_EACH_FRAME: usize = 20;
@@ -62,7 +62,7 @@ fn arrays_in_the_frame_equal_decoded_ones() {
         for version in layout.versions.low..=layout.versions.high {
             let mut compared = false;
             for number in 0..FRAMES_OF_EACH_VERSION {
-                let frame = layout.frame(version, Fill::Random, &mut Seed::new(number));
+                let frame = layout.frame(version, Fill::Random, &mut Rng::new(number));
                 compared |= assert_equal(&layout.name, version, &frame);
                 if !compared {
                     break;

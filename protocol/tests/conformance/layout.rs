@@ -5,8 +5,8 @@
 //! ascend, and varints are minimal. Decoding and encoding a frame must therefore return the same
 //! bytes.
 
-use crate::seed::Seed;
 use std::collections::BTreeMap;
+use test_rng::Rng;
 
 /// The layout of one message.
 #[derive(Debug)]
@@ -150,7 +150,7 @@ pub enum Fill {
 
 impl Layout {
     /// A frame of this version.
-    pub fn frame(&self, version: i16, fill: Fill, seed: &mut Seed) -> Vec<u8> {
+    pub fn frame(&self, version: i16, fill: Fill, seed: &mut Rng) -> Vec<u8> {
         let mut writer = Writer {
             layout: self,
             version,
@@ -168,7 +168,7 @@ impl Layout {
 struct Writer<'a> {
     layout: &'a Layout,
     version: i16,
-    seed: &'a mut Seed,
+    seed: &'a mut Rng,
     fill: Fill,
     out: Vec<u8>,
     depth: u32,
@@ -231,7 +231,7 @@ impl Writer<'_> {
         let is_null = match self.fill {
             // Records default to null, but some must not be null.
             Fill::Default => nullable && (field.default == "null" || field.ty == "records"),
-            Fill::Random => nullable && self.seed.once_in(4),
+            Fill::Random => nullable && self.seed.one_in(4),
             Fill::Many(_) => false,
         };
         let default = self.fill == Fill::Default;
@@ -315,7 +315,7 @@ impl Writer<'_> {
                 let value = if default {
                     field.default == "true"
                 } else {
-                    self.seed.once_in(2)
+                    self.seed.one_in(2)
                 };
                 self.out.push(u8::from(value));
             }
@@ -360,7 +360,7 @@ impl Writer<'_> {
         if matches!(self.fill, Fill::Many(_)) {
             return "twelve-chars".to_owned();
         }
-        let len = if self.seed.once_in(20) {
+        let len = if self.seed.one_in(20) {
             200
         } else {
             self.seed.below(9)

@@ -10,5 +10,4 @@ mod oracle;
 mod record_sets;
 mod refusals;
 mod round_trip;
-mod seed;
 mod versions;

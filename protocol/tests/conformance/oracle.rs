@@ -3,10 +3,10 @@
 
 use crate::any_message::recode;
 use crate::layout::{self, Fill, Layout};
-use crate::seed::Seed;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey, RequestKind, ResponseKind};
 use protocol::api::API_TABLE;
+use test_rng::Rng;
 
 const FRAMES_OF_EACH_VERSION: u64 = 20;
 
@@ -48,7 +48,7 @@ fn both_read_and_write_the_same_frames() {
                 } else {
                     Fill::Random
                 };
-                let seed = &mut Seed::new(1_000_000 + number);
+                let seed = &mut Rng::new(1_000_000 + number);
                 let frame = layout.frame(version, fill, seed);
                 let what = || format!("{} version {version}, frame {number}", layout.name);
                 let by_them = recode_theirs(layout, version, &frame)

@@ -3,7 +3,7 @@
 
 use crate::any_message::recode;
 use crate::layout::{self, Fill};
-use crate::seed::Seed;
+use test_rng::Rng;
 
 const FRAMES_OF_EACH_VERSION: u64 = 40;
 
@@ -18,7 +18,7 @@ fn all_messages_round_trip() {
                 } else {
                     Fill::Random
                 };
-                let frame = layout.frame(version, fill, &mut Seed::new(number));
+                let frame = layout.frame(version, fill, &mut Rng::new(number));
                 let again = recode(&layout.kind, &layout.name, layout.key, version, &frame);
                 assert!(
                     again.as_ref() == Ok(&frame),
@@ -42,7 +42,7 @@ fn truncated_and_extended_frames_are_refused() {
     for layout in layout::all() {
         for version in layout.versions.low..=layout.versions.high {
             for number in 1..4 {
-                let mut frame = layout.frame(version, Fill::Random, &mut Seed::new(number));
+                let mut frame = layout.frame(version, Fill::Random, &mut Rng::new(number));
                 let step = frame.len() / 50 + 1;
                 for len in (0..frame.len()).step_by(step) {
                     let cut = recode(

@@ -27,7 +27,6 @@ mod office;
 mod promises;
 mod random;
 mod real;
-mod rng;
 mod schedules;
 mod zookeeper;
 

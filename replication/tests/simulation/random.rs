@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use protocol::ids::{BrokerId, Offset};
+use test_rng::Rng;
 
 use crate::broker::LAG_MAX;
 use crate::cluster::{Cluster, Event, Restore, Steps};
 use crate::control::{Answering, Kind, Link, Work};
 use crate::fault::Fault;
 use crate::network::{Message, Node};
-use crate::rng::Rng;
 
 const BROKERS: usize = 4;
 const STEPS: u32 = 2_000;
@@ -122,7 +122,7 @@ pub struct Played {
 
 /// Plays the schedule of a seed, and prints its steps if they are asked for. Panics if a promise is broken.
 pub fn play(kind: Kind, seed: u64, fault: Option<Fault>, steps: Steps) -> Played {
-    let mut rng = Rng::new(seed);
+    let mut rng = Rng::scrambled(seed);
     let actions = ACTIONS.map(|(action, frequency, factors)| {
         let frequency = frequency * factors[rng.below(factors.len())];
         (action, frequency)
@@ -142,7 +142,7 @@ pub fn play(kind: Kind, seed: u64, fault: Option<Fault>, steps: Steps) -> Played
     let has_older_zookeeper = kind == Kind::Real && !schedule.has_copies && !seed.is_multiple_of(3);
     schedule.cluster.steps = steps;
     let start = schedule.cluster.now;
-    let total = actions.iter().map(|(_, frequency)| frequency).sum();
+    let total: usize = actions.iter().map(|(_, frequency)| frequency).sum();
     for _ in 0..STEPS {
         let mut drawn = schedule.rng.below(total);
         let chosen = actions.iter().find(|(_, frequency)| {
