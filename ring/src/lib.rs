@@ -40,6 +40,7 @@ pub mod net;
 mod offload;
 mod priority;
 mod probe;
+pub mod rate_limiter;
 mod residency;
 mod send_pieces;
 pub mod signal;

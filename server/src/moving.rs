@@ -3,7 +3,7 @@
 //!
 //! A shard moves its own partitions. `request` starts and cancels moves for clients, `copying`
 //! carries them out, `partition/exchanging` replaces the log, `node/move_slots` limits concurrent
-//! moves and `node/move_rate` their rate.
+//! moves and `Node::move_rate` their rate.
 //!
 //! Invariants: a partition has at most one move. A task that works on a copy takes it out of its
 //! [`Move`], and puts it back before it waits for anything but the disk.

@@ -2,34 +2,32 @@
 //! limits.
 
 pub(crate) mod connection_limits;
-pub(crate) mod copy_throttle;
 pub(crate) mod first_batches;
 pub(crate) mod listener_names;
 pub(crate) mod membership;
 pub(crate) mod memory_budget;
-pub(crate) mod move_rate;
 pub(crate) mod move_slots;
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::thread;
 
 use controller::config_source::Sources;
 use controller::image::{Endpoint, Image};
 use controller::topics::create::Defaults;
 use protocol::ids::{BrokerEpoch, BrokerId};
+use replication::throttle::Throttle;
+use ring::rate_limiter::RateLimiter;
 
 use crate::config::ServerConfig;
 use crate::config::describe::BrokerConfig;
 use crate::config::topic_log::{TopicSettings, topic_settings};
 use crate::directories::Directories;
 use crate::node::connection_limits::ConnectionLimits;
-use crate::node::copy_throttle::CopyThrottle;
 use crate::node::first_batches::FirstBatches;
 use crate::node::listener_names::ListenerNames;
 use crate::node::membership::{Member, Membership};
 use crate::node::memory_budget::MemoryBudget;
-use crate::node::move_rate::MoveRate;
 use crate::node::move_slots::MoveSlots;
 use crate::partition::offline::OfflinePartitions;
 
@@ -52,13 +50,13 @@ pub struct Node {
     /// The names of the listeners.
     pub listener_names: ListenerNames,
     /// The rate of moves between log directories.
-    pub move_rate: MoveRate,
+    pub move_rate: Mutex<RateLimiter>,
     /// The number of concurrent moves.
     pub move_slots: MoveSlots,
     /// What throttled partitions send to other brokers.
-    pub leader_throttle: CopyThrottle,
+    pub leader_throttle: Mutex<Throttle>,
     /// What is fetched of throttled partitions.
-    pub follower_throttle: CopyThrottle,
+    pub follower_throttle: Mutex<Throttle>,
     /// The limits on connections.
     pub connection_limits: Arc<ConnectionLimits>,
     /// The memory that requests may use.
@@ -95,9 +93,9 @@ impl Node {
             offline: OfflinePartitions::default(),
             first_batches: FirstBatches::default(),
             listener_names: ListenerNames::new(&config),
-            move_rate: MoveRate::default(),
-            leader_throttle: CopyThrottle::default(),
-            follower_throttle: CopyThrottle::default(),
+            move_rate: Mutex::default(),
+            leader_throttle: Mutex::default(),
+            follower_throttle: Mutex::default(),
             move_slots: MoveSlots::new(config.num_replica_alter_log_dirs_threads),
             connection_limits: ConnectionLimits::new(&config.with_dynamic(image).connections)
                 .into(),

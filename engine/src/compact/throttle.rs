@@ -5,6 +5,8 @@ use std::io;
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
+use ring::rate_limiter::RateLimiter;
+
 /// How often a waiting compaction checks whether the rate has changed.
 const RATE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -27,8 +29,7 @@ pub struct Throttle {
 #[derive(Debug)]
 struct RateState {
     bytes_per_second: f64,
-    /// When the bytes taken so far are within the rate.
-    free_at: Option<Instant>,
+    limiter: RateLimiter,
 }
 
 impl StopSignal {
@@ -61,7 +62,7 @@ impl Throttle {
     pub fn new(bytes_per_second: f64) -> Self {
         let state = RateState {
             bytes_per_second,
-            free_at: None,
+            limiter: RateLimiter::default(),
         };
         Self {
             state: Mutex::new(state),
@@ -74,7 +75,7 @@ impl Throttle {
         if state.bytes_per_second != bytes_per_second {
             *state = RateState {
                 bytes_per_second,
-                free_at: None,
+                limiter: RateLimiter::default(),
             };
         }
     }
@@ -98,17 +99,11 @@ impl Throttle {
 
     fn delay(&self, bytes: usize, now: Instant) -> Duration {
         let mut state = self.state.lock().expect("lock poisoned");
-        if state.bytes_per_second < 0.0 || state.bytes_per_second.is_nan() {
+        let rate = state.bytes_per_second;
+        if rate < 0.0 || rate.is_nan() || bytes == 0 {
             return Duration::ZERO;
         }
-        let cost = bytes as f64 / state.bytes_per_second;
-        let cost = Duration::try_from_secs_f64(cost).map_or(FOREVER, |cost| cost.min(FOREVER));
-        if cost.is_zero() {
-            return cost;
-        }
-        let until = state.free_at.map_or(now, |at| at.max(now)) + cost;
-        state.free_at = Some(until);
-        until - now
+        state.limiter.acquire(bytes as f64, rate, now).min(FOREVER)
     }
 }
 

@@ -187,7 +187,11 @@ async fn copy_until_close(shard: &Rc<Shard>, one: &Move) -> Result<(), MoveError
 async fn wait_for_pace(shard: &Rc<Shard>, one: &Move) {
     while !one.is_over() {
         let rate = shard.live().replica_alter_log_dirs_io_max_bytes_per_second;
-        let wait = shard.node.move_rate.wait(rate, ring::timer::now());
+        let (limiter, now) = (&shard.node.move_rate, ring::timer::now());
+        let wait = limiter
+            .lock()
+            .expect("lock poisoned")
+            .delay(rate as f64, now);
         if wait.is_zero() {
             return;
         }
@@ -255,7 +259,8 @@ async fn copy_step(
     match done? {
         Done::Restarted => Ok(CopyProgress::Behind),
         Done::Copied(bytes) => {
-            shard.node.move_rate.took(bytes);
+            let limiter = &shard.node.move_rate;
+            limiter.lock().expect("lock poisoned").record(bytes as f64);
             // A step may also copy little because steps or segments are small.
             let is_complete = Some(one.seen.borrow().end) >= goal;
             Ok(match bytes > CLOSE_BYTES || (bytes > 0 && !is_complete) {

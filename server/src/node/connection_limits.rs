@@ -14,6 +14,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use ring::rate_limiter::RateLimiter;
+
 use crate::config::ConnectionSettings;
 use crate::config::connections::Limits;
 
@@ -45,10 +47,7 @@ struct ConnectionCount {
 
 /// The used part of the rate: each connection adds its share of a second.
 #[derive(Default)]
-struct RateUsage {
-    used: Duration,
-    at: Option<Instant>,
-}
+struct RateUsage(RateLimiter);
 
 /// The permit for one connection, released on drop.
 pub struct ConnectionPermit {
@@ -206,12 +205,9 @@ impl ConnectionCounts {
 
 impl RateUsage {
     fn delay(&mut self, rate: u32, now: Instant) -> Duration {
-        let share = Duration::from_secs(1).checked_div(rate);
-        let since = self.at.replace(now);
-        let passed = since.map_or(self.used, |at| now.saturating_duration_since(at));
-        let used = self.used.saturating_sub(passed) + share.unwrap_or(BURST + DELAY_MAX);
-        self.used = used.min(BURST + DELAY_MAX);
-        self.used.saturating_sub(BURST)
+        let used = self.0.acquire(1.0 / f64::from(rate), 1.0, now);
+        self.0.limit_debt((BURST + DELAY_MAX).as_secs_f64());
+        used.saturating_sub(BURST).min(DELAY_MAX)
     }
 }
 

@@ -10,14 +10,15 @@ pub fn is_held_back(shard: &Shard, partition: &Partition, follower: Option<Follo
         return false;
     }
     let rate_max = shard.live().replication.leader_throttled_rate;
-    let throttle = &shard.node.leader_throttle;
-    rate_max != u64::MAX && !throttle.pause(rate_max, ring::timer::now()).is_zero()
+    let throttle = || shard.node.leader_throttle.lock().expect("lock poisoned");
+    rate_max != u64::MAX && !throttle().pause(rate_max, ring::timer::now()).is_zero()
 }
 
 /// Counts the records of a partition in a response.
 pub fn count_sent(shard: &Shard, read: &PartRead) {
     if read.is_throttled && read.bytes() > 0 {
         let now = ring::timer::now();
-        shard.node.leader_throttle.record(read.bytes(), now);
+        let mut throttle = shard.node.leader_throttle.lock().expect("lock poisoned");
+        throttle.record(read.bytes() as u64, now);
     }
 }

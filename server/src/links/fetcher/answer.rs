@@ -85,7 +85,8 @@ impl Fetcher {
         };
         if !fetched.records.is_empty() && replica.partition.is_throttled() {
             let (bytes, now) = (fetched.records.len(), ring::timer::now());
-            shard.node.follower_throttle.record(bytes, now);
+            let mut throttle = shard.node.follower_throttle.lock().expect("lock poisoned");
+            throttle.record(bytes as u64, now);
         }
         if !matches!(answer, FetchAnswer::Refused(_)) {
             replica.retry.borrow_mut().on_success();

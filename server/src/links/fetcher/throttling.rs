@@ -14,7 +14,8 @@ impl Fetcher {
             return;
         }
         let now = ring::timer::now();
-        let pause = shard.node.follower_throttle.pause(rate_max, now);
+        let throttle = &shard.node.follower_throttle;
+        let pause = throttle.lock().expect("lock poisoned").pause(rate_max, now);
         if pause.is_zero() {
             return;
         }
