@@ -37,10 +37,26 @@ use std::time::Duration;
 
 use crate::shard::Shard;
 
+/// What the metadata shard of a broker with ZooKeeper has.
+pub struct ZkBrokerState {
+    session: Arc<zookeeper::session::Session>,
+    verifier: Arc<verification::Verifier>,
+    stored_count: stored_count::StoredCount,
+    /// `None` if the broker takes no part in the controller's election.
+    controller: Option<controller::ControllerThread>,
+}
+
+impl ZkBrokerState {
+    /// `None` on other shards and on a standalone node.
+    fn of(shard: &Shard) -> Option<&Rc<ZkBrokerState>> {
+        shard.part::<Option<Rc<ZkBrokerState>>>().as_ref()
+    }
+}
+
 /// Ends once the ZooKeeper that a member reaches is not the right one.
 pub async fn wrong_zookeeper(shard: &Shard) {
     const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-    let verifier = shard.find_part::<Arc<verification::Verifier>>();
+    let verifier = ZkBrokerState::of(shard).map(|broker| &broker.verifier);
     while !verifier.is_some_and(|verifier| verifier.has_mismatch()) {
         ring::timer::sleep(LOOK_INTERVAL).await;
     }
@@ -49,13 +65,11 @@ pub async fn wrong_zookeeper(shard: &Shard) {
 /// Ends the session of a member, and with it the registration: the last step of a shutdown, since the
 /// controller elects other leaders then.
 pub async fn leave(shard: &Rc<Shard>) {
-    if let Some(stored) = shard.find_part::<stored_count::StoredCount>() {
-        stored.count_shutdown().await;
-    }
-    if let Some(thread) = shard.find_part::<controller::ControllerThread>() {
-        thread.stop();
-    }
-    if let Some(session) = shard.find_part::<Arc<zookeeper::session::Session>>() {
-        session.close().await;
+    if let Some(broker) = ZkBrokerState::of(shard) {
+        broker.stored_count.count_shutdown().await;
+        if let Some(thread) = &broker.controller {
+            thread.stop();
+        }
+        broker.session.close().await;
     }
 }

@@ -12,7 +12,7 @@ pub(crate) mod retry;
 use std::rc::Rc;
 
 use crate::node::membership::Membership;
-use crate::shard::{METADATA_SHARD, Shard};
+use crate::shard::Shard;
 
 /// Starts what a member of a cluster does for its leaders on this shard.
 pub fn start(shard: &Rc<Shard>) {
@@ -21,7 +21,5 @@ pub fn start(shard: &Rc<Shard>) {
     }
     ring::spawn(controller::isr_reports::report_forever(shard.clone()));
     ring::spawn(controller::isr_reports::check_lag_forever(shard.clone()));
-    if shard.id == METADATA_SHARD {
-        ring::spawn(controller::alter_partition::send_forever(shard.clone()));
-    }
+    ring::spawn(controller::alter_partition::send_forever(shard.clone()));
 }

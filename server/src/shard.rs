@@ -32,7 +32,7 @@ use crate::partition::{Opening, Partition, PartitionKey};
 use crate::shard::admission::{Admission, PriorityPass};
 use crate::shard::mail::PostOffice;
 use crate::shard::observer::Observer;
-use crate::shard::parts::Parts;
+use crate::shard::parts::{Parts, ShardPart};
 use crate::shard::task_lock::TaskLock;
 use crate::shard::trusted_keys::TrustedKeyMap;
 
@@ -215,13 +215,8 @@ impl Shard {
     }
 
     /// The state that another part of the server keeps on this shard.
-    pub fn part<T: 'static>(&self) -> &T {
+    pub fn part<T: ShardPart>(&self) -> &T {
         self.parts.get()
-    }
-
-    /// The same, if it exists on this shard.
-    pub fn find_part<T: 'static>(&self) -> Option<&T> {
-        self.parts.find()
     }
 
     /// Replaces the image; `live` is the configuration in it.

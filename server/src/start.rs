@@ -5,6 +5,7 @@ pub(crate) mod found_logs;
 mod kernel_interface;
 mod logs;
 mod member;
+mod parts;
 pub(crate) mod recovery;
 #[cfg(test)]
 mod replication_tests;
@@ -12,7 +13,6 @@ mod returning;
 mod standalone;
 
 use std::borrow::Cow;
-use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
@@ -22,37 +22,25 @@ use controller::image::Image;
 use ring::mailbox::Receiver;
 use ring::signal::Signal;
 
-use crate::cluster::isr_notification;
 use crate::cluster::joining::{JoinError, Joined};
 use crate::cluster::staying;
 use crate::config::ServerConfig;
 use crate::connection::registry;
-use crate::connection::registry::Connections;
-use crate::coordination::{CoordinatorStarter, Coordinators};
+use crate::coordination::CoordinatorStarter;
 use crate::directories::DirectoriesError;
-use crate::handle::records::fetch::follower::FollowerSessions;
-use crate::handle::records::fetch::session::{FetchSessions, SessionIds};
 use crate::links;
-use crate::links::controller::alter_partition::AlterPartitions;
-use crate::links::fetcher::{FetchStarter, Fetchers};
+use crate::links::fetcher::FetchStarter;
 use crate::listeners::accept::{BindError, Bound};
 use crate::listeners::open;
 use crate::maintenance::{checkpoints, cleaner, expiry, producer_expiry, reopen, retention};
-use crate::metadata::change::ChangeQueue;
-use crate::metadata::producer_ids::ProducerIds;
 use crate::metadata::store::{Store, StoreError};
 use crate::moving;
-use crate::moving::{MoveEnder, Moves};
+use crate::moving::MoveEnder;
 use crate::node::Node;
 use crate::node::membership::unassigned_partition;
 use crate::partition::Opening;
-use crate::routing::isr_changes::IsrChanges;
-use crate::routing::session_shares::SessionShares;
-use crate::routing::waits::FetchWaits;
-use crate::routing::watches::Watches;
 use crate::shard::mail::{Letter, MAILBOX_LETTERS_MAX, PostOffice};
 use crate::shard::observer::Observer;
-use crate::shard::parts::Parts;
 use crate::shard::{METADATA_SHARD, Shard, ShardId};
 use crate::start::logs::AssignedLog;
 use crate::stop;
@@ -285,54 +273,9 @@ fn run_shard(
     })
 }
 
-/// The state that other parts of the server keep on a shard.
-fn parts(
-    id: ShardId,
-    node: &Node,
-    store: Option<Box<dyn Store>>,
-    joined: Option<&Joined>,
-) -> Parts {
-    let slots = node.config.max_incremental_fetch_session_cache_slots;
-    let slots = slots.div_ceil(node.shards);
-    let ids = |cache| SessionIds::new(2 * id.0 + cache, 2 * node.shards);
-    let parts = Parts::default()
-        .with(Connections::default())
-        .with(Coordinators::default())
-        .with(FetchWaits::default())
-        .with(Fetchers::default())
-        .with(IsrChanges::default())
-        .with(Moves::default())
-        .with(ProducerIds::default())
-        .with(Watches::default())
-        .with(SessionShares::default())
-        .with(RefCell::new(FetchSessions::new(slots, ids(0))))
-        .with(RefCell::new(FollowerSessions::new(slots, ids(1))));
-    let parts = match store {
-        Some(store) => parts
-            .with(AlterPartitions::default())
-            .with(checkpoints::CheckpointRequests::default())
-            .with(ChangeQueue::new(store)),
-        None => parts,
-    };
-    let parts = match joined.and_then(|joined| joined.controller.clone()) {
-        Some(thread) => parts.with(thread),
-        None => parts,
-    };
-    match joined {
-        Some(joined) => parts
-            .with(joined.control_lane())
-            .with(joined.stored_count())
-            .with(isr_notification::notifier(joined.session.clone()))
-            .with(joined.live.clone())
-            .with(joined.verifier.clone())
-            .with(joined.session.clone()),
-        None => parts,
-    }
-}
-
 fn build(setup: ShardSetup, joined: Option<&Joined>) -> (Rc<Shard>, Receiver<Letter>) {
     let office = PostOffice::new(setup.id, setup.senders);
-    let parts = parts(setup.id, &setup.node, setup.store, joined);
+    let parts = parts::of_shard(setup.id, &setup.node, setup.store, joined);
     let image = setup.image.clone();
     let shard = Shard::new(setup.id, setup.node, office, setup.image, parts, OBSERVERS);
     for AssignedLog { key, log, copy } in setup.logs {

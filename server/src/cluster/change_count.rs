@@ -11,12 +11,10 @@ use controller::member::LastSeen;
 use controller::zookeeper::{ChangeCount, Content, Znode};
 use ring::event::{Event, first_of};
 
-use super::identity;
 use super::live_image::LiveImage;
 use super::reading::Reader;
-use super::stored_count::StoredCount;
-use super::verification::Verifier;
 use super::zookeeper::{Refused, Step, ZooKeeper, ZooKeeperError};
+use super::{ZkBrokerState, identity};
 use crate::logging::repeated;
 use crate::shard::Shard;
 
@@ -29,32 +27,21 @@ const BURST: u32 = 20;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Counts until the node stops. The broker must be registered: another process may have its id until then.
-pub async fn count_forever(
-    shard: Rc<Shard>,
-    zookeeper: Arc<dyn ZooKeeper>,
-    live: Arc<LiveImage>,
-    verifier: Arc<Verifier>,
-) {
+pub async fn count_forever(shard: Rc<Shard>, broker: Rc<ZkBrokerState>, live: Arc<LiveImage>) {
     // A task for each directory: a disk that hangs does not hold up the others.
     let raised = Rc::new(Event::default());
     for directory in 0..shard.node.directories.count() {
-        let (shard, verifier) = (shard.clone(), verifier.clone());
-        ring::spawn(store_forever(shard, directory, verifier, raised.clone()));
+        let (shard, broker) = (shard.clone(), broker.clone());
+        ring::spawn(store_forever(shard, directory, broker, raised.clone()));
     }
-    let of_task = shard.clone();
-    ring::spawn(async move {
-        let directories = of_task.node.directories.count();
-        of_task
-            .part::<StoredCount>()
-            .publish_forever(directories)
-            .await;
-    });
-    let stored = shard.part::<StoredCount>();
+    let (of_task, directories) = (broker.clone(), shard.node.directories.count());
+    ring::spawn(async move { of_task.stored_count.publish_forever(directories).await });
+    let (stored, verifier) = (&broker.stored_count, &broker.verifier);
     // When the counts so far would have been done, at one for each `INTERVAL`.
     let mut paced_until = ring::timer::now();
     loop {
         let (image, seen) = (live.newest(), stored.raised_from());
-        match raise(&*zookeeper, &seen).await {
+        match raise(&*broker.session, &seen).await {
             Ok(count) => {
                 verifier.on_counted(count, image.clone());
                 raised.notify();
@@ -119,9 +106,10 @@ async fn raise(zookeeper: &dyn ZooKeeper, seen: &LastSeen) -> Result<ChangeCount
 async fn store_forever(
     shard: Rc<Shard>,
     directory: usize,
-    verifier: Arc<Verifier>,
+    broker: Rc<ZkBrokerState>,
     raised: Rc<Event>,
 ) {
+    let verifier = &broker.verifier;
     let mut stored = verifier.last_seen();
     loop {
         while verifier.last_seen() == stored {
@@ -132,9 +120,7 @@ async fn store_forever(
         let disk = directories.disk_at(directory);
         let write = move || directories.write_last_seen(directory, &seen);
         if disk.offload(ring::Work::Sync, write).await {
-            shard
-                .part::<StoredCount>()
-                .on_stored(directory, stored.count);
+            broker.stored_count.on_stored(directory, stored.count);
         }
     }
 }

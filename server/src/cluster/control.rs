@@ -142,7 +142,8 @@ impl ControlLane {
     }
 
     fn of(shard: &Shard) -> &ControlLane {
-        shard.part()
+        let lane = shard.part::<Option<ControlLane>>().as_ref();
+        lane.expect("the controller's requests go to the metadata shard of a member")
     }
 
     /// Serves a request after all earlier ones.

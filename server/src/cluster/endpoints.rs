@@ -1,14 +1,13 @@
 //! Registers advertised listeners that were changed at run time. As in Kafka the registration keeps its
 //! epoch, so that the controller passes the addresses on and moves no leadership.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use controller::image::Endpoint;
 use controller::zookeeper::{Content, Registration, Znode, read};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
-use super::zookeeper::session::Session;
+use super::ZkBrokerState;
 use super::zookeeper::{Step, ZooKeeper, ZooKeeperError};
 use crate::logging::repeated;
 use crate::shard::Shard;
@@ -39,8 +38,10 @@ impl ChangedEndpoints {
         if self.registered_in == Some(epoch) {
             return;
         }
-        let session: &Arc<Session> = shard.part();
-        let replaced = replace(&**session, shard.node.broker_id, &self.endpoints);
+        let Some(broker) = ZkBrokerState::of(shard) else {
+            return;
+        };
+        let replaced = replace(&*broker.session, shard.node.broker_id, &self.endpoints);
         let reason = match ring::timer::timeout(WITHIN, replaced).await {
             Ok(Ok(Some(epoch))) => {
                 tracing::info!(endpoints = ?self.endpoints, "registered changed advertised listeners");

@@ -36,10 +36,9 @@ pub async fn read(zookeeper: &dyn ZooKeeper, live: &LiveImage) -> Result<(), Zoo
 }
 
 /// Follows both topics for as long as the metadata shard runs.
-pub fn follow(shard: &Rc<Shard>, zookeeper: Arc<dyn ZooKeeper>) {
+pub fn follow(shard: &Rc<Shard>, zookeeper: Arc<dyn ZooKeeper>, live: &Arc<LiveImage>) {
     for name in TOPICS {
-        let live = LiveImage::of(shard).expect("members have one").clone();
-        let mut topic = Followed::new(name, zookeeper.clone(), live);
+        let mut topic = Followed::new(name, zookeeper.clone(), live.clone());
         let shard = shard.clone();
         ring::spawn(async move {
             while !shard.is_stopping() {

@@ -3,6 +3,7 @@
 //!
 //! These functions block, since no shard runs yet. The session lives on its own thread meanwhile.
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use protocol::ids::{BrokerEpoch, BrokerId};
 use ring::event::{First, first_of};
 use ring::signal::Signal;
 
+use super::ZkBrokerState;
 use super::control::ControlLane;
 use super::controller::ControllerThread;
 use super::identity;
@@ -355,9 +357,14 @@ impl Joined {
         )
     }
 
-    /// What the log directories have stored of the change count.
-    pub fn stored_count(&self) -> StoredCount {
-        StoredCount::new(self.session.clone(), self.verifier.clone())
+    /// The state for the metadata shard.
+    pub fn broker_state(&self) -> Rc<ZkBrokerState> {
+        Rc::new(ZkBrokerState {
+            session: self.session.clone(),
+            verifier: self.verifier.clone(),
+            stored_count: StoredCount::new(self.session.clone(), self.verifier.clone()),
+            controller: self.controller.clone(),
+        })
     }
 
     /// The store for changes of the cluster's metadata.

@@ -14,8 +14,6 @@ use controller::member::epoch_records;
 use controller::{Image, Record};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
-use crate::shard::Shard;
-
 /// The newest image, shared by everything that changes it.
 pub struct LiveImage {
     state: Mutex<State>,
@@ -34,11 +32,6 @@ struct State {
 }
 
 impl LiveImage {
-    /// The live image of a member, on the metadata shard.
-    pub fn of(shard: &Shard) -> Option<&Arc<LiveImage>> {
-        shard.find_part()
-    }
-
     /// Begins with an image, usually the one that was read at startup.
     pub fn new(image: Image) -> LiveImage {
         LiveImage {

@@ -16,6 +16,7 @@ use controller::zookeeper::{
 use protocol::ids::TimestampMs;
 use ring::event::{First, first_of};
 
+use super::ZkBrokerState;
 use super::change_count::{count_forever, follow_producer_ids};
 use super::control::ControlLane;
 use super::joining::{Joined, patience};
@@ -24,7 +25,6 @@ use super::offline_replicas;
 use super::reading::Reader;
 use super::registration::{RegistrationError, register, replace};
 use super::registrations;
-use super::stored_count::StoredCount;
 use super::verification::watch_cluster_id;
 use super::zookeeper::session::Session;
 use super::zookeeper::{Changed, SessionId, Step, ZooKeeper, ZooKeeperError, read_all};
@@ -48,26 +48,31 @@ pub struct Stay {
     registration: Registration,
     live: Arc<LiveImage>,
     settings: ZooKeeperSettings,
+    broker: Rc<ZkBrokerState>,
 }
 
 /// Stays in the cluster until the node stops.
 pub async fn stay(shard: Rc<Shard>, joined: Joined) {
+    let broker = ZkBrokerState::of(&shard).expect("it is built from `joined`");
     let mut registered_in = joined.registered_in;
     let of_reports = joined.session.clone();
     ring::spawn(offline_replicas::report_forever(shard.clone(), of_reports));
     ring::spawn(super::controller::vacancy::warn_forever(
         joined.session.clone(),
     ));
-    super::hashed_partitions::follow(&shard, joined.session.clone());
-    let live = LiveImage::of(&shard);
+    super::hashed_partitions::follow(&shard, joined.session.clone(), &joined.live);
     let stay = Rc::new(Stay {
         session: joined.session,
         registration: joined.registration,
-        live: live.expect("members have one").clone(),
+        live: joined.live,
+        broker: broker.clone(),
         settings: joined.settings,
     });
-    let (session, live) = (stay.session.clone(), stay.live.clone());
-    ring::spawn(count_forever(shard.clone(), session, live, joined.verifier));
+    ring::spawn(count_forever(
+        shard.clone(),
+        broker.clone(),
+        stay.live.clone(),
+    ));
     ring::spawn(stay.clone().replace_revoked(shard.clone()));
     ring::spawn(watch_cluster_id(stay.session.clone()));
     let of_ids = stay.clone();
@@ -104,7 +109,7 @@ impl Stay {
         let Membership::Member(member) = &shard.node.membership else {
             unreachable!("only members stay in a cluster");
         };
-        if shard.part::<StoredCount>().is_resumed_copy().await? {
+        if self.broker.stored_count.is_resumed_copy().await? {
             member.on_logs_judged(LogConditions::all(LogCondition::Incomplete));
         }
         let registration = renewed(member, self.registration.clone());

@@ -46,7 +46,10 @@ impl Question for WriteCheckpoints {
     type Answer = Written;
 
     fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Written>) {
-        let writers = shard.part::<CheckpointRequests>().0.borrow();
+        let Some(requests) = shard.part::<Option<CheckpointRequests>>() else {
+            return done.put(Err(ErrorCode::UnknownServerError));
+        };
+        let writers = requests.0.borrow();
         let writer = writers.iter().find(|it| it.directory == self.directory);
         let Some(writer) = writer.filter(|_| !shard.is_stopping()) else {
             return done.put(Ok(()));
@@ -100,7 +103,10 @@ fn of_metadata_log(shard: &Shard) -> Option<LogCheckpoint> {
 /// Writes all checkpoints every `replica.high.watermark.checkpoint.interval.ms` until the node
 /// stops, and when that is requested.
 pub fn start(shard: &Rc<Shard>) {
-    let mut writers = shard.part::<CheckpointRequests>().0.borrow_mut();
+    let Some(requests) = shard.part::<Option<CheckpointRequests>>() else {
+        return;
+    };
+    let mut writers = requests.0.borrow_mut();
     for (directory, disk) in shard.node.directories.disks() {
         let writer = Rc::new(Writer {
             directory,

@@ -103,7 +103,7 @@ pub struct ChangeQueue {
 impl ChangeQueue {
     /// The node's queue; `None` on other shards than [`crate::shard::METADATA_SHARD`].
     pub fn of(shard: &Shard) -> Option<&Rc<ChangeQueue>> {
-        shard.find_part()
+        shard.part::<Option<Rc<ChangeQueue>>>().as_ref()
     }
 
     /// A queue of changes to the metadata in `store`.

@@ -1,37 +1,37 @@
 //! The state that other parts of the server keep on each shard: one value of each type. This way
-//! the shard does not depend on them.
+//! the shard does not depend on them. `start/parts` has the list.
 
 use std::any::{Any, type_name};
+
+/// A type of which every shard has a value in every mode. For what only some shards have it is an
+/// `Option`. Only the list in `start/parts` implements it, so a request for another type does not compile.
+pub trait ShardPart: 'static {}
 
 /// Values by type.
 #[derive(Default)]
 pub struct Parts(Vec<Box<dyn Any>>);
 
 impl Parts {
-    /// Adds a value. Panics if there is one of this type.
+    /// Adds the value of a type.
     #[must_use]
-    pub fn with<T: 'static>(mut self, part: T) -> Parts {
-        let is_new = self.find::<T>().is_none();
-        assert!(is_new, "{} is added twice", type_name::<T>());
+    pub fn with<T: ShardPart>(mut self, part: T) -> Parts {
         self.0.push(Box::new(part));
         self
     }
 
-    /// Returns the value of a type. Panics if there is none.
-    pub fn get<T: 'static>(&self) -> &T {
-        let found = self.find();
+    /// Returns the value of a type. Panics if a test has built its shard without it.
+    pub fn get<T: ShardPart>(&self) -> &T {
+        let found = self.0.iter().find_map(|part| part.downcast_ref());
         found.unwrap_or_else(|| panic!("{} is missing on this shard", type_name::<T>()))
-    }
-
-    /// Returns the value of a type, if there is one.
-    pub fn find<T: 'static>(&self) -> Option<&T> {
-        self.0.iter().find_map(|part| part.downcast_ref())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl ShardPart for u8 {}
+    impl ShardPart for &'static str {}
 
     #[test]
     fn each_type_has_its_value() {

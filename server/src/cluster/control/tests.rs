@@ -47,6 +47,8 @@ const REGISTERED: BrokerEpoch = BrokerEpoch(70);
 /// The calls of observers, as a part of the shard.
 type Observed = RefCell<Vec<String>>;
 
+impl crate::shard::parts::ShardPart for Observed {}
+
 struct Recorder;
 
 impl Recorder {
@@ -109,14 +111,14 @@ fn with_log_dirs(log_dirs: &[&Path], test: impl AsyncFnOnce(Broker, &Path)) {
         let shared = Arc::new(zookeeper.clone());
         let store = ZooKeeperStore::new(shared.clone(), live.clone(), 1);
         let parts = Parts::default()
-            .with(ChangeQueue::new(Box::new(store)))
-            .with(ControlLane::new(
+            .with(Some(ChangeQueue::new(Box::new(store))))
+            .with(Some(ControlLane::new(
                 live.clone(),
                 shared,
                 1,
                 Default::default(),
                 verifier(live),
-            ))
+            )))
             .with(Observed::default());
         let office = PostOffice::new(METADATA_SHARD, Vec::new());
         let observers: &[&dyn Observer] = &[&Recorder];
@@ -400,7 +402,7 @@ fn another_broker_leads_a_partition_that_cannot_be_written() {
         assert_eq!(broker.assign(TOPIC, vec![both]).await, [56]);
         let next = state(0, OTHER, 4);
         let published = assigned_topics(&broker.request(TOPIC, vec![next.clone()]));
-        let live = broker.shard.part::<ControlLane>().image.clone();
+        let live = ControlLane::of(&broker.shard).image.clone();
         live.change(|image| assigned_records(image, &published))
             .unwrap();
         publish(&broker.shard).await;

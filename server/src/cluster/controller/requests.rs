@@ -8,8 +8,8 @@ use controller::cluster_control::{Action, Event, RequestId, Term};
 use protocol::error::ErrorCode;
 use ring::mailbox::{Sender, channel};
 
-use super::ControllerThread;
 use super::input::ControllerRequest;
+use crate::cluster::ZkBrokerState;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// Less than the 30 s that brokers and clients wait by default.
@@ -60,7 +60,9 @@ async fn ask<T: Send>(
     let (answer, mut answered) = channel(1);
     let request = request(answer);
     shard.post_to(METADATA_SHARD, |there| {
-        drop(there.part::<ControllerThread>().requests.try_send(request));
+        if let Some(thread) = ZkBrokerState::of(there).and_then(|it| it.controller.as_ref()) {
+            drop(thread.requests.try_send(request));
+        }
     });
     let mut answers = Vec::new();
     let received = ring::timer::timeout(ANSWER_WITHIN, answered.recv_batch(&mut answers)).await;

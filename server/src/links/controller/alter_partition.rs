@@ -41,11 +41,11 @@ const NOTIFICATION_TIMEOUT: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The changes that the controller has not decided on.
-#[derive(Default)]
 pub struct AlterPartitions {
     pending: RefCell<TrustedKeyMap<PartitionKey, Pending>>,
     /// Notified when there is a new change.
     added: Event,
+    notifier: Option<IsrNotifier>,
 }
 
 #[derive(Debug, Clone)]
@@ -62,6 +62,15 @@ pub struct IsrNotifier(pub Box<Notify>);
 type Notify = dyn Fn(Vec<(String, PartitionIndex)>) -> Pin<Box<dyn Future<Output = bool>>>;
 
 impl AlterPartitions {
+    /// Without a notifier, changes are sent without a notification before them.
+    pub fn new(notifier: Option<IsrNotifier>) -> AlterPartitions {
+        AlterPartitions {
+            pending: RefCell::default(),
+            added: Event::new(),
+            notifier,
+        }
+    }
+
     /// Takes the changes of a shard's partitions. They replace earlier ones of the same partitions.
     pub fn add(&self, owner: ShardId, changes: Vec<(PartitionKey, IsrChange)>) {
         let changes = changes.into_iter();
@@ -79,16 +88,18 @@ impl AlterPartitions {
     }
 }
 
-/// Sends changes for as long as the shard runs.
+/// Sends changes for as long as the metadata shard runs. Returns at once on other shards.
 pub async fn send_forever(shard: Rc<Shard>) {
-    let changes = shard.part::<AlterPartitions>();
+    let Some(changes) = shard.part::<Option<AlterPartitions>>() else {
+        return;
+    };
     let mut controller = None;
     let mut retry = Retry::default();
     loop {
         while changes.pending.borrow().is_empty() {
             changes.added.wait().await;
         }
-        match send(&shard, &mut controller).await {
+        match send(&shard, changes, &mut controller).await {
             Ok(()) => drop(retry.on_success()),
             Err(error) => {
                 let pause = retry.on_failure(PAUSE_MAX);
@@ -108,6 +119,7 @@ pub async fn send_forever(shard: Rc<Shard>) {
 
 async fn send(
     shard: &Rc<Shard>,
+    changes: &AlterPartitions,
     controller: &mut Option<Controller>,
 ) -> Result<(), ControllerError> {
     let current = controller.take().filter(|it| it.is_current(shard));
@@ -115,8 +127,8 @@ async fn send(
         Some(current) => current,
         None => Controller::connect(shard).await?,
     });
-    notify(shard).await;
-    let sent = shard.part::<AlterPartitions>().pending.borrow().clone();
+    notify(shard, changes).await;
+    let sent = changes.pending.borrow().clone();
     // The cluster may know some topics by name only.
     let has_ids = !sent.keys().any(|key| shown_id(key.topic_id).is_zero());
     let version_max = if has_ids {
@@ -151,7 +163,7 @@ async fn send(
                 partition: PartitionIndex(partition.partition_index),
             });
             if let Some((key, sent)) = key.and_then(|key| Some((key, sent.get(&key)?))) {
-                pass_on(shard, key, sent, answer_of(partition));
+                pass_on(shard, changes, key, sent, answer_of(partition));
                 answered += 1;
             }
         }
@@ -165,11 +177,10 @@ async fn send(
 
 /// Writes the notifications that must precede changes. After a failure the changes are sent all the same,
 /// and the next ones try again.
-async fn notify(shard: &Shard) {
-    let Some(IsrNotifier(notify)) = shard.find_part() else {
+async fn notify(shard: &Shard, changes: &AlterPartitions) {
+    let Some(IsrNotifier(notify)) = &changes.notifier else {
         return;
     };
-    let changes = shard.part::<AlterPartitions>();
     let unnotified: Vec<PartitionKey> = {
         let pending = changes.pending.borrow();
         let unnotified = pending.iter().filter(|(_, pending)| pending.is_unnotified);
@@ -197,11 +208,12 @@ async fn notify(shard: &Shard) {
 /// Passes the controller's answer to the shard whose partition proposed the change.
 fn pass_on(
     shard: &Rc<Shard>,
+    changes: &AlterPartitions,
     key: PartitionKey,
     sent: &Pending,
     answer: Result<CommittedIsr, ErrorCode>,
 ) {
-    let mut pending = shard.part::<AlterPartitions>().pending.borrow_mut();
+    let mut pending = changes.pending.borrow_mut();
     if pending.get(&key).is_some_and(|it| it.change == sent.change) {
         pending.remove(&key);
     }

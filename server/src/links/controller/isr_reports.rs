@@ -26,7 +26,9 @@ pub async fn report_forever(shard: Rc<Shard>) {
         }
         let owner = shard.id;
         shard.post_to(METADATA_SHARD, move |there| {
-            there.part::<AlterPartitions>().add(owner, unsent);
+            if let Some(changes) = there.part::<Option<AlterPartitions>>() {
+                changes.add(owner, unsent);
+            }
         });
     }
 }
