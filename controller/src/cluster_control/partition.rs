@@ -5,6 +5,7 @@ mod longest_log;
 mod next_state;
 mod reassignment;
 mod removal;
+mod validity;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -481,6 +482,8 @@ impl Partition {
     }
 
     fn begin_write(&mut self, attempt: Attempt, state: PartitionState, reason: Reason) -> Step {
+        let before = self.stored.as_ref().map(|stored| &stored.state);
+        validity::assert_valid(before, &state, &self.assignment.replicas);
         self.write = Some(Write {
             attempt,
             state: state.clone(),
