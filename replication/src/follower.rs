@@ -171,9 +171,9 @@ impl Follower {
                 epoch_max: asked.leader_epoch,
             },
             FetchAnswer::Diverging(leaders) => {
-                let cut = truncation(leaders, own, self.high_watermark, present.start);
+                let end = truncation(leaders, own, self.high_watermark, present.start);
                 // What was deleted was committed.
-                NextStep::Truncate(cut.end.max(present.log_start))
+                NextStep::Truncate(end.max(present.log_start))
             }
             FetchAnswer::Refused(ErrorCode::OffsetOutOfRange) => NextStep::AskRange,
             FetchAnswer::Refused(ErrorCode::FencedLeaderEpoch) => NextStep::AwaitEpoch,

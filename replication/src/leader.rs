@@ -216,6 +216,11 @@ impl Leader {
         self.advance()
     }
 
+    /// The records below `log_start` are deleted, so they were committed.
+    pub(crate) fn on_log_start(&mut self, log_start: Offset) {
+        self.high_watermark = self.high_watermark.max(log_start.min(self.log_end));
+    }
+
     /// The in-sync replicas, as the controller has committed them.
     pub fn isr(&self) -> &[BrokerId] {
         self.isr.committed()
@@ -249,7 +254,8 @@ impl Leader {
     }
 
     /// The outcome of a write with acks=all whose last record is before `end`; none while it is not
-    /// committed.
+    /// committed. The high watermark stops below `min.insync.replicas`, so NOT_ENOUGH_REPLICAS_AFTER_APPEND is
+    /// for records that were committed before, such as a repeated batch, and after [`Leader::lead_alone`].
     pub fn outcome(&self, end: Offset) -> Option<Result<(), ErrorCode>> {
         let is_committed = self.high_watermark >= end || cfg!(feature = "bug-early-ack");
         is_committed.then(|| match self.has_min_insync(self.isr.len_max()) {
@@ -272,9 +278,15 @@ impl Leader {
         nearest.map(|follower| follower.broker)
     }
 
-    /// Whether `broker` has a replica besides the leader's own. The fetches of others are refused.
-    pub fn has_follower(&self, broker: BrokerId) -> bool {
-        self.follower(broker).is_some()
+    /// Rejects the fetch of a broker that has no replica besides the leader's own. It knows the leader epoch
+    /// `known`, or none if that is negative.
+    pub fn check_follower(&self, broker: BrokerId, known: LeaderEpoch) -> Result<(), ErrorCode> {
+        match self.follower(broker) {
+            Some(_) => Ok(()),
+            // The controller may have told it of the replica before this leader.
+            None if known >= LeaderEpoch(0) => Err(ErrorCode::UnknownLeaderEpoch),
+            None => Err(ErrorCode::NotLeaderOrFollower),
+        }
     }
 
     /// The epoch this leader was elected in.
@@ -636,9 +648,10 @@ mod tests {
     fn a_broker_without_a_replica_leaves_the_in_sync_replicas() {
         let removed = BrokerId(3);
         let mut partition = Partition::new(&[ME, removed, FIRST], 1, 5, 5);
-        assert!(partition.leader.has_follower(FIRST));
-        assert!(!partition.leader.has_follower(removed));
-        assert!(!partition.leader.has_follower(ME));
+        let check = |broker, known| partition.leader.check_follower(broker, LeaderEpoch(known));
+        assert_eq!(check(FIRST, 3), Ok(()));
+        assert_eq!(check(removed, 3), Err(ErrorCode::UnknownLeaderEpoch));
+        assert_eq!(check(ME, -1), Err(ErrorCode::NotLeaderOrFollower));
         partition.check_after(1);
         assert_eq!(partition.proposed(), Some(vec![ME, FIRST]));
     }

@@ -6,7 +6,7 @@
 //! | What happened to a leader | Method of [`Leader`] |
 //! |---|---|
 //! | its log grew | `on_append` |
-//! | a follower fetched; `Role::check_epoch`, `has_follower` and [`diverging_end`] have no objection | `on_follower_fetch` |
+//! | a follower fetched; `Role::check_epoch`, `check_follower` and [`diverging_end`] have no objection | `on_follower_fetch` |
 //! | half of `replica.lag.time.max.ms` has passed | `on_lag_check` |
 //! | the controller answered | `on_isr_answer` |
 //! | brokers were registered or are gone | `on_brokers_change` |
@@ -44,5 +44,5 @@ pub use progress::FollowerFetch;
 pub use role::Role;
 pub use truncation::{EpochEnd, diverging_end};
 
-/// Whether one of the `bug-` features is enabled. They are for the simulation only.
+/// Whether one of the `bug-` features is enabled. They exist to test the tests.
 pub const IS_DEFECTIVE: bool = cfg!(feature = "defective");

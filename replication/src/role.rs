@@ -2,6 +2,8 @@
 //!
 //! Must not know: files, sockets, time. Invariant: the leader epoch never decreases.
 
+use std::ops::Range;
+
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 
@@ -57,6 +59,16 @@ impl Role {
         let (epoch, high_watermark) = (self.epoch(), self.high_watermark());
         let next = Follower::new(epoch, None, high_watermark, log_end);
         self.become_next(Role::Following(next));
+    }
+
+    /// Records were removed, and the log has those of `log` now. Keeps the high watermark within them: a
+    /// follower's may have decreased since old segments were chosen for deletion.
+    pub fn on_records_removed(&mut self, log: Range<Offset>) {
+        match self {
+            Role::Leading(leader) => leader.on_log_start(log.start),
+            Role::Following(follower) => _ = follower.on_truncated(log),
+            Role::Retired { .. } => {}
+        }
     }
 
     /// Gives the partition up.
@@ -175,6 +187,15 @@ mod tests {
         for role in [&leading, &following, &retired] {
             assert!(!role.may_become(&leading), "{role:?}");
         }
+    }
+
+    #[test]
+    fn the_high_watermark_is_not_below_the_log_start() {
+        let mut role = Role::Following(Follower::new(LeaderEpoch(3), None, Offset(2), Offset(9)));
+        role.on_records_removed(Offset(1)..Offset(9));
+        assert_eq!(role.high_watermark(), Offset(2));
+        role.on_records_removed(Offset(4)..Offset(9));
+        assert_eq!(role.high_watermark(), Offset(4));
     }
 
     #[test]

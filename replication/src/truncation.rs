@@ -46,40 +46,27 @@ pub fn diverging_end(
     }
 }
 
-/// What a follower does before it fetches.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Truncation {
-    /// The new end of the log.
-    pub end: Offset,
-    /// False if the logs may still differ below. A fetch finds that out; who asks with OffsetForLeaderEpoch
-    /// asks again.
-    pub is_complete: bool,
-}
-
-/// The truncation that follows from the leader's answer to a fetch or to OffsetForLeaderEpoch. `own` returns
-/// the follower's last epoch up to the given one, if it has any; its log ends at `log_end`.
-pub fn truncation(
+/// The end at which a follower cuts its log, which ends at `log_end`, after the leader reported `leaders`. `own`
+/// returns the follower's last epoch up to the given one, if it has any. The logs may still differ below that end:
+/// the next fetch finds that out.
+pub(crate) fn truncation(
     leaders: EpochEnd,
     own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
     high_watermark: Offset,
     log_end: Offset,
-) -> Truncation {
-    let (end, is_complete) = if leaders.end < Offset::ZERO || cfg!(feature = "bug-cut-at-watermark")
-    {
-        (high_watermark, true)
+) -> Offset {
+    let end = if leaders.end < Offset::ZERO || cfg!(feature = "bug-cut-at-watermark") {
+        high_watermark
     } else if leaders.epoch == LeaderEpoch::NONE {
-        (leaders.end, true)
+        leaders.end
     } else {
         match own(leaders.epoch) {
-            Some(own) if own.epoch == leaders.epoch => (own.end.min(leaders.end), true),
-            Some(own) => (own.end, false),
-            None => (leaders.end, true),
+            Some(own) if own.epoch == leaders.epoch => own.end.min(leaders.end),
+            Some(own) => own.end,
+            None => leaders.end,
         }
     };
-    Truncation {
-        end: end.min(log_end),
-        is_complete,
-    }
+    end.min(log_end)
 }
 
 #[cfg(test)]
@@ -95,23 +82,19 @@ mod tests {
 
     #[test]
     fn logs_are_cut_where_they_begin_to_differ() {
-        // The leader's answer, the follower's own epoch up to that, then the new end and whether it is final.
+        // The leader's answer, the follower's own epoch up to that, then the new end.
         let cases = [
-            (end_of(3, 20), Some(end_of(3, 15)), (15, true)),
-            (end_of(3, 12), Some(end_of(3, 15)), (12, true)),
-            (end_of(3, 20), Some(end_of(2, 9)), (9, false)),
-            (end_of(3, 20), None, (20, true)),
-            (end_of(3, 40), None, (30, true)),
-            (end_of(-1, 8), Some(end_of(2, 9)), (8, true)),
-            (end_of(-1, -1), Some(end_of(2, 9)), (5, true)),
+            (end_of(3, 20), Some(end_of(3, 15)), 15),
+            (end_of(3, 12), Some(end_of(3, 15)), 12),
+            (end_of(3, 20), Some(end_of(2, 9)), 9),
+            (end_of(3, 20), None, 20),
+            (end_of(3, 40), None, 30),
+            (end_of(-1, 8), Some(end_of(2, 9)), 8),
+            (end_of(-1, -1), Some(end_of(2, 9)), 5),
         ];
-        for (leaders, own, (end, is_complete)) in cases {
-            let expected = Truncation {
-                end: Offset(end),
-                is_complete,
-            };
+        for (leaders, own, end) in cases {
             let found = truncation(leaders, |_| own, Offset(5), Offset(30));
-            assert_eq!(found, expected, "{leaders:?} {own:?}");
+            assert_eq!(found, Offset(end), "{leaders:?} {own:?}");
         }
     }
     #[test]

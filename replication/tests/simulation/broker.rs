@@ -100,12 +100,14 @@ impl Process {
         }
     }
 
-    /// Takes another role. Writes that wait get no acknowledgement.
+    /// Takes another role. Writes that wait get no acknowledgement, unless it leads again.
     pub fn change_role(&mut self, change: impl FnOnce(&mut Role)) {
         let before = Duty::of(&self.role);
         change(&mut self.role);
         self.change_duty(before, Duty::of(&self.role));
-        self.writes.clear();
+        if self.role.leader().is_none() {
+            self.writes.clear();
+        }
     }
 
     fn change_duty(&mut self, before: Duty, next: Duty) {

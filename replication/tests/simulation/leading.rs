@@ -152,12 +152,11 @@ impl Broker {
         {
             return FetchAnswer::Refused(error);
         }
-        match process.role.leader() {
-            None => return FetchAnswer::Refused(ErrorCode::NotLeaderOrFollower),
-            Some(leader) if !leader.has_follower(fetch.from) => {
-                return FetchAnswer::Refused(ErrorCode::UnknownLeaderEpoch);
-            }
-            Some(_) => {}
+        let Some(leader) = process.role.leader() else {
+            return FetchAnswer::Refused(ErrorCode::NotLeaderOrFollower);
+        };
+        if let Err(error) = leader.check_follower(fetch.from, position.leader_epoch) {
+            return FetchAnswer::Refused(error);
         }
         let own = |epoch| self.log.end_of_epoch(epoch);
         match diverging_end(position, self.log.range(), own) {

@@ -86,6 +86,15 @@ impl Office {
                 }
             }
             Work::Decide if !self.events.is_empty() => {
+                for event in &self.events {
+                    if let Event::Brokers(brokers) = event {
+                        // The queue of a broker ends with its registration.
+                        self.requests.retain(|request| {
+                            let to = (request.to, request.registration);
+                            brokers.iter().any(|it| (it.id, it.epoch) == to)
+                        });
+                    }
+                }
                 let actions = self.term.on(self.events.drain(..));
                 return self.carry_out(actions);
             }
@@ -161,8 +170,6 @@ impl Office {
                 operation => self.operations.push_back((operation, self.known)),
             }
         }
-        let is_current = |it: &Request| self.term.broker_epoch(it.to) == Some(it.registration);
-        self.requests.retain(is_current);
         answers
     }
 

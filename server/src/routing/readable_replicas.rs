@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use protocol::error::ErrorCode;
-use protocol::ids::{BrokerId, LeaderEpoch};
+use protocol::ids::BrokerId;
 
 use crate::partition::Partition;
 use crate::routing::read::{ReadPart, ReadQuestion};
@@ -33,14 +33,8 @@ impl ReadQuestion {
         }
         let leader = partition.leader_in(part.current_leader_epoch)?;
         match self.follower {
-            Some(follower) if !leader.has_follower(follower.broker) => {
-                Err(match part.current_leader_epoch >= LeaderEpoch(0) {
-                    // The controller may have told it of the replica before this leader.
-                    true => ErrorCode::UnknownLeaderEpoch,
-                    false => ErrorCode::NotLeaderOrFollower,
-                })
-            }
-            _ => Ok(()),
+            Some(follower) => leader.check_follower(follower.broker, part.current_leader_epoch),
+            None => Ok(()),
         }
     }
 
