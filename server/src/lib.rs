@@ -39,6 +39,6 @@ pub use start::recovery::{RecoverError, recover_zookeeper};
 pub use start::{ServeError, serve};
 
 const _: () = assert!(
-    !replication::IS_DEFECTIVE,
+    !replication::IS_DEFECTIVE || cfg!(all(feature = "bug-early-ack", debug_assertions)),
     "the features of chiplog-replication lose records"
 );

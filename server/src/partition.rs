@@ -1,8 +1,8 @@
 //! One partition on the shard that owns it: its log, this node's role for it, and the requests that
 //! wait for it.
 //!
-//! Producers wait for the write (acks=1) or for the high watermark (acks=all); fetchers wait for
-//! new committed bytes. `append` checks what is produced, `writing` writes it, `committing`
+//! Producers wait for the write or for the high watermark (`pending_appends`); fetches wait for
+//! new bytes (`pending_fetches`). `append` checks what is produced, `writing` writes it, `committing`
 //! moves the high watermark. Writes continue during a flush (see `unflushed`).
 //! Invariants: `log_start <= last_stable <= high_watermark <= log_end`; no borrow of the state is
 //! held across an await; at most one write and one flush are in flight.
@@ -19,6 +19,9 @@ pub(crate) mod gather;
 mod hanging;
 pub(crate) mod kafka_error;
 pub(crate) mod offline;
+mod partition_log;
+mod pending_appends;
+mod pending_fetches;
 mod refusals;
 mod retention;
 mod role;
@@ -33,7 +36,6 @@ mod write_failures;
 mod writing;
 
 use std::cell::{Ref, RefCell};
-use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -41,7 +43,6 @@ use std::time::Instant;
 
 use engine::TopicPartition;
 use engine::append::RecordError;
-use engine::config::LogConfig;
 use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs, Uuid};
@@ -50,15 +51,15 @@ use ring::event::Event;
 
 use crate::config::topic_log::{Conversion, TopicSettings};
 use crate::partition::gather::Gather;
-use crate::partition::session_marks::SessionMark;
 use crate::partition::unflushed::Unflushed;
-use crate::partition::watch::Watch;
 use activity::{Cleaner, Flusher, Writer};
 use append::Arriving;
-use committing::Uncommitted;
-use delete_records::Deletion;
+use delete_records::PendingDeletions;
 pub use exchanging::Held;
 use hanging::DiskWaits;
+use partition_log::PartitionLog;
+use pending_appends::PendingAppends;
+use pending_fetches::PendingFetches;
 use refusals::Refusal;
 use throttling::Throttled;
 use write_failures::WriteFailures;
@@ -172,24 +173,14 @@ pub struct Partition {
     /// The topic's id and the partition's index.
     pub key: PartitionKey,
     state: RefCell<State>,
-    /// Notified when the writer, the flusher or the cleaner becomes idle, when the writer is reserved
-    /// for `hold`, and when no append is being prepared any more.
-    written: Event,
+    /// Notified when a task has ended its turn, so that a condition of [`Partition::wait_until`] may hold.
+    task_ended: Event,
     /// Notified when the number of waiting appends reaches that in [`Flusher::Gathering`].
     gathered: Event,
 }
 
 struct State {
-    /// None while it is lent, and once the partition is given up.
-    log: Option<Log>,
-    /// The log is being truncated on another thread.
-    is_log_lent: bool,
-    /// The configuration that the log gets when it is back.
-    changed_config: Option<Arc<LogConfig>>,
-    /// The smallest end that the log had since a move last looked.
-    truncated_to: Option<Offset>,
-    /// Answers may still be sent from the log's files below this offset.
-    sent_below: Offset,
+    log: PartitionLog,
     role: Role,
     min_insync_replicas: usize,
     /// The brokers that may join the in-sync replicas, with the epochs of their registrations.
@@ -212,16 +203,9 @@ struct State {
     moving: bool,
     /// Writes whose appends are answered after a flush.
     unflushed: Unflushed,
-    next_token: u64,
-    appending: VecDeque<(u64, AppendWait)>,
-    uncommitted: Uncommitted,
-    deletions: Vec<Deletion>,
-    /// Of consumers.
-    watches: Vec<Rc<Watch>>,
-    /// Of followers, which also read what is not committed.
-    follower_watches: Vec<Rc<Watch>>,
-    /// Of followers with a fetch session.
-    session_marks: Vec<Rc<SessionMark>>,
+    appends: PendingAppends,
+    deletions: PendingDeletions,
+    fetches: PendingFetches,
 }
 
 impl Partition {
@@ -249,11 +233,7 @@ impl Partition {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         let high_watermark = high_watermark.unwrap_or(start).clamp(start, end);
         let state = State {
-            log: Some(log),
-            is_log_lent: false,
-            changed_config: None,
-            truncated_to: None,
-            sent_below: Offset::ZERO,
+            log: PartitionLog::new(log),
             role: role::role_of(
                 me,
                 metadata,
@@ -276,19 +256,15 @@ impl Partition {
             flush_timer: false,
             moving: false,
             unflushed: Unflushed::default(),
-            next_token: 0,
-            appending: VecDeque::new(),
-            uncommitted: Uncommitted::default(),
-            deletions: Vec::new(),
-            watches: Vec::new(),
-            follower_watches: Vec::new(),
-            session_marks: Vec::new(),
+            appends: PendingAppends::default(),
+            deletions: PendingDeletions::default(),
+            fetches: PendingFetches::default(),
         };
         Rc::new(Partition {
             topic,
             key,
             state: RefCell::new(state),
-            written: Event::new(),
+            task_ended: Event::new(),
             gathered: Event::new(),
         })
     }
@@ -299,11 +275,7 @@ impl Partition {
         state.min_insync_replicas = settings.min_insync_replicas;
         state.conversion = settings.conversion;
         state.throttled = Throttled::new(&settings.throttled, &self.key);
-        let config = Arc::new(settings.log.clone());
-        match &mut state.log {
-            Some(log) => log.set_config(config),
-            None => state.changed_config = Some(config),
-        }
+        state.log.set_config(Arc::new(settings.log.clone()));
         drop(state);
         self.on_replica_progress(|leader| {
             leader.require(settings.min_insync_replicas);
@@ -312,7 +284,7 @@ impl Partition {
 
     /// The log, for reading.
     pub fn log(&self) -> Result<Ref<'_, Log>, ErrorCode> {
-        let log = Ref::filter_map(self.state.borrow(), |state| state.log.as_ref())
+        let log = Ref::filter_map(self.state.borrow(), |state| state.log.get())
             .map_err(|_| ErrorCode::NotLeaderOrFollower)?;
         match log.is_offline() {
             true => Err(ErrorCode::KafkaStorageError),
@@ -322,7 +294,7 @@ impl Partition {
 
     /// Calls `call` with the log, which it may change.
     pub fn with_log<T>(&self, call: impl FnOnce(&mut Log) -> T) -> Result<T, ErrorCode> {
-        match &mut self.state.borrow_mut().log {
+        match self.state.borrow_mut().log.get_mut() {
             Some(log) => Ok(call(log)),
             None => Err(ErrorCode::NotLeaderOrFollower),
         }
@@ -355,19 +327,11 @@ impl Partition {
             .is_err_and(|error| error == ErrorCode::KafkaStorageError)
     }
 
-    fn is_busy(&self) -> bool {
-        let state = self.state.borrow();
-        state.arriving.is_busy()
-            || state.writer != Writer::Idle
-            || state.flusher != Flusher::Idle
-            || !state.cleaner.is_idle()
-    }
-}
-
-impl State {
-    fn log_in_use(&mut self) -> &mut Log {
-        self.log
-            .as_mut()
-            .expect("a log is not taken while it is written or flushed")
+    /// Waits until `holds` returns true. It may depend on the writer, the flusher, the cleaner, the preparation
+    /// of appends, and on whether the log is lent.
+    async fn wait_until(&self, mut holds: impl FnMut(&mut State) -> bool) {
+        while !holds(&mut self.state.borrow_mut()) {
+            self.task_ended.wait().await;
+        }
     }
 }

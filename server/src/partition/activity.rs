@@ -1,5 +1,5 @@
 //! The tasks that change a partition's files: at most one writes, one flushes, and one changes old
-//! segments. A task that finds one busy waits for `Partition::written`.
+//! segments. A task that finds one busy waits in `Partition::wait_until`.
 
 use std::sync::Arc;
 

@@ -75,7 +75,7 @@ impl Partition {
             Some(large) => ring::spawn(self.clone().prepare(large)),
             None => {
                 self.state.borrow_mut().arriving.is_preparing = false;
-                self.written.notify();
+                self.task_ended.notify();
             }
         }
     }
@@ -100,7 +100,7 @@ impl Partition {
             next = self.admit_waiting();
         }
         self.state.borrow_mut().arriving.is_preparing = false;
-        self.written.notify();
+        self.task_ended.notify();
     }
 
     /// Handles waiting appends, and returns the first that takes long to prepare.
@@ -117,14 +117,14 @@ impl Partition {
     fn admit(self: &Rc<Self>, arrival: Arrival) -> Option<Large> {
         let state = self.state.borrow();
         let wait = arrival.wait;
-        let (Some(log), Some(leader)) = (&state.log, state.role.leader()) else {
+        let (Some(log), Some(leader)) = (state.log.get(), state.role.leader()) else {
             drop(state);
             refuse(wait);
             return None;
         };
         let epoch = leader.epoch();
         let append = Append {
-            token: state.next_token,
+            token: state.appends.next_token(),
             batches: arrival.batches,
             leader_epoch: epoch,
             origin: arrival.origin,
@@ -156,21 +156,19 @@ impl Partition {
     /// Queues an append that was checked in the leader epoch `epoch`.
     pub(super) fn enqueue(self: &Rc<Self>, queued: Queued, epoch: LeaderEpoch, wait: AppendWait) {
         let mut state = self.state.borrow_mut();
-        if state.log.is_none() || state.role.epoch() != epoch {
+        if state.log.get().is_none() || state.role.epoch() != epoch {
             // The epoch ended while the append was prepared, and its batches are of that epoch.
             drop(state);
             refuse(wait);
             return;
         }
-        let log = state.log_in_use();
+        let log = state.log.in_use();
         if let Err(error) = log.enqueue_checked(queued) {
             drop(state);
             fail(wait, &error);
             return;
         }
-        let token = state.next_token;
-        state.next_token += 1;
-        state.appending.push_back((token, wait));
+        state.appends.on_queued(wait);
         let start = state.writer.try_begin();
         drop(state);
         if start {

@@ -25,7 +25,7 @@ impl Partition {
             return None;
         }
         let high_watermark: Offset = state.role.high_watermark();
-        state.log.as_ref()?.check_dirty(high_watermark)
+        state.log.get()?.check_dirty(high_watermark)
     }
 
     /// Compacts the log. Errors are logged and affect only this partition.
@@ -39,7 +39,7 @@ impl Partition {
             let mut state = self.state.borrow_mut();
             let stop_signal = limits.stop_signal.clone();
             let now = clock::now_ms();
-            let planned = match &state.log {
+            let planned = match state.log.get() {
                 Some(log) if state.cleaner.is_idle() && !state.moving => {
                     log.start_compaction(cleanable, limits, now)
                 }
@@ -63,11 +63,11 @@ impl Partition {
                 tracing::info!(partition = %self.name(), "compaction was stopped");
                 Ok(())
             }
-            Err(error) => Err(state.log_in_use().fail_compaction(&error)),
+            Err(error) => Err(state.log.in_use().fail_compaction(&error)),
         };
         state.cleaner = Cleaner::Idle;
         drop(state);
-        self.written.notify();
+        self.task_ended.notify();
         result
     }
 
@@ -99,14 +99,14 @@ impl Partition {
     ) -> io::Result<ControlFlow<()>> {
         match step? {
             Step::Group(group) => {
-                let swap = self.state.borrow_mut().log_in_use().start_swap(group);
+                let swap = self.state.borrow_mut().log.in_use().start_swap(group);
                 let swap = swap.ok_or(io::ErrorKind::Interrupted)?;
                 self.replace_segments(helpers, swap).await?;
                 Ok(ControlFlow::Continue(()))
             }
             Step::Finished(cleaned) => {
                 let mut state = self.state.borrow_mut();
-                state.log_in_use().finish_compaction(&cleaned);
+                state.log.in_use().finish_compaction(&cleaned);
                 Ok(ControlFlow::Break(()))
             }
         }
@@ -114,7 +114,7 @@ impl Partition {
 
     async fn replace_segments(&self, helpers: &Arc<ThreadPool>, swap: Swap) -> io::Result<()> {
         let (swapped, removal) = helpers.run(move || swap.run_blocking()).await?;
-        self.state.borrow_mut().log_in_use().finish_swap(swapped);
+        self.state.borrow_mut().log.in_use().finish_swap(swapped);
         let helpers = helpers.clone();
         ring::spawn(async move { removal.run_on(&helpers).await });
         Ok(())

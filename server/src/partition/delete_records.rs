@@ -8,7 +8,7 @@ use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
-use super::committing::{self, Answers};
+use super::committing::Answers;
 use super::{Partition, State};
 use crate::logging::limit::Limit;
 use crate::partition::gather::Gather;
@@ -26,11 +26,9 @@ pub struct DeletionWait {
     pub slot: usize,
 }
 
-/// A deletion that some replicas have not done yet.
-pub(super) struct Deletion {
-    before: Offset,
-    wait: DeletionWait,
-}
+/// The deletions that some replicas have not done yet, each with the first offset that is kept.
+#[derive(Default)]
+pub(super) struct PendingDeletions(Vec<(Offset, DeletionWait)>);
 
 impl Partition {
     /// Deletes the records below `before`, or below the high watermark if that is -1.
@@ -41,15 +39,12 @@ impl Partition {
         });
         match deleted {
             Err(error) => wait.gather.put(wait.slot, Err(error)),
-            Ok(before) => {
-                let mut answers = Answers::default();
-                let mut state = self.state.borrow_mut();
-                state.mark_changed();
-                state.deletions.push(Deletion { before, wait });
-                state.finish_deletions(&mut answers);
-                drop(state);
-                committing::give(answers);
-            }
+            Ok(before) => self.update(|state, answers| {
+                state.assert_offset_order();
+                state.fetches.mark_changed();
+                state.deletions.0.push((before, wait));
+                state.finish_deletions(answers);
+            }),
         }
     }
 }
@@ -57,31 +52,30 @@ impl Partition {
 impl State {
     /// Answers the deletions that all replicas have done.
     pub(super) fn finish_deletions(&mut self, answers: &mut Answers) {
-        if self.deletions.is_empty() {
+        let pending = &mut self.deletions.0;
+        if pending.is_empty() {
             return;
         }
-        let (Some(leader), Some(log)) = (self.role.leader(), &self.log) else {
+        let (Some(leader), Some(log)) = (self.role.leader(), self.log.get()) else {
             return;
         };
         let low_watermark = leader.low_watermark(log.log_start_offset());
-        let done = self
-            .deletions
-            .extract_if(.., |deletion| deletion.before <= low_watermark);
-        let done = done.map(|deletion| (deletion.wait, Ok(low_watermark)));
+        let done = pending.extract_if(.., |(before, _)| *before <= low_watermark);
+        let done = done.map(|(_, wait)| (wait, Ok(low_watermark)));
         answers.deletions.extend(done);
     }
+}
 
+impl PendingDeletions {
     /// Ends the deletions that `is_over` selects with an error.
-    pub(super) fn end_deletions(
+    pub(super) fn fail(
         &mut self,
         error: ErrorCode,
         is_over: impl Fn(&DeletionWait) -> bool,
         answers: &mut Answers,
     ) {
-        let over = self
-            .deletions
-            .extract_if(.., |deletion| is_over(&deletion.wait));
-        let over = over.map(|deletion| (deletion.wait, Err(error)));
+        let over = self.0.extract_if(.., |(_, wait)| is_over(wait));
+        let over = over.map(|(_, wait)| (wait, Err(error)));
         answers.deletions.extend(over);
     }
 }

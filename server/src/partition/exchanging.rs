@@ -27,28 +27,20 @@ impl Partition {
 
     /// Waits until no task changes old segments.
     pub async fn wait_for_cleaning(&self) {
-        while !self.state.borrow().cleaner.is_idle() {
-            self.written.wait().await;
-        }
+        self.wait_until(|state| state.cleaner.is_idle()).await;
     }
 
     /// Waits for the tasks that change the files, and prevents new ones. `None` if the partition is
     /// given up.
     pub async fn hold(self: &Rc<Self>) -> Option<Held> {
         // The cleaner first, because a task that deletes old segments may wait for the writer.
-        while !self.state.borrow_mut().cleaner.try_begin() {
-            self.written.wait().await;
-        }
-        while !self.state.borrow_mut().writer.try_hold() {
-            self.written.wait().await;
-        }
-        while !self.state.borrow_mut().flusher.try_begin() {
-            self.written.wait().await;
-        }
+        self.wait_until(|state| state.cleaner.try_begin()).await;
+        self.wait_until(|state| state.writer.try_hold()).await;
+        self.wait_until(|state| state.flusher.try_begin()).await;
         let held = Held {
             partition: self.clone(),
         };
-        let has_log = self.state.borrow().log.is_some();
+        let has_log = self.state.borrow().log.get().is_some();
         has_log.then_some(held)
     }
 }
@@ -57,14 +49,17 @@ impl Held {
     /// The log.
     pub fn log(&self) -> Ref<'_, Log> {
         Ref::map(self.partition.state.borrow(), |state| {
-            state.log.as_ref().expect("a held partition has a log")
+            state.log.get().expect("a held partition has a log")
         })
     }
 
     /// Makes `copy` the partition's log. Returns the old log, see [`Log::finish_exchange`].
     pub fn put_in_place(self, copy: Log, exchanged: Exchanged) -> (Log, Removal) {
-        let mut state = self.partition.state.borrow_mut();
-        state.log_in_use().finish_exchange(copy, exchanged)
+        self.partition.update(|state, answers| {
+            let replaced = state.log.in_use().finish_exchange(copy, exchanged);
+            state.on_records_removed(answers);
+            replaced
+        })
     }
 }
 
@@ -74,7 +69,7 @@ impl Drop for Held {
         let mut state = partition.state.borrow_mut();
         state.cleaner = Cleaner::Idle;
         state.flusher = Flusher::Idle;
-        let has_log = state.log.is_some();
+        let has_log = state.log.get().is_some();
         state.writer = match has_log {
             true => Writer::Busy,
             false => Writer::Idle,
@@ -85,6 +80,6 @@ impl Drop for Held {
             ring::spawn(partition.clone().write_queued());
             partition.start_flushing();
         }
-        partition.written.notify();
+        partition.task_ended.notify();
     }
 }

@@ -33,7 +33,7 @@ impl Partition {
     async fn flush_all_due(self: Rc<Self>) {
         while let Some(flush) = self.next_flush() {
             let flushed = self.watch_flush(flush.disk(), flush.run()).await;
-            let flushed = self.state.borrow_mut().log_in_use().finish_flush(flushed);
+            let flushed = self.state.borrow_mut().log.in_use().finish_flush(flushed);
             let mut answered = 0;
             while let Some(finished) = self.next_flushed(&flushed) {
                 answered += finished.done.len();
@@ -51,7 +51,7 @@ impl Partition {
             self.answer(finished, &offline);
         }
         self.state.borrow_mut().flusher = Flusher::Idle;
-        self.written.notify();
+        self.task_ended.notify();
     }
 
     /// Waits for more appends to share the next flush, since its cost does not depend on their number.
@@ -72,7 +72,7 @@ impl Partition {
     fn next_flush(&self) -> Option<Flush> {
         let mut state = self.state.borrow_mut();
         let wanted = std::mem::take(&mut state.flush_wanted) || !state.unflushed.is_empty();
-        let log = state.log_in_use();
+        let log = state.log.in_use();
         let to = match wanted {
             true => FlushTo::LogEnd,
             false => log.flush_due()?,
@@ -84,7 +84,7 @@ impl Partition {
         let mut state = self.state.borrow_mut();
         match flushed {
             Ok(()) => {
-                let durable = state.log_in_use().recovery_point();
+                let durable = state.log.in_use().recovery_point();
                 state.unflushed.release(durable)
             }
             Err(_) => state.unflushed.give_up(),
@@ -94,7 +94,7 @@ impl Partition {
     /// Starts the timer for `flush.ms`, the longest time after which a write is flushed.
     pub(super) fn start_flush_timer(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();
-        let log = state.log_in_use();
+        let log = state.log.in_use();
         let interval_ms = log.config().flush_interval_ms;
         if interval_ms == i64::MAX || log.recovery_point() == log.log_end_offset() {
             return;
@@ -115,7 +115,7 @@ impl Partition {
     fn flush_by_time(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();
         state.flush_timer = false;
-        if state.log.is_some() {
+        if state.log.get().is_some() {
             state.flush_wanted = true;
             drop(state);
             self.start_flushing();

@@ -16,7 +16,7 @@ use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 use protocol::log_entry::LogEntry;
 use replication::{EpochEnd, FetchAnswer, FetchPosition, Follower, NextStep, Role};
 
-use super::committing::{self, Answers, UNKNOWN_BYTES};
+use super::committing::UNKNOWN_BYTES;
 use super::truncating::Truncation;
 use super::{Acks, AppendOutcome, AppendWait, Partition, State};
 use crate::partition::gather::Gather;
@@ -56,7 +56,7 @@ impl Partition {
     /// The position of a log that must be truncated before it is fetched: see [`Follower::must_truncate`].
     pub fn unconfirmed_position(&self) -> Option<FetchPosition> {
         let state = self.state.borrow();
-        let (Role::Following(follower), Some(log)) = (&state.role, &state.log) else {
+        let (Role::Following(follower), Some(log)) = (&state.role, state.log.get()) else {
             return None;
         };
         Some(position(follower, log)).filter(|present| follower.must_truncate(present))
@@ -91,7 +91,7 @@ impl Partition {
 
     fn next_step(&self, decide: impl FnOnce(&Follower, &Log) -> NextStep) -> NextStep {
         let state = self.state.borrow();
-        match (&state.role, &state.log) {
+        match (&state.role, state.log.get()) {
             (Role::Following(follower), Some(log)) => decide(follower, log),
             _ => NextStep::AwaitEpoch,
         }
@@ -196,33 +196,30 @@ impl Partition {
 
     /// The records are appended. The high watermark and the log start follow the leader's.
     fn on_fetched(&self, fetched: &Fetched, epoch: LeaderEpoch) {
-        let mut answers = Answers::default();
-        let mut state = self.state.borrow_mut();
-        let Some(log) = &state.log else {
-            return;
-        };
-        if state.role.epoch() != epoch {
-            return;
-        }
-        let range = log.log_start_offset()..log.log_end_offset();
-        let mut log_start = range.start;
-        state.advance(UNKNOWN_BYTES, &mut answers, |role| {
-            if let Role::Following(follower) = role {
-                follower.on_fetched(fetched.high_watermark, range);
-                log_start = follower.log_start(fetched.log_start);
+        self.update(|state, answers| {
+            let Some(log) = state.log.get().filter(|_| state.role.epoch() == epoch) else {
+                return;
+            };
+            let range = log.log_start_offset()..log.log_end_offset();
+            let mut log_start = range.start;
+            state.advance(UNKNOWN_BYTES, answers, |role| {
+                if let Role::Following(follower) = role {
+                    follower.on_fetched(fetched.high_watermark, range);
+                    log_start = follower.log_start(fetched.log_start);
+                }
+            });
+            if state.log.in_use().advance_log_start(log_start) {
+                state.assert_offset_order();
             }
         });
-        state.log_in_use().advance_log_start(log_start);
-        drop(state);
-        committing::give(answers);
     }
 }
 
 impl State {
     fn check_fetched(&self, batches: Bytes, epoch: LeaderEpoch) -> Result<Queued, ErrorCode> {
-        let log = self.log.as_ref().ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let log = self.log.get().ok_or(ErrorCode::NotLeaderOrFollower)?;
         let append = Append {
-            token: self.next_token,
+            token: self.appends.next_token(),
             batches,
             leader_epoch: epoch,
             origin: Origin::Leader,

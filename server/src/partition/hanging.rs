@@ -4,14 +4,11 @@
 
 use std::time::{Duration, Instant};
 
-use protocol::error::ErrorCode;
 use ring::Disk;
 
-use super::committing::{self, Answers};
-use super::{Acks, AppendOutcome, AppendWait, Partition};
+use super::Partition;
 use crate::directories::stalls::STALL;
 use crate::logging::repeated;
-use crate::partition::gather::Gather;
 
 /// A write that takes longer hangs even if others to its disk end.
 const WAIT_MAX: Duration = Duration::from_secs(30);
@@ -102,7 +99,7 @@ impl Partition {
             return;
         }
         let state = &mut *self.state.borrow_mut();
-        let directory = state.log.as_ref().and_then(|log| log.directory().parent());
+        let directory = state.log.get().and_then(|log| log.directory().parent());
         let directory = directory.map(|path| path.display().to_string());
         let directory = directory.unwrap_or_default();
         // The count of suppressed lines would be that of the checks.
@@ -127,20 +124,7 @@ impl Partition {
     /// Responds to the appends that are not written yet, so that their producers turn to the next leader.
     /// They are still written, and truncated when this replica follows.
     pub fn refuse_unwritten(&self) {
-        let mut answers = Answers::default();
-        for (_, wait) in &mut self.state.borrow_mut().appending {
-            let ignored = AppendWait {
-                acks: Acks::None,
-                deadline: wait.deadline,
-                gather: Gather::new(1, drop),
-                slot: 0,
-            };
-            let refused = AppendOutcome::refused(ErrorCode::NotLeaderOrFollower);
-            answers
-                .appends
-                .push((std::mem::replace(wait, ignored), refused));
-        }
-        committing::give(answers);
+        self.update(|state, answers| state.appends.reject_unwritten(answers));
     }
 }
 

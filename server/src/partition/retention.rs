@@ -23,7 +23,7 @@ impl Partition {
             let high_watermark = state.role.high_watermark();
             let check = state
                 .log
-                .as_ref()
+                .get()
                 .and_then(|log| Some((log.check_retention(high_watermark)?, log.disk())));
             if check.is_some() {
                 state.cleaner = Cleaner::Busy;
@@ -38,18 +38,19 @@ impl Partition {
             Err(error) => self.warn("check", &error),
         }
         self.state.borrow_mut().cleaner = Cleaner::Idle;
-        self.written.notify();
+        self.task_ended.notify();
     }
 
     async fn drop_segments(self: &Rc<Self>, expired: engine::Expired, disk: Disk) {
         if expired.takes_active() {
             self.roll().await;
         }
-        let retired = {
-            let mut state = self.state.borrow_mut();
-            state.mark_changed();
-            state.log_in_use().drop_expired(expired)
-        };
+        let retired = self.update(|state, answers| {
+            state.fetches.mark_changed();
+            let retired = state.log.in_use().drop_expired(expired);
+            state.on_records_removed(answers);
+            retired
+        });
         let Some(retired) = retired else { return };
         match disk
             .offload(Work::Change, move || retired.run_blocking())
@@ -62,13 +63,12 @@ impl Partition {
 
     /// Closes the active segment.
     async fn roll(self: &Rc<Self>) {
-        while !self.state.borrow_mut().writer.try_begin() {
-            self.written.wait().await;
-        }
+        self.wait_until(|state| state.writer.try_begin()).await;
         let write = self
             .state
             .borrow_mut()
-            .log_in_use()
+            .log
+            .in_use()
             .start_roll(clock::now_ms());
         if let Some(write) = write {
             let written = self.watch_write(write.disk(), write.run()).await;

@@ -13,9 +13,9 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::duty::Duty;
 use replication::{Election, Follower, Leader, Replicas, Role};
 
-use super::Partition;
-use super::activity::Writer;
-use super::committing::{self, Answers, UNKNOWN_BYTES};
+use super::activity::{Flusher, Writer};
+use super::committing::{Answers, UNKNOWN_BYTES};
+use super::{Partition, State};
 
 /// The role that the metadata gives `me` at the start of a leader epoch. Records below `log_end` can be
 /// committed.
@@ -102,7 +102,7 @@ impl Partition {
         me: BrokerId,
         metadata: &controller::image::Partition,
     ) {
-        self.wait_for_log().await;
+        self.wait_until(|state| !state.log.is_lent()).await;
         let epoch = self.state.borrow().role.epoch();
         if metadata.leader_epoch < epoch {
             return;
@@ -119,19 +119,18 @@ impl Partition {
             // The batches of a write are of the epoch in which they were accepted. Others wait, or a busy
             // partition would never take its role.
             let holds_back = self.hold_back_appends();
-            let declines = || self.state.borrow().disk_waits.declines_leadership;
-            while self.state.borrow().writer != Writer::Idle && !declines() {
-                self.written.wait().await;
-            }
-            if !declines() {
-                self.begin_epoch(me, metadata);
+            let declines = |state: &State| state.disk_waits.declines_leadership;
+            self.wait_until(|state| state.writer == Writer::Idle || declines(state))
+                .await;
+            if !declines(&self.state.borrow()) {
+                self.update(|state, answers| state.begin_epoch(me, metadata, answers));
             }
             if holds_back {
                 self.admit_held_back();
             }
         } else {
             // What was accepted before is still written; nothing more is accepted.
-            self.begin_epoch(me, metadata);
+            self.update(|state, answers| state.begin_epoch(me, metadata, answers));
             self.wait_for_writes().await;
         }
     }
@@ -140,7 +139,7 @@ impl Partition {
     /// Returns when that write has ended.
     pub async fn decline_leadership(&self, taking: impl Future<Output = ()>) {
         self.state.borrow_mut().disk_waits.declines_leadership = true;
-        self.written.notify();
+        self.task_ended.notify();
         taking.await;
         self.state.borrow_mut().disk_waits.declines_leadership = false;
         self.wait_for_writes().await;
@@ -153,18 +152,46 @@ impl Partition {
     }
 
     async fn wait_for_writes(&self) {
-        while self.state.borrow().writer != Writer::Idle {
-            self.written.wait().await;
-        }
+        self.wait_until(|state| state.writer == Writer::Idle).await;
     }
 
-    fn begin_epoch(&self, me: BrokerId, metadata: &controller::image::Partition) {
-        let mut answers = Answers::default();
-        let mut state = self.state.borrow_mut();
-        if metadata.leader_epoch <= state.role.epoch() {
+    /// Ends the leadership in its own epoch. Requests that wait for it are refused.
+    pub fn step_down(&self) {
+        self.update(|state, answers| {
+            let Some(log_end) = state.log.get().map(Log::log_end_offset) else {
+                return; // Given up.
+            };
+            state.log.on_sent(log_end);
+            state.role.step_down(log_end);
+            state.refuse_waiting(answers);
+        });
+    }
+
+    /// Gives the partition up. Accepted appends are written, and waiting requests are refused. Returns
+    /// the log with its high watermark. From now on clients get NOT_LEADER_OR_FOLLOWER.
+    pub async fn retire(&self) -> Option<(Log, Offset)> {
+        self.stop_compaction();
+        self.wait_until(|state| !state.is_busy()).await;
+        self.update(|state, answers| {
+            let log = state.log.retire()?;
+            state.role.retire();
+            state.refuse_waiting(answers);
+            Some((log, state.role.high_watermark()))
+        })
+    }
+}
+
+impl State {
+    fn begin_epoch(
+        &mut self,
+        me: BrokerId,
+        metadata: &controller::image::Partition,
+        answers: &mut Answers,
+    ) {
+        if metadata.leader_epoch <= self.role.epoch() {
             return; // A later role was taken while it waited for the writes.
         }
-        let Some(log) = &mut state.log else {
+        let Some(log) = self.log.get_mut() else {
             return; // Given up while it waited for the writes.
         };
         if metadata.leader == Some(me) {
@@ -172,61 +199,28 @@ impl Partition {
         }
         // A leader's last writes may still wait for their flush, and are reported later.
         let written = log.log_end_offset();
-        let log_end = state.role.leader().map_or(written, Leader::log_end);
-        if state.role.leader().is_some() {
-            state.sent_below = state.sent_below.max(written);
+        let log_end = self.role.leader().map_or(written, Leader::log_end);
+        if self.role.leader().is_some() {
+            self.log.on_sent(written);
         }
-        let mut next = role_of(
-            me,
-            metadata,
-            state.role.high_watermark(),
-            log_end,
-            state.min_insync_replicas,
-        );
+        let (high_watermark, min_insync) = (self.role.high_watermark(), self.min_insync_replicas);
+        let mut next = role_of(me, metadata, high_watermark, log_end, min_insync);
         if let Some(leader) = next.leader_mut() {
-            tell_brokers(leader, &state.live_brokers);
+            tell_brokers(leader, &self.live_brokers);
         }
-        state.write_failures = None;
-        state.advance(UNKNOWN_BYTES, &mut answers, |role| role.become_next(next));
-        match state.role.leader() {
-            None => state.refuse_waiting(&mut answers),
+        self.write_failures = None;
+        self.advance(UNKNOWN_BYTES, answers, |role| role.become_next(next));
+        match self.role.leader() {
+            None => self.refuse_waiting(answers),
             // Those who wait name the old epoch.
-            Some(_) => state.wake_all(),
+            Some(_) => self.fetches.wake_all(),
         }
-        drop(state);
-        committing::give(answers);
     }
 
-    /// Ends the leadership in its own epoch. Requests that wait for it are refused.
-    pub fn step_down(&self) {
-        let mut answers = Answers::default();
-        let mut state = self.state.borrow_mut();
-        let Some(log) = &state.log else {
-            return; // Given up.
-        };
-        let log_end = log.log_end_offset();
-        state.sent_below = state.sent_below.max(log_end);
-        state.role.step_down(log_end);
-        state.refuse_waiting(&mut answers);
-        drop(state);
-        committing::give(answers);
-    }
-
-    /// Gives the partition up. Accepted appends are written, and waiting requests are refused. Returns
-    /// the log with its high watermark. From now on clients get NOT_LEADER_OR_FOLLOWER.
-    pub async fn retire(&self) -> Option<(Log, Offset)> {
-        self.stop_compaction();
-        while self.is_busy() {
-            self.written.wait().await;
-        }
-        let mut answers = Answers::default();
-        let mut state = self.state.borrow_mut();
-        let log = state.log.take()?;
-        let high_watermark = state.role.high_watermark();
-        state.role.retire();
-        state.refuse_waiting(&mut answers);
-        drop(state);
-        committing::give(answers);
-        Some((log, high_watermark))
+    fn is_busy(&self) -> bool {
+        self.arriving.is_busy()
+            || self.writer != Writer::Idle
+            || self.flusher != Flusher::Idle
+            || !self.cleaner.is_idle()
     }
 }

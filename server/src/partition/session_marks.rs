@@ -12,7 +12,7 @@ use std::time::Instant;
 use protocol::ids::BrokerId;
 use replication::Leader;
 
-use super::{Partition, PartitionKey, State};
+use super::PartitionKey;
 use crate::partition::watch::Watch;
 
 /// The marked partitions of a session.
@@ -119,7 +119,13 @@ impl SessionMark {
         self.is_set.set(false);
     }
 
-    fn on_appends(&self, appends: u32, bytes: u64) {
+    pub(super) fn set_unless_in_sync(&self, leader: &Leader) {
+        if !leader.isr().contains(&self.session.follower) {
+            self.set();
+        }
+    }
+
+    pub(super) fn on_appends(&self, appends: u32, bytes: u64) {
         self.set();
         let session = &self.session;
         session
@@ -130,7 +136,7 @@ impl SessionMark {
         }
     }
 
-    fn wake(&self) {
+    pub(super) fn wake(&self) {
         self.set();
         if let Some(waiting) = &*self.session.waiting.borrow() {
             waiting.wake();
@@ -138,68 +144,10 @@ impl SessionMark {
     }
 
     /// Reports the session's last fetch to a leader that has not seen it, because nothing had changed.
-    fn report_fetch(&self, leader: &mut Leader) {
+    pub(super) fn report_fetch(&self, leader: &mut Leader) {
         let last = self.session.last_fetch.get();
         if let Some(at) = last.filter(|at| *at >= self.since) {
             leader.on_unchanged_fetch(self.session.follower, at);
-        }
-    }
-}
-
-impl Partition {
-    /// Sets `mark` whenever something changes that the follower has to know.
-    pub fn add_mark(&self, mark: &Rc<SessionMark>) {
-        let marks = &mut self.state.borrow_mut().session_marks;
-        if !marks.iter().any(|known| Rc::ptr_eq(known, mark)) {
-            marks.push(mark.clone());
-        }
-    }
-
-    /// The partition left the session of `mark`.
-    pub fn remove_mark(&self, mark: &Rc<SessionMark>) {
-        let marks = &mut self.state.borrow_mut().session_marks;
-        marks.retain(|known| !Rc::ptr_eq(known, mark));
-    }
-
-    /// Marks the partition for followers that are not in sync: each of their fetches may let them join.
-    pub fn mark_for_joining(&self) {
-        self.state.borrow().mark_for_joining();
-    }
-}
-
-impl State {
-    /// Marks the partition for all followers, but wakes none.
-    pub(super) fn mark_changed(&self) {
-        self.session_marks.iter().for_each(|mark| mark.set());
-    }
-
-    /// The log has `appends` for followers, with `bytes`.
-    pub(super) fn mark_appended(&self, appends: u32, bytes: u64) {
-        for mark in &self.session_marks {
-            mark.on_appends(appends, bytes);
-        }
-    }
-
-    /// Marks the partition for all followers and wakes them.
-    pub(super) fn mark_and_wake(&self) {
-        self.session_marks.iter().for_each(|mark| mark.wake());
-    }
-
-    pub(super) fn mark_for_joining(&self) {
-        if let Some(leader) = self.role.leader() {
-            let marks = self.session_marks.iter();
-            marks
-                .filter(|mark| !leader.isr().contains(&mark.session.follower))
-                .for_each(|mark| mark.set());
-        }
-    }
-
-    /// Reports fetches that did not read this partition, because nothing had changed.
-    pub(super) fn report_unchanged_fetches(&mut self) {
-        if let Some(leader) = self.role.leader_mut() {
-            for mark in &self.session_marks {
-                mark.report_fetch(leader);
-            }
         }
     }
 }

@@ -215,6 +215,32 @@ fn producers_and_fetchers_wait_for_followers() {
 }
 
 #[test]
+fn a_repeated_batch_is_not_acknowledged_below_min_insync_replicas() {
+    run(async |directory| {
+        let partition = open(directory, LogConfig::default(), &metadata(3, ME, &[ME]));
+        let batch = batch(BatchOptions {
+            producer_id: protocol::ids::ProducerId(7),
+            producer_epoch: protocol::ids::ProducerEpoch(0),
+            base_sequence: 0,
+            ..BatchOptions::default()
+        });
+        let first = append_batch(&partition, Acks::All, batch.clone());
+        assert_eq!(first.error().await, ErrorCode::None);
+        // Both are accepted while enough replicas are in sync.
+        let repeated = append_batch(&partition, Acks::All, batch);
+        let new = append(&partition, Acks::All);
+        partition.configure(&TopicSettings {
+            min_insync_replicas: 2,
+            ..settings(LogConfig::default())
+        });
+        let error = repeated.error().await;
+        assert_eq!(error, ErrorCode::NotEnoughReplicasAfterAppend);
+        append(&partition, Acks::Leader).error().await;
+        assert!(new.is_waiting(), "the high watermark has stopped");
+    });
+}
+
+#[test]
 fn deleted_records_are_reported_once_every_replica_deleted_them() {
     run(async |directory| {
         let partition = open(

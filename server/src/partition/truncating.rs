@@ -11,7 +11,6 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 use replication::Role;
 
-use super::committing::{self, Answers, UNKNOWN_BYTES};
 use super::{Partition, State};
 use crate::clock;
 
@@ -36,7 +35,7 @@ impl Partition {
         let Some(mut log) = self.state.borrow_mut().lend_log(epoch) else {
             return Ok(());
         };
-        let sent_below = self.state.borrow().sent_below;
+        let sent_below = self.state.borrow().log.sent_below();
         let committed = log.log_start_offset()..self.high_watermark();
         let now = clock::now_ms();
         let disk = log.disk();
@@ -54,15 +53,16 @@ impl Partition {
         let truncating = disk.offload(ring::Work::Change, truncate);
         let (log, removed) = self.watch_write(disk, truncating).await;
         self.log_loss(committed, log.log_end_offset());
-        let mut answers = Answers::default();
-        let mut state = self.state.borrow_mut();
-        state.sent_below = match truncation {
+        let sent_below = match truncation {
             Truncation::To(end) => sent_below.min(end),
             Truncation::BeginAt(_) => Offset::ZERO,
         };
-        state.take_back_log(log, &mut answers);
-        drop(state);
-        committing::give(answers);
+        self.update(|state, answers| {
+            state.log.take_back(log, sent_below);
+            state.on_records_removed(answers);
+            // Readers may wait for records that do not exist any more.
+            state.fetches.wake_all();
+        });
         drop(held);
         match removed {
             Ok(removals) => {
@@ -98,25 +98,18 @@ impl Partition {
     pub fn on_sent(&self, end: Offset) {
         let mut state = self.state.borrow_mut();
         if state.role.leader().is_none() {
-            state.sent_below = state.sent_below.max(end);
+            state.log.on_sent(end);
         }
     }
 
     /// The smallest end of the log since this was last called, if the log was truncated.
     pub fn take_truncated_to(&self) -> Option<Offset> {
-        self.state.borrow_mut().truncated_to.take()
+        self.state.borrow_mut().log.take_truncated_to()
     }
 
     /// Whether the log was truncated since [`Partition::take_truncated_to`].
     pub fn is_truncated(&self) -> bool {
-        self.state.borrow().truncated_to.is_some()
-    }
-
-    /// Waits until the log is back on the shard.
-    pub(super) async fn wait_for_log(&self) {
-        while self.state.borrow().is_log_lent {
-            self.written.wait().await;
-        }
+        self.state.borrow().log.is_truncated()
     }
 }
 
@@ -125,24 +118,6 @@ impl State {
         if !matches!(self.role, Role::Following(_)) || self.role.epoch() != epoch {
             return None;
         }
-        self.is_log_lent = true;
-        self.log.take()
-    }
-
-    fn take_back_log(&mut self, mut log: Log, answers: &mut Answers) {
-        self.is_log_lent = false;
-        if let Some(config) = self.changed_config.take() {
-            log.set_config(config);
-        }
-        let (start, end) = (log.log_start_offset(), log.log_end_offset());
-        self.log = Some(log);
-        self.truncated_to = Some(self.truncated_to.map_or(end, |earlier| earlier.min(end)));
-        self.advance(UNKNOWN_BYTES, answers, |role| {
-            if let Role::Following(follower) = role {
-                follower.on_truncated(start..end);
-            }
-        });
-        // Readers may wait for records that do not exist any more.
-        self.wake_all();
+        self.log.lend()
     }
 }

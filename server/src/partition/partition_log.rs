@@ -1,0 +1,118 @@
+//! A partition's log, which is on its shard, lent to a helper thread or given up, and what has to be remembered
+//! for and about its truncations.
+
+use std::sync::Arc;
+
+use engine::config::LogConfig;
+use engine::log::Log;
+use protocol::ids::Offset;
+
+pub(super) struct PartitionLog {
+    place: LogPlace,
+    /// The smallest end that the log had since a move last looked.
+    truncated_to: Option<Offset>,
+    /// Responses may still be sent from the log's files below this offset.
+    sent_below: Offset,
+}
+
+#[expect(
+    clippy::large_enum_variant,
+    reason = "the log is nearly always on the shard"
+)]
+enum LogPlace {
+    OnShard(Log),
+    /// It is being truncated on another thread, and gets this configuration when it is back.
+    Lent(Option<Arc<LogConfig>>),
+    Retired,
+}
+
+impl PartitionLog {
+    pub(super) fn new(log: Log) -> PartitionLog {
+        PartitionLog {
+            place: LogPlace::OnShard(log),
+            truncated_to: None,
+            sent_below: Offset::ZERO,
+        }
+    }
+
+    /// The log, if it is on the shard.
+    pub(super) fn get(&self) -> Option<&Log> {
+        match &self.place {
+            LogPlace::OnShard(log) => Some(log),
+            LogPlace::Lent(_) | LogPlace::Retired => None,
+        }
+    }
+
+    pub(super) fn get_mut(&mut self) -> Option<&mut Log> {
+        match &mut self.place {
+            LogPlace::OnShard(log) => Some(log),
+            LogPlace::Lent(_) | LogPlace::Retired => None,
+        }
+    }
+
+    /// The log, for the writer, the flusher or the cleaner.
+    pub(super) fn in_use(&mut self) -> &mut Log {
+        self.get_mut()
+            .expect("a log is not taken while it is written or flushed")
+    }
+
+    pub(super) fn set_config(&mut self, config: Arc<LogConfig>) {
+        match &mut self.place {
+            LogPlace::OnShard(log) => log.set_config(config),
+            LogPlace::Lent(changed) => *changed = Some(config),
+            LogPlace::Retired => {}
+        }
+    }
+
+    /// Takes the log for a truncation, until [`PartitionLog::take_back`].
+    pub(super) fn lend(&mut self) -> Option<Log> {
+        self.take(LogPlace::Lent(None))
+    }
+
+    /// The log is truncated. Responses that are still being sent end at `sent_below`.
+    pub(super) fn take_back(&mut self, mut log: Log, sent_below: Offset) {
+        if let LogPlace::Lent(Some(config)) = &self.place {
+            log.set_config(config.clone());
+        }
+        let end = log.log_end_offset();
+        self.truncated_to = Some(self.truncated_to.map_or(end, |earlier| earlier.min(end)));
+        self.sent_below = sent_below;
+        self.place = LogPlace::OnShard(log);
+    }
+
+    /// Takes the log for ever.
+    pub(super) fn retire(&mut self) -> Option<Log> {
+        self.take(LogPlace::Retired)
+    }
+
+    /// Records below `end` may be in a response that is being sent.
+    pub(super) fn on_sent(&mut self, end: Offset) {
+        self.sent_below = self.sent_below.max(end);
+    }
+
+    pub(super) fn take_truncated_to(&mut self) -> Option<Offset> {
+        self.truncated_to.take()
+    }
+
+    pub(super) fn sent_below(&self) -> Offset {
+        self.sent_below
+    }
+
+    pub(super) fn is_truncated(&self) -> bool {
+        self.truncated_to.is_some()
+    }
+
+    pub(super) fn is_lent(&self) -> bool {
+        matches!(self.place, LogPlace::Lent(_))
+    }
+
+    fn take(&mut self, next: LogPlace) -> Option<Log> {
+        match std::mem::replace(&mut self.place, next) {
+            LogPlace::OnShard(log) => Some(log),
+            absent => {
+                self.place = absent;
+                None
+            }
+        }
+    }
+}

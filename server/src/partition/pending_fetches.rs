@@ -1,0 +1,111 @@
+//! The fetches that wait for a partition's records, and the sessions of followers that have to know its changes.
+
+use std::rc::Rc;
+
+use replication::{Leader, gathering};
+
+use super::Partition;
+use super::session_marks::SessionMark;
+use super::watch::Watch;
+
+#[derive(Default)]
+pub(super) struct PendingFetches {
+    /// They wait for committed records.
+    consumers: Vec<Rc<Watch>>,
+    /// Without a session. They also read what is not committed.
+    followers: Vec<Rc<Watch>>,
+    sessions: Vec<Rc<SessionMark>>,
+}
+
+impl Partition {
+    /// Registers a fetch that waits for committed bytes. It is registered once, even if it names this
+    /// partition several times.
+    pub fn watch(&self, watch: Rc<Watch>) {
+        add_watch(&mut self.state.borrow_mut().fetches.consumers, watch);
+    }
+
+    /// Registers a follower that waits for more appended bytes, like [`Partition::watch`].
+    pub fn watch_appends(&self, watch: Rc<Watch>) {
+        add_watch(&mut self.state.borrow_mut().fetches.followers, watch);
+    }
+
+    /// Wakes all fetches that wait for records.
+    pub fn wake_watches(&self) {
+        self.state.borrow_mut().fetches.wake_all();
+    }
+
+    /// Sets `mark` whenever something changes that the follower has to know.
+    pub fn add_mark(&self, mark: &Rc<SessionMark>) {
+        let marks = &mut self.state.borrow_mut().fetches.sessions;
+        if !marks.iter().any(|known| Rc::ptr_eq(known, mark)) {
+            marks.push(mark.clone());
+        }
+    }
+
+    /// The partition left the session of `mark`.
+    pub fn remove_mark(&self, mark: &Rc<SessionMark>) {
+        let marks = &mut self.state.borrow_mut().fetches.sessions;
+        marks.retain(|known| !Rc::ptr_eq(known, mark));
+    }
+
+    /// Marks the partition for followers that are not in sync: each of their fetches may let them join.
+    pub fn mark_for_joining(&self) {
+        let state = self.state.borrow();
+        if let Some(leader) = state.role.leader() {
+            state.fetches.mark_out_of_sync(leader);
+        }
+    }
+}
+
+fn add_watch(watches: &mut Vec<Rc<Watch>>, watch: Rc<Watch>) {
+    let last = watches.last();
+    if last.is_some_and(|last| Rc::ptr_eq(last, &watch)) {
+        return;
+    }
+    watches.retain(|watch| !watch.is_over());
+    watches.push(watch);
+}
+
+impl PendingFetches {
+    /// The leader's log has `appends` more, with `bytes`.
+    pub(super) fn on_appended(&mut self, appends: usize, bytes: u64) {
+        self.followers.retain(|watch| !watch.is_over());
+        self.followers.iter().for_each(|watch| watch.on_more(bytes));
+        let appends = gathering::count(appends, bytes);
+        for mark in &self.sessions {
+            mark.on_appends(appends, bytes);
+        }
+    }
+
+    /// Consumers can read `bytes` more.
+    pub(super) fn on_committed(&mut self, bytes: u64) {
+        self.consumers.retain(|watch| !watch.is_over());
+        self.consumers.iter().for_each(|watch| watch.on_more(bytes));
+        self.mark_changed();
+    }
+
+    /// Lets all fetches read again.
+    pub(super) fn wake_all(&mut self) {
+        let watches = self.followers.drain(..).chain(self.consumers.drain(..));
+        watches.for_each(|watch| watch.wake());
+        self.sessions.iter().for_each(|mark| mark.wake());
+    }
+
+    /// Marks the partition in all sessions, but wakes none.
+    pub(super) fn mark_changed(&self) {
+        self.sessions.iter().for_each(|mark| mark.set());
+    }
+
+    pub(super) fn mark_out_of_sync(&self, leader: &Leader) {
+        for mark in &self.sessions {
+            mark.set_unless_in_sync(leader);
+        }
+    }
+
+    /// Reports fetches that did not read this partition, because nothing had changed.
+    pub(super) fn report_unchanged(&self, leader: &mut Leader) {
+        for mark in &self.sessions {
+            mark.report_fetch(leader);
+        }
+    }
+}
