@@ -1,7 +1,6 @@
 //! The cluster's metadata: its store, its changes, and how a new image reaches every shard.
 
 pub(crate) mod change;
-pub(crate) mod deletion;
 pub(crate) mod install;
 mod kraft;
 pub(crate) mod placement;

@@ -6,6 +6,7 @@
 //! Invariant: a partition is on the shard that `owner` returns, and on no other.
 
 pub(crate) mod admission;
+pub(crate) mod hosted_partitions;
 pub(crate) mod mail;
 pub(crate) mod observer;
 pub(crate) mod parts;
@@ -19,16 +20,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::Image;
-use controller::image;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
-use replication::duty::{Duty, DutyChange};
 use ring::event::Event;
 
 use crate::config::ServerConfig;
 use crate::node::Node;
 use crate::node::membership::Membership;
-use crate::partition::{Opening, Partition, PartitionKey};
+use crate::partition::{Partition, PartitionKey};
 use crate::shard::admission::{Admission, PriorityPass};
 use crate::shard::mail::PostOffice;
 use crate::shard::observer::Observer;
@@ -116,95 +115,12 @@ impl Shard {
         })
     }
 
-    /// Opens a partition in the role that `metadata` assigns to this node.
-    pub fn open_partition(
-        self: &Rc<Self>,
-        opening: Opening<'_>,
-        metadata: &image::Partition,
-    ) -> Rc<Partition> {
-        let partition = Partition::open(opening, self.node.broker_id, metadata);
-        partition.set_live_brokers(&self.live_brokers.borrow());
-        self.let_lead_alone(&partition);
-        let mut partitions = self.partitions.borrow_mut();
-        partitions.insert(partition.key, partition.clone());
-        drop(partitions);
-        self.notify(&partition, Duty::None.changes_to(partition.duty()));
-        partition
-    }
-
-    /// Changes the role of a partition to the one that `metadata` assigns to this node, and notifies
-    /// the observers of a new role.
-    pub async fn update_role(
-        self: &Rc<Self>,
-        partition: &Rc<Partition>,
-        metadata: &image::Partition,
-    ) {
-        let (before, epoch) = (partition.duty(), partition.leader_epoch());
-        partition
-            .follow_metadata(self.node.broker_id, metadata)
-            .await;
-        if partition.leader_epoch() == epoch {
-            return;
-        }
-        self.let_lead_alone(partition);
-        self.notify(partition, before.changes_to(partition.duty()));
-    }
-
-    /// The metadata of a former cluster may name other replicas, which a standalone node never has.
-    fn let_lead_alone(&self, partition: &Partition) {
-        if self.node.member().is_none() {
-            partition.on_replica_progress(|leader| {
-                leader.lead_alone();
-            });
-        }
-    }
-
-    /// Ends the leadership of a partition before there is another leader.
-    pub fn step_down(self: &Rc<Self>, partition: &Rc<Partition>) {
-        partition.step_down();
-        self.notify(partition, Duty::Leading.changes_to(Duty::Following));
-    }
-
-    /// Lets a partition that follows another broker fetch nothing more in this leader epoch.
-    pub fn stop_following(self: &Rc<Self>, partition: &Rc<Partition>) {
-        if partition.duty() == Duty::Following {
-            self.notify(partition, &[DutyChange::EndFollowing]);
-        }
-    }
-
     /// The partitions whose topics are in the image. The settings of the others are not known, so nothing may be
     /// removed from their logs.
     pub fn partitions_of_known_topics(&self) -> Vec<Rc<Partition>> {
         let (image, mut partitions) = (self.image(), self.partitions());
         partitions.retain(|partition| image.topic_by_id(partition.key.topic_id).is_some());
         partitions
-    }
-
-    /// Removes a partition from the shard.
-    pub fn remove_partition(self: &Rc<Self>, key: &PartitionKey) -> Option<Rc<Partition>> {
-        let partition = self.partitions.borrow_mut().remove(key)?;
-        self.notify(&partition, partition.duty().changes_to(Duty::None));
-        Some(partition)
-    }
-
-    fn notify(self: &Rc<Self>, partition: &Rc<Partition>, changes: &[DutyChange]) {
-        for change in changes {
-            for observer in self.observers {
-                match change {
-                    DutyChange::BeginLeading => observer.leadership_began(self, partition),
-                    DutyChange::EndLeading => observer.leadership_ended(self, partition),
-                    DutyChange::BeginFollowing => observer.following_began(self, partition),
-                    DutyChange::EndFollowing => observer.following_ended(self, partition),
-                }
-            }
-        }
-    }
-
-    /// Ends other work on the log of a partition that is being deleted.
-    pub async fn release_log(self: &Rc<Self>, partition: &Partition) {
-        for observer in self.observers {
-            observer.release_log(self, partition).await;
-        }
     }
 
     /// Notifies the observers that topics were deleted.

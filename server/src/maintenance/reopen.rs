@@ -4,14 +4,14 @@
 //! Each shard retries its own partitions.
 
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use engine::{OpenError, TopicPartition};
 
 use crate::metadata::placement;
-use crate::partition::{Opening, PartitionKey};
+use crate::partition::PartitionKey;
 use crate::shard::Shard;
+use crate::shard::hosted_partitions::LogAbsence;
 
 /// The pause between two rounds.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -59,22 +59,11 @@ async fn reopen(shard: &Rc<Shard>, key: PartitionKey) -> Result<(), OpenError> {
         return Ok(());
     };
     let settings = shard.node.topic_settings(&image, &topic.name);
-    let directories = shard.node.directories.clone();
-    let name = TopicPartition::new(&topic.name, key.partition);
-    let log_config = Arc::new(settings.log.clone());
-    let opened = ring::offload(move || directories.retry_log(&name, key.topic_id, log_config));
-    let log = opened.await?;
-    let broker = shard.node.broker_id;
-    let directory =
-        placement::unreported_directory(broker, &shard.node.directories, key, state, &log);
+    let opening = shard.prepare_log(&topic.name, key, &settings, LogAbsence::Failed);
+    let opening = opening.await?;
+    let (me, directories) = (shard.node.broker_id, &shard.node.directories);
+    let directory = placement::unreported_directory(me, directories, key, state, &opening.log);
     placement::report_directories(shard, directory.into_iter().collect());
-    let opening = Opening {
-        topic: topic.name.clone(),
-        key,
-        high_watermark: shard.node.directories.initial_high_watermark(&log),
-        log,
-        settings: &settings,
-    };
     shard.open_partition(opening, &shard.node.membership.initial_state(state));
     shard.node.offline.remove(&key);
     tracing::info!(partition = %TopicPartition::new(&topic.name, key.partition), "partition is online again");

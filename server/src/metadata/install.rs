@@ -20,10 +20,10 @@ use engine::TopicPartition;
 use protocol::ids::{Offset, PartitionIndex, Uuid};
 
 use crate::config::ServerConfig;
-use crate::metadata::deletion::delete_partition;
 use crate::metadata::placement;
-use crate::partition::{Opening, PartitionKey};
+use crate::partition::PartitionKey;
 use crate::shard::Shard;
+use crate::shard::hosted_partitions::LogAbsence;
 use crate::shard::mail::{AnswerSender, Question};
 
 /// Prepares the shard for an image. Answered with the directories of replicas that the image does
@@ -146,28 +146,19 @@ async fn create_partitions(
         if shard.node.offline.contains(&key) {
             continue; // Its log, if it has one, cannot be used.
         }
-        let directories = shard.node.directories.clone();
-        let name = TopicPartition::new(&topic.name, *index);
-        let log_config = Arc::new(settings.log.clone());
-        let created = ring::offload(move || directories.create_log(&name, topic_id, log_config));
-        match created.await {
-            Ok(log) => {
-                let node = shard.node.broker_id;
-                let directory = placement::unreported_directory(
-                    node,
+        let absence = LogAbsence::NewReplica(topic_id);
+        match shard
+            .prepare_log(&topic.name, key, &settings, absence)
+            .await
+        {
+            Ok(opening) => {
+                assigned.extend(placement::unreported_directory(
+                    shard.node.broker_id,
                     &shard.node.directories,
                     key,
                     state,
-                    &log,
-                );
-                assigned.extend(directory);
-                let opening = Opening {
-                    topic: topic.name.clone(),
-                    key,
-                    high_watermark: None,
-                    log,
-                    settings: &settings,
-                };
+                    &opening.log,
+                ));
                 shard.open_partition(opening, state);
             }
             Err(error) => {
@@ -190,6 +181,6 @@ async fn remove_partitions(shard: &Rc<Shard>, topic: &Topic) {
             partition: *index,
         };
         // A failure is logged, and the next start renames the log.
-        let _ = delete_partition(shard, &key).await;
+        let _ = shard.delete_partition(&key).await;
     }
 }

@@ -18,12 +18,12 @@ use replication::control_request::{Assignment, Change};
 use super::{ControlLane, replica};
 use crate::directories::stalls::STALL;
 use crate::logging::repeated;
-use crate::metadata::deletion::delete_partition;
 use crate::node::membership::Member;
 use crate::partition::gather::Gather;
-use crate::partition::{Opening, Partition, PartitionKey};
+use crate::partition::{Partition, PartitionKey};
 use crate::routing::scatter::Scatter;
 use crate::shard::Shard;
+use crate::shard::hosted_partitions::LogAbsence;
 use crate::shard::mail::{AnswerSender, Question};
 
 impl ControlLane {
@@ -147,7 +147,8 @@ impl Question for TakeRoles {
                     Ok(Change::None) => Ok(()),
                     Ok(Change::Role) => match shard.partition(&role.key) {
                         Some(partition) if is_stale(&shard, &partition, &assigned.state) => {
-                            replace(&shard, &self.image, topic, assigned, role.key).await
+                            delete_stale(&shard, &partition).await;
+                            self.create(&shard, role, LogAbsence::NewReplica).await
                         }
                         Some(partition) => {
                             // Each may wait for a write. Together they wait as long as one.
@@ -159,12 +160,56 @@ impl Question for TakeRoles {
                             });
                             continue;
                         }
-                        None => create(&shard, &self.image, topic, assigned, role.key).await,
+                        None if assigned.is_new => {
+                            self.create(&shard, role, LogAbsence::NewReplica).await
+                        }
+                        None => self.create(&shard, role, LogAbsence::Missing).await,
                     },
                 };
                 gather.put(slot, answer.err().unwrap_or(ErrorCode::None));
             }
         });
+    }
+}
+
+impl TakeRoles {
+    /// Creates the log of a partition and opens it in its role. If that fails, it is retried, and the
+    /// controller regards the replica as offline.
+    async fn create(
+        &self,
+        shard: &Rc<Shard>,
+        role: &AssignedRole,
+        absence: fn(Uuid) -> LogAbsence,
+    ) -> Result<(), ErrorCode> {
+        let _lock = shard.log_creation.lock().await;
+        if shard.is_stopping() {
+            return Err(ErrorCode::KafkaStorageError);
+        }
+        let (node, key, topic) = (&shard.node, role.key, &self.topics[role.at_topic]);
+        let state = &topic.partitions[role.at].state;
+        let settings = node.topic_settings(&self.image, &topic.name);
+        let absence = absence(shown_id(key.topic_id));
+        match shard
+            .prepare_log(&topic.name, key, &settings, absence)
+            .await
+        {
+            Ok(opening) => {
+                let name = opening.log.topic_partition();
+                node.directories.on_new_log(name, node.broker_id, state);
+                shard.open_partition(opening, state);
+                Ok(())
+            }
+            Err(error) => {
+                tracing::error!(
+                    partition = %TopicPartition::new(&topic.name, key.partition),
+                    %error,
+                    "could not create the log of a partition; retrying. Until then the controller \
+                     regards the replica as offline"
+                );
+                node.offline.add(key);
+                Err(ErrorCode::KafkaStorageError)
+            }
+        }
     }
 }
 
@@ -246,30 +291,17 @@ fn is_stale(shard: &Shard, partition: &Partition, state: &image::Partition) -> b
             .on_role(&partition.name(), node.broker_id, state)
 }
 
-/// Deletes a stale log, and opens an empty one in its role.
-async fn replace(
-    shard: &Rc<Shard>,
-    image: &Image,
-    topic: &AssignedTopic,
-    assigned: &AssignedPartition,
-    key: PartitionKey,
-) -> Result<(), ErrorCode> {
+async fn delete_stale(shard: &Rc<Shard>, partition: &Partition) {
     tracing::warn!(
-        partition = %TopicPartition::new(&topic.name, assigned.index),
+        partition = %partition.name(),
         "deleting a log from an earlier assignment or an older copy, and copying the leader's: it may have \
          records that were deleted since"
     );
-    let lock = shard.log_creation.lock().await;
+    let _lock = shard.log_creation.lock().await;
     if !shard.is_stopping() {
         // An error is logged, and the creation renames what is left.
-        let _ = delete_partition(shard, &key).await;
+        let _ = shard.delete_partition(&partition.key).await;
     }
-    drop(lock);
-    let as_new = AssignedPartition {
-        is_new: true,
-        ..assigned.clone()
-    };
-    create(shard, image, topic, &as_new, key).await
 }
 
 fn report_other_id(topic: &AssignedTopic, assigned: &AssignedPartition, key: &PartitionKey) {
@@ -280,54 +312,4 @@ fn report_other_id(topic: &AssignedTopic, assigned: &AssignedPartition, key: &Pa
         "this node has a log of another topic with this name that is in use, and refuses the partition: if \
          that topic was deleted, restart the node to rename the log to -stray"
     );
-}
-
-/// Creates the log of a partition and opens it in its role. If that fails, it is retried, and the
-/// controller regards the replica as offline.
-async fn create(
-    shard: &Rc<Shard>,
-    image: &Image,
-    topic: &AssignedTopic,
-    assigned: &AssignedPartition,
-    key: PartitionKey,
-) -> Result<(), ErrorCode> {
-    let _lock = shard.log_creation.lock().await;
-    if shard.is_stopping() {
-        return Err(ErrorCode::KafkaStorageError);
-    }
-    let settings = shard.node.topic_settings(image, &topic.name);
-    let directories = shard.node.directories.clone();
-    let name = TopicPartition::new(&topic.name, assigned.index);
-    let (id, config) = (shown_id(key.topic_id), Arc::new(settings.log.clone()));
-    let is_new = assigned.is_new;
-    let created = ring::offload(move || match is_new {
-        true => directories.create_log(&name, id, config),
-        false => directories.create_missing_log(&name, id, config),
-    });
-    match created.await {
-        Ok(log) => {
-            let node = &shard.node;
-            node.directories
-                .on_new_log(log.topic_partition(), node.broker_id, &assigned.state);
-            let opening = Opening {
-                topic: topic.name.clone(),
-                key,
-                high_watermark: None,
-                log,
-                settings: &settings,
-            };
-            shard.open_partition(opening, &assigned.state);
-            Ok(())
-        }
-        Err(error) => {
-            tracing::error!(
-                partition = %TopicPartition::new(&topic.name, assigned.index),
-                %error,
-                "could not create the log of a partition; retrying. Until then the controller \
-                 regards the replica as offline"
-            );
-            shard.node.offline.add(key);
-            Err(ErrorCode::KafkaStorageError)
-        }
-    }
 }

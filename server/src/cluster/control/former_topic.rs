@@ -7,7 +7,6 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use engine::TopicPartition;
 use protocol::ids::LeaderEpoch;
 use replication::control_request::ReplicaLog;
 
@@ -68,17 +67,14 @@ impl Question for SetAside {
 }
 
 async fn set_aside(shard: &Rc<Shard>, key: &PartitionKey) {
-    let Some(partition) = shard.remove_partition(key) else {
+    let Some((log, _)) = shard.close_partition(key).await else {
         return;
     };
-    shard.release_log(&partition).await;
-    let Some((log, _)) = partition.retire().await else {
-        return;
-    };
+    let partition = log.topic_partition().clone();
     let directories = shard.node.directories.clone();
     if let Err(error) = ring::offload(move || directories.set_aside(log)).await {
         tracing::error!(
-            partition = %TopicPartition::new(&partition.topic, key.partition),
+            %partition,
             %error,
             "could not set aside the log of an earlier topic; it is renamed to -stray when the partition is \
              created again, or at the next start"

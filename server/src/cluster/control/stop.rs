@@ -8,7 +8,6 @@ use controller::member::StoppedPartition;
 use protocol::error::ErrorCode;
 
 use super::{ControlLane, replica};
-use crate::metadata::deletion::delete_partition;
 use crate::partition::PartitionKey;
 use crate::routing::scatter::Scatter;
 use crate::shard::Shard;
@@ -76,7 +75,7 @@ async fn stop(
 ) -> Result<(), ErrorCode> {
     replica(shard, key).on_stop(stopped.epoch)?;
     if stopped.is_deleted {
-        return delete_partition(shard, key).await;
+        return shard.delete_partition(key).await;
     }
     if let Some(partition) = shard.partition(key) {
         shard.stop_following(&partition);

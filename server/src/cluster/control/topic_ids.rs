@@ -50,12 +50,7 @@ impl Question for ReleaseLog {
         ring::spawn(async move {
             let _lock = shard.log_creation.lock().await;
             shard.node.offline.remove(&self.key);
-            let Some(partition) = shard.remove_partition(&self.key) else {
-                done.put(None);
-                return;
-            };
-            shard.release_log(&partition).await;
-            done.put(partition.retire().await);
+            done.put(shard.close_partition(&self.key).await);
         });
     }
 }

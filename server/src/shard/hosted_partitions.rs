@@ -1,0 +1,168 @@
+//! Opens, changes and removes the partitions of a shard, whether an image or a controller's request asks for it.
+//!
+//! 1. [`Shard::prepare_log`] creates a log, unless the start has loaded it. [`Shard::open_partition`] gives it a role.
+//! 2. [`Shard::update_role`] changes the role.
+//! 3. [`Shard::close_partition`] ends it and returns the log. [`Shard::delete_partition`] deletes that too.
+//!
+//! Must not know where roles come from. A task that creates or closes a log holds [`Shard::log_creation`].
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use controller::image;
+use engine::log::Log;
+use engine::{OpenError, TopicPartition};
+use protocol::error::ErrorCode;
+use protocol::ids::{Offset, Uuid};
+use replication::duty::{Duty, DutyChange};
+
+use super::Shard;
+use crate::config::topic_log::TopicSettings;
+use crate::partition::{Opening, Partition, PartitionKey};
+
+/// Why a partition has no open log. The id is the one that a new log stores for its topic.
+#[derive(Clone, Copy, Debug)]
+pub enum LogAbsence {
+    /// The replica is new.
+    NewReplica(Uuid),
+    /// The replica is not new, so its log may be in a directory that is unavailable.
+    Missing(Uuid),
+    /// The log could not be created or opened before.
+    Failed,
+}
+
+impl Shard {
+    /// Creates or opens a log on a helper thread.
+    pub async fn prepare_log<'a>(
+        &self,
+        topic: &Arc<str>,
+        key: PartitionKey,
+        settings: &'a TopicSettings,
+        absence: LogAbsence,
+    ) -> Result<Opening<'a>, OpenError> {
+        let directories = self.node.directories.clone();
+        let name = TopicPartition::new(topic, key.partition);
+        let config = Arc::new(settings.log.clone());
+        let log = ring::offload(move || match absence {
+            LogAbsence::NewReplica(id) => directories.create_log(&name, id, config),
+            LogAbsence::Missing(id) => directories.create_missing_log(&name, id, config),
+            LogAbsence::Failed => directories.retry_log(&name, key.topic_id, config),
+        });
+        let log = log.await?;
+        let high_watermark = match absence {
+            LogAbsence::NewReplica(_) | LogAbsence::Missing(_) => None,
+            LogAbsence::Failed => self.node.directories.initial_high_watermark(&log),
+        };
+        Ok(Opening {
+            topic: topic.clone(),
+            key,
+            log,
+            high_watermark,
+            settings,
+        })
+    }
+
+    /// Opens a partition in the role that `metadata` assigns to this node.
+    pub fn open_partition(
+        self: &Rc<Self>,
+        opening: Opening<'_>,
+        metadata: &image::Partition,
+    ) -> Rc<Partition> {
+        let partition = Partition::open(opening, self.node.broker_id, metadata);
+        partition.set_live_brokers(&self.live_brokers.borrow());
+        self.let_lead_alone(&partition);
+        let mut partitions = self.partitions.borrow_mut();
+        partitions.insert(partition.key, partition.clone());
+        drop(partitions);
+        self.notify(&partition, Duty::None.changes_to(partition.duty()));
+        partition
+    }
+
+    /// Changes the role of a partition to the one that `metadata` assigns to this node, and notifies
+    /// the observers of a new role.
+    pub async fn update_role(
+        self: &Rc<Self>,
+        partition: &Rc<Partition>,
+        metadata: &image::Partition,
+    ) {
+        let (before, epoch) = (partition.duty(), partition.leader_epoch());
+        partition
+            .follow_metadata(self.node.broker_id, metadata)
+            .await;
+        if partition.leader_epoch() == epoch {
+            return;
+        }
+        self.let_lead_alone(partition);
+        self.notify(partition, before.changes_to(partition.duty()));
+    }
+
+    /// Ends the leadership of a partition before there is another leader.
+    pub fn step_down(self: &Rc<Self>, partition: &Rc<Partition>) {
+        partition.step_down();
+        self.notify(partition, Duty::Leading.changes_to(Duty::Following));
+    }
+
+    /// Lets a partition that follows another broker fetch nothing more in this leader epoch.
+    pub fn stop_following(self: &Rc<Self>, partition: &Rc<Partition>) {
+        if partition.duty() == Duty::Following {
+            self.notify(partition, &[DutyChange::EndFollowing]);
+        }
+    }
+
+    /// Removes a partition from the shard, and ends all work on it. Returns its log and high watermark.
+    pub async fn close_partition(self: &Rc<Self>, key: &PartitionKey) -> Option<(Log, Offset)> {
+        let partition = self.partitions.borrow_mut().remove(key)?;
+        self.notify(&partition, partition.duty().changes_to(Duty::None));
+        for observer in self.observers {
+            observer.release_log(self, &partition).await;
+        }
+        partition.retire().await
+    }
+
+    /// Closes a partition and deletes its log. KAFKA_STORAGE_ERROR if the log could not be deleted.
+    pub async fn delete_partition(self: &Rc<Self>, key: &PartitionKey) -> Result<(), ErrorCode> {
+        let Some((log, _)) = self.close_partition(key).await else {
+            return Ok(());
+        };
+        let directories = &self.node.directories;
+        directories.forget(directories.id_of(&log));
+        let (partition, disk) = (log.topic_partition().clone(), log.disk());
+        match disk.offload(ring::Work::Change, move || log.delete()).await {
+            Ok(removal) => {
+                ring::spawn(async move { removal.run().await });
+                Ok(())
+            }
+            Err(error) => {
+                tracing::error!(
+                    %partition,
+                    %error,
+                    "could not delete the log of a deleted topic; it is renamed to -stray when the \
+                     topic is created again, or at the next start"
+                );
+                Err(ErrorCode::KafkaStorageError)
+            }
+        }
+    }
+
+    /// The metadata of a former cluster may name other replicas, which a standalone node never has.
+    fn let_lead_alone(&self, partition: &Partition) {
+        if self.node.member().is_none() {
+            partition.on_replica_progress(|leader| {
+                leader.lead_alone();
+            });
+        }
+    }
+
+    fn notify(self: &Rc<Self>, partition: &Rc<Partition>, changes: &[DutyChange]) {
+        for change in changes {
+            for observer in self.observers {
+                match change {
+                    DutyChange::BeginLeading => observer.leadership_began(self, partition),
+                    DutyChange::EndLeading => observer.leadership_ended(self, partition),
+                    DutyChange::BeginFollowing => observer.following_began(self, partition),
+                    DutyChange::EndFollowing => observer.following_ended(self, partition),
+                }
+            }
+        }
+    }
+}
