@@ -5,6 +5,15 @@
 //! brokers, this one included. Handlers reach the controller through `requests` and `administration`.
 //! `reports` logs what was decided, and `vacancy` that no broker is elected.
 //!
+//! The steps of a fail-over:
+//! 1. The leader's session expires. `watching` reads the registrations, and `office` passes them to the `Term`.
+//! 2. `controller::cluster_control` elects a leader and shrinks the ISR, in its `partition/next_state`.
+//! 3. `states` writes the new states to ZooKeeper, and the `Term` learns the outcome.
+//! 4. `channels` sends LeaderAndIsr to the replicas, and UpdateMetadata to all brokers.
+//! 5. On each broker `cluster/control/assign` checks the epoch and calls `Shard::update_role`. `partition/role` begins
+//!    the epoch, and the shard's observers start fetchers and load coordinators.
+//! 6. Followers truncate and fetch from the new leader (`links/fetcher`). Clients find it in the published image.
+//!
 //! It has a thread of its own: deciding about all partitions of a cluster takes longer than a shard or the
 //! session with ZooKeeper may wait.
 

@@ -1,5 +1,5 @@
 //! Reads partitions for a fetch on the shard that owns them. The answers refer to slices of the
-//! logs. A fetch that has to wait leaves a watch at each partition; `partition/committing` wakes it.
+//! logs. A fetch that has to wait leaves a watch at each partition; `partition/pending_fetches` wakes it.
 //!
 //! A consumer reads below the high watermark, and with read_committed below the last stable offset; at a
 //! follower these are the ones that it knows. A follower reads everything, and its position tells the
@@ -8,6 +8,7 @@
 use std::io;
 use std::rc::Rc;
 
+use engine::log::Log;
 use engine::{AbortedLookup, AbortedTransaction, LogSlice, Read, ReadFrom};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
@@ -282,7 +283,7 @@ impl Reading {
     /// Reads parts until one needs file access, and returns that one.
     fn read_warm(&mut self, shard: &Shard) -> Option<Planned> {
         while let Some(part) = self.question.parts.get(self.reads.len()) {
-            match self.plan(shard, part) {
+            match self.question.serve_part(shard, part) {
                 Err(error) => self.push(PartRead::failed(error)),
                 Ok(planned) if planned.is_warm() => self.push(planned.answer),
                 Ok(cold) => return Some(cold),
@@ -319,68 +320,75 @@ impl Reading {
         }
         done(self.question.parts, self.reads);
     }
+}
 
-    /// Plans the read of a partition. The records are included if their position is in memory.
-    fn plan(&self, shard: &Shard, part: &ReadPart) -> Result<Planned, ErrorCode> {
+impl ReadQuestion {
+    /// The steps of a fetch of one partition. The records are included if their position is in memory.
+    fn serve_part(&self, shard: &Shard, part: &ReadPart) -> Result<Planned, ErrorCode> {
         let partition = shard.hosted(&part.key)?;
-        self.question.check_role(&partition, part)?;
-        check_format(partition.conversion(), self.question.supports)?;
-        let mut answer = bounds(&partition, self.question.isolation)?;
-        if let Some(nearer) = self.question.nearer_replica(&partition, part) {
-            return Ok(Planned::warm(PartRead {
-                nearer_replica: Some(nearer),
-                ..answer
-            }));
-        }
-        let log = partition.log()?;
-        let position = FetchPosition {
-            leader_epoch: part.current_leader_epoch,
-            log_start: part.log_start_offset,
-            start: part.fetch_offset,
-            last_epoch: part.last_fetched_epoch,
-        };
-        let range = log.log_start_offset()..log.log_end_offset();
-        if let Some(end) = diverging_end(&position, range, |epoch| end_of(&log, epoch))? {
-            return Ok(Planned::warm(PartRead {
-                diverging: Some(end),
-                ..answer
-            }));
-        }
-        let upper_bound = answer.upper_bound;
-        let bytes_max = part.max_bytes.min(self.question.max_bytes);
-        let from = ReadFrom {
-            offset: part.fetch_offset,
-            upper_bound,
-            bytes_max: u32::try_from(bytes_max).unwrap_or(u32::MAX),
-            min_one_batch: self.question.first_batch == FirstBatch::Whole,
-        };
-        let read = log
-            .read(from)
-            .map_err(|error| kafka_error::of_read(&error))?;
-        let aborted = (self.question.isolation == Isolation::ReadCommitted)
-            .then(|| log.aborted_transactions(part.fetch_offset, upper_bound));
-        drop(log);
-        if self.question.follower.is_none() {
-            partition.on_sent(upper_bound);
-        }
-        if let Some(follower) = self.question.follower
-            && self.question.attempt == Attempt::First
-        {
-            report_position(shard, &partition, follower, part, answer.log_start_offset);
-            // The high watermark may have moved just now.
-            answer = bounds(&partition, self.question.isolation)?;
-        }
-        if is_held_back(shard, &partition, self.question.follower) {
+        self.check_role(&partition, part)?;
+        check_format(partition.conversion(), self.supports)?;
+        let mut answer = bounds(&partition, self.isolation)?;
+        answer.nearer_replica = self.nearer_replica(&partition, part);
+        if answer.nearer_replica.is_some() {
             return Ok(Planned::warm(answer));
         }
-        answer.is_throttled = self.question.follower.is_some() && partition.is_throttled();
-        let planned = Planned {
-            answer,
-            records: Some(read),
-            aborted,
-        };
+        let log = partition.log()?;
+        answer.diverging = find_divergence(&log, part)?;
+        if answer.diverging.is_some() {
+            return Ok(Planned::warm(answer));
+        }
+        let mut planned = self.plan_read(&log, part, answer)?;
+        drop(log);
+        match (self.follower, self.attempt) {
+            (None, _) => partition.on_sent(planned.answer.upper_bound),
+            (Some(follower), Attempt::First) => {
+                let log_start = planned.answer.log_start_offset;
+                commit_replicated(shard, &partition, follower, part, log_start);
+                // The high watermark may have moved just now.
+                planned.answer = bounds(&partition, self.isolation)?;
+            }
+            (Some(_), Attempt::Repeated) => {}
+        }
+        if is_held_back(shard, &partition, self.follower) {
+            return Ok(Planned::warm(planned.answer));
+        }
+        planned.answer.is_throttled = self.follower.is_some() && partition.is_throttled();
         Ok(planned.skip_empty_lookup().use_ready_records())
     }
+
+    fn plan_read(
+        &self,
+        log: &Log,
+        part: &ReadPart,
+        answer: PartRead,
+    ) -> Result<Planned, ErrorCode> {
+        let from = ReadFrom {
+            offset: part.fetch_offset,
+            upper_bound: answer.upper_bound,
+            bytes_max: u32::try_from(part.max_bytes.min(self.max_bytes)).unwrap_or(u32::MAX),
+            min_one_batch: self.first_batch == FirstBatch::Whole,
+        };
+        let read = log.read(from);
+        Ok(Planned {
+            records: Some(read.map_err(|error| kafka_error::of_read(&error))?),
+            aborted: (self.isolation == Isolation::ReadCommitted)
+                .then(|| log.aborted_transactions(part.fetch_offset, answer.upper_bound)),
+            answer,
+        })
+    }
+}
+
+/// See [`PartRead::diverging`].
+fn find_divergence(log: &Log, part: &ReadPart) -> Result<Option<EpochEnd>, ErrorCode> {
+    let position = FetchPosition {
+        leader_epoch: part.current_leader_epoch,
+        log_start: part.log_start_offset,
+        start: part.fetch_offset,
+        last_epoch: part.last_fetched_epoch,
+    };
+    let range = log.log_start_offset()..log.log_end_offset();
+    diverging_end(&position, range, |epoch| end_of(log, epoch))
 }
 
 impl Planned {
@@ -451,8 +459,9 @@ fn bounds(partition: &Partition, isolation: Isolation) -> Result<PartRead, Error
     })
 }
 
-/// The follower has the records below the offset that it fetches from. This log begins at `log_start`.
-fn report_position(
+/// The follower has the records below the offset that it fetches from. That may advance the high watermark,
+/// acknowledge producers, and let the follower join the ISR. This log begins at `log_start`.
+fn commit_replicated(
     shard: &Shard,
     partition: &Partition,
     follower: Follower,

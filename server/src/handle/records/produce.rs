@@ -1,5 +1,14 @@
 //! Produce: sends the batches to the shards that own their partitions, and answers when all are
 //! done (KIP-98, KIP-467, KIP-890, KIP-951).
+//!
+//! The steps of a produce with acks=all:
+//! 1. This handler checks the request, and `routing/scatter` splits it by shard.
+//! 2. `routing/append` rejects a partition that this node does not lead with `min.insync.replicas` in sync.
+//! 3. `partition/append` checks the batches and queues them in the log.
+//! 4. `partition/writing` writes the queue at the end of the shard's turn, and wakes the followers' fetches.
+//! 5. The followers append the records and fetch again (`links/fetcher` lists those steps).
+//! 6. With the last of these fetches `partition/committing` advances the high watermark.
+//! 7. `partition/pending_appends` gets the result from `Leader::outcome`. The response follows the last partition's.
 
 use std::borrow::Cow;
 use std::rc::Rc;
