@@ -45,7 +45,7 @@ pub struct Cluster {
 /// A topic with the leaders of its partitions.
 #[derive(Clone, Debug)]
 pub struct Topic {
-    /// Its name.
+    /// The name by which requests refer to the topic.
     pub name: String,
     /// The id; zero if the broker has none.
     pub id: Uuid,
@@ -112,7 +112,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Checks that a broker answers ApiVersions.
+    /// Checks that a broker responds to ApiVersions.
     pub fn ping(address: SocketAddr) -> Result<(), Error> {
         Cluster::connect_to(address).map(drop)
     }
@@ -194,7 +194,7 @@ impl Cluster {
         })
     }
 
-    /// The offsets of all partitions of a topic; waits until all leaders answer.
+    /// The offsets of all partitions of a topic; waits until all leaders respond.
     pub fn offsets(topic: &Topic, end: End) -> Result<Vec<i64>, Error> {
         let begun = Nanos::now();
         let mut offsets = vec![-1; topic.leaders.len()];

@@ -18,7 +18,7 @@ const FRAME_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// The timeout for connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Bytes to send.
+/// Bytes in a connection's send queue.
 pub enum Piece {
     /// Bytes for one request.
     Owned(Vec<u8>),
@@ -112,7 +112,7 @@ impl Connection {
         Ok(Flushed::All)
     }
 
-    /// Reads once.
+    /// Reads from the socket once, without blocking.
     pub fn receive(&mut self) -> io::Result<Received> {
         self.make_room();
         loop {

@@ -11,7 +11,7 @@ pub enum Error {
     /// A call to the operating system failed.
     #[error("{doing}: {source}")]
     Io {
-        /// The operation.
+        /// The operation that failed, as the error message names it.
         doing: String,
         /// The error of the operating system.
         source: io::Error,
@@ -19,7 +19,7 @@ pub enum Error {
     /// The broker returned an error.
     #[error("{doing}: the broker answered {}", name_of(*code))]
     Refused {
-        /// The operation.
+        /// The operation that failed, as the error message names it.
         doing: String,
         /// Kafka's error code.
         code: i16,
@@ -27,7 +27,7 @@ pub enum Error {
     /// The response cannot be decoded.
     #[error("{doing}: {source}")]
     Decode {
-        /// The operation.
+        /// The operation that failed, as the error message names it.
         doing: String,
         /// The decoding error.
         source: DecodeError,
@@ -35,7 +35,7 @@ pub enum Error {
     /// A request cannot be encoded in the selected version.
     #[error("{doing}: {source}")]
     Encode {
-        /// The operation.
+        /// The operation that failed, as the error message names it.
         doing: String,
         /// The encoding error.
         source: EncodeError,
@@ -49,7 +49,7 @@ pub enum Error {
     /// No response was received in time.
     #[error("{doing}: no answer within {seconds:.1} s")]
     TimedOut {
-        /// The operation.
+        /// The operation that failed, as the error message names it.
         doing: String,
         /// The timeout.
         seconds: f64,

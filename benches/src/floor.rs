@@ -4,7 +4,7 @@
 //! - `receive` reads Produce requests, computes the CRC-32C of each, appends it to a file, and
 //!   responds with only the correlation id.
 //!
-//! - `sendfile` answers Fetch requests with parts of files that contain the same batches.
+//! - `sendfile` serves Fetch requests with parts of files that contain the same batches.
 //!
 //! They have no index, no validation and no offset assignment. The difference to a broker's cost is
 //! the cost of these functions.

@@ -25,7 +25,7 @@ impl Default for Latencies {
 }
 
 impl Latencies {
-    /// Records a value.
+    /// Adds one latency to the histogram.
     pub fn record(&mut self, latency: Nanos) {
         self.0.saturating_record(latency.0);
     }

@@ -31,7 +31,7 @@ pub struct Ready {
     pub writable: bool,
 }
 
-/// An epoll instance.
+/// A level-triggered epoll instance.
 pub struct Poller {
     epoll: OwnedFd,
 }

@@ -140,7 +140,7 @@ fn changed_topic_value(
 }
 
 /// Returns the broker's override after the change. The errors are those that a Kafka broker returns
-/// before it asks the controller.
+/// before it sends the request to the controller.
 fn changed_broker_value(
     rules: &BrokerRules<'_>,
     before: &Overrides,

@@ -1,4 +1,4 @@
-//! UnregisterBroker: removes a broker that will not return (KIP-500).
+//! UnregisterBroker in standalone mode: removes a broker that will not return (KIP-500).
 
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;

@@ -9,9 +9,13 @@
 //! ```text
 //! Brokers: 1 is gone        -> Write t-0: leader 2, ISR [2], if its znode has version 4
 //! Written t-0: version 5    -> Send to 2 and 3: LeaderAndIsr, UpdateMetadata
-//! Written t-0: refused      -> Read t-0
+//! Written t-0: rejected      -> Read t-0
 //! Read t-0: ..., version 6  -> Write t-0: ..., if its znode has version 6
 //! ```
+//!
+//! A leader fail-over: `live_brokers.rs` finds the broker that is gone, `term.rs` passes that to its partitions,
+//! `partition/next_leader_and_isr.rs` decides each new state with `leader_election.rs`, and after the write
+//! `request_batch.rs` collects the requests for the brokers.
 //!
 //! - A partition has at most one write in flight. What happens meanwhile is decided on what was
 //!   written.

@@ -39,7 +39,7 @@ pub struct ConfigSynonym {
     pub name: String,
     /// The value; `None` if it is sensitive.
     pub value: Option<String>,
-    /// The source.
+    /// Where the value is set.
     pub source: ConfigSource,
 }
 

@@ -1,24 +1,24 @@
-//! The result of every decision: records to commit, and the answer once they are committed.
+//! The result of every decision: records to commit, and the response once they are committed.
 
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 
 use crate::record::Record;
 
-/// Records to commit as one atomic batch, and the answer that is valid once they are committed.
+/// Records to commit as one atomic batch, and the response that is valid once they are committed.
 #[derive(Clone, Debug, PartialEq)]
 #[must_use]
 pub struct Decision<T> {
     /// In the order in which they are applied; empty if nothing changes.
     pub records: Vec<Record>,
-    /// The answer for the client, sent after the records are committed and applied.
+    /// The response for the client, sent after the records are committed and applied.
     pub outcome: T,
 }
 
 /// The error of a request or of one of its items, in Kafka's words.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The error code.
+    /// Sent in the response's `error_code` field.
     pub code: ErrorCode,
     /// The message, if there is one.
     pub message: Option<String>,

@@ -33,7 +33,7 @@ pub fn are_recorded(image: &Image) -> bool {
 /// The log directory of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AssignedDirectory {
-    /// The partition.
+    /// The partition that the replica belongs to.
     pub partition: TopicIdPartition,
     /// The id of the directory.
     pub directory: Uuid,

@@ -1,4 +1,5 @@
-//! ElectLeaders: elects the preferred replica, or as a last resort any replica (KIP-183, KIP-460).
+//! ElectLeaders in standalone mode: elects the preferred replica, or as a last resort any replica (KIP-183,
+//! KIP-460). In ZooKeeper mode, [`crate::cluster_control`] elects leaders.
 
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;

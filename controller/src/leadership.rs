@@ -1,4 +1,5 @@
-//! Changes of a partition's replicas, ISR and leader.
+//! Changes of a partition's replicas, ISR and leader in standalone mode. In ZooKeeper mode,
+//! [`crate::cluster_control`] decides them.
 //!
 //! The reasons for a change are in [`crate::elections`], [`crate::reassignments`] and
 //! [`crate::brokers`]. Invariants: a leader is active and, unless elected uncleanly, in sync; a

@@ -1,13 +1,13 @@
 //! Decisions about cluster metadata, and the image on which they are made.
 //!
-//! A decision turns a request into records and an answer (`topics`, `producer_ids`,
-//! `alter_configs`, `quotas`, `scram`, `features`, `elections`, `reassignments`, `brokers`,
-//! `directories`). The caller commits the records to the metadata log, applies them to the image,
-//! and then sends the answer. A member of a cluster that another broker controls takes over what
-//! that one publishes (`member`).
+//! A decision turns a request into records and a response (`topics`, `producer_ids`,
+//! `alter_configs`, `quotas`, `scram`, `features`, [`directories`]; in standalone mode also
+//! [`elections`], [`reassignments`] and [`brokers`]).
+//! The caller commits the records to the metadata log, applies them to the image, and then sends the
+//! response. A broker in ZooKeeper mode applies what its controller publishes ([`member`]).
 //!
-//! `zookeeper` reads and writes the metadata of a Kafka cluster with ZooKeeper; `cluster_control`
-//! decides as the controller of such a cluster.
+//! `zookeeper` reads and writes the metadata of a Kafka cluster with ZooKeeper; [`cluster_control`]
+//! decides as the controller of such a cluster, which includes every leader fail-over.
 //!
 //! This crate reads no clock and does no I/O; randomness is passed in as `Draw`. Records have
 //! KRaft's format, so that Kafka's tools can read the log.

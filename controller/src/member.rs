@@ -1,7 +1,7 @@
-//! What a member of a cluster with ZooKeeper takes from the requests of its controller.
+//! The decisions of a broker in ZooKeeper mode: how it applies its controller's requests, and its checks at start.
 //!
 //! The controller publishes changes, not records: they are converted to records here, so that a
-//! member's image is changed in one way.
+//! broker's image is only ever changed by records.
 
 mod assigned;
 mod fence;

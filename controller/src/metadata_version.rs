@@ -1,7 +1,8 @@
 //! Versions of the protocol between brokers and of the cluster's metadata, such as `3.9-IV0`: a release of
 //! Kafka, and the number of a step on the way to it.
 
-/// See the module. A later version is greater.
+/// A value of `inter.broker.protocol.version` or `metadata.version`, such as `3.9-IV0`.
+/// A later version is greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MetadataVersion {
     /// Its place in [`RELEASES`].

@@ -25,7 +25,7 @@ pub type Entity = Vec<(String, Option<String>)>;
 /// The changes of an entity's quotas.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Alteration {
-    /// The entity.
+    /// The clients whose quotas change.
     pub entity: Entity,
     /// Keys with their new values; `None` removes the quota.
     pub ops: Vec<(String, Option<f64>)>,

@@ -1,5 +1,5 @@
-//! AlterPartitionReassignments and ListPartitionReassignments: change the replicas of partitions
-//! (KIP-455). A change is completed at once if no broker has to catch up.
+//! AlterPartitionReassignments and ListPartitionReassignments in standalone mode: change the replicas
+//! of partitions (KIP-455). A change is completed at once if no broker has to catch up.
 
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};

@@ -1,7 +1,7 @@
 //! AlterUserScramCredentials: sets and deletes users' SCRAM credentials (KIP-554).
 //!
 //! All alterations of a user succeed or fail together. Errors and messages are those of Kafka with
-//! ZooKeeper; with KRaft, Kafka also refuses a second mechanism for a user. A request may name very
+//! ZooKeeper; with KRaft, Kafka also rejects a second mechanism for a user. A request may name very
 //! many users, so little is stored for each.
 
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ const ITERATIONS_MAX: i32 = 16384;
 pub enum Alteration {
     /// Deletes a credential. The mechanism is Kafka's number.
     Remove(Box<str>, i8),
-    /// Creates or replaces a credential, or is refused because the request is invalid.
+    /// Creates or replaces a credential, or is rejected because the request is invalid.
     Set(Box<str>, Result<Credential, AlterationError>),
 }
 
@@ -57,7 +57,7 @@ const NO_MECHANISM: AlterationError = refused(
 );
 const TOO_FEW: AlterationError = refused(ErrorCode::UnacceptableCredential, "Too few iterations");
 const TOO_MANY: AlterationError = refused(ErrorCode::UnacceptableCredential, "Too many iterations");
-/// Java refuses empty keys; Kafka returns no message for this.
+/// Java rejects empty keys; Kafka returns no message for this.
 const NO_PASSWORD: AlterationError = AlterationError {
     code: ErrorCode::UnknownServerError,
     text: None,

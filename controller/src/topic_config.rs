@@ -22,7 +22,7 @@ pub enum Convert {
 }
 
 impl Convert {
-    /// Converts a broker key's value. Text that is not a number is returned unchanged, and refused
+    /// Converts a broker key's value. Text that is not a number is returned unchanged, and rejected
     /// when it is parsed.
     pub fn apply(self, text: &str) -> String {
         let unit_ms: i64 = match self {

@@ -16,7 +16,7 @@ use crate::image::Image;
 use crate::record::{PartitionRecord, Record};
 use protocol::error::ErrorCode;
 
-/// The maximum number of records of a request; larger requests are refused.
+/// The maximum number of records of a request; larger requests are rejected.
 pub const RECORDS_PER_REQUEST_MAX: usize = 10_000;
 
 /// Whether a request is executed or only validated.

@@ -4,7 +4,7 @@
 //! partition. It does not know the network, the log or the clock: the time is an argument, and
 //! actions are added to `out`.
 //!
-//! Invariants of the machine: every [`Token`] is answered exactly once, at the latest by
+//! Invariants of the machine: every [`Token`] gets exactly one response, at the latest by
 //! `on_unload`; after `on_time`, the next deadline is later than the given time. Invariants of the
 //! caller: every [`Append`] is followed by exactly one `on_appended`, and appends reach the log in
 //! the order in which they were returned.
@@ -78,7 +78,7 @@ pub enum ReplayError {
 
 /// An action requested by a machine.
 pub enum Action<M: Machine + ?Sized> {
-    /// Answers a request.
+    /// Responds to a request.
     Reply(Token, M::Reply),
     /// Appends a batch; the result is passed to `on_appended`.
     Append(Append),
@@ -136,6 +136,6 @@ pub trait Machine {
     /// When `on_time` must be called next.
     fn next_deadline(&self) -> Option<ElapsedMs>;
 
-    /// Unloads the partition: answers every waiting request with NOT_COORDINATOR.
+    /// Unloads the partition: completes every waiting request with NOT_COORDINATOR.
     fn on_unload(&mut self, out: &mut Vec<Action<Self>>);
 }

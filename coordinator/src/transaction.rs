@@ -74,47 +74,47 @@ pub struct Settings {
 /// Requests to a transaction coordinator.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Request {
-    /// Assigns a producer id and epoch to a transactional id. Answered with [`Reply::Producer`].
+    /// Assigns a producer id and epoch to a transactional id. Returns [`Reply::Producer`].
     InitProducerId {
-        /// The transactional id.
+        /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
         /// Timeout of its transactions, in milliseconds.
         timeout_ms: i32,
         /// The producer's current id and epoch, if it continues after an error (KIP-360).
         expected: Option<Producer>,
     },
-    /// Adds partitions to the transaction. Answered with [`Reply::Done`].
+    /// Adds partitions to the transaction. Returns [`Reply::Done`].
     AddPartitions {
-        /// The transactional id.
+        /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
         /// The requesting producer.
         producer: Producer,
-        /// The partitions.
+        /// The partitions to add.
         partitions: BTreeSet<TopicPartition>,
     },
-    /// Checks whether partitions are part of the transaction (KIP-890). Answered with
+    /// Checks whether partitions are part of the transaction (KIP-890). Returns
     /// [`Reply::Verified`].
     VerifyPartitions {
-        /// The transactional id.
+        /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
         /// The producer that writes to them.
         producer: Producer,
-        /// The partitions.
+        /// The partitions that the producer is about to write to.
         partitions: BTreeSet<TopicPartition>,
     },
-    /// Ends the transaction. Answered with [`Reply::Done`] once the decision is recorded; markers
+    /// Ends the transaction. Returns [`Reply::Done`] once the decision is recorded; markers
     /// are written afterwards.
     EndTransaction {
-        /// The transactional id.
+        /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
         /// The requesting producer.
         producer: Producer,
         /// Commit or abort.
         result: TransactionResult,
     },
-    /// Describes a transactional id. Answered with [`Reply::Described`].
+    /// Describes a transactional id. Returns [`Reply::Described`].
     Describe(Arc<str>),
-    /// One page of transactional ids, ordered by id, starting after this one. Answered with
+    /// One page of transactional ids, ordered by id, starting after this one. Returns
     /// [`Reply::Listed`].
     List(ListFilter, Option<String>),
 }
@@ -153,7 +153,7 @@ impl Request {
 /// Responses of a transaction coordinator.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Reply {
-    /// The request was refused.
+    /// The request was rejected.
     Refused(ErrorCode),
     /// The assigned producer id and epoch.
     Producer(Producer),

@@ -1,12 +1,13 @@
 //! Appending batches to a log. This file has the types: what an append consists of, what it returns,
-//! and every reason why it may be refused. [`AppendError::code`] is the only place that maps an error
+//! and every reason why it may be rejected. [`AppendError::code`] is the only place that maps an error
 //! to a Kafka error code.
 //!
-//! Step by step: `enqueue` checks the batches and queues them; `prepare` checks or converts their
-//! records first, if that is necessary, with `record_check` and `up_conversion`; `assign` gives
-//! offsets, leader epochs and times to all that is queued, and plans one write, with `pieces` and
-//! `roll`; `write` writes to the files; `finish` updates the log and returns the results. `flush`
-//! makes the result durable, `reserve` allocates space ahead, and `blocking` does all steps at once.
+//! Step by step: `enqueue` checks the batches and queues them; `validate_records` checks or converts
+//! their records first, if that is necessary, with `record_check` and `up_conversion`; `assign_offsets`
+//! sets offsets, leader epochs and times for all that is queued, and plans one write, with
+//! `write_buffers` and `roll`; `write` writes to the files; `finish` updates the log and returns the
+//! results. `flush` makes the result durable, `preallocate` allocates space ahead, and `blocking` does
+//! all steps at once.
 
 pub(crate) mod assign;
 pub(crate) mod blocking;
@@ -37,7 +38,7 @@ pub enum Origin {
     VerifiedClient,
     /// As `Client`, but a batch may be the first of a transaction: the transaction coordinator
     /// confirmed that the partition is part of it, after [`crate::log::Log::begin_verification`]
-    /// returned the guard. Refused if the guard is void by now.
+    /// returned the guard. Rejected if the guard is void by now.
     Guarded(VerificationGuard),
     /// A group or transaction coordinator on this broker: control records are allowed, sequence
     /// numbers are not checked.
@@ -96,7 +97,7 @@ pub struct Appended {
     pub duplicate: bool,
 }
 
-/// A record that was refused by a check of each record.
+/// A record that was rejected by a check of each record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordError {
     /// Index of the record in the batch, from 0.
@@ -105,7 +106,7 @@ pub struct RecordError {
     pub message: String,
 }
 
-/// Why an append was refused or failed. Nothing of it is in the log.
+/// Why an append was rejected or failed. Nothing of it is in the log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
     /// The CRC of a batch does not match its bytes, or the bytes end too early.
@@ -117,13 +118,13 @@ pub enum AppendError {
     /// Records whose content is not allowed.
     #[error("one or more records have been rejected: {}", errors.first().map_or("", |e| &e.message))]
     InvalidRecords {
-        /// One entry for each refused record.
+        /// One entry for each rejected record.
         errors: Vec<RecordError>,
     },
     /// Records whose timestamps are too far from the broker's clock, and perhaps others.
     #[error("one or more records have been rejected for their timestamps: {}", errors.first().map_or("", |e| &e.message))]
     InvalidTimestamps {
-        /// One entry for each refused record.
+        /// One entry for each rejected record.
         errors: Vec<RecordError>,
     },
     /// A timestamp that is too far from the broker's clock.
@@ -213,7 +214,7 @@ pub enum AppendError {
 }
 
 impl AppendError {
-    /// The records that were refused one by one, for clients that receive them (KIP-467).
+    /// The records that were rejected one by one, for clients that receive them (KIP-467).
     #[must_use]
     pub fn record_errors(&self) -> &[RecordError] {
         match self {

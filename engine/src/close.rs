@@ -16,7 +16,7 @@ use std::io;
 /// The checkpoint entries of a closed log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Closed {
-    /// The partition.
+    /// The key of the entries in the directory's checkpoint files.
     pub topic_partition: TopicPartition,
     /// Everything below is durable: the log's end.
     pub recovery_point: Offset,

@@ -1,11 +1,11 @@
 //! Compaction keeps only the newest record of each key (`cleanup.policy=compact`). Records keep
 //! their offsets. The rules are those of Kafka 3.9's log cleaner.
 //!
-//! Step by step: `dirty` finds what needs compaction; `key_map` holds the newest offset of every
-//! key in the dirty part; `group` selects the segments that are merged; `retain` decides which
-//! records of a batch stay, with `transactions`, and `old_format` does so for messages of formats 0
-//! and 1; `rewrite` writes them to new files beside the segments; `swap` replaces the segments.
-//! `run` calls these steps, `throttle` limits their speed.
+//! Step by step: `dirty_range` finds what needs compaction; `key_map` holds the newest offset of every
+//! key in the dirty part; `group_segments` selects the segments that are merged; `filter_records`
+//! decides which records of a batch stay, with `transactions`, and `old_format` does so for messages of
+//! formats 0 and 1; `rewrite` writes them to new files beside the segments; `swap` replaces the
+//! segments. `run` calls these steps, `throttle` limits their speed.
 //!
 //! Records are read and written on the cleaner's threads, from immutable segments; the log itself
 //! is only used to plan, to replace a group and to finish. Reads in progress continue on the old

@@ -41,7 +41,7 @@ pub enum StoredCompression {
 pub struct Cleanup {
     /// Old segments are deleted by age and size.
     pub delete: bool,
-    /// Only the last record of each key is kept. Records without a key are refused.
+    /// Only the last record of each key is kept. Records without a key are rejected.
     pub compact: bool,
 }
 
@@ -96,7 +96,7 @@ pub struct LogConfig {
     pub file_delete_delay_ms: i64,
     /// `producer.id.expiration.ms`: a producer without writes for this long is removed.
     pub producer_expiration_ms: i64,
-    /// Maximum size of queued appends; further ones are refused.
+    /// Maximum size of queued appends; further ones are rejected.
     pub queued_bytes_max: usize,
     /// Maximum number of bytes that one write takes from the queue; a single append may be larger.
     pub write_bytes_max: usize,

@@ -112,7 +112,7 @@ pub enum DirectoryError {
 pub struct LoadOptions<'a> {
     /// `num.recovery.threads.per.data.dir`.
     pub threads: usize,
-    /// The current time.
+    /// The wall-clock time at which loading began.
     pub now: TimestampMs,
     /// Returns a topic's configuration.
     pub config: &'a (dyn Fn(&str) -> Arc<LogConfig> + Sync),

@@ -147,7 +147,6 @@ pub(crate) fn read_in_ring(
     }
 }
 
-/// A file's metadata.
 #[track_caller]
 pub(crate) fn metadata(path: &Path) -> io::Result<Metadata> {
     #[cfg(test)]

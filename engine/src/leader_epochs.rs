@@ -99,7 +99,6 @@ impl LeaderEpochs {
         &self.starts
     }
 
-    /// The latest epoch.
     pub(crate) fn latest(&self) -> Option<LeaderEpoch> {
         self.starts.last().map(|last| last.epoch)
     }

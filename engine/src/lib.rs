@@ -2,18 +2,19 @@
 //! leader epochs, producer states, recovery, and log directories.
 //!
 //! Knows nothing of the network, of replicas or of other partitions. A [`log::Log`] belongs to one
-//! core. Operations on files are either plans that own what they need (`Write`, `Read`, `Flush`,
+//! core. Operations on files are either plans that own what they need (`LogWrite`, `LogRead`, `LogFlush`,
 //! `OffsetLookup`) and run on the core's ring, or blocking functions, named or documented as such,
 //! for start-up and `ring::offload`.
 //!
-//! - An append: `append` (types) → `append/enqueue` (first checks) → `append/prepare` (only if records
-//!   must be checked or encoded again) → `append/assign` (sequence numbers, offsets, one write of
-//!   everything queued) → `append/write` (and `roll`) → `append/finish`.
-//! - A read: `read` → `read/hot_tail`, or an index (`index/active`, `index/map`) and `read/search` →
-//!   `read/log_slice`.
-//! - A start: `directory` → `open/load` → `open/leftovers`, `repair`, `recovery`, `producers/load`.
-//! - A move into another log directory: `moving/future_log` (the copy) → `moving/exchange` (it takes
-//!   the log's place).
+//! - An append: `append` (types) → `append/enqueue` (first checks) → `append/validate_records` (only if
+//!   records must be checked or encoded again) → `append/assign_offsets` (sequence numbers, offsets,
+//!   one write of everything queued) → `append/write` (and `roll`) → `append/finish`.
+//! - A read: `read` → `read/recent_batches`, or an index (`index/active`, `index/mapped`) and
+//!   `read/search` → `read/log_slice`.
+//! - A start: `directory` → `open/load` → `open/leftover_files`, `repair`, `recovery`,
+//!   `producers/load`.
+//! - A move into another log directory: `move_log/future_log` (the copy) → `move_log/exchange`
+//!   (replaces the log).
 
 pub mod append;
 mod close;

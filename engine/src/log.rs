@@ -2,8 +2,8 @@
 //!
 //! A [`Log`] is owned by one shard. It is `Send`, so that another thread can load it and
 //! `ring::offload` can borrow it. Operations on files are either plans that own what they need
-//! (`Write`, `Read`, `Flush`, `OffsetLookup`) or documented as blocking. The steps of an append are
-//! in `enqueue`, `assign`, `write` and `finish`.
+//! (`LogWrite`, `LogRead`, `LogFlush`, `OffsetLookup`) or documented as blocking. The steps of an append are
+//! in `enqueue`, `assign_offsets`, `write` and `finish`.
 //!
 //! Invariants: `log_start <= recovery_point <= log_end`; the active segment contains the end of the
 //! log; base offsets of segments increase; at most one write and one flush are in flight.
@@ -30,7 +30,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-/// A partition's log.
+/// The segments, indexes, leader epochs and producer states of one partition, owned by one shard.
 #[derive(Debug)]
 pub struct Log {
     pub(crate) topic_partition: TopicPartition,
@@ -172,7 +172,7 @@ impl Log {
     }
 
     /// Takes this log and all others of its log directory offline, because the disk is failing. The
-    /// next write answers all waiting appends.
+    /// next write completes all waiting appends.
     pub(crate) fn go_offline(&self, reason: &str) {
         let first = self
             .health
@@ -217,7 +217,7 @@ impl Log {
         self.segments.active.file.disk()
     }
 
-    /// The current configuration.
+    /// The topic's configuration, which is replaced as a whole when it changes.
     pub fn config(&self) -> &Arc<LogConfig> {
         &self.config
     }

@@ -1,6 +1,6 @@
 //! Reads: find the slice of a segment's file for an offset.
 //!
-//! Reads near the end of the log, or where an earlier read ended, are answered from memory
+//! Reads near the end of the log, or where an earlier read ended, are served from memory
 //! ([`Read::Ready`]). Otherwise the read becomes a plan that owns what it needs: the segment's
 //! index returns a position before the batch, and a walk over headers finds the batch. The walk
 //! does not block while the pages are cached, and uses the ring otherwise. A read never returns
@@ -50,7 +50,7 @@ pub struct ReadFrom {
     pub min_one_batch: bool,
 }
 
-/// Why a read is refused.
+/// Why a read is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// The offset is not in the log.
@@ -60,7 +60,7 @@ pub enum ReadError {
         offset: Offset,
         /// The log's first offset.
         log_start: Offset,
-        /// The log's end.
+        /// The offset that the next appended record gets.
         log_end: Offset,
     },
 }
@@ -75,10 +75,10 @@ impl ReadError {
     }
 }
 
-/// An accepted read.
+/// A read of a valid range: its slice is known already, or must be searched for in the file.
 #[derive(Debug)]
 pub enum Read {
-    /// Answered from memory.
+    /// The slice was located without file access.
     Ready(LogSlice),
     /// Needs the file.
     Pending(Box<PendingRead>),
@@ -123,7 +123,7 @@ struct SegmentView {
 }
 
 impl Log {
-    /// Plans a read, or answers it from memory.
+    /// Plans a read, or serves it from memory.
     pub fn read(&self, from: ReadFrom) -> Result<Read, ReadError> {
         let (offset, log_start, log_end) = (from.offset, self.log_start, self.log_end);
         if offset < log_start || offset > log_end {
@@ -248,7 +248,7 @@ impl Log {
 }
 
 impl Read {
-    /// Returns the slice.
+    /// Searches the segment's file for the first batch and returns the slice that starts there.
     pub async fn run(self) -> io::Result<LogSlice> {
         match self {
             Self::Ready(slice) => Ok(slice),

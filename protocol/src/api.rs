@@ -16,9 +16,9 @@ pub struct ApiSpec {
     pub key: ApiKey,
     /// The name in Kafka's documentation.
     pub name: &'static str,
-    /// The first version.
+    /// The lowest version, inclusive.
     pub version_min: i16,
-    /// The last version.
+    /// The highest version, inclusive.
     pub version_max: i16,
     /// The first flexible version (KIP-482); `i16::MAX` if there is none.
     pub flexible_from: i16,
@@ -76,7 +76,7 @@ impl ApiKey {
             .map(|spec| spec.key)
     }
 
-    /// The numeric key.
+    /// The number that identifies the API in a request header.
     #[must_use]
     pub const fn code(self) -> i16 {
         self as i16

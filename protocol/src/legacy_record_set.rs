@@ -165,7 +165,7 @@ pub struct Entry<'a> {
     pub attributes: Attributes,
     /// The timestamp in magic 1; a wrapper has the largest one of its records.
     pub timestamp: Option<TimestampMs>,
-    /// The key.
+    /// `None` is a null key, which differs from an empty one.
     pub key: Option<&'a [u8]>,
     /// The value; a wrapper has the compressed set.
     pub value: Option<&'a [u8]>,

@@ -9,7 +9,7 @@ use protocol::ids::{LeaderEpoch, Uuid};
 /// The epoch in StopReplica if the topic is being deleted, which does not begin a new one.
 pub const TOPIC_DELETED: LeaderEpoch = LeaderEpoch(-2);
 
-/// What the broker has of a partition.
+/// This broker's replica of a partition, as far as control requests depend on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Replica {
     /// The id by which the broker knows the topic, if it has one.
@@ -21,11 +21,11 @@ pub struct Replica {
 /// The state of a replica's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReplicaLog {
-    /// There is none yet.
+    /// No log exists yet.
     Missing,
-    /// It cannot be used.
+    /// The log cannot be used.
     Offline,
-    /// It can be used, in a role of this epoch.
+    /// The log is in use, in a role of this epoch.
     Online(LeaderEpoch),
 }
 
@@ -47,12 +47,12 @@ pub struct Assignment {
 pub enum Change {
     /// The replica takes the assigned role. Its log is created if it is missing.
     Role,
-    /// Nothing.
+    /// The replica keeps its role.
     None,
 }
 
 impl Replica {
-    /// What an assignment changes, or the error with which it is refused.
+    /// What an assignment changes, or the error with which it is rejected.
     pub fn on_assignment(&self, assignment: &Assignment) -> Result<Change, ErrorCode> {
         let epoch = match self.log {
             ReplicaLog::Offline => return Err(ErrorCode::KafkaStorageError),
@@ -80,7 +80,7 @@ impl Replica {
         }
     }
 
-    /// Whether StopReplica with this epoch is followed, or the error with which it is refused.
+    /// Checks whether StopReplica with this epoch is applied, or returns the error with which it is rejected.
     pub fn on_stop(&self, epoch: LeaderEpoch) -> Result<(), ErrorCode> {
         match self.log {
             ReplicaLog::Offline => Err(ErrorCode::KafkaStorageError),
@@ -112,7 +112,7 @@ mod tests {
         let elsewhere = Err(ErrorCode::UnknownTopicOrPartition);
         let broken = Err(ErrorCode::KafkaStorageError);
         let inconsistent = Err(ErrorCode::InconsistentTopicId);
-        // The log, the own and the assigned topic id, and the answers in an older, the same and a newer
+        // The log, the own and the assigned topic id, and the responses in an older, the same and a newer
         // epoch.
         let cases = [
             (Offline, OWN, OTHER, [broken; 3]),

@@ -1,9 +1,9 @@
-//! The work that a broker does for a partition beside keeping its log, and what begins and ends when its role
-//! changes: a leader coordinates the groups and transactions of an internal partition, a follower fetches.
+//! The work that begins and ends when a replica's role changes: a leader coordinates the groups and
+//! transactions of an internal partition, a follower fetches.
 
 use crate::role::Role;
 
-/// See the module.
+/// Whether a broker leads a partition, follows it or has no replica: a [`Role`] without its state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Duty {
     /// The broker has no replica.
@@ -21,14 +21,14 @@ pub enum DutyChange {
     BeginLeading,
     /// Coordinators unload it.
     EndLeading,
-    /// The partition is fetched from the leader of the present epoch.
+    /// The partition is fetched from the leader of the current epoch.
     BeginFollowing,
-    /// It is not fetched any more.
+    /// The partition is no longer fetched.
     EndFollowing,
 }
 
 impl Duty {
-    /// The duty of a replica in this role.
+    /// A retired replica counts as a follower.
     pub fn of(role: &Role) -> Duty {
         match role {
             Role::Leading(_) => Duty::Leading,

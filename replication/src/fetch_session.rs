@@ -1,8 +1,7 @@
 //! A follower's fetch session with a leader (KIP-227): after the first request, only partitions whose
 //! position changed are named.
 //!
-//! Invariant: in the leader's session are those partitions, and no others, that are to be
-//! fetched and were named.
+//! Invariant: the leader's session has exactly the partitions that are to be fetched and were named.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, Hash, RandomState};
@@ -12,7 +11,7 @@ use protocol::error::ErrorCode;
 /// The epoch of a request that creates a session. It ends the session whose id it has.
 const INITIAL_EPOCH: i32 = 0;
 
-/// See the module. `K` identifies a partition, and `S` hashes it.
+/// The follower's side of an incremental fetch session. `K` identifies a partition, and `S` hashes it.
 pub struct Session<K, S = RandomState> {
     id: i32,
     epoch: i32,
@@ -23,7 +22,7 @@ pub struct Session<K, S = RandomState> {
     unwanted: HashSet<K, S>,
 }
 
-/// The session's part of a fetch request.
+/// The session's fields in a fetch request.
 #[derive(Debug, PartialEq, Eq)]
 pub struct SessionRequest<K> {
     /// The session's id, 0 for none.
@@ -32,7 +31,7 @@ pub struct SessionRequest<K> {
     pub epoch: i32,
     /// The partitions with their positions.
     pub named: Vec<K>,
-    /// The partitions that the session loses.
+    /// The partitions to remove from the session (`forgotten_topics_data`).
     pub forgotten: Vec<K>,
 }
 
@@ -84,7 +83,7 @@ impl<K: Copy + Eq + Hash, S: BuildHasher> Session<K, S> {
         }
     }
 
-    /// The leader answered. Its session has this id; 0 if it created none, or ended it.
+    /// The leader responded. Its session has this id; 0 if it created none, or closed it.
     pub fn on_answer(&mut self, id: i32) {
         self.epoch = match id {
             0 => INITIAL_EPOCH,
@@ -94,7 +93,7 @@ impl<K: Copy + Eq + Hash, S: BuildHasher> Session<K, S> {
         self.id = id;
     }
 
-    /// The leader refused the request, or did not answer it. The next one creates a session.
+    /// The leader rejected the request, or did not respond. The next request creates a session.
     pub fn on_failure(&mut self, error: Option<ErrorCode>) {
         if error == Some(ErrorCode::FetchSessionIdNotFound) {
             self.id = 0;

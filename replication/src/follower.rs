@@ -1,10 +1,10 @@
-//! The state of a partition's follower: the leader it copies from, how far that has committed, and what to do
-//! with the leader's answers.
+//! The state of a partition's follower: its leader, how far that has committed, and what to do with the
+//! leader's responses.
 //!
-//! Records of formats 0 and 1 have no leader epochs, by which a leader could tell that a follower's log differs.
-//! Then only committed records are known to be the leader's, and the follower truncates to its high watermark
-//! before its first fetch in an epoch. It waits with that until the leader has responded: a follower that is
-//! elected in the meantime still has all its records.
+//! Records of formats 0 and 1 have no leader epochs, by which a leader could detect that a follower's log
+//! diverges. Then only committed records are known to be the leader's, and the follower truncates to its high
+//! watermark before its first fetch in an epoch. It waits with that until the leader has responded: a
+//! follower that is elected in the meantime still has all its records.
 //!
 //! Must not know: files, sockets, time. Invariant: `high_watermark <= log end`.
 
@@ -18,7 +18,7 @@ use crate::truncation::{EpochEnd, truncation};
 /// From where a follower fetches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FetchPosition {
-    /// The epoch of the leader that is asked.
+    /// The epoch of the leader to which the fetch is sent.
     pub leader_epoch: LeaderEpoch,
     /// The beginning of the follower's log.
     pub log_start: Offset,
@@ -29,34 +29,34 @@ pub struct FetchPosition {
     pub last_epoch: LeaderEpoch,
 }
 
-/// A leader's answer to a fetch.
+/// A leader's result for one partition of a fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FetchAnswer {
     /// Records, or none yet.
     Records,
     /// The follower's log differs from the leader's, which has this end of the follower's last epoch.
     Diverging(EpochEnd),
-    /// An error.
+    /// The leader rejected the fetch.
     Refused(ErrorCode),
 }
 
-/// What a follower does after an answer.
+/// What a follower does after a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NextStep {
     /// Append the complete batches before the first one of an epoch above `epoch_max`, then report
-    /// [`Follower::on_fetched`]. A leader that steps down while it answers may send records of its
-    /// successor (KAFKA-18723).
+    /// [`Follower::on_fetched`]. A leader that steps down while it responds may send records of its successor
+    /// (KAFKA-18723).
     Append {
         /// The epoch in which the follower fetched.
         epoch_max: LeaderEpoch,
     },
-    /// Cut the log at this end, report [`Follower::on_truncated`], and fetch.
+    /// Truncate the log to this offset, report [`Follower::on_truncated`], and fetch.
     Truncate(Offset),
     /// Remove all records, begin the log at this offset, report [`Follower::on_truncated`], and fetch.
     BeginAt(Offset),
-    /// Ask the leader where its log begins and ends, for [`Follower::on_leader_range`].
+    /// Request the leader's log start and end offsets, for [`Follower::on_leader_range`].
     AskRange,
-    /// Fetch, or first ask for the leader's range if [`Follower::must_truncate`].
+    /// Fetch, or first request the leader's range if [`Follower::must_truncate`].
     Fetch,
     /// Fetch after a pause (`replica.fetch.backoff.ms`).
     Pause,
@@ -96,22 +96,22 @@ impl Follower {
         }
     }
 
-    /// The answer's records are appended, and the own log has the records of `log`. `leaders` is the leader's
-    /// high watermark. Returns the new one if it changed. It may decrease: after an election the new leader may
-    /// know less.
+    /// The response's records are appended, and the local log has the records of `log`. `leaders` is the
+    /// leader's high watermark. Returns the new one if it changed. It may decrease: after an election the new
+    /// leader may know less.
     pub fn on_fetched(&mut self, leaders: Offset, log: Range<Offset>) -> Option<Offset> {
         self.is_caught_up = log.end >= leaders;
         self.has_fetched = true;
         self.commit(leaders.clamp(log.start, log.end))
     }
 
-    /// The log was cut and has the records of `log` now. Returns the new high watermark if it changed.
+    /// The log was truncated and has the records of `log` now. Returns the new high watermark if it changed.
     pub fn on_truncated(&mut self, log: Range<Offset>) -> Option<Offset> {
         self.commit(self.high_watermark.clamp(log.start, log.end))
     }
 
-    /// The leader refused a fetch from `asked` as out of range, and has the records of `leaders`. If those include
-    /// the offset, it has refused the epoch: a leader that keeps epochs knows all up to its own.
+    /// The leader rejected a fetch from `asked` as out of range, and has the records of `leaders`. If those
+    /// include the offset, it has rejected the epoch: a leader that keeps epochs knows all up to its own.
     pub fn on_out_of_range(&mut self, asked: &FetchPosition, leaders: &Range<Offset>) {
         let is_in_range = (leaders.start..=leaders.end).contains(&asked.start);
         let is_known = (LeaderEpoch(0)..=self.epoch).contains(&asked.last_epoch);
@@ -151,7 +151,7 @@ impl Follower {
         !self.has_fetched && present.last_epoch == LeaderEpoch::NONE && has_uncommitted
     }
 
-    /// What to do with the answer to a fetch from `asked`, if the next fetch would be from `present`. `own`
+    /// What to do with the response to a fetch from `asked`, if the next fetch would be from `present`. `own`
     /// returns the log's last epoch up to the given one.
     pub fn after_fetch(
         &self,
@@ -161,7 +161,7 @@ impl Follower {
         own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
     ) -> NextStep {
         if asked != present && !cfg!(feature = "bug-stale-answer") {
-            return NextStep::Fetch; // The answer is about an earlier state.
+            return NextStep::Fetch; // The response is about an earlier state.
         }
         match answer {
             FetchAnswer::Records if cfg!(feature = "bug-newer-batches") => NextStep::Append {
@@ -204,8 +204,8 @@ impl Follower {
         }
     }
 
-    /// Whether the last answer completed what the leader has committed. The leader may count the replica as in
-    /// sync then.
+    /// Whether the follower had all committed records after the last response. The leader may then count the
+    /// replica as in sync.
     pub fn is_caught_up(&self) -> bool {
         self.is_caught_up
     }

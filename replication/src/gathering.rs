@@ -1,44 +1,45 @@
-//! How long a leader collects appends before it answers a follower. An answer costs both brokers more CPU time than
-//! a small record does, so with an answer for each record they would spend most of their time on answers.
+//! How long a leader collects appends before it responds to a follower's fetch, like a producer's
+//! `linger.ms`. A response costs both brokers more CPU time than a small record does, so one response for
+//! each record would take most of their time.
 //!
-//! A follower that was answered a moment ago gets its next answer after a few appends or a few milliseconds. An
-//! append after a pause is passed on at once, and so are the appends of producers that wait for this answer,
-//! since no more would come: now and then, waiting for more is tried.
+//! A follower that has just received a response gets the next one after a few appends or a few milliseconds.
+//! An append after a pause is sent at once. So are the appends of producers that wait for this response,
+//! since no more would come; an occasional trial finds out whether waiting for more pays.
 //!
 //! Must not know: clocks, partitions. Invariant: no append waits for longer than [`GATHER_TIME`].
 
 use std::time::{Duration, Instant};
 
-/// While appends go on, the time from one answer to the next.
+/// The longest time between two responses while appends continue.
 pub const GATHER_TIME: Duration = Duration::from_millis(3);
-/// This number of appends is always answered at once.
+/// This number of appends is always sent at once.
 const APPENDS_MAX: u32 = 16;
-/// An append counts once for each of these bytes.
+/// A large append counts as one append per this many bytes.
 const APPEND_BYTES: u64 = 16 * 1024;
-/// Fewer appends are expected after this number of answers with fewer.
+/// The expected number of appends is lowered after this many responses below it.
 const ANSWERS_WITH_FEWER: u32 = 16;
-/// The number of answers between two trials is doubled up to this.
+/// The number of responses between two trials is doubled up to this.
 const TRIAL_INTERVAL_MAX: u32 = 512;
 
-/// The answers to one follower.
+/// Adapts how many appends a leader waits for before it responds to one follower.
 #[derive(Debug, Clone)]
 pub struct Gathering {
     answered: Option<Instant>,
-    /// The appends to wait for.
+    /// The number of appends to wait for.
     expected: u32,
-    /// The number of answers since the last one with those, and the most appends in one of them.
+    /// The number of consecutive responses below `expected`, and the most appends in one of them.
     fewer: (u32, u32),
-    /// The number of answers until one more append is waited for.
+    /// The number of responses until the next trial, which waits for one more append.
     trial_in: u32,
     trial_interval: u32,
 }
 
-/// How long to collect appends.
+/// When a delayed response is sent: at the first of two limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gather {
-    /// Until this time.
+    /// The deadline.
     pub until: Instant,
-    /// Or until there are as many, counted by [`count`].
+    /// The number of appends, as counted by [`count`].
     pub appends: u32,
 }
 
@@ -61,7 +62,7 @@ impl Default for Gathering {
 }
 
 impl Gathering {
-    /// Whether to collect appends for the next answer.
+    /// How long to delay the next response; `None` if it is sent at once.
     pub fn next(&self, now: Instant) -> Option<Gather> {
         let until = self.answered? + GATHER_TIME;
         let trial = u32::from(self.trial_in == 0);
@@ -71,7 +72,7 @@ impl Gathering {
         })
     }
 
-    /// The follower is answered, with this number of appends.
+    /// Records a response to the follower with this number of appends.
     pub fn on_answer(&mut self, appends: u32, now: Instant) {
         self.answered = (appends > 0).then_some(now);
         if appends == 0 {
@@ -121,7 +122,7 @@ mod tests {
             }
         }
 
-        /// Answers appends of these times. Returns their number, and how long the first one waited.
+        /// Responds with appends of these times. Returns their number, and how long the first one waited.
         fn answer(&mut self, appends: impl IntoIterator<Item = Instant>) -> (u32, Duration) {
             let mut appends = appends.into_iter().peekable();
             let first = (*appends.peek().expect("an append")).max(self.now);

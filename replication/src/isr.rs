@@ -7,7 +7,7 @@
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
 
-/// A proposal to the controller. It is repeated unchanged until there is an answer: the controller
+/// A proposal to the controller. It is repeated unchanged until there is a response: the controller
 /// recognizes it by the order of its replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IsrChange {
@@ -15,16 +15,16 @@ pub struct IsrChange {
     pub leader_epoch: LeaderEpoch,
     /// The state of the partition that it changes.
     pub partition_epoch: PartitionEpoch,
-    /// The new in-sync replicas, each with the registration under which it caught up, so that a replica
-    /// that lost its disk since then is refused (KIP-903). The leader's own is [`BrokerEpoch::NONE`].
+    /// The new in-sync replicas, each with the broker epoch in which it caught up, so that a replica that
+    /// lost its disk since then is rejected (KIP-903). The leader's own is [`BrokerEpoch::NONE`].
     pub isr: Vec<(BrokerId, BrokerEpoch)>,
-    /// Whether `/isr_change_notification` has to name the partition before the change is sent again. A
-    /// Kafka controller that missed ZooKeeper's answer to its own write refuses the change as outdated, and
-    /// would publish nothing; this makes it read the partition's state.
+    /// Whether `/isr_change_notification` has to name the partition before the change is sent again. A Kafka
+    /// controller that missed ZooKeeper's response to its own write rejects the change as outdated, and would
+    /// publish nothing; this makes it read the partition's state.
     pub needs_notification: bool,
 }
 
-/// The controller's answer to an accepted proposal.
+/// The controller's response to an accepted proposal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommittedIsr {
     /// The epoch of the partition's leader.
@@ -38,7 +38,7 @@ pub struct CommittedIsr {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Proposal {
     None,
-    /// The controller has not answered yet.
+    /// The controller has not responded yet.
     Sent(IsrChange),
     /// The controller knows another state of the partition than this change is based on, or another leader.
     /// Whether that includes the change is known when it arrives.
@@ -51,7 +51,7 @@ enum Proposal {
     },
 }
 
-/// See the module.
+/// The committed in-sync replicas of a partition, and the proposed change to them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Isr {
     committed: Vec<BrokerId>,
@@ -113,7 +113,7 @@ impl Isr {
         });
     }
 
-    /// The controller answered `change`.
+    /// The controller responded to `change`.
     pub(crate) fn on_answer(
         &mut self,
         change: &IsrChange,
@@ -131,7 +131,7 @@ impl Isr {
                     self.proposal = Proposal::None;
                 }
             }
-            // It was not made, unless it is a repeated one and the controller has not read the state yet.
+            // It was not applied, unless it is a repeated one and the controller has not read the state yet.
             Err(ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica)
                 if !change.needs_notification =>
             {
@@ -159,7 +159,7 @@ impl Isr {
         }
     }
 
-    /// The proposal that has no answer yet.
+    /// The proposal that has no response yet.
     pub(crate) fn unanswered(&self) -> Option<&IsrChange> {
         match &self.proposal {
             Proposal::Sent(change) => Some(change),
@@ -226,7 +226,7 @@ mod tests {
 
     #[test]
     fn an_answer_decides_what_becomes_of_the_proposal() {
-        // The answer, then: whether it is repeated, whether it counts, whether there may be another.
+        // The response, then: whether it is repeated, whether it counts, whether there may be another.
         let cases = [
             (committed(3, 6), [false, true, true]),
             (committed(3, 5), [false, true, true]),

@@ -1,8 +1,8 @@
 //! The state of a partition's leader: epoch, in-sync replicas, and their progress.
 //!
-//! Must not know: files, sockets, clocks. The caller reports appends, followers' fetches and what the
-//! controller says, and sends [`Leader::isr_change`] to the controller until there is an answer.
-//! Invariant: `high_watermark <= log end of every in-sync replica`.
+//! Must not know: files, sockets, clocks. The caller reports appends, followers' fetches and the controller's
+//! updates, and sends [`Leader::isr_change`] to the controller until there is a response. Invariant:
+//! `high_watermark <= log end of every in-sync replica`.
 
 use std::time::{Duration, Instant};
 
@@ -24,12 +24,12 @@ pub struct Replicas<'a> {
     pub partition_epoch: PartitionEpoch,
 }
 
-/// The beginning of a leader's epoch.
+/// The state with which a leader begins its epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Election<'a> {
-    /// The epoch.
+    /// The new leader epoch.
     pub epoch: LeaderEpoch,
-    /// The leader.
+    /// This broker, the new leader.
     pub me: BrokerId,
     /// The partition's replicas.
     pub replicas: Replicas<'a>,
@@ -39,7 +39,7 @@ pub struct Election<'a> {
     pub log_end: Offset,
     /// The topic's `min.insync.replicas`.
     pub min_insync_replicas: usize,
-    /// The time.
+    /// When the epoch begins; in-sync followers count as caught up at this time.
     pub now: Instant,
 }
 
@@ -116,8 +116,8 @@ impl Leader {
         // one does not know to be committed yet (KAFKA-7128).
         let has_committed = follower.log_end >= self.high_watermark
             && (follower.log_end >= self.epoch_start || cfg!(feature = "bug-join-before-epoch"));
-        // What the leader has deleted cannot be compared. The next leader may still have it, and would cut the
-        // follower's log there.
+        // What the leader has deleted cannot be compared. The next leader may still have it, and would
+        // truncate the follower's log there.
         let is_compared =
             follower.log_start >= log_start || cfg!(feature = "bug-join-before-deletion");
         if has_committed
@@ -160,7 +160,7 @@ impl Leader {
         self.advance()
     }
 
-    /// The controller answered `change`. Returns the new high watermark if it changed.
+    /// The controller responded to `change`. Returns the new high watermark if it changed.
     pub fn on_isr_answer(
         &mut self,
         change: &IsrChange,
@@ -239,13 +239,13 @@ impl Leader {
             .filter(|id| self.isr.may_contain(*id))
     }
 
-    /// The change of the in-sync replicas that the controller has not answered yet. It must not be sent to an
-    /// earlier controller than before, which may refuse what was accepted.
+    /// The change of the in-sync replicas to which the controller has not responded yet. It must not be sent
+    /// to an earlier controller than before, which may reject what was accepted.
     pub fn isr_change(&self) -> Option<&IsrChange> {
         self.isr.unanswered()
     }
 
-    /// Refuses a write with acks=all, before it is appended, while too few replicas are in sync.
+    /// Rejects a write with acks=all, before it is appended, while too few replicas are in sync.
     pub fn require_in_sync(&self) -> Result<(), ErrorCode> {
         match self.has_min_insync(self.isr.committed().len()) {
             true => Ok(()),
@@ -283,7 +283,7 @@ impl Leader {
     pub fn check_follower(&self, broker: BrokerId, known: LeaderEpoch) -> Result<(), ErrorCode> {
         match self.follower(broker) {
             Some(_) => Ok(()),
-            // The controller may have told it of the replica before this leader.
+            // The follower may have received its assignment before this leader did.
             None if known >= LeaderEpoch(0) => Err(ErrorCode::UnknownLeaderEpoch),
             None => Err(ErrorCode::NotLeaderOrFollower),
         }
@@ -322,7 +322,7 @@ impl Leader {
         self.followers.iter().find(|known| known.broker == broker)
     }
 
-    /// Proposes `isr`, unless the controller has another proposal to answer.
+    /// Proposes `isr`, unless another proposal is pending.
     fn propose(&mut self, isr: Vec<BrokerId>) {
         if !self.isr.may_propose() {
             return;

@@ -1,28 +1,28 @@
 //! Replication decisions of one partition: which replicas are in sync, and what is committed.
 //!
-//! Pure: no clock, no thread, no socket, no file. The server applies the decisions. It keeps a [`Role`] for each
-//! partition, gives it a new one when `control_request` says so, and reports to it:
+//! Pure: no clock, no thread, no socket, no file. The server applies the decisions. It keeps a [`Role`] for
+//! each partition, replaces it when `control_request` says so, and reports events to it:
 //!
 //! | What happened to a leader | Method of [`Leader`] |
 //! |---|---|
 //! | its log grew | `on_append` |
-//! | a follower fetched; `Role::check_epoch`, `check_follower` and [`diverging_end`] have no objection | `on_follower_fetch` |
+//! | a follower fetched, and passed `Role::check_epoch`, `check_follower` and [`diverging_end`] | `on_follower_fetch` |
 //! | half of `replica.lag.time.max.ms` has passed | `on_lag_check` |
-//! | the controller answered | `on_isr_answer` |
-//! | brokers were registered or are gone | `on_brokers_change` |
+//! | the controller responded | `on_isr_answer` |
+//! | brokers were registered or have left | `on_brokers_change` |
 //!
 //! Each returns the new high watermark if it changed. After each there may be an `isr_change` to send to the
-//! controller. Writes with acks=all ask `require_in_sync` first and wait for their `outcome`.
+//! controller. Writes with acks=all call `require_in_sync` first and wait for their `outcome`.
 //!
 //! | What happened to a follower | Method of [`Follower`] |
 //! |---|---|
-//! | the last answer is dealt with | `position`: what to fetch next |
-//! | the leader answered | `after_fetch`, and `on_leader_range` if that asks for it: the [`NextStep`] |
-//! | the answer's records are appended | `on_fetched` |
-//! | the log was cut | `on_truncated` |
+//! | the last response is processed | `position`: what to fetch next |
+//! | the leader responded | `after_fetch`, and `on_leader_range` if that requires it: the [`NextStep`] |
+//! | the response's records are appended | `on_fetched` |
+//! | the log was truncated | `on_truncated` |
 //!
-//! [`duty`] says what begins and ends with a role, [`fetch_session`] which partitions a fetch names, and
-//! [`throttle`] limits the rate of copying.
+//! [`duty`] lists the work that begins and ends with a role, [`fetch_session`] tracks which partitions a
+//! fetch names, and [`throttle`] limits the rate of replication.
 
 pub mod control_request;
 pub mod duty;

@@ -1,8 +1,8 @@
-//! The progress of one follower, as its fetches show it to the leader: how far it has copied the log, and when
-//! it last had all of it.
+//! The progress of one follower, as its fetches show it to the leader: how far it has replicated the log, and
+//! when it last had all of it.
 //!
-//! A follower that is always a little behind a busy leader is caught up: it counts that a fetch reaches
-//! what was the leader's log end at the fetch before.
+//! A follower that is always a little behind a busy leader is caught up: it is enough that a fetch reaches
+//! the log end that the leader had at the previous fetch.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 pub struct FollowerFetch {
     /// The follower.
     pub broker: BrokerId,
-    /// The registration under which it fetches.
+    /// The broker epoch in which it fetches.
     pub broker_epoch: BrokerEpoch,
     /// The beginning of the follower's log.
     pub log_start: Offset,
@@ -38,7 +38,7 @@ pub(crate) struct Progress {
     pub(crate) log_start: Offset,
     pub(crate) log_end: Offset,
     registration: Registration,
-    /// The registration under which it fetched last.
+    /// The broker epoch of its last fetch.
     fetched_as: BrokerEpoch,
     /// When it fetched last, and the leader's log end at that time.
     last_fetch: Option<(Instant, Offset)>,
@@ -140,7 +140,7 @@ impl Progress {
         self.registration == Registration::Gone
     }
 
-    /// The registration that a proposal names.
+    /// The broker epoch that a proposal names.
     pub(crate) fn broker_epoch(&self) -> BrokerEpoch {
         match self.fetched_as {
             BrokerEpoch::NONE => self.registered(),

@@ -10,18 +10,18 @@ use protocol::ids::{LeaderEpoch, Offset};
 use crate::follower::Follower;
 use crate::leader::Leader;
 
-/// See the module.
+/// A broker's role for one partition, with the state of that role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Role {
     /// The broker serves clients and followers.
     Leading(Leader),
-    /// The broker copies the leader's log.
+    /// The broker replicates the leader's log.
     Following(Follower),
-    /// The broker has given the partition up.
+    /// The broker no longer hosts the partition.
     Retired {
-        /// The leader epoch at the end.
+        /// The last leader epoch.
         epoch: LeaderEpoch,
-        /// The high watermark at the end.
+        /// The last high watermark.
         high_watermark: Offset,
     },
 }
@@ -53,8 +53,8 @@ impl Role {
         *self = next;
     }
 
-    /// Ends the leadership in its own epoch: the broker follows nobody until the next one. `log_end` is the end
-    /// of its log.
+    /// Ends the leadership in its own epoch: the broker has no leader to follow until the next one. `log_end`
+    /// is the end of its log.
     pub fn step_down(&mut self, log_end: Offset) {
         let (epoch, high_watermark) = (self.epoch(), self.high_watermark());
         let next = Follower::new(epoch, None, high_watermark, log_end);
@@ -71,7 +71,7 @@ impl Role {
         }
     }
 
-    /// Gives the partition up.
+    /// Ends the role, since the broker no longer hosts the partition.
     pub fn retire(&mut self) {
         self.become_next(Role::Retired {
             epoch: self.epoch(),
@@ -95,8 +95,8 @@ impl Role {
         }
     }
 
-    /// Refuses a request that names another leader epoch: who knows an older one is fenced, and who knows a
-    /// newer one must wait (KIP-320). A negative one is none.
+    /// Rejects a request that names another leader epoch: an older one is fenced, and a newer one must be
+    /// retried (KIP-320). A negative epoch is not checked.
     pub fn check_epoch(&self, known: LeaderEpoch) -> Result<(), ErrorCode> {
         let epoch = self.epoch();
         if known < LeaderEpoch(0) || known == epoch || cfg!(feature = "bug-any-epoch") {
@@ -108,7 +108,7 @@ impl Role {
         })
     }
 
-    /// The leader epoch.
+    /// The leader epoch in which the role was taken.
     pub fn epoch(&self) -> LeaderEpoch {
         match self {
             Role::Leading(leader) => leader.epoch(),

@@ -1,21 +1,21 @@
-//! Limits the rate at which replicas are copied that are not in sync, so that a reassignment leaves room for
+//! Limits the replication rate of replicas that are not in sync, so that a reassignment leaves room for
 //! clients (KIP-73).
 //!
-//! Must not know: clocks, and which partitions are throttled. The caller records all copied bytes of throttled
-//! partitions, also those of in-sync replicas, which are never held back.
+//! Must not know: clocks, and which partitions are throttled. The caller records all replicated bytes of
+//! throttled partitions, also those of in-sync replicas, which are never delayed.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 /// Bytes are counted in windows of this length.
 const WINDOW: Duration = Duration::from_secs(1);
-/// The number of windows over which the rate is the average. A partition that is copied in large pieces exceeds
-/// the rate for a while.
+/// The number of windows over which the rate is averaged. A partition that is replicated in large pieces
+/// exceeds the rate for a while.
 const WINDOWS: usize = 11;
 /// The longest pause: the limit may be raised meanwhile.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// The copied bytes of the last seconds.
+/// The bytes of throttled partitions that were replicated in the last seconds.
 #[derive(Debug, Default)]
 pub struct Throttle {
     windows: VecDeque<Window>,
@@ -28,7 +28,7 @@ struct Window {
 }
 
 impl Throttle {
-    /// `bytes` of throttled partitions were copied.
+    /// Records that `bytes` of throttled partitions were replicated.
     pub fn record(&mut self, bytes: u64, now: Instant) {
         match self.windows.back_mut() {
             Some(last) if now < last.begin + WINDOW => last.bytes += bytes,
@@ -39,7 +39,7 @@ impl Throttle {
         }
     }
 
-    /// How long copying must pause if `rate_max` bytes a second are allowed. Zero if it may go on.
+    /// How long replication must pause if `rate_max` bytes a second are allowed. Zero if it may continue.
     pub fn pause(&mut self, rate_max: u64, now: Instant) -> Duration {
         let is_over = |window: &mut Window| window.begin + WINDOW * WINDOWS as u32 <= now;
         while self.windows.pop_front_if(is_over).is_some() {}

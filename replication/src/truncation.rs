@@ -1,9 +1,9 @@
-//! Where two logs begin to differ, and where a follower cuts its own so that it becomes a part of the leader's
-//! (KIP-101, KIP-279, KIP-595).
+//! Finds where two logs diverge, and where a follower truncates its own so that it becomes a prefix of the
+//! leader's (KIP-101, KIP-279, KIP-595).
 //!
 //! Example: the leader has epoch 3 up to offset 20 and then epoch 5; the follower has epoch 3 up to 15 and
-//! epoch 4 up to 30. Asked for epoch 4, the leader answers "epoch 3, end 20", and the follower cuts at 15:
-//! what it has of epoch 4 was never committed.
+//! epoch 4 up to 30. For epoch 4 the leader returns "epoch 3, end 20", and the follower truncates to 15: its
+//! records of epoch 4 were never committed.
 
 use std::ops::Range;
 
@@ -22,10 +22,10 @@ pub struct EpochEnd {
     pub end: Offset,
 }
 
-/// What the leader finds when it compares a fetch with its own log, which has the records of `log`. If the
-/// reader's log continues differently, this is the end of the last epoch that both may share; it is the whole
-/// answer, and the fetch says nothing about what the reader has (KAFKA-13141). `own` returns the leader's last
-/// epoch up to the given one, unless that is newer than all.
+/// Compares a fetch with the leader's log, which has the records of `log`. If the reader's log diverges,
+/// returns the end of the last epoch that both may share. The response then has nothing else, and the fetch
+/// does not count as the reader's progress (KAFKA-13141). `own` returns the leader's last epoch up to the
+/// given one, unless that is newer than all.
 pub fn diverging_end(
     asked: &FetchPosition,
     log: Range<Offset>,
@@ -46,9 +46,9 @@ pub fn diverging_end(
     }
 }
 
-/// The end at which a follower cuts its log, which ends at `log_end`, after the leader reported `leaders`. `own`
-/// returns the follower's last epoch up to the given one, if it has any. The logs may still differ below that end:
-/// the next fetch finds that out.
+/// The offset to which a follower truncates its log, which ends at `log_end`, after the leader reported
+/// `leaders`. `own` returns the follower's last epoch up to the given one, if it has any. The logs may still
+/// differ below that offset: the next fetch detects that.
 pub(crate) fn truncation(
     leaders: EpochEnd,
     own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn logs_are_cut_where_they_begin_to_differ() {
-        // The leader's answer, the follower's own epoch up to that, then the new end.
+        // The leader's response, the follower's own epoch up to that, then the new end.
         let cases = [
             (end_of(3, 20), Some(end_of(3, 15)), 15),
             (end_of(3, 12), Some(end_of(3, 15)), 12),

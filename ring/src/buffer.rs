@@ -7,7 +7,7 @@
 //!
 //! Invariants:
 //! - `start <= filled <= capacity`; all memory up to the capacity is initialised.
-//! - A pool keeps at most its limit of unused bytes. Bytes in use are counted, but not refused: the
+//! - A pool keeps at most its limit of unused bytes. Bytes in use are counted, but not rejected: the
 //!   server checks [`pool`] and stops reading from sockets while it is over its limit. A [`Charge`]
 //!   counts other memory held for a request.
 //! - In debug builds, returned memory is overwritten with [`POISON`], so that tests detect late

@@ -1,7 +1,7 @@
 //! Wakes a thread that may be asleep in the kernel, through an eventfd that its ring reads or its
 //! epoll watches. The eventfd is written only if the thread sleeps.
 //!
-//! A static table maps the number of a runtime to its doorbell. Doorbells are reused and never
+//! A static table maps the number of a runtime to its notifier. Notifiers are reused and never
 //! freed, so a waker that outlives its runtime still finds a valid one.
 //!
 //! Why no wake is lost: the waker pushes the task, sets `pending`, then reads `sleeping`. The
@@ -40,7 +40,7 @@ pub(crate) fn wake(id: TaskId) {
 }
 
 impl Doorbell {
-    /// A doorbell for a new runtime: a reused one, or a new one.
+    /// A notifier for a new runtime: a reused one, or a new one.
     pub(crate) fn acquire() -> Result<&'static Self, SetupError> {
         let unused = UNUSED.lock().expect("lock poisoned").pop();
         if let Some(doorbell) = unused {
@@ -66,7 +66,7 @@ impl Doorbell {
         Ok(doorbell)
     }
 
-    /// Makes the doorbell of an ended runtime available to the next one.
+    /// Makes the notifier of an ended runtime available to the next one.
     pub(crate) fn release(&'static self) {
         self.sleeping.store(false, Ordering::SeqCst);
         UNUSED.lock().expect("lock poisoned").push(self);

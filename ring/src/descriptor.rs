@@ -69,6 +69,6 @@ pub(crate) fn owned_or_errno(returned: libc::c_int) -> io::Result<OwnedFd> {
     if returned < 0 {
         return Err(io::Error::last_os_error());
     }
-    // SAFETY: the kernel just returned this descriptor, so it is open and owned by nobody else.
+    // SAFETY: the kernel just returned this descriptor, so it is open and has no other owner.
     Ok(unsafe { OwnedFd::from_raw_fd(returned) })
 }

@@ -167,8 +167,8 @@ pub(crate) fn drain(driver: &RefCell<Driver>) {
 
 /// The future of one operation in flight.
 ///
-/// Dropping it asks the kernel to cancel the operation. The memory that the kernel may access stays
-/// in the slab until the kernel has answered.
+/// Dropping it requests the operation's cancellation. The memory that the kernel may access stays
+/// in the slab until the kernel reports its completion.
 pub(crate) struct Operation {
     key: Option<Key>,
     /// The slab belongs to this thread.

@@ -1,7 +1,7 @@
 //! The runtime of one thread: its tasks, and the loop that runs them and enters the kernel.
 //!
 //! Must not know files or sockets. Everything here belongs to the thread that created the runtime;
-//! other threads only use the doorbell (see `cross_thread`).
+//! other threads only use the notifier (see `cross_thread`).
 
 use crate::cross_thread::Doorbell;
 use crate::driver::{self, Driver, Wait};

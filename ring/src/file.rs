@@ -24,7 +24,7 @@ pub use crate::file_system::{WritePath, prefer_inline_writes};
 const LOAD_BYTES: u64 = 256 << 10;
 const LOADS_MAX: usize = 4;
 
-/// An open file.
+/// An open file whose reads, writes and syncs run on the calling thread's ring.
 #[derive(Clone, Debug)]
 pub struct File {
     pub(crate) descriptor: Descriptor,

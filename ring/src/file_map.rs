@@ -39,7 +39,7 @@ thread_local! {
 
 // SAFETY: the map is only read, and belongs to no thread.
 unsafe impl Send for FileMap {}
-// SAFETY: as above; the handler replaces the pages for all threads, and `broken` tells them.
+// SAFETY: as above; the handler replaces the pages for all threads, and they all see `broken`.
 unsafe impl Sync for FileMap {}
 
 impl FileMap {
@@ -140,7 +140,7 @@ impl Drop for Unused {
 
 fn handle_bus_errors() {
     // SAFETY: sigaction is plain data for which zeroes are valid; the handler has the signature that
-    // SA_SIGINFO asks for, and makes no call that a handler may not.
+    // SA_SIGINFO requires, and makes no call that a handler may not.
     let rc = unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
         action.sa_sigaction = on_bus_error as *const () as usize;

@@ -5,7 +5,7 @@
 use crate::descriptor::Descriptor;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// How a buffered write is made.
+/// How a buffered write is issued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WritePath {
     /// An operation of the ring. Never blocks the thread: a worker of the kernel makes the write.
@@ -28,7 +28,7 @@ enum Inline {
     /// Its writes never wait for a disk.
     Always,
     /// After [`prefer_inline_writes`]: that is cheaper, but may block. RWF_NOWAIT is no remedy: ext4
-    /// refuses it, and XFS waits all the same while it is frozen.
+    /// rejects it, and XFS waits all the same while it is frozen.
     OnRequest,
     Never,
 }

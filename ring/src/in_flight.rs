@@ -19,7 +19,7 @@ pub(crate) enum Held {
     Buffer(Descriptor, Buffer),
     /// Vectored send and write.
     Gather(Descriptor, Box<Gather>),
-    /// Connect.
+    /// The peer's address, for a connect.
     Address(
         Descriptor,
         #[allow(dead_code, reason = "held, not read")] Box<Address>,

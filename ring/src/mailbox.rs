@@ -124,7 +124,7 @@ impl<T: Send> Sender<T> {
                 1.. => place = shared.tail.0.load(Ordering::Relaxed),
             }
         };
-        // SAFETY: this thread has claimed the place, whose cell is free: nobody else accesses it
+        // SAFETY: this thread has claimed the place, whose cell is free: no other thread accesses it
         // until the sequence says that it is filled.
         unsafe { (*cell.value.get()).write(message) };
         cell.sequence

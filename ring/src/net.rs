@@ -1,7 +1,7 @@
 //! Sockets: listening, connecting, receiving, sending.
 //!
 //! Must not know frames. Sockets are TCP. Receives are operations of the ring; sends are
-//! non-blocking system calls (see `send_pieces`). A [`Stream`] may move to another thread while it
+//! non-blocking system calls (see `send_chunks`). A [`Stream`] may move to another thread while it
 //! has no operation in flight.
 
 use crate::buffer::Buffer;
@@ -85,7 +85,7 @@ impl Listener {
         // SAFETY: name and length are on the heap behind the address that is held.
         let accepted = unsafe { Operation::start(accept, held) }.await;
         let raw = accepted.result()?;
-        // SAFETY: the kernel just made it for us.
+        // SAFETY: the kernel just created it, and nothing else owns it.
         let fd = unsafe { OwnedFd::from_raw_fd(raw as i32) };
         let stream = Stream {
             descriptor: Descriptor::new(fd),

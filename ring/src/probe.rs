@@ -12,7 +12,7 @@ use std::io;
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum SetupError {
-    /// `io_uring_setup` was refused by a policy: `kernel.io_uring_disabled` or a seccomp profile.
+    /// `io_uring_setup` was denied by a policy: `kernel.io_uring_disabled` or a seccomp profile.
     Forbidden {
         /// The value of `kernel.io_uring_disabled`, if the kernel has that setting.
         sysctl: Option<u8>,

@@ -123,7 +123,7 @@ fn is_cached_in_map(descriptor: &Descriptor, position: u64, len: u64) -> bool {
         let rc = unsafe { libc::mincore(map.byte_add(within as usize), 1, &mut page) };
         rc == 0 && page & 1 == 1
     });
-    // SAFETY: the mapping was made above, and nothing uses it any more.
+    // SAFETY: the mapping was created above, and nothing uses it any more.
     unsafe { libc::munmap(map, bytes) };
     is_cached
 }

@@ -31,7 +31,7 @@ const COPY_BYTES: u64 = 128 << 10;
 /// A part of the data to send.
 #[derive(Clone, Debug)]
 pub enum Piece {
-    /// These bytes.
+    /// Bytes that are sent from memory.
     Bytes(Bytes),
     /// A slice of a file, which must contain it completely.
     File {

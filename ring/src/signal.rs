@@ -22,7 +22,7 @@ pub enum Signal {
 /// ignored SIGHUP, as set by `nohup`, stays ignored.
 pub fn block() -> io::Result<()> {
     let set = signals();
-    // SAFETY: the set is valid for the call; no old set is asked for.
+    // SAFETY: the set is valid for the call; no old set is requested.
     match unsafe { libc::pthread_sigmask(libc::SIG_BLOCK, &set, std::ptr::null_mut()) } {
         0 => Ok(()),
         error => Err(io::Error::from_raw_os_error(error)),

@@ -99,7 +99,7 @@ async fn serve(stream: Stream, file: File) {
     }
 }
 
-/// Sends the messages and checks the received part of the answers.
+/// Sends the messages and checks the received part of the responses.
 async fn client(address: SocketAddr) {
     let stream = net::connect(address).await.unwrap();
     let sending = stream.clone();

@@ -1,8 +1,8 @@
-//! Membership in a Kafka cluster with ZooKeeper. It is used only if `zookeeper.connect` is set.
+//! ZooKeeper mode: this node as a broker of a Kafka cluster. It is used only if `zookeeper.connect` is set.
 //!
-//! `joining` is the start as a member, `staying` follows ZooKeeper afterwards, `store` writes to it.
-//! `verification` keeps it from a ZooKeeper that is not the right one, which `recovery` can rebuild.
-//! `control` serves the controller's requests, and `controller` sends them while this broker is elected.
+//! `join_cluster` registers the broker, `watch_cluster` follows ZooKeeper afterwards, `store` writes to it.
+//! `connection_verifier` detects a wrong or outdated ZooKeeper, which `recovery` can rebuild.
+//! `control_requests` serves the controller's requests; `controller` sends them if this broker is elected.
 //!
 //! Invariant: roles of partitions come from the controller's LeaderAndIsr requests. The metadata in
 //! [`live_image`] is for clients and for settings.
@@ -37,7 +37,7 @@ use std::time::Duration;
 
 use crate::shard::Shard;
 
-/// What the metadata shard of a broker with ZooKeeper has.
+/// The state of a broker in ZooKeeper mode, on the metadata shard.
 pub struct ZkBrokerState {
     session: Arc<zookeeper::session::Session>,
     verifier: Arc<verification::Verifier>,
@@ -53,7 +53,7 @@ impl ZkBrokerState {
     }
 }
 
-/// Ends once the ZooKeeper that a member reaches is not the right one.
+/// Completes once the broker reaches a ZooKeeper of another cluster, or an outdated one.
 pub async fn wrong_zookeeper(shard: &Shard) {
     const LOOK_INTERVAL: Duration = Duration::from_millis(100);
     let verifier = ZkBrokerState::of(shard).map(|broker| &broker.verifier);
@@ -62,7 +62,7 @@ pub async fn wrong_zookeeper(shard: &Shard) {
     }
 }
 
-/// Ends the session of a member, and with it the registration: the last step of a shutdown, since the
+/// Ends the session of a broker, and with it the registration: the last step of a shutdown, since the
 /// controller elects other leaders then.
 pub async fn leave(shard: &Rc<Shard>) {
     if let Some(broker) = ZkBrokerState::of(shard) {

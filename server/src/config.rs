@@ -1,14 +1,14 @@
 //! The configuration of the node: Kafka's `server.properties`, read once at startup.
 //!
-//! `file` reads it, `keys` is the table of its keys, `listeners` parses addresses, and `load`
-//! creates the typed [`ServerConfig`], with `connections`, `coordination` and `metadata_log` for
-//! parts of it. `supported` refuses unsupported features, `warnings` and `spelling` name what is ignored,
-//! `standalone` finds the signs of a member without `zookeeper.connect`, `dynamic` applies settings that are
-//! changed at run time, `zookeeper` has the settings of a member of a cluster and `zookeeper_tls` those of
-//! its connections, `describe` answers DescribeConfigs, and `topic_log` derives the configuration of a log.
+//! `file` reads it, `keys` is the table of its keys, `listeners` parses addresses, and `load` creates the
+//! typed [`ServerConfig`], with `connections`, `coordinators` and `metadata_log` for parts of it.
+//! `unsupported_features` rejects what chiplog lacks, `warnings` and `misspelled_keys` name what is ignored,
+//! `zk_mode_hints` detects a forgotten `zookeeper.connect`, `dynamic` applies settings that are changed at
+//! run time, `zookeeper` has the settings of ZooKeeper mode and `zookeeper_tls` those of its connections,
+//! `describe` serves DescribeConfigs, and `topic_log` derives the configuration of a log.
 //!
-//! Nothing here opens a socket or a data directory. Invariant: a `ServerConfig` is completely
-//! validated; no later step refuses a value.
+//! Nothing here opens a socket or a data directory. Invariant: a `ServerConfig` is completely validated; no
+//! later step rejects a value.
 
 pub mod connections;
 pub mod controlling;
@@ -59,9 +59,9 @@ pub struct ServerConfig {
     /// Warnings for the operator, such as unknown keys.
     pub warnings: Vec<String>,
 
-    /// `node.id` or `broker.id`; 0 if neither is set. A member without an id gets one at its start.
+    /// `node.id` or `broker.id`; 0 if neither is set. In ZooKeeper mode a missing id is generated at startup.
     pub node_id: BrokerId,
-    /// The ZooKeeper cluster that the node is a member of; `None` if it is standalone.
+    /// The ZooKeeper cluster that the node belongs to; `None` if it is standalone.
     pub zookeeper: Option<ZooKeeperSettings>,
     /// `broker.rack`.
     pub rack: Option<String>,
@@ -146,7 +146,7 @@ pub struct ServerConfig {
     pub replica_alter_log_dirs_io_max_bytes_per_second: u64,
     /// The settings of replication between brokers.
     pub replication: ReplicationSettings,
-    /// The settings of a member as the controller.
+    /// The settings that apply while this broker is the controller in ZooKeeper mode.
     pub controller: ControllerSettings,
 
     /// The metadata log and its snapshots.

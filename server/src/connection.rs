@@ -1,8 +1,7 @@
-//! A connection: receives requests and sends the replies in the same order.
+//! A client's connection: receives requests and sends the responses in the same order.
 //!
-//! Reading pauses while too many requests are unanswered, while the shard's buffers exceed their
-//! memory limit, while a large request waits or is served, or while another shard's mailbox is
-//! full.
+//! Reading pauses while too many requests are in flight, while the shard's buffers exceed their memory limit,
+//! while a large request waits or is served, or while another shard's mailbox is full.
 //!
 //! Invariant: requests are started in the order in which they arrive.
 
@@ -30,7 +29,7 @@ use crate::request::frame::FrameReader;
 use crate::shard::admission::HEAVY_BYTES;
 use crate::shard::{Shard, ShardId};
 
-/// The maximum number of unanswered requests of a connection.
+/// The maximum number of requests of a connection that have no response yet.
 const REQUESTS_IN_FLIGHT_MAX: usize = 64;
 
 /// A connection on the shard that serves it.
@@ -139,12 +138,12 @@ impl Connection {
         self.partial.get() && self.stream.unreceived_bytes().is_ok_and(|bytes| bytes == 0)
     }
 
-    /// Whether replies are being sent.
+    /// Whether responses are being sent.
     pub fn is_sending(&self) -> bool {
         self.sending.get()
     }
 
-    /// Whether all requests are answered.
+    /// Whether no request is in flight.
     pub fn is_idle(&self) -> bool {
         self.replies.is_empty()
     }

@@ -1,7 +1,7 @@
 //! Runs the coordinators. Each partition of an internal topic has a driver on its shard, which
 //! holds the partition's state machine and carries out its actions.
 //!
-//! A request is mapped to a partition by its key (`internal_topic`) and answered by the machine on
+//! A request is mapped to a partition by its key (`internal_topic`) and handled by the state machine on
 //! the owning shard, unless the partition is still being loaded (`load`). Drivers start and stop
 //! with the leadership of their partitions. The decisions are made in the `coordinator` crate.
 
@@ -42,7 +42,7 @@ use crate::shard::Shard;
 use crate::shard::mail::{AnswerSender, Question};
 use crate::shard::observer::Observer;
 
-/// The machine's reply, or the reason why it was not asked.
+/// The state machine's response, or the error that kept the request from reaching it.
 pub type Answer<C> = Result<<C as Machine>::Reply, ErrorCode>;
 
 /// A state machine that runs on the shards.
@@ -155,7 +155,7 @@ impl Observer for CoordinatorStarter {
     }
 }
 
-/// Answers the pending requests and refuses new ones, because the node is stopping.
+/// Completes the pending requests and rejects new ones, because the node is stopping.
 pub fn end_all(shard: &Shard) {
     let coordinators = Coordinators::of(shard);
     let groups = coordinators.groups.all();
@@ -186,7 +186,7 @@ pub async fn consult_as<C: Coordinator>(
     asked.await.pop().expect("one answer for each part")
 }
 
-/// Sends requests to the machines of several partitions. The answers are in the order of `parts`.
+/// Sends requests to the machines of several partitions. The results are in the order of `parts`.
 pub async fn consult_each<C: Coordinator>(
     shard: &Rc<Shard>,
     parts: Vec<(PartitionKey, C::Request)>,
@@ -200,7 +200,7 @@ pub async fn consult_each<C: Coordinator>(
     scatter.gather(shard, question).await
 }
 
-/// Asks the machines of one shard's partitions.
+/// Requests to the state machines of one shard's partitions.
 struct Consult<C: Coordinator> {
     parts: Vec<(PartitionKey, C::Request)>,
     origin: Origin,

@@ -96,7 +96,7 @@ pub struct Directories {
     ids: Vec<Uuid>,
     /// The number of partitions in each.
     loads: Mutex<Vec<usize>>,
-    /// The one with the metadata log; `None` for a member of a ZooKeeper cluster.
+    /// The one with the metadata log; `None` in ZooKeeper mode.
     metadata: Option<usize>,
     /// The number of directories that hold partitions. They come first; another may hold the
     /// metadata log.

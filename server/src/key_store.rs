@@ -1,6 +1,6 @@
 //! Reads certificates and private keys from the files that Java's `keytool` and OpenSSL write.
 //!
-//! The content tells JKS from PKCS12, as in Java: since Java 9 `keytool` writes PKCS12 whatever the
+//! JKS and PKCS12 are detected by content, as in Java: since Java 9 `keytool` writes PKCS12 whatever the
 //! name of the file. Must not open files or know any settings.
 
 mod jks;
@@ -32,7 +32,7 @@ pub struct KeyStore {
 pub struct Identity {
     /// The certificates.
     pub chain: Vec<CertificateDer<'static>>,
-    /// The key.
+    /// The private key, decrypted.
     pub key: PrivateKeyDer<'static>,
 }
 

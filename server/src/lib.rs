@@ -5,7 +5,7 @@
 //!   `routing/append` → `partition` → engine, and back through `connection/reply_queue`.
 //! - A fetch: `handle/records/fetch` → `routing/read` → log slices, which the connection sends from the
 //!   files.
-//! - A change to topics: `handle/topics` → `metadata/log` → `metadata/install` on every shard.
+//! - A change to topics: `handle/topics` → `metadata/change` → `metadata/install` on every shard.
 
 #![recursion_limit = "256"]
 

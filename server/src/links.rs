@@ -1,7 +1,7 @@
 //! Connections from this node to other brokers of its cluster.
 //!
-//! A follower copies its leader's log (`fetcher`). A leader reports to the controller which replicas
-//! are in sync (`controller`).
+//! A follower replicates its leader's log (`replica_fetcher`). A leader reports to the controller which
+//! replicas are in sync (`controller_client`).
 
 pub(crate) mod connection;
 pub(crate) mod controller;
@@ -14,7 +14,7 @@ use std::rc::Rc;
 use crate::node::membership::Membership;
 use crate::shard::Shard;
 
-/// Starts what a member of a cluster does for its leaders on this shard.
+/// Starts the tasks that maintain the in-sync replicas of this shard's leaders, in ZooKeeper mode.
 pub fn start(shard: &Rc<Shard>) {
     if let Membership::Standalone = shard.node.membership {
         return;

@@ -1,9 +1,9 @@
 //! Moves logs of partitions between the directories of `log.dirs` while they are in use (KIP-113).
 //! A copy is filled beside the log and replaces it when it is complete.
 //!
-//! A shard moves its own partitions. `request` starts and cancels moves for clients, `copying`
-//! carries them out, `partition/exchanging` replaces the log, `node/move_slots` limits concurrent
-//! moves and `Node::move_rate` their rate.
+//! A shard moves its own partitions. `start_move` starts and cancels moves for clients, `copy_log` runs them,
+//! the partition exchanges its log for the copy, `node/move_slots` limits concurrent moves and
+//! `Node::move_rate` their rate.
 //!
 //! Invariants: a partition has at most one move. A task that works on a copy takes it out of its
 //! [`Move`], and puts it back before it waits for anything but the disk.

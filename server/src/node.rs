@@ -39,13 +39,13 @@ pub struct Node {
     pub shards: usize,
     /// This node's id.
     pub broker_id: BrokerId,
-    /// Who assigns the roles of this node's partitions.
+    /// Standalone or ZooKeeper mode, which decides who assigns the roles of partitions.
     pub membership: Membership,
     /// The log directories.
     pub directories: Arc<Directories>,
     /// The partitions whose logs are unavailable.
     pub offline: OfflinePartitions,
-    /// The producers whose first batch was refused.
+    /// The producers whose first batch was rejected.
     pub first_batches: FirstBatches,
     /// The names of the listeners.
     pub listener_names: ListenerNames,
@@ -53,9 +53,9 @@ pub struct Node {
     pub move_rate: Mutex<RateLimiter>,
     /// The number of concurrent moves.
     pub move_slots: MoveSlots,
-    /// What throttled partitions send to other brokers.
+    /// Limits what throttled partitions send to followers.
     pub leader_throttle: Mutex<Throttle>,
-    /// What is fetched of throttled partitions.
+    /// Limits what throttled partitions fetch from leaders.
     pub follower_throttle: Mutex<Throttle>,
     /// The limits on connections.
     pub connection_limits: Arc<ConnectionLimits>,
@@ -121,7 +121,7 @@ impl Node {
             .collect()
     }
 
-    /// The node's place in a cluster with ZooKeeper; `None` if it is alone.
+    /// The node's state as a broker in ZooKeeper mode; `None` if it is standalone.
     pub fn member(&self) -> Option<&Member> {
         match &self.membership {
             Membership::Standalone => None,

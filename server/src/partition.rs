@@ -1,11 +1,15 @@
-//! One partition on the shard that owns it: its log, this node's role for it, and the requests that
-//! wait for it.
+//! One partition on the shard that owns it: its log, this node's role for it, and the requests that wait for
+//! it.
 //!
-//! Producers wait for the write or for the high watermark (`pending_appends`); fetches wait for
-//! new bytes (`pending_fetches`). `append` checks what is produced, `writing` writes it, `committing`
-//! moves the high watermark. Writes continue during a flush (see `unflushed`).
-//! Invariants: `log_start <= last_stable <= high_watermark <= log_end`; no borrow of the state is
-//! held across an await; at most one write and one flush are in flight.
+//! The steps of a produce with acks=all, after `routing/append_records`:
+//! 1. `check_min_isr` rejects it unless enough replicas are in sync.
+//! 2. `append_as_leader` validates the batches and queues them.
+//! 3. `write_appends` writes them; with `flush.messages` they then wait for `flush_log`.
+//! 4. The append waits in `pending_appends`, while `pending_fetches` wakes the followers' fetches.
+//! 5. Their next fetches reach `advance_high_watermark`, which acknowledges it.
+//!
+//! Invariants: `log_start <= last_stable <= high_watermark <= log_end`; no borrow of the state is held across
+//! an await; at most one write and one flush are in flight.
 
 mod activity;
 mod append;
@@ -67,9 +71,7 @@ use write_failures::WriteFailures;
 /// Identifies a partition on all shards. A topic that is deleted and created again gets a new id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartitionKey {
-    /// The topic's id.
     pub topic_id: Uuid,
-    /// The partition's index.
     pub partition: PartitionIndex,
 }
 
@@ -118,12 +120,11 @@ pub struct AppendOutcome {
     pub log_start_offset: Offset,
 }
 
-/// Details of a refusal in addition to the error code.
+/// Details of a rejection in addition to the error code.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RefusalDetails {
-    /// The message.
     pub message: Option<String>,
-    /// The refused records, if records were validated one by one (KIP-467).
+    /// The rejected records, if records were validated one by one (KIP-467).
     pub record_errors: Vec<RecordError>,
 }
 
@@ -140,7 +141,7 @@ impl AppendOutcome {
     }
 }
 
-/// A producer's wait: when it ends, and where its outcome goes.
+/// One partition of a produce request that waits for its outcome.
 pub struct AppendWait {
     /// Whether the wait ends when the batches are written, or when they are committed.
     pub acks: Acks,
@@ -154,23 +155,17 @@ pub struct AppendWait {
 
 /// The arguments of [`Partition::open`] that do not come from the metadata.
 pub struct Opening<'a> {
-    /// The topic's name.
     pub topic: Arc<str>,
-    /// The topic's id and the partition's index.
     pub key: PartitionKey,
-    /// The log.
     pub log: Log,
     /// The high watermark in `replication-offset-checkpoint`, if there is one.
     pub high_watermark: Option<Offset>,
-    /// The settings of the topic.
     pub settings: &'a TopicSettings,
 }
 
-/// See the module. Owned by one shard, shared on it by `Rc`.
+/// A replica that this node hosts. Owned by one shard, shared on it by `Rc`.
 pub struct Partition {
-    /// The topic's name.
     pub topic: Arc<str>,
-    /// The topic's id and the partition's index.
     pub key: PartitionKey,
     state: RefCell<State>,
     /// Notified when a task has ended its turn, so that a condition of [`Partition::wait_until`] may hold.
@@ -185,7 +180,7 @@ struct State {
     min_insync_replicas: usize,
     /// The brokers that may join the in-sync replicas, with the epochs of their registrations.
     live_brokers: Rc<[(BrokerId, BrokerEpoch)]>,
-    /// Writes fail.
+    /// `Some` while writes fail.
     write_failures: Option<WriteFailures>,
     disk_waits: DiskWaits,
     refusal: Option<Refusal>,
@@ -201,7 +196,7 @@ struct State {
     flush_timer: bool,
     /// The log is being moved to another directory.
     moving: bool,
-    /// Writes whose appends are answered after a flush.
+    /// Writes whose appends are acknowledged after a flush.
     unflushed: Unflushed,
     appends: PendingAppends,
     deletions: PendingDeletions,

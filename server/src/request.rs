@@ -1,4 +1,4 @@
-//! A request with its frame and header, and the encoding of its reply.
+//! A request with its frame and header, and the encoding of its response.
 
 pub(crate) mod frame;
 
@@ -19,22 +19,21 @@ use crate::shard::admission::{HEAVY_BYTES, Permit};
 
 /// The size at the beginning of a frame.
 pub const SIZE_PREFIX_BYTES: usize = 4;
-/// Error messages are included while a reply is shorter than this number of bytes plus a multiple
-/// of the frame's size.
+/// Error messages are included while a response is shorter than this number of bytes plus a multiple of the
+/// frame's size.
 const TEXTS_BASE_BYTES: usize = 1024 * 1024;
 const TEXTS_PER_FRAME_BYTE: usize = 4;
-/// The usual size of replies without records.
+/// The usual size of responses without records.
 const REPLY_BYTES_USUAL: usize = 512;
-/// The memory of smaller replies is not counted.
+/// The memory of smaller responses is not counted.
 const CHARGED_BYTES_MIN: usize = 16 * 1024;
-/// The memory budget of a request that is decoded completely, including its answer: a multiple of
-/// the frame's size, and a fixed part.
+/// The memory budget of a request that is decoded completely, including its response: a multiple of the
+/// frame's size, and a fixed part.
 const BUDGET_PER_FRAME_BYTE: usize = 7;
 const BUDGET_BASE_BYTES: usize = 24 * 1024 * 1024;
-/// The cost of an array element: copies of it, the element of the answer, and the encoded answer.
-/// `tests/end_to_end/hostile_counts.rs` sends requests just below the limit. An OffsetCommit of
-/// 100,000 partitions costs 34 MB, and its frame allows at least 35 MB. Kafka is limited only by
-/// its heap.
+/// The cost of an array element: copies of it, the element of the response, and its encoding.
+/// `tests/end_to_end/hostile_counts.rs` sends requests just below the limit. An OffsetCommit of 100,000
+/// partitions costs 34 MB, and its frame allows at least 35 MB. Kafka is limited only by its heap.
 const TIMES_AN_ELEMENT: usize = 4;
 const BYTES_BEYOND_AN_ELEMENT: usize = 144;
 
@@ -43,13 +42,13 @@ pub fn budget_bytes(frame_bytes: usize) -> usize {
     BUDGET_PER_FRAME_BYTE * frame_bytes + BUDGET_BASE_BYTES
 }
 
-/// The result of a request.
+/// What the connection does when a request has been handled.
 pub enum Outcome {
     /// Data and file slices to send, including the size prefix.
     Reply(Vec<Piece>),
-    /// No reply is sent (a produce request with acks=0).
+    /// No response is sent (a produce request with acks=0).
     NoReply,
-    /// The connection is closed after earlier replies are sent. The reason is logged.
+    /// The connection is closed after earlier responses are sent. The reason is logged.
     Close(String),
 }
 
@@ -59,24 +58,21 @@ pub struct Request {
     pub frame: Bytes,
     /// The index of the body in the frame.
     pub body_at: usize,
-    /// The API.
     pub api: ApiKey,
-    /// The version of the API.
     pub api_version: i16,
     /// The client's id for the request.
     pub correlation_id: i32,
     /// The client's address.
     pub peer: SocketAddr,
-    /// The number of the listener, which determines the advertised addresses in replies.
+    /// The number of the listener, which determines the advertised addresses in responses.
     pub listener: usize,
-    /// The permit of a large request, held until its reply is sent.
+    /// The permit of a large request, held until its response is sent.
     pub permit: Cell<Option<Permit>>,
     /// Dropped when the next request of the connection may start, if that waits for this one.
     pub next: Cell<Option<OneshotSender<()>>>,
 }
 
 impl Request {
-    /// The version of the API.
     pub fn version(&self) -> i16 {
         self.api_version
     }
@@ -86,7 +82,7 @@ impl Request {
         drop(self.next.take());
     }
 
-    /// The client id.
+    /// The `client.id` in the header.
     pub fn client_id(&self) -> String {
         let mut decoder = Decoder::new(&self.frame);
         let version = self.api.spec().request_header_version(self.api_version);
@@ -133,7 +129,7 @@ impl Request {
         decoded.await.map_err(|error| self.undecodable(&error))
     }
 
-    /// Encodes the reply.
+    /// Encodes the response.
     pub fn reply<T>(
         &self,
         body: &T,
@@ -144,8 +140,8 @@ impl Request {
         })
     }
 
-    /// Encodes the reply. Its external record sets are sent from files; `slice` returns the piece
-    /// of a token.
+    /// Encodes the response. Its external record sets are sent from files; `slice` returns the piece of a
+    /// token.
     pub fn reply_with_slices<T>(
         &self,
         body: &T,
@@ -158,7 +154,7 @@ impl Request {
         self.finish_reply_with_slices(encoder, slice)
     }
 
-    /// Begins a reply with its header, for bodies that are encoded element by element.
+    /// Begins a response with its header, for bodies that are encoded element by element.
     pub fn begin_reply(&self) -> Encoder {
         let mut encoder = Encoder::with_capacity(REPLY_BYTES_USUAL);
         encoder.i32(0); // The size, filled in at the end.
@@ -171,12 +167,12 @@ impl Request {
         encoder
     }
 
-    /// Completes a reply.
+    /// Completes a response that [`Request::begin_reply`] began.
     pub fn finish_reply(&self, encoder: Encoder) -> Outcome {
         self.finish_reply_with_slices(encoder, |_| unreachable!("this reply has no file slices"))
     }
 
-    /// Completes a reply with record sets from files.
+    /// Completes a response with record sets from files.
     pub fn finish_reply_with_slices(
         &self,
         encoder: Encoder,
@@ -193,14 +189,13 @@ impl Request {
         }
     }
 
-    /// Whether the reply is short enough to include error messages, which may be much longer than
-    /// the invalid elements.
+    /// Whether the response is short enough to include error messages, which may be much longer than the
+    /// invalid elements.
     pub fn has_room_for_texts(&self, encoder: &Encoder) -> bool {
         encoder.len() < TEXTS_BASE_BYTES + TEXTS_PER_FRAME_BYTE * self.frame.len()
     }
 
-    /// Waits until memory is available for a reply of `bytes`, which is much larger than the
-    /// request.
+    /// Waits until memory is available for a response of `bytes`, which is much larger than the request.
     pub async fn wait_for_room(&self, shard: &Shard, bytes: usize) {
         let mut permit = self.permit.take();
         if permit.is_none() && bytes >= HEAVY_BYTES {
@@ -210,7 +205,7 @@ impl Request {
     }
 }
 
-/// The encoded reply, which counts as used memory until it is sent.
+/// The encoded response, which counts as used memory until it is sent.
 struct Held {
     bytes: Vec<u8>,
     _permit: Option<Permit>,
@@ -223,7 +218,7 @@ impl AsRef<[u8]> for Held {
     }
 }
 
-/// Converts an encoded reply. The memory of small ones is not counted.
+/// Converts an encoded response. The memory of small ones is not counted.
 fn held(bytes: Vec<u8>, mut permit: Option<Permit>) -> Bytes {
     if bytes.capacity() < CHARGED_BYTES_MIN && permit.is_none() {
         return Bytes::from(bytes);

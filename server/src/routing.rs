@@ -1,5 +1,5 @@
-//! The requests to the shards that own partitions, one in each file. `scatter` splits a client's
-//! request by shard, `crate::partition::gather` collects the answers.
+//! The requests to the shards that own partitions, one in each file. `split_by_shard` divides a client's
+//! request, and `partition/result_collector` collects the results on each shard.
 
 pub(crate) mod append;
 pub(crate) mod delete_records;

@@ -1,7 +1,7 @@
 //! One core's share of the node: its partitions, its connections and its copy of the metadata.
 //!
-//! A shard runs on one thread, where it is shared by `Rc`. Other shards reach it by messages only
-//! (see `mail`). The configuration and the image are immutable and shared by all shards.
+//! A shard runs on one thread, where it is shared by `Rc`. Other shards reach it by messages only (see
+//! `messaging`). The configuration and the image are immutable and shared by all shards.
 //!
 //! Invariant: a partition is on the shard that `owner` returns, and on no other.
 
@@ -46,21 +46,20 @@ pub const METADATA_SHARD: ShardId = ShardId(0);
 /// shard.
 pub const STEPS_MAX: usize = 4096;
 
-/// How long a connection keeps its priority pass while its request is served, since the request may
-/// wait for another one that has to be received.
+/// How long a connection keeps its priority permit while its request is served, since the request may wait
+/// for another one that has to be received.
 const PRIORITY_PASS_MAX: Duration = Duration::from_secs(1);
-/// Connections are not read while this number of letters waits for a full mailbox.
+/// Connections are not read while this number of messages waits for a full mailbox.
 const LETTERS_WAITING_MAX: usize = 256;
 
 /// The state of one shard.
 pub struct Shard {
-    /// The shard's number.
     pub id: ShardId,
     /// The state that all shards share.
     pub node: Arc<Node>,
     /// The configuration at startup; [`Shard::live`] is the current one.
     pub config: Arc<ServerConfig>,
-    /// Sends letters to other shards.
+    /// Sends messages to other shards.
     pub post_office: Rc<PostOffice>,
     /// Admits large requests.
     pub admission: Admission,
@@ -130,7 +129,7 @@ impl Shard {
         }
     }
 
-    /// The state that another part of the server keeps on this shard.
+    /// The service of this type, which another module of the server keeps on this shard.
     pub fn part<T: ShardPart>(&self) -> &T {
         self.parts.get()
     }
@@ -148,7 +147,7 @@ impl Shard {
         *self.live.borrow_mut() = live;
     }
 
-    /// Lets the shard refuse new work.
+    /// Makes the shard reject new work.
     pub fn stop(&self) {
         self.stopping.set(true);
     }
@@ -163,11 +162,11 @@ impl Shard {
         }
     }
 
-    /// Waits until a connection may receive bytes, while the memory limit is exceeded or letters
-    /// wait for other shards. A connection for which `holds` is false, with neither a partial
-    /// request nor an unanswered one, may always receive the first bytes of a request. Of the
-    /// connections with a partial request one at a time may receive the rest: it holds the priority
-    /// pass until it is answered, since its request takes memory until then.
+    /// Waits until a connection may receive bytes, while the memory limit is exceeded or messages wait for
+    /// other shards. A connection for which `holds` is false, with neither a partial request nor one in
+    /// flight, may always receive the first bytes of a request. Of the connections with a partial request one
+    /// at a time may receive the rest: it holds the priority permit until the response, since its request
+    /// takes memory until then.
     pub async fn wait_for_room(
         &self,
         is_partial: bool,
@@ -254,7 +253,7 @@ impl Shard {
         self.partitions.borrow().values().cloned().collect()
     }
 
-    /// Whether the shard refuses new work.
+    /// Whether the shard rejects new work.
     pub fn is_stopping(&self) -> bool {
         self.stopping.get()
     }

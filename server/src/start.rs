@@ -1,5 +1,5 @@
 //! Starts a node: opens the directories, reads the metadata and loads the logs (`standalone`, or
-//! `member` of a cluster), then runs a thread for each shard.
+//! `zk_broker` in ZooKeeper mode), then runs a thread for each shard.
 
 pub(crate) mod found_logs;
 mod kernel_interface;
@@ -88,13 +88,13 @@ pub enum ServeError {
     },
 }
 
-/// What a start has opened, for the shards.
+/// The node, logs and metadata store that startup passes to the shards.
 struct Prepared {
     node: Arc<Node>,
     /// The logs of each shard.
     logs: Vec<Vec<AssignedLog>>,
     store: Box<dyn Store>,
-    /// The session of a member with its cluster.
+    /// The ZooKeeper session and registration, in ZooKeeper mode.
     joined: Option<Joined>,
 }
 
@@ -108,7 +108,7 @@ struct ShardSetup {
     mailbox: Receiver<Letter>,
     /// The metadata store, for [`METADATA_SHARD`].
     store: Option<Box<dyn Store>>,
-    /// The session of a member with its cluster, for [`METADATA_SHARD`].
+    /// The ZooKeeper session and registration, in ZooKeeper mode, for [`METADATA_SHARD`].
     joined: Option<Joined>,
 }
 
@@ -288,7 +288,7 @@ fn build(setup: ShardSetup, joined: Option<&Joined>) -> (Rc<Shard>, Receiver<Let
             log,
             settings: &settings,
         };
-        // A member also has the logs of topics whose znodes are missing or not valid.
+        // In ZooKeeper mode a broker also has the logs of topics whose znodes are missing or not valid.
         let topic = image.topic_by_id(key.topic_id);
         let state = match topic.and_then(|topic| topic.partition(key.partition)) {
             Some(state) => shard.node.membership.initial_state(state),

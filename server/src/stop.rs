@@ -1,4 +1,4 @@
-//! Stops the node: connections are closed after requests in progress are answered, every log is
+//! Stops the node: connections are closed after requests in progress are completed, every log is
 //! flushed and closed, then checkpoints and the clean-shutdown marker are written.
 
 use std::io;
@@ -25,12 +25,12 @@ use crate::routing::waits::FetchWaits;
 use crate::shard::mail::{AnswerSender, Question};
 use crate::shard::{Shard, ShardId};
 
-/// The time allowed to answer requests in progress.
+/// The time allowed to complete requests in progress.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// How often the remaining connections are counted.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Asks a shard to answer requests in progress and close its connections. All shards do so before
+/// Requests a shard to complete requests in progress and close its connections. All shards do so before
 /// the first one closes a log, since requests may need partitions of other shards.
 struct DrainQuestion;
 
@@ -63,7 +63,7 @@ async fn drain_shard(shard: &Rc<Shard>) {
 /// These logs of a shard free the file descriptors that closing the others concurrently needs.
 const CLOSED_ONE_BY_ONE: usize = 32;
 
-/// Asks a shard to close its logs.
+/// Requests a shard to close its logs.
 struct StopQuestion;
 
 /// The result of closing a shard's logs.

@@ -92,7 +92,7 @@ impl Cluster {
         cluster
     }
 
-    /// The setup of a member of this cluster, for [`Cluster::add`] or for a start that must fail.
+    /// The setup of a broker of this cluster, for [`Cluster::add`] or for a start that must fail.
     pub fn setup(&self, id: i32, kind: BrokerKind) -> Setup {
         let setup = Setup::new().of(self.target(kind));
         if let Some(text) = &self.properties {

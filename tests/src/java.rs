@@ -298,7 +298,7 @@ fn write_bytes(pipe: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
     pipe.write_all(bytes)
 }
 
-/// Reads answers until the JVM ends, and sends each one to its caller.
+/// Reads responses until the JVM ends, and sends each one to its caller.
 fn dispatch_answers(mut answers: BufReader<ChildStdout>, waiting: &Waiting) -> io::Result<()> {
     loop {
         let id = read_u32(&mut answers)?;

@@ -1,4 +1,4 @@
-//! What lets the JVMs of tests start with little CPU time: their options, and classes that are
+//! Reduces the CPU time that the tests' JVMs need to start: their options, and classes that are
 //! compiled once for all test programs.
 
 use std::fs::{self, File};

@@ -52,12 +52,12 @@ pub struct FailedStart {
 }
 
 impl Node {
-    /// Starts a node with the default configuration, and waits until it answers.
+    /// Starts a node with the default configuration, and waits until it responds.
     pub fn start() -> Node {
         Node::start_with(Setup::new())
     }
 
-    /// Starts a node with `setup`, and waits until it answers.
+    /// Starts a node with `setup`, and waits until it responds.
     pub fn start_with(setup: Setup) -> Node {
         Node::try_start_with(setup).unwrap_or_else(|failed| {
             panic!(

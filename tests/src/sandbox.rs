@@ -1,4 +1,4 @@
-//! Processes for which the kernel refuses some system calls, as in containers and old kernels.
+//! Processes for which the kernel rejects some system calls, as in containers and old kernels.
 
 use std::io;
 use std::process::{Child, Command};
@@ -24,7 +24,7 @@ const SINCE_4_18: [&str; 14] = [
     "pidfd_send_signal",
 ];
 
-/// The system calls that a process is refused.
+/// The system calls that the kernel rejects for a process.
 #[derive(Clone, Debug)]
 pub struct Sandbox {
     /// All filters apply to every call.
@@ -32,7 +32,7 @@ pub struct Sandbox {
 }
 
 impl Sandbox {
-    /// Refuses io_uring with EPERM, as Docker's default profile does.
+    /// Rejects io_uring with EPERM, as Docker's default profile does.
     pub fn without_io_uring() -> Sandbox {
         let calls = ["io_uring_setup", "io_uring_enter", "io_uring_register"];
         Sandbox {
@@ -40,7 +40,7 @@ impl Sandbox {
         }
     }
 
-    /// Refuses system calls that Linux 4.18 does not have with ENOSYS.
+    /// Rejects system calls that Linux 4.18 does not have with ENOSYS.
     pub fn of_linux_4_18() -> Sandbox {
         Sandbox {
             filters: vec![filter(ALLOW, &refusal(Errno::NOSYS), &SINCE_4_18)],
@@ -54,7 +54,7 @@ impl Sandbox {
         }
     }
 
-    /// Refuses all system calls except `calls` with EPERM, and clone3 with ENOSYS, because a filter
+    /// Rejects all system calls except `calls` with EPERM, and clone3 with ENOSYS, because a filter
     /// cannot check its flags. Names that this architecture does not have are ignored.
     pub fn allowing(calls: &[&str]) -> Sandbox {
         let exists = |call: &&&str| compile(ALLOW, &refusal(Errno::PERM), &[call]).is_ok();

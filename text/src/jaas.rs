@@ -17,7 +17,7 @@ use std::str::Chars;
 
 /// A section, which belongs to one use of a program, such as `Client`.
 pub struct Section {
-    /// Its name.
+    /// The name before the braces, such as `Client`.
     pub name: String,
     /// The login modules, in their order.
     pub modules: Vec<LoginModule>,
@@ -25,7 +25,7 @@ pub struct Section {
 
 /// A login module with its options, which may be secret.
 pub struct LoginModule {
-    /// Its Java class.
+    /// The name of the Java class that implements the module.
     pub class: String,
     /// Its options by name.
     pub options: BTreeMap<String, String>,
@@ -204,7 +204,7 @@ impl<'t> Words<'t> {
         }
     }
 
-    /// The letter after a backslash, or the one with an octal number.
+    /// The character after a backslash, or the one with an octal number.
     fn read_escaped(&mut self) -> Option<char> {
         let letter = self.rest.next_if(|letter| *letter != '\n')?;
         Some(match letter {

@@ -52,9 +52,7 @@ pub const RETRIES_REPORTED_AFTER: Duration = Duration::from_secs(5);
 /// What a coordinator is responsible for, as encoded in requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CoordinatorType {
-    /// A consumer group.
     Group = 0,
-    /// A transactional id.
     Transaction = 1,
 }
 
@@ -246,7 +244,7 @@ impl Client {
                 Ok(Err(error))
             }
             Err(error) => {
-                // The next attempt asks the cluster for its address.
+                // The next attempt looks up its address again.
                 client.brokers.remove(&broker);
                 Err(error)
             }

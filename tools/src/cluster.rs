@@ -1,7 +1,7 @@
 //! `chiplog cluster`: prints the brokers of a cluster, how its leaders are spread, which partitions lack
 //! replicas, and how far followers are behind. Kafka has no such tool.
 //!
-//! A follower's lag is the end of its leader's log less the end of its own. Leaders are asked first, so that a
+//! A follower's lag is the end of its leader's log less the end of its own. Leaders are queried first, so that a
 //! follower that keeps up has no lag.
 
 mod report;
@@ -47,7 +47,7 @@ struct Partition {
     lags: BTreeMap<i32, Option<i64>>,
 }
 
-/// What is printed.
+/// The brokers and partitions that `chiplog cluster` prints.
 struct Cluster {
     controller: Option<i32>,
     brokers: Vec<Broker>,
@@ -139,7 +139,7 @@ impl Cluster {
         }
     }
 
-    /// Asks the brokers where their logs end, except the `silent` ones. The error is one more of those.
+    /// Fetches the log end offsets of all brokers but the `silent` ones. The error is another silent broker.
     fn find_lags(&mut self, client: &mut Client, silent: &BTreeSet<i32>) -> Result<(), i32> {
         let is_led_by = |id| move |partition: &&Partition| partition.leader == Some(id);
         let is_followed_by =
@@ -176,7 +176,7 @@ impl Cluster {
     }
 }
 
-/// The ends of a broker's logs, as far as it knows them. None if it does not answer.
+/// The ends of a broker's logs, as far as it knows them. None if it does not respond.
 fn log_ends(
     client: &mut Client,
     broker: i32,

@@ -123,7 +123,6 @@ impl Shortcuts {
     }
 }
 
-/// Runs the command.
 pub fn run(options: &Options) -> ExitCode {
     match act(options, &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,

@@ -124,7 +124,6 @@ struct SendSettings {
     is_idempotent: bool,
 }
 
-/// Runs the command.
 pub fn run(options: &Options) -> ExitCode {
     match produce(options) {
         Ok(()) if interrupt::is_requested() => interrupt::exit_code(),

@@ -2,7 +2,7 @@
 //! offsets, with kafka-consumer-groups' flags and lines.
 //!
 //! Like Kafka's tool, it prints errors to standard output, and exits with code 0 if the cluster
-//! refuses a request. If the cluster is not available, the code is 1.
+//! rejects a request. If the cluster is not available, the code is 1.
 
 mod delete;
 mod describe;
@@ -146,7 +146,6 @@ impl Reset {
     }
 }
 
-/// Runs the command.
 pub fn run(options: &Options) -> ExitCode {
     let out = &mut io::stdout().lock();
     let timeout = Duration::from_millis(options.timeout);

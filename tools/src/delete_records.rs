@@ -33,7 +33,6 @@ pub struct Options {
     output: Output,
 }
 
-/// Deletes the records.
 pub fn run(options: &Options) -> ExitCode {
     match delete(options, &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,

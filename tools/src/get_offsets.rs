@@ -44,7 +44,6 @@ pub struct Options {
     output: Output,
 }
 
-/// Prints the offsets.
 pub fn run(options: &Options) -> ExitCode {
     match get_offsets(options, &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,

@@ -38,7 +38,7 @@ pub fn end_at_once() -> io::Result<()> {
     }
 }
 
-/// From now on the first signal asks the tool to end, and the second one ends it.
+/// From now on the first signal requests a clean exit, and the second one ends the tool.
 pub fn catch() -> io::Result<()> {
     let has_signal = Arc::new(AtomicBool::new(false));
     end_if(&has_signal)?;

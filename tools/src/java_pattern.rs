@@ -1,5 +1,5 @@
 //! Regular expressions with the syntax of java.util.regex.Pattern, which Kafka's tools use. Each
-//! construct matches the same texts as in Java or is refused, because a wrong match could delete
+//! construct matches the same texts as in Java or is rejected, because a wrong match could delete
 //! topics.
 //!
 //! The regex crate interprets many of Java's constructs differently. Patterns are therefore
@@ -22,7 +22,7 @@ const BACKTRACK_STEPS_MAX: usize = 1_000_000;
 /// The maximum nesting depth of groups and sets.
 const DEPTH_MAX: usize = 50;
 
-/// A compiled pattern.
+/// A regular expression in Java's syntax, translated and compiled.
 #[derive(Debug)]
 pub struct JavaPattern {
     regex: Regex,

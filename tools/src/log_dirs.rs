@@ -35,7 +35,6 @@ pub struct Options {
     output: Output,
 }
 
-/// Prints the directories.
 pub fn run(options: &Options) -> ExitCode {
     match describe(options, &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,

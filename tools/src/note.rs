@@ -1,4 +1,4 @@
-//! Lines on standard error.
+//! Prints messages to standard error.
 
 /// Prints a line on standard error. It does not panic if that is closed, as after `2>&1 | head`.
 macro_rules! note {

@@ -28,7 +28,6 @@ fn broker_id(text: &str) -> Result<BrokerId, String> {
         .ok_or_else(|| "it is not the id of a broker".to_owned())
 }
 
-/// Runs the command.
 pub fn run(options: Options) -> ExitCode {
     log_lines::begin();
     let config = match options.broker.load() {

@@ -39,7 +39,6 @@ impl Options {
     }
 }
 
-/// Runs the node.
 pub fn run(options: Options) -> ExitCode {
     log_lines::begin();
     let config = match options.load() {

@@ -20,7 +20,6 @@ impl Table {
         }
     }
 
-    /// Adds a row.
     pub fn push(&mut self, row: Vec<String>) {
         assert_eq!(
             row.len(),

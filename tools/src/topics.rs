@@ -236,7 +236,7 @@ fn inapplicable_option(options: &Options) -> Option<&'static str> {
     inapplicable.map(|(name, ..)| *name)
 }
 
-/// Refuses counts of partitions and replicas together with a replica assignment for a new topic.
+/// Rejects counts of partitions and replicas together with a replica assignment for a new topic.
 fn check_assignment(options: &Options) -> Result<(), Failure> {
     let counts = [
         ("partitions", options.partitions.is_some()),

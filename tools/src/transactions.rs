@@ -60,7 +60,6 @@ enum Command {
     FindHanging(find_hanging::Options),
 }
 
-/// Runs the command.
 pub fn run(options: &Options) -> ExitCode {
     match act(options, &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,

@@ -31,7 +31,6 @@ usage: cargo xtask cluster <command>
 /// The file with the options of `up`. It exists as long as the cluster does.
 const LAYOUT_FILE: &str = "cluster-layout";
 
-/// Runs a command.
 pub fn run(arguments: &[&str]) -> Result<(), Failure> {
     let directory = std::env::var_os("CHIPLOG_CLUSTER_DIR");
     let directory = directory.map_or_else(|| target_directory().join("cluster"), PathBuf::from);

@@ -1,6 +1,6 @@
-//! The project's development tasks: `cargo xtask <chore>`.
+//! The project's development tasks: `cargo xtask <task>`.
 //!
-//! Each one is in the module of the same name. They never ask for input, so that they run without a
+//! Each one is in the module of the same name. They never prompt for input, so that they run without a
 //! terminal.
 
 mod bench_engine;

@@ -23,7 +23,7 @@ const RECORDS_A_BATCH: u64 = 16;
 /// The distance between consecutive keys, which visits all keys in a scattered order.
 const KEY_STEP: u64 = 7_919;
 
-/// A closed log.
+/// A closed log with duplicate keys, which each compaction run copies.
 pub struct DirtyLog {
     parent: PathBuf,
     directory: TempDir,

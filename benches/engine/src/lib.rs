@@ -75,7 +75,7 @@ impl Bench {
     ///
     /// # Panics
     ///
-    /// If a batch is refused.
+    /// If a batch is rejected.
     pub async fn append(&mut self, batch: &Bytes, times: usize) {
         for token in 0..times as u64 {
             self.log

@@ -1,8 +1,8 @@
 //! The control servers: append servers with one epoll loop.
 //!
-//! The plain server handles each ready connection separately: read, `pwritev`, answer. The
+//! The plain server handles each ready connection separately: read, `pwritev`, respond. The
 //! gathering server reads from all ready connections, writes all complete frames with one
-//! `pwritev`, and then answers. This is the minimum number of system calls.
+//! `pwritev`, and then responds. This is the minimum number of system calls.
 
 use crate::ServeOptions;
 use crate::append_frame::check_complete;
@@ -50,7 +50,7 @@ pub fn serve(
     if made < 0 {
         return Err(io::Error::last_os_error().into());
     }
-    // SAFETY: the kernel just made it for us.
+    // SAFETY: the descriptor was just created and has no other owner.
     let epoll = unsafe { OwnedFd::from_raw_fd(made) };
     watch(&epoll, &listener, LISTENER)?;
     let mut connections = HashMap::<u64, Connection>::new();
@@ -131,7 +131,7 @@ impl Connection {
         self.buffer.copy_within(self.complete..self.filled, 0);
         self.filled -= self.complete;
         self.complete = 0;
-        // The client waits for these answers, so the send buffer has space for them.
+        // The client waits for these responses, so the send buffer has space for them.
         self.stream.write_all(&self.answers)?;
         self.answers.clear();
         Ok(())

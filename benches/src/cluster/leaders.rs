@@ -1,4 +1,4 @@
-//! Requests for a cluster whose leaders change: its current state, elections, and writes that may be refused.
+//! Requests for a cluster whose leaders change: its current state, elections, and writes that may be rejected.
 
 use protocol::api::ApiKey;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
@@ -85,7 +85,7 @@ impl Cluster {
         Ok(all)
     }
 
-    /// Asks the controller to elect the preferred leader of each partition where that is possible.
+    /// Requests an election of the preferred leader of each partition where that is possible.
     pub fn elect_preferred_leaders(&mut self) -> Result<(), Error> {
         const PREFERRED: i8 = 0;
         let request = ElectLeadersRequest {

@@ -43,7 +43,6 @@ pub enum BrokerType {
 
 /// A broker's place in a cluster with ZooKeeper.
 pub struct Member {
-    /// Its id.
     pub id: i32,
     /// The address of ZooKeeper.
     pub zookeeper: SocketAddr,
@@ -51,7 +50,7 @@ pub struct Member {
     pub settings: String,
 }
 
-/// A running broker.
+/// A chiplog or Kafka broker process that the comparison started.
 pub struct Broker {
     process: Process,
     name: &'static str,
@@ -141,7 +140,6 @@ impl Broker {
         self.address
     }
 
-    /// The process id.
     pub fn pid(&self) -> u32 {
         self.process.pid()
     }
@@ -222,7 +220,7 @@ fn common_settings(dir: &Path, address: SocketAddr) -> String {
     )
 }
 
-/// The settings of a member of a cluster.
+/// The settings of a broker in ZooKeeper mode.
 fn member_settings(member: &Member) -> String {
     let Member {
         id,

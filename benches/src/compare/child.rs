@@ -25,7 +25,7 @@ pub enum Placement {
     Core(usize),
 }
 
-/// A child process.
+/// A child process that does not outlive the comparison.
 pub struct Process {
     child: Child,
     name: String,
@@ -54,7 +54,6 @@ impl Process {
         })
     }
 
-    /// The process id.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }

@@ -1,4 +1,4 @@
-//! A participant of the comparison: a broker that runs for the whole comparison, or the bare loops,
+//! A server under comparison: a broker that runs for the whole comparison, or the bare loops,
 //! which are started for each run.
 
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! How long partitions accept no writes when a leader, the controller or the whole cluster ends.
+//! Measures how long partitions accept no writes when a leader, the controller or the whole cluster ends.
 //!
 //! A killed broker is replaced when its ZooKeeper session expires. When that is depends on its last ping, so times
 //! are also given from the session's end, which a watch in ZooKeeper reports.
@@ -20,7 +20,7 @@ const CONTROLLER: i32 = BROKERS[0];
 const BYSTANDER: i32 = BROKERS[1];
 const LEADER: i32 = BROKERS[2];
 
-/// The most partitions of one topic, so that its creation is answered in time.
+/// The most partitions of one topic, so that its creation completes in time.
 const TOPIC_PARTITIONS_MAX: u32 = 500;
 const LOOK_AGAIN_AFTER: Nanos = Nanos(10_000_000);
 

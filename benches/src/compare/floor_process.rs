@@ -66,7 +66,6 @@ impl FloorProcess {
         self.address
     }
 
-    /// The process id.
     pub fn pid(&self) -> u32 {
         self.process.pid()
     }

@@ -48,7 +48,6 @@ impl Counter {
         Ok(Counter { perf, output })
     }
 
-    /// Stops counting.
     pub fn stop(mut self) -> Result<Counts, Error> {
         let pid = i32::try_from(self.perf.id()).ok().and_then(Pid::from_raw);
         let doing = "ending perf";

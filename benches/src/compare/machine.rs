@@ -9,11 +9,9 @@ use serde::Serialize;
 /// The properties of a machine that affect the results.
 #[derive(Clone, Debug, Serialize)]
 pub struct Machine {
-    /// The processor's name.
     pub processor: String,
     /// The number of cores that this process can use.
     pub cores: usize,
-    /// Memory in GiB.
     pub memory_gib: f64,
     /// The version of the kernel.
     pub kernel: String,

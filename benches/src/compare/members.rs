@@ -24,7 +24,7 @@ pub enum Leaders {
     Only(i32),
 }
 
-/// A running cluster.
+/// A running ZooKeeper with its brokers.
 pub struct Members {
     /// In the order of their ids.
     pub brokers: Vec<Broker>,

@@ -145,7 +145,6 @@ pub enum Side {
 }
 
 impl Scenario {
-    /// All scenarios.
     pub const ALL: [Scenario; 14] = [
         Scenario::Startup,
         Scenario::ProduceMax,

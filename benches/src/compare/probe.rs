@@ -21,7 +21,7 @@ const SAMPLE_MAX: usize = 20;
 /// A producer for all partitions of a cluster.
 pub struct Probe {
     links: BTreeMap<i32, Link>,
-    /// The id of the broker that is asked for the leaders.
+    /// The id of the broker whose metadata is used to find the leaders.
     informant: i32,
     leaders: BTreeMap<PartitionName, i32>,
     is_outdated: bool,
@@ -115,7 +115,7 @@ impl Probe {
 }
 
 impl Link {
-    /// The result of a request; empty if the broker does not answer.
+    /// The result of a request; empty if the broker does not respond.
     fn ask<T>(&mut self, request: impl FnOnce(&mut Cluster) -> Result<Vec<T>, Error>) -> Vec<T> {
         let connection = self.connection.take();
         let connection = connection.map_or_else(|| Cluster::connect_to(self.address), Ok);

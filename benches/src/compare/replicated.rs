@@ -21,7 +21,7 @@ const IDLE: Nanos = Nanos(5_000_000_000);
 /// Records per second while latencies are measured.
 const CALM_RATE: u64 = 200;
 
-/// A running cluster.
+/// A running cluster for the scenarios with replication.
 pub struct ReplicatedCluster {
     members: Members,
 }

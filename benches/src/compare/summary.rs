@@ -19,18 +19,15 @@ pub struct Sample {
     pub figures: Vec<(&'static str, f64)>,
 }
 
-/// All samples.
+/// The results of all runs, for every scenario and participant.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Samples(Vec<Sample>);
 
 /// The median and range of a metric for one participant.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Spread {
-    /// The median.
     pub median: f64,
-    /// The smallest.
     pub min: f64,
-    /// The largest.
     pub max: f64,
 }
 

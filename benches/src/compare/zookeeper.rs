@@ -18,7 +18,7 @@ const TICK_MS: u32 = 100;
 const WATCH_TIMEOUT_MS: u32 = 120_000;
 const LOOK_AGAIN_AFTER: Nanos = Nanos(50_000_000);
 
-/// A running server.
+/// A ZooKeeper process, started from Kafka's jars.
 pub struct ZooKeeper {
     _process: Process,
     address: SocketAddr,

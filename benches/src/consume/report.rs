@@ -14,7 +14,7 @@ use crate::window::Costs;
 /// The result of a run.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// The topic.
+    /// The name of the topic that was read.
     pub topic: String,
     /// The number of partitions.
     pub partitions: usize,
@@ -36,7 +36,7 @@ pub struct Report {
     pub batches: u64,
     /// Latencies between request and response.
     pub latency_from_sent: Summary,
-    /// The broker's cost.
+    /// The resource usage of the broker processes, if it was measured.
     pub broker: Option<WorkCost>,
     /// The load generator's cost.
     pub generator: WorkCost,

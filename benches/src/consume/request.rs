@@ -14,7 +14,7 @@ use crate::frames;
 /// The properties of requests, and how responses are checked.
 #[derive(Clone, Debug)]
 pub struct Wire {
-    /// The topic.
+    /// The topic that is fetched.
     pub topic: Topic,
     /// The version of Fetch.
     pub version: i16,
@@ -60,9 +60,9 @@ pub enum Session {
     /// A session: its id (0 before the first response), the epoch of the next request, and the
     /// offsets that the broker knows.
     Open {
-        /// The id.
+        /// The session id that the broker assigned.
         id: i32,
-        /// The epoch.
+        /// The session epoch of the next request.
         epoch: i32,
         /// The partitions and offsets of the last request.
         known: Vec<(usize, i64)>,

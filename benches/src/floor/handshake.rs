@@ -1,4 +1,4 @@
-//! Answers the requests that a client sends first: API versions, metadata with one broker that
+//! Handles the requests that a client sends first: API versions, metadata with one broker that
 //! leads all partitions, and offsets.
 
 use std::net::SocketAddr;

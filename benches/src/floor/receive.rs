@@ -1,4 +1,4 @@
-//! The bare loop for produce requests: receive, CRC-32C, buffered write, answer.
+//! The bare loop for produce requests: receive, CRC-32C, buffered write, respond.
 
 use std::convert::Infallible;
 use std::fs::File;
@@ -17,7 +17,7 @@ use crate::poller::{Interest, Poller, Ready};
 /// The token of the listener; connections have tokens from 0.
 const LISTENER: u64 = u64::MAX;
 
-/// A bare loop that answers Produce requests.
+/// A bare loop that serves Produce requests.
 pub struct Receive {
     listener: TcpListener,
     cluster: FakeCluster,

@@ -62,7 +62,7 @@ pub fn prepare(
     Ok(())
 }
 
-/// A bare loop that answers Fetch requests.
+/// A bare loop that serves Fetch requests.
 pub struct Sendfile {
     listener: TcpListener,
     cluster: FakeCluster,

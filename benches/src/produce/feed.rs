@@ -1,6 +1,6 @@
 //! Decides how many records a producer sends to which partitions.
 //!
-//! The time is a parameter. A *flood* always has full batches, until all records are sent. A
+//! The time is a parameter. An *unthrottled* feed always has full batches, until all records are sent. A
 //! *paced* feed follows the open-loop schedule: it collects the records that are due, and sends a
 //! batch when it is full or its first record has waited for the linger time. Like Kafka's Java
 //! producer, it adds the batches of other partitions with the same leader to the request.
@@ -31,7 +31,7 @@ pub struct Lane {
 }
 
 impl Lane {
-    /// Creates a lane that starts with the partition at the index `first`, modulo their number.
+    /// Creates a rotation that starts with the partition at the index `first`, modulo their number.
     pub fn new(partitions: Vec<usize>, first: usize) -> Lane {
         let cursor = first % partitions.len().max(1);
         Lane { partitions, cursor }
@@ -75,7 +75,7 @@ pub enum Feed {
 }
 
 impl Feed {
-    /// Writes the batches of the next request on this lane to `out`; none if nothing is due.
+    /// Writes the batches of the next request to this leader to `out`; none if nothing is due.
     pub fn take(&mut self, lane: &mut Lane, now: Nanos, limits: &Limits, out: &mut Vec<Portion>) {
         match self {
             Feed::Flood(flood) => flood.take(lane, limits, out),
@@ -91,8 +91,8 @@ impl Feed {
         }
     }
 
-    /// The time at which `take` will return batches for this lane. `None` if this is unknown,
-    /// because all records were taken or another lane is next.
+    /// The time at which `take` will return batches for this leader. `None` if this is unknown,
+    /// because all records were taken or another leader is next.
     pub fn ready_at(&self, lane: &Lane, limits: &Limits) -> Option<Nanos> {
         match self {
             Feed::Flood(flood) => (flood.left > 0).then_some(Nanos(0)),
@@ -107,7 +107,7 @@ impl Feed {
         }
     }
 
-    /// The intended send time of a record; `None` in a flood.
+    /// The intended send time of a record; `None` in an unthrottled feed.
     pub fn intended(&self, local: u64) -> Option<Nanos> {
         match self {
             Feed::Flood(_) => None,
@@ -122,7 +122,7 @@ pub struct Flood {
 }
 
 impl Flood {
-    /// Creates a flood of `records` records.
+    /// Creates an unthrottled feed of `records` records.
     pub fn new(records: u64) -> Flood {
         Flood { left: records }
     }

@@ -36,7 +36,7 @@ pub struct Plan {
     pub acknowledged: Vec<Mutex<AcknowledgedOffsets>>,
     /// The time of the first record.
     pub begin: Nanos,
-    /// The time at which a flood ends.
+    /// The time at which an unthrottled feed ends.
     pub stop_at: Nanos,
     /// The measured time.
     pub window: Window,
@@ -44,7 +44,7 @@ pub struct Plan {
     pub timeout: Nanos,
 }
 
-/// A producer.
+/// One simulated producer of the benchmark.
 pub struct Producer {
     /// The records to send.
     pub feed: Feed,

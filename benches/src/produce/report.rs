@@ -14,7 +14,7 @@ use crate::window::Costs;
 /// The results of a run, without the warm-up.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
-    /// The topic.
+    /// The name of the topic that was written.
     pub topic: String,
     /// The number of partitions.
     pub partitions: usize,
@@ -44,7 +44,7 @@ pub struct Report {
     pub latency_from_sent: Summary,
     /// Latencies from the intended send time to receipt by a consumer.
     pub latency_end_to_end: Option<Summary>,
-    /// The broker's cost.
+    /// The resource usage of the broker processes, if it was measured.
     pub broker: Option<WorkCost>,
     /// The load generator's cost.
     pub generator: WorkCost,

@@ -19,7 +19,7 @@ const COPY_BELOW_BYTES: usize = 4096;
 
 /// The properties of requests.
 pub struct Wire {
-    /// The topic.
+    /// The name of the topic that is written.
     pub topic: String,
     /// -1, 0 or 1.
     pub acks: i16,

@@ -22,7 +22,7 @@ use protocol::wire::Records;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     None,
-    /// Every batch is refused with this error code.
+    /// Every batch is rejected with this error code.
     Refuse(i16),
     /// Every batch is acknowledged with the offset 0.
     SameOffsetTwice,

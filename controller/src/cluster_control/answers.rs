@@ -1,4 +1,4 @@
-//! Requests whose answers wait for writes.
+//! Responses that wait for writes to ZooKeeper: AlterPartition, ElectLeaders, reassignments, ControlledShutdown.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,14 +9,14 @@ use super::event::{Action, RequestId, Stored, TopicPartition};
 use super::partition::Ended;
 use crate::decision::Refusal;
 
-/// The place of a result in the answer to a request.
+/// The position of a result in the response to a request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     pub request: RequestId,
     pub position: usize,
 }
 
-/// The place of a result in the answer to an AlterPartition request.
+/// The position of a result in the response to an AlterPartition request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ticket {
     pub place: Place,
@@ -38,7 +38,7 @@ pub(super) struct Answers {
     shutdowns: Vec<Shutdown>,
 }
 
-/// The results of a request, which is answered when none is missing.
+/// The results of a request, which is complete when none is missing.
 #[derive(Debug)]
 struct Results<R> {
     results: Vec<Option<R>>,
@@ -75,13 +75,13 @@ impl<R> Results<R> {
 }
 
 impl Answers {
-    /// Begins the answer to an AlterPartition request for this number of partitions.
+    /// Begins the response to an AlterPartition request for this number of partitions.
     pub fn begin_alteration(&mut self, request: RequestId, partitions: usize) -> Option<Action> {
         self.alterations.insert(request, Results::new(partitions));
         self.complete_alteration(request)
     }
 
-    /// Adds a result. Returns the answer once it is complete.
+    /// Adds a result. Returns the response once it is complete.
     pub fn record(&mut self, ticket: Ticket, result: AlterResult) -> Option<Action> {
         let result = result.map_err(|code| match code {
             ErrorCode::IneligibleReplica if ticket.is_by_name => ErrorCode::OperationNotAttempted,
@@ -99,7 +99,7 @@ impl Answers {
         Some(Action::AnswerAlterPartition(request, Ok(results)))
     }
 
-    /// Begins the answer to an ElectLeaders request for these partitions.
+    /// Begins the response to an ElectLeaders request for these partitions.
     pub fn begin_elections(
         &mut self,
         request: RequestId,
@@ -110,7 +110,7 @@ impl Answers {
         self.complete_elections(request)
     }
 
-    /// Adds the result of an election. Returns the answer once it is complete.
+    /// Adds the result of an election. Returns the response once it is complete.
     pub fn record_election(&mut self, place: Place, result: ElectionResult) -> Option<Action> {
         let (_, results) = self.elections.get_mut(&place.request)?;
         results.record(place.position, result);
@@ -124,13 +124,13 @@ impl Answers {
         Some(Action::AnswerElectLeaders(request, results))
     }
 
-    /// Begins the answer to an AlterPartitionReassignments request for this number of partitions.
+    /// Begins the response to an AlterPartitionReassignments request for this number of partitions.
     pub fn begin_reassignments(&mut self, request: RequestId, partitions: usize) -> Option<Action> {
         self.reassignments.insert(request, Results::new(partitions));
         self.complete_reassignments(request)
     }
 
-    /// Adds the result of a reassignment. Returns the answer once it is complete.
+    /// Adds the result of a reassignment. Returns the response once it is complete.
     pub fn record_reassignment(
         &mut self,
         place: Place,
@@ -160,7 +160,7 @@ impl Answers {
         actions
     }
 
-    /// Has a ControlledShutdown request wait for all these partitions.
+    /// Delays the response to a ControlledShutdown request until all these partitions are written.
     pub fn begin_shutdown(
         &mut self,
         request: RequestId,
@@ -181,7 +181,7 @@ impl Answers {
         }
     }
 
-    /// Removes the ControlledShutdown requests that can be answered.
+    /// Removes the ControlledShutdown requests that no longer wait for a write.
     pub fn take_finished(&mut self) -> Vec<(RequestId, BrokerId)> {
         let finished = self
             .shutdowns

@@ -1,4 +1,4 @@
-//! What brokers are sent after events, gathered into requests for each.
+//! Collects the LeaderAndIsr, UpdateMetadata and StopReplica requests for each broker after a batch of events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use crate::zookeeper::ReplicaAssignment;
 /// A partition in LeaderAndIsr and UpdateMetadata requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionInfo {
-    /// The partition.
+    /// The topic's name and the partition's index.
     pub partition: TopicPartition,
     /// The id of the topic, if it has one.
     pub topic_id: Option<Uuid>,
     /// The state and the partition epoch.
     pub stored: Stored,
-    /// The replicas.
+    /// The assigned replicas, with those that a reassignment adds or removes.
     pub assignment: ReplicaAssignment,
     /// Replicas that are not available.
     pub offline: Vec<BrokerId>,
@@ -27,7 +27,7 @@ pub struct PartitionInfo {
 /// A partition in a LeaderAndIsr request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Role {
-    /// The partition.
+    /// The state, shared by the requests for all brokers.
     pub partition: Arc<PartitionInfo>,
     /// Whether the broker may not have a log of the partition yet.
     pub is_new: bool,
@@ -36,7 +36,7 @@ pub struct Role {
 /// A partition of a topic that is being deleted. UpdateMetadata requests have it with the leader -2.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeletedPartition {
-    /// The partition.
+    /// The topic's name and the partition's index.
     pub partition: TopicPartition,
     /// The id of the topic, if it has one.
     pub topic_id: Option<Uuid>,
@@ -45,7 +45,7 @@ pub struct DeletedPartition {
 /// A partition in a StopReplica request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoppedReplica {
-    /// The partition.
+    /// The topic's name and the partition's index.
     pub partition: TopicPartition,
     /// The leader epoch; -1 if the partition has no state, -2 if its topic is being deleted.
     pub leader_epoch: LeaderEpoch,
@@ -67,15 +67,15 @@ pub struct ClusterMetadata {
 /// Requests for one broker, in the order in which they are sent. Empty ones are left out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Requests {
-    /// The broker.
+    /// The recipient.
     pub broker: BrokerId,
     /// The epoch of the broker that they are meant for.
     pub broker_epoch: BrokerEpoch,
-    /// LeaderAndIsr.
+    /// The partitions of the LeaderAndIsr request.
     pub roles: Vec<Role>,
-    /// UpdateMetadata.
+    /// The content of the UpdateMetadata request, if one is sent.
     pub metadata: Option<Arc<ClusterMetadata>>,
-    /// StopReplica.
+    /// The partitions of the StopReplica request.
     pub stopped: Vec<StoppedReplica>,
 }
 
@@ -102,7 +102,7 @@ impl Batch {
         self.partitions.push(partition);
     }
 
-    /// Tells all brokers that a partition is being deleted.
+    /// Notifies all brokers that a partition is being deleted.
     pub fn announce_deletion(&mut self, partition: DeletedPartition) {
         self.deleted.push(partition);
     }
@@ -112,7 +112,7 @@ impl Batch {
         self.stopped.entry(broker).or_default().push(replica);
     }
 
-    /// Asks a broker where its log ends in this leader epoch.
+    /// Queries the end of a broker's log in this leader epoch.
     pub fn ask_log_end(&mut self, broker: BrokerId, partition: TopicPartition, epoch: LeaderEpoch) {
         let asked = self.log_ends.entry(broker).or_default();
         asked.push((partition, epoch));

@@ -1,4 +1,4 @@
-//! What happens in a cluster, and what its controller does.
+//! The controller's inputs (events) and outputs (actions).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -40,7 +40,7 @@ pub struct Stored {
     pub epoch: PartitionEpoch,
 }
 
-/// Identifies a request that is answered later.
+/// Identifies a request whose response is sent later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
@@ -51,11 +51,11 @@ pub struct Attempt(pub u64);
 /// A topic as ZooKeeper has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FoundTopic {
-    /// The name.
+    /// The topic's name, which is also that of its znode.
     pub name: Arc<str>,
     /// The id and the partitions.
     pub assignment: TopicAssignment,
-    /// The czxid of the znode, which tells apart topics that had the name one after another.
+    /// The czxid of the znode, which distinguishes topics that had the name one after another.
     pub created_at: i64,
     /// Its own setting `unclean.leader.election.enable`.
     pub unclean_election: Option<bool>,
@@ -76,14 +76,14 @@ pub struct FoundReassignments {
     pub version: i32,
 }
 
-/// Asks a broker where its logs of partitions without a leader end.
+/// A query for the ends of a broker's logs of partitions without a leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEndQuery {
-    /// The broker.
+    /// The recipient of the query.
     pub broker: BrokerId,
     /// The epoch of the broker that it is meant for.
     pub broker_epoch: BrokerEpoch,
-    /// The partitions. The leader epochs identify late answers, and are not sent.
+    /// The partitions. The leader epochs identify late responses, and are not sent.
     pub partitions: Vec<(TopicPartition, LeaderEpoch)>,
 }
 
@@ -121,7 +121,7 @@ pub enum Event {
     MinInsyncReplicas(usize),
     /// An AlterPartitionReassignments request.
     Reassign {
-        /// The request.
+        /// Returned with the response.
         request: RequestId,
         /// The new replicas of each partition; `None` cancels its reassignment.
         partitions: Vec<(TopicPartition, Option<Vec<BrokerId>>)>,
@@ -133,13 +133,13 @@ pub enum Event {
     /// znode. It may overtake an [`Event::Topic`], or be overtaken by one.
     TopicWritten(Arc<str>, Option<FoundTopic>),
     /// The end of an [`Action::AskLogEnds`]: the query, and the end of the log of each of its
-    /// partitions in its order; `None` where the broker answered with an error.
+    /// partitions in its order; `None` where the broker returned an error.
     LogEnds(LogEndQuery, Vec<Option<LogEnd>>),
-    /// An election that is requested, for which nobody waits.
+    /// A requested election that needs no response.
     Elect(TopicPartition, Demand),
     /// A client's request to elect leaders.
     ElectLeaders {
-        /// The request.
+        /// Returned with the response.
         request: RequestId,
         /// The type of the elections.
         demand: Demand,
@@ -163,25 +163,25 @@ pub enum Event {
     AlterPartition(AlterPartition),
     /// A broker's request to move leaders away before it stops.
     ControlledShutdown {
-        /// The request.
+        /// Returned with the response.
         request: RequestId,
-        /// The broker.
+        /// The broker that is about to stop.
         broker: BrokerId,
         /// The broker's epoch; -1 in old requests.
         broker_epoch: BrokerEpoch,
     },
-    /// A broker answered a LeaderAndIsr request without an error for the whole request.
+    /// A broker responded to a LeaderAndIsr request without an error for the whole request.
     RolesAnswered {
-        /// The broker.
+        /// The sender of the response.
         broker: BrokerId,
         /// The broker epoch of the request.
         broker_epoch: BrokerEpoch,
         /// The result for each partition.
         results: Vec<(TopicPartition, ErrorCode)>,
     },
-    /// A broker answered a StopReplica request.
+    /// A broker responded to a StopReplica request.
     ReplicasDeleted {
-        /// The broker.
+        /// The sender of the response.
         broker: BrokerId,
         /// The broker epoch of the request.
         broker_epoch: BrokerEpoch,
@@ -201,7 +201,7 @@ pub enum WriteOutcome {
     /// The znode exists already, has another version, or none was found. An earlier attempt of the
     /// same write may be the reason.
     Refused,
-    /// The answer was lost.
+    /// The response was lost.
     Unknown,
 }
 
@@ -216,10 +216,10 @@ pub enum NoDeletion {
     Disabled,
 }
 
-/// An AlterPartition request.
+/// An AlterPartition request: the ISR changes that a leader proposes.
 #[derive(Clone, Debug)]
 pub struct AlterPartition {
-    /// The request.
+    /// Returned with the response.
     pub request: RequestId,
     /// The broker that sends it.
     pub broker: BrokerId,
@@ -238,12 +238,12 @@ pub enum TopicKey {
     Name(Arc<str>),
 }
 
-/// Something to do.
+/// What the caller has to do for the controller: a write or read in ZooKeeper, a request, or a response.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
     /// Write a partition's state, then report [`Event::Written`].
     Write {
-        /// The partition.
+        /// The partition whose state znode is written.
         partition: TopicPartition,
         /// The number of the write.
         attempt: Attempt,
@@ -259,7 +259,7 @@ pub enum Action {
     /// succeeds, and report [`Event::TopicWritten`]. A write without effect is requested again at
     /// once, so pause after an error other than a wrong version.
     WriteTopic {
-        /// The topic.
+        /// The topic whose znode is written.
         topic: Arc<str>,
         /// The new content.
         assignment: TopicAssignment,
@@ -274,37 +274,37 @@ pub enum Action {
         /// The expected version of the znode.
         expected: i32,
     },
-    /// Send ListOffsets (replica id -2, which followers answer too; timestamp -1; leader epoch -1)
-    /// after the requests of earlier actions, repeatedly until it is answered or the broker's
+    /// Send ListOffsets (replica id -2, which followers accept too; timestamp -1; leader epoch -1)
+    /// after the requests of earlier actions, repeatedly until a response arrives or the broker's
     /// registration ends, and report [`Event::LogEnds`]. The partitions have no leader until then:
     /// their in-sync replicas started uncleanly, and the longest log is elected.
     AskLogEnds(LogEndQuery),
     /// Remove a topic whose replicas are deleted, repeatedly until that succeeds: first its settings
-    /// and what is below its znode, then the znode and the requested deletion in one step. Nobody can
+    /// and what is below its znode, then the znode and the requested deletion in one step. No client can
     /// then create a topic of this name that is taken for the old one.
     RemoveTopic(Arc<str>),
     /// Remove the requested deletion of a topic that is not deleted, unless it was requested again.
     DropDeletion {
-        /// The topic.
+        /// The topic that stays.
         topic: Arc<str>,
         /// The czxid of the request.
         requested_at: i64,
-        /// The reason.
+        /// Why it is not deleted.
         why: NoDeletion,
     },
     /// Send requests to a broker, after those of earlier actions.
     Send(Requests),
-    /// Answer an AlterPartition request: the result for each partition in the request's order, or
+    /// Respond to an AlterPartition request: the result for each partition in the request's order, or
     /// an error for the whole request.
     AnswerAlterPartition(RequestId, Result<Vec<Result<Stored, ErrorCode>>, ErrorCode>),
-    /// Answer a ControlledShutdown request with the partitions that the broker still leads.
+    /// Respond to a ControlledShutdown request with the partitions that the broker still leads.
     AnswerShutdown(RequestId, Result<Vec<TopicPartition>, ErrorCode>),
-    /// Answer an ElectLeaders request: the leader of each partition.
+    /// Respond to an ElectLeaders request: the leader of each partition.
     AnswerElectLeaders(
         RequestId,
         Vec<(TopicPartition, Result<BrokerId, ErrorCode>)>,
     ),
-    /// Answer an AlterPartitionReassignments request: the result for each partition in the request's
+    /// Respond to an AlterPartitionReassignments request: the result for each partition in the request's
     /// order.
     AnswerReassign(RequestId, Vec<Result<(), Refusal>>),
     /// End this term: a later controller has written a state.

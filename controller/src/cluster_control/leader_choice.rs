@@ -1,4 +1,4 @@
-//! The choice of a partition's leader, for each reason to elect one.
+//! Elects a partition's leader from its replicas, with one strategy for each reason of an election.
 
 use protocol::ids::BrokerId;
 
@@ -26,7 +26,7 @@ pub enum Election {
 pub struct Candidates<'a> {
     /// All replicas, in order of preference.
     pub assignment: &'a ReplicaAssignment,
-    /// The in-sync replicas.
+    /// The ISR before the election.
     pub isr: &'a [BrokerId],
     /// Replicas whose broker and log directory are available and not shutting down.
     pub online: &'a [BrokerId],
@@ -37,9 +37,9 @@ pub struct Candidates<'a> {
 /// The result of an election.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Elected {
-    /// The leader.
+    /// The elected replica.
     pub leader: BrokerId,
-    /// The in-sync replicas.
+    /// The ISR after the election.
     pub isr: Vec<BrokerId>,
     /// Whether the leader was not in sync.
     pub is_unclean: bool,

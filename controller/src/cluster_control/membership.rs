@@ -9,10 +9,10 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use super::event::TopicPartition;
 use crate::zookeeper::{LogCondition, Registration};
 
-/// A registered broker.
+/// A broker with a registration below `/brokers/ids`. It may be shutting down.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broker {
-    /// The id.
+    /// `broker.id`, the name of the registration's znode.
     pub id: BrokerId,
     /// The czxid of the registration.
     pub epoch: BrokerEpoch,
@@ -80,7 +80,7 @@ impl Membership {
         self.shutting_down.insert(broker);
     }
 
-    /// The log directory of a replica failed. Returns whether that is news.
+    /// The log directory of a replica failed. Returns whether that was not known yet.
     pub fn fail_replica(&mut self, broker: BrokerId, partition: &TopicPartition) -> bool {
         self.failed.insert((broker, partition.clone()))
     }

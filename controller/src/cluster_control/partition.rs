@@ -1,4 +1,4 @@
-//! One partition: what is known about it, what waits for it, and its write in flight.
+//! The controller's state of one partition: the stored leader and ISR, queued requests, and the write in flight.
 
 mod leaderless;
 mod longest_log;
@@ -34,7 +34,7 @@ pub enum Demand {
     Unclean,
 }
 
-/// What a decision about a partition depends on beside the partition.
+/// The cluster's state and the settings that a decision about one partition depends on.
 pub(super) struct Surroundings<'a> {
     pub name: &'a TopicPartition,
     pub membership: &'a Membership,
@@ -59,7 +59,7 @@ impl Surroundings<'_> {
 
 pub(super) use waiting::{Ended, Proposed};
 
-/// A partition.
+/// The controller's state of one partition. It has at most one write in flight.
 #[derive(Debug)]
 pub(super) struct Partition {
     pub assignment: ReplicaAssignment,
@@ -84,18 +84,19 @@ pub(super) struct Partition {
 /// What happened since the stored state was decided.
 #[derive(Debug, Default)]
 struct Pending {
-    /// Replicas whose broker ended. They leave the ISR, also if their broker is back, unless the ISR
+    /// Replicas whose broker has stopped. They leave the ISR, also if their broker is back, unless the ISR
     /// has no other member.
     crashed: BTreeSet<BrokerId>,
     /// Replicas whose broker started uncleanly.
     unclean: BTreeSet<BrokerId>,
-    /// Those of them whose logs are incomplete.
+    /// The replicas in `unclean` whose logs are incomplete.
     incomplete: BTreeSet<BrokerId>,
     /// Replicas whose broker may have restarted in this leader epoch. A proposal without broker epochs
     /// may mean the earlier process (KIP-903).
     unfenced: BTreeSet<BrokerId>,
-    /// Replicas that an earlier controller may have refused in this leader epoch, for a shutdown that only it knew
-    /// of. Their leader has not waited for them since, and an earlier copy of its proposal may still arrive.
+    /// Replicas that an earlier controller may have kept out of the ISR in this leader epoch, because of a
+    /// shutdown that only it knew of. After that rejection their leader stopped waiting for them, but a
+    /// duplicate of its proposal may still arrive.
     maybe_refused: BTreeSet<BrokerId>,
     needs_epoch: bool,
 }
@@ -137,7 +138,7 @@ pub(super) enum Step {
     Wait,
     /// Begin a write.
     Write(PartitionState, Option<PartitionEpoch>),
-    /// Answer a proposal.
+    /// Respond to a proposal.
     Answer(Ticket, AlterResult),
     /// Report the results of elections.
     Elected(Vec<(Place, ElectionResult)>),
@@ -233,12 +234,12 @@ impl Partition {
         Some(step)
     }
 
-    /// Has the state sent to a replica.
+    /// Schedules sending the state to a replica.
     pub fn inform(&mut self, broker: BrokerId) {
         self.uninformed.entry(broker).or_insert(false);
     }
 
-    /// Has the state sent to a replica that may have no log yet.
+    /// Schedules sending the state to a replica that may have no log yet.
     fn inform_new(&mut self, broker: BrokerId) {
         self.uninformed.insert(broker, true);
     }
@@ -295,7 +296,7 @@ impl Partition {
         self.pending.maybe_refused.extend(registered);
     }
 
-    /// Has a leader begin another epoch, even if nothing else changes.
+    /// Forces a new leader epoch, even if nothing else changes.
     pub fn begin_epoch(&mut self) {
         self.pending.needs_epoch = true;
     }
@@ -322,7 +323,7 @@ impl Partition {
         write.is_some_and(|write| write.attempt == attempt)
     }
 
-    /// The write in flight succeeded. Returns the answer to its proposal, if it has one.
+    /// The write in flight succeeded. Returns the response to its proposal, if it has one.
     pub fn on_written(&mut self, epoch: PartitionEpoch) -> Option<(Ticket, AlterResult)> {
         let Write { state, reason, .. } = self.write.take()?;
         let stored = Stored { state, epoch };
@@ -349,7 +350,7 @@ impl Partition {
         }
     }
 
-    /// The write in flight failed, or its answer was lost, and this was read since. If it is what
+    /// The write in flight failed, or its response was lost, and this was read since. If it is what
     /// was written, the write succeeded; otherwise it has to be decided again.
     pub fn on_read(&mut self, found: Option<Stored>) -> Option<(Ticket, AlterResult)> {
         let written = self.write.as_ref().map(|write| &write.state);
@@ -468,8 +469,8 @@ impl Partition {
             Verdict::Refused(code) => Step::Answer(proposed.ticket, Err(code)),
             Verdict::Accepted(_) if proposal.isr.iter().any(is_ambiguous) => {
                 self.begin_epoch();
-                // It is refused only after that write. If this term ended in between, the leader would
-                // wait for an epoch that nobody begins.
+                // It is rejected only after that write. If this term ended in between, the leader would
+                // wait for an epoch that never begins.
                 self.waiting.proposals.push_front(proposed);
                 self.next_step(here)
             }

@@ -55,7 +55,7 @@ pub enum ReplicaPhase {
     Online,
     /// The broker or its log directory is not available.
     Offline,
-    /// The broker was asked to delete the replica.
+    /// The broker was sent a request to delete the replica.
     DeletionStarted,
     /// The broker deleted the replica.
     DeletionSuccessful,

@@ -21,12 +21,12 @@ pub struct Proposal {
     pub recovery: RecoveryState,
 }
 
-/// The answer to a proposal.
+/// The result of checking a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// The partition has this state already: the request was sent again.
     Unchanged,
-    /// The proposal is refused.
+    /// The proposal is rejected.
     Refused(ErrorCode),
     /// The new state can be written.
     Accepted(PartitionState),

@@ -310,7 +310,7 @@ impl World {
         }));
     }
 
-    /// Another controller is elected. What the earlier one has not written yet is refused.
+    /// Another controller is elected. What the earlier one has not written yet is rejected.
     fn change_controller(&mut self) {
         self.operations.clear();
         self.unanswered.clear();

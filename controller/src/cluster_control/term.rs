@@ -1,5 +1,5 @@
-//! A controller's term of office: takes events, passes them to the partitions that they concern, and
-//! collects what follows.
+//! A controller's term, from its election to its resignation: passes events to the affected partitions,
+//! and collects the resulting actions.
 
 mod broker_requests;
 mod deletion;
@@ -42,7 +42,7 @@ pub struct Rules {
     pub min_insync_replicas: usize,
 }
 
-/// What a new controller reads.
+/// The cluster's state, as a newly elected controller reads it from ZooKeeper.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
     /// The registered brokers.
@@ -77,7 +77,7 @@ pub struct Term {
     reports: Vec<Report>,
 }
 
-/// What concerns all partitions of a topic.
+/// The controller's state that all partitions of a topic share.
 #[derive(Debug, Default)]
 struct Topic {
     id: Option<Uuid>,
@@ -88,7 +88,7 @@ struct Topic {
     deletion: Option<Deletion>,
 }
 
-/// What follows from events.
+/// The actions and requests collected while a batch of events is handled.
 #[derive(Default)]
 struct Consequences {
     actions: Vec<Action>,
@@ -228,7 +228,7 @@ impl Term {
                 }
             }
             Event::DirectoryFailed(broker) => {
-                // The broker answers which replicas are concerned.
+                // The broker's response names the affected replicas.
                 for name in self.involving(broker) {
                     self.with_partition(name, next, |it| it.inform(broker));
                 }

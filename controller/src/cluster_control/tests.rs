@@ -33,7 +33,7 @@ pub(super) enum Fault {
     LostRequest,
     /// The connection ends after the write is done.
     LostAnswer,
-    /// The answer is lost, and the client sends the write again.
+    /// The response is lost, and the client sends the write again.
     Resent,
 }
 
@@ -252,7 +252,7 @@ pub(super) fn topic(partitions: &[&[i32]]) -> FoundTopic {
     }
 }
 
-/// A cluster whose ZooKeeper answers at once.
+/// A cluster whose ZooKeeper responds at once.
 struct Cluster {
     term: Term,
     znodes: Znodes,
@@ -264,7 +264,7 @@ struct Cluster {
     writes_left: usize,
     /// What happens to the next writes.
     faults: VecDeque<Fault>,
-    /// What brokers answer when they are asked to delete replicas.
+    /// What brokers return for requests to delete replicas.
     deletion_result: ErrorCode,
     sent: Vec<Requests>,
     answers: Vec<Action>,
@@ -399,7 +399,7 @@ impl Cluster {
         roles.collect()
     }
 
-    /// Sends a proposal of the leader of partition 0, changed by `change`, and returns the answer.
+    /// Sends a proposal of the leader of partition 0, changed by `change`, and returns the response.
     fn propose(&mut self, isr: &[i32], change: impl FnOnce(&mut Proposal)) -> Answer {
         let Stored { state, epoch } = self.znodes.read(&name(0)).unwrap();
         let unknown = |id| (id, BrokerEpoch::NONE);

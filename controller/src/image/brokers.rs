@@ -26,7 +26,7 @@ pub struct SupportedFeature {
     pub max: i16,
 }
 
-/// A registered broker.
+/// A broker as its registration records in the metadata log describe it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broker {
     /// The configured id.
@@ -84,7 +84,7 @@ pub const DIRECTORY_UNASSIGNED: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
 /// The reserved id of a lost directory.
 pub const DIRECTORY_LOST: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]);
 
-/// A registered controller.
+/// A KRaft controller as its registration record describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Controller {
     /// The configured id.

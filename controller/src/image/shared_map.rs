@@ -28,7 +28,7 @@ pub struct SharedMap<K, V> {
 /// A key whose entries differ between two maps.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Difference<'a, K, V> {
-    /// The key.
+    /// Present in at least one of the two maps.
     pub key: &'a K,
     /// The value in the earlier map.
     pub before: Option<&'a V>,

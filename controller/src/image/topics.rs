@@ -31,7 +31,7 @@ impl RecoveryState {
     }
 }
 
-/// One partition.
+/// A partition in the image: its replicas, ISR, leader and epochs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
     /// All replicas, the preferred leader first.
@@ -67,7 +67,7 @@ impl Partition {
     }
 }
 
-/// One topic.
+/// A topic in the image, with its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
     /// The name of the topic.
@@ -80,7 +80,7 @@ pub struct Topic {
 }
 
 impl Topic {
-    /// One partition.
+    /// The partition with this index, if the topic has it.
     pub fn partition(&self, index: PartitionIndex) -> Option<&Partition> {
         self.partitions.get(&index)
     }

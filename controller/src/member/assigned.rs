@@ -23,7 +23,7 @@ pub struct AssignedTopic {
 pub struct AssignedPartition {
     /// The partition's index.
     pub index: PartitionIndex,
-    /// The state.
+    /// The replicas, ISR, leader and epochs from the request.
     pub state: Partition,
     /// Whether the replica is new, so that no log of it can be in a directory that is offline.
     pub is_new: bool,

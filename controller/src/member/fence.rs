@@ -1,4 +1,4 @@
-//! Refuses requests of former controllers, and those for an earlier registration of the broker.
+//! Rejects requests of former controllers, and those for an earlier registration of the broker.
 
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerEpoch;
@@ -62,13 +62,13 @@ impl ControllerFence {
         }
     }
 
-    /// Refuses all requests for this registration from now on, because an older copy of ZooKeeper has it too, and
+    /// Rejects all requests for this registration from now on, because an older copy of ZooKeeper has it too, and
     /// a controller may be working from that copy. The broker has to register again.
     pub fn revoke(&mut self, registered: BrokerEpoch) {
         self.revoked = Some(registered);
     }
 
-    /// Refuses an obsolete request to a broker that is registered with the epoch `registered`.
+    /// Rejects an obsolete request to a broker that is registered with the epoch `registered`.
     ///
     /// A later broker epoch is accepted: the controller may learn it before the broker does.
     pub fn admit(

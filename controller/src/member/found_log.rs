@@ -1,6 +1,7 @@
 //! Judges whether the log that a starting broker finds is the one that it had last.
 //!
-//! The marker of a clean shutdown cannot tell: it is copied with the logs. So a directory is compared with the
+//! The marker of a clean shutdown does not show that: it is copied with the logs.
+//! So a directory is compared with the
 //! broker's change count in ZooKeeper, and a log with the checkpoints of its directory.
 
 use protocol::ids::Offset;
@@ -8,7 +9,7 @@ use protocol::ids::Offset;
 use crate::zookeeper::LogCondition;
 
 /// Whether a log directory is older than the broker left it. `own` is its change count of this broker, if it has
-/// one. `stored` is the count that all directories had on disk, as the broker last told ZooKeeper.
+/// one. `stored` is the count that all directories had on disk, as the broker last wrote it to ZooKeeper.
 pub fn is_older_copy(own: Option<i64>, stored: Option<i64>) -> bool {
     own < stored
 }
@@ -33,7 +34,7 @@ pub struct FoundLog {
 /// What has happened to the log of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Finding {
-    /// Nothing.
+    /// Nothing was lost.
     Intact,
     /// The last process did not close it, or it has records that the checkpoints do not know.
     Unclean,

@@ -1,4 +1,4 @@
-//! Tells the ZooKeeper that a broker has used from an empty one, another cluster's, and an older copy.
+//! Distinguishes the ZooKeeper that a broker has used from an empty one, another cluster's, and an older copy.
 //!
 //! ZooKeeper's own transaction ids cannot do that: those of a restored copy grow with every session and every
 //! election. The broker's [`ChangeCount`] is written to ZooKeeper first and to the log directories afterwards, so

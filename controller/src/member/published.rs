@@ -1,5 +1,5 @@
 //! The records of what a controller publishes about brokers and topics (UpdateMetadata,
-//! LeaderAndIsr). Applied to the image for which they were made, they give an image with it.
+//! LeaderAndIsr). Applied to the image for which they were created, they bring it up to date.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! CreateTopics.
+//! CreateTopics: validates new topics and places their replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,7 +45,7 @@ impl NewTopic {
     }
 }
 
-/// A created topic.
+/// What the CreateTopics response reports about a created topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Created {
     /// The id of the topic.

@@ -22,7 +22,7 @@ pub struct InternalTopics {
     pub transaction_min_isr: i32,
 }
 
-/// The topic to create when a client asks for one that does not exist.
+/// The topic to create when a client requests one that does not exist.
 pub fn new_topic(name: &str, settings: &InternalTopics) -> NewTopic {
     let (partitions, replication_factor, configs) = match name {
         CONSUMER_OFFSETS => (

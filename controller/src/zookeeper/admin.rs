@@ -27,15 +27,15 @@ pub struct Reassignments(pub Vec<PartitionReassignment>);
 /// The new replicas of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionReassignment {
-    /// The topic.
+    /// The topic's name.
     pub topic: String,
-    /// The partition.
+    /// The partition's index in the topic.
     pub partition: PartitionIndex,
     /// The new replicas, the preferred leader first.
     pub replicas: Vec<BrokerId>,
 }
 
-// Unlike everywhere else, Kafka refuses unknown fields here.
+// Unlike everywhere else, Kafka rejects unknown fields here.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 struct Json {

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use protocol::ids::LeaderEpoch;
 use serde::{Deserialize, Serialize};
 
-/// The size of the listed names. ZooKeeper refuses znodes of 1 MiB.
+/// The size of the listed names. ZooKeeper rejects znodes of 1 MiB.
 const LISTED_BYTES_MAX: usize = 200_000;
 
-/// See the module.
+/// The logs that a broker has of partitions unknown to ZooKeeper. A new partition of that name continues its log.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct AdoptableLogs {
     /// The latest leader epoch in any of them.

@@ -27,7 +27,7 @@ pub struct InvalidContent(pub String);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the znode {znode} cannot be read: {problem}")]
 pub struct InvalidZnode {
-    /// The znode.
+    /// The znode whose data is invalid.
     pub znode: Znode,
     /// What is wrong with its data.
     pub problem: InvalidContent,

@@ -8,7 +8,7 @@ use super::content::{Content, InvalidContent, from_json, invalid, timestamp, to_
 /// The broker that is the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ActiveController {
-    /// The broker.
+    /// The id of the broker that won the election.
     pub broker: BrokerId,
     /// The time of the election.
     pub elected_at: TimestampMs,

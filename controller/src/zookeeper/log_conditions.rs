@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use protocol::ids::PartitionIndex;
 use serde::{Deserialize, Serialize};
 
-/// The size of the listed partitions in a registration. ZooKeeper refuses znodes of 1 MiB.
+/// The size of the listed partitions in a registration. ZooKeeper rejects znodes of 1 MiB.
 const LISTED_BYTES_MAX: usize = 200_000;
 /// The size of a partition in the list, without the name of its topic.
 const PARTITION_BYTES_MAX: usize = 26;

@@ -1,4 +1,4 @@
-//! The contents of notifications, which tell brokers and the controller what to read again.
+//! The contents of notifications, which name what brokers and the controller have to read again.
 
 use protocol::ids::{BrokerId, PartitionIndex};
 use serde::{Deserialize, Serialize};

@@ -37,7 +37,7 @@ pub struct Writes {
 }
 
 impl Writes {
-    /// The writes for the records of a decision on `image`. Refuses those that have no place in
+    /// The writes for the records of a decision on `image`. Rejects those that have no place in
     /// ZooKeeper with NOT_CONTROLLER.
     pub fn of(image: &Image, records: &[Record]) -> Result<Writes, Refusal> {
         let mut writes = Writes::default();

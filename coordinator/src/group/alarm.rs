@@ -56,7 +56,6 @@ impl<K: Ord + Clone> Alarms<K> {
         }
     }
 
-    /// Number of entries.
     #[cfg(test)]
     pub fn len(&self) -> usize {
         self.entries.len()

@@ -73,7 +73,6 @@ impl Writes {
 pub struct Context<'a> {
     /// Time of the event.
     pub now: Now,
-    /// The configuration.
     pub settings: &'a Settings,
     /// All deadlines.
     pub alarms: &'a mut Alarms<Timer>,
@@ -81,12 +80,11 @@ pub struct Context<'a> {
     pub writes: &'a mut Writes,
     /// The commits that are processed in portions.
     pub large_commits: &'a mut LargeCommits,
-    /// The resulting actions.
     pub out: &'a mut Actions,
 }
 
 impl Context<'_> {
-    /// Answers a request.
+    /// Responds to a request.
     pub fn reply(&mut self, token: Token, reply: Reply) {
         self.out.push(Action::Reply(token, reply));
     }
@@ -100,7 +98,7 @@ impl Context<'_> {
         }));
     }
 
-    /// Answers a JoinGroup with an error, and the id with which the client must rejoin.
+    /// Responds to a JoinGroup with an error, and the id with which the client must rejoin.
     pub fn refuse_join(&mut self, token: Token, member: &str, error: ErrorCode) {
         let response = JoinGroupResponse {
             error_code: error.code(),
@@ -111,7 +109,7 @@ impl Context<'_> {
         self.reply(token, Reply::Join(response));
     }
 
-    /// Answers a SyncGroup with an error.
+    /// Responds to a SyncGroup with an error.
     pub fn refuse_sync(&mut self, token: Token, error: ErrorCode) {
         let response = SyncGroupResponse {
             error_code: error.code(),
@@ -151,7 +149,6 @@ impl Context<'_> {
             .set(session, self.now.elapsed + timeout_ms, timer);
     }
 
-    /// Appends records.
     pub fn append(
         &mut self,
         write: WriteId,

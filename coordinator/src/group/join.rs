@@ -104,7 +104,7 @@ impl Groups {
             .member(&change.member)
             .is_some_and(|member| member.join_request == Some(change.token));
         if !waits || group.state() != State::Stable || group.generation != change.generation {
-            return; // Another event has answered it meanwhile.
+            return; // Another event has completed it meanwhile.
         }
         group.set_join_request(&change.member, None);
         // Its session may have expired while it waited, which had no effect.
@@ -148,7 +148,7 @@ fn take_protocols(request: &mut JoinGroupRequest<'static>) -> Vec<(String, Vec<u
 }
 
 /// Whether `group.max.size` allows another member. While a rebalance is being prepared, only joined
-/// members count, so that the last ones are refused if the limit was lowered.
+/// members count, so that the last ones are rejected if the limit was lowered.
 fn has_room(group: &Group, member: &str, members_max: usize) -> bool {
     match group.state() {
         State::Empty | State::Dead => true,

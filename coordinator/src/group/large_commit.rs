@@ -1,14 +1,13 @@
 //! Commits of very many partitions.
 //!
 //! In Kafka, each commit is one batch: a commit that is not allowed, or is too large for a batch,
-//! is refused as a whole. A commit that certainly fits into one batch is handled the same way here.
-//! Others (refused, or of unknown size because the topic compresses its batches) are processed in
+//! is rejected as a whole. A commit that certainly fits into one batch is handled the same way here.
+//! Others (rejected, or of unknown size because the topic compresses its batches) are processed in
 //! portions, so that other requests are served in between. Each portion is checked and appended as
-//! its own commit, and the request is answered after the last one.
+//! its own commit, and the request is completed after the last one.
 //!
 //! Invariant: a commit is in `coming` until all its portions have started, and in `open` until it
-//! is answered.
-//! answered; some portion of an open one is under way or coming.
+//! is completed; some portion of an open one is under way or coming.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::rc::Rc;
@@ -169,7 +168,7 @@ impl Groups {
         }
     }
 
-    /// Refuses the remaining portions, because the partition is unloaded.
+    /// Rejects the remaining portions, because the partition is unloaded.
     pub(super) fn refuse_large_commits(&mut self, out: &mut Actions) {
         let large_commits = &mut self.large_commits;
         while let Some(mut portion) = large_commits.next(Now::default(), usize::MAX) {
@@ -196,7 +195,7 @@ pub(super) fn batch_bytes<'a>(
     metadata_max: usize,
 ) -> usize {
     let metadata = partitions.map(|(topic, metadata)| (topic, metadata.unwrap_or_default()));
-    // Partitions with longer metadata are refused individually.
+    // Partitions with longer metadata are rejected individually.
     let kept = metadata.filter(|(_, metadata)| !is_longer(metadata, metadata_max));
     let of_record =
         |(delta, (topic, metadata))| offset_record_bytes(delta, [group, topic, metadata], expires);

@@ -21,7 +21,6 @@ use crate::machine::Token;
 use crate::time::{ElapsedMs, Now};
 
 impl Groups {
-    /// Handles a heartbeat.
     pub(super) fn heartbeat(
         &mut self,
         now: Now,

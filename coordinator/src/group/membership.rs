@@ -1,6 +1,6 @@
 //! The members of a group, their common protocols, and the generations.
 //!
-//! Keeps counters, so that checks over all members are cheap. Does not answer requests or set
+//! Keeps counters, so that checks over all members are cheap. Does not send responses or set
 //! alarms.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +35,7 @@ pub enum JoinWait {
     },
 }
 
-/// A consumer group.
+/// A group of the classic protocol: its members, generation and committed offsets.
 #[derive(Default)]
 pub struct Group {
     state: State,
@@ -68,7 +68,6 @@ pub struct Group {
     pub join_alarm: Alarm,
     /// End of the wait for SyncGroup requests.
     pub sync_alarm: Alarm,
-    /// The committed offsets.
     pub offsets: Offsets,
 }
 
@@ -99,7 +98,6 @@ impl Group {
         group
     }
 
-    /// The current state.
     pub fn state(&self) -> State {
         self.state
     }
@@ -130,7 +128,7 @@ impl Group {
         assert!(before.is_none(), "member ids are unique");
     }
 
-    /// Removes a member. The caller answers its waiting requests.
+    /// Removes a member. The caller completes its waiting requests.
     pub fn remove(&mut self, id: &str) -> Option<Member> {
         self.pending_sync.remove(id);
         let member = self.members.remove(id)?;
@@ -243,7 +241,6 @@ impl Group {
         most.map(|(name, _)| name.to_owned())
     }
 
-    /// Returns a member.
     pub fn member(&self, id: &str) -> Option<&Member> {
         self.members.get(id)
     }
@@ -274,7 +271,6 @@ impl Group {
         self.members.contains_key(id)
     }
 
-    /// Number of members.
     pub fn len(&self) -> usize {
         self.members.len()
     }

@@ -29,7 +29,6 @@ impl<T> PerPartition<T> {
         None
     }
 
-    /// Removes a value.
     pub fn remove(&mut self, topic: &str, partition: i32) -> Option<T> {
         let partitions = self.topics.get_mut(topic)?;
         let value = partitions.remove(&partition);
@@ -44,7 +43,6 @@ impl<T> PerPartition<T> {
         self.topics.get_mut(topic)?.get_mut(&partition)
     }
 
-    /// A partition's value.
     pub fn get(&self, topic: &str, partition: i32) -> Option<&T> {
         self.topics.get(topic)?.get(&partition)
     }

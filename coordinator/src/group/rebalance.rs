@@ -33,7 +33,6 @@ pub fn prepare_if_possible(
     }
 }
 
-/// Starts a rebalance.
 pub fn prepare(id: &Rc<str>, group: &mut Group, cause: Cause, context: &mut Context<'_>) {
     context.report(id, group, GroupEvent::Rebalance(cause));
     if group.state() == State::CompletingRebalance {
@@ -213,7 +212,7 @@ pub fn send_assignments(id: &Rc<str>, group: &mut Group, context: &mut Context<'
     }
 }
 
-/// Answers all waiting SyncGroup requests with an error.
+/// Completes all waiting SyncGroup requests with an error.
 pub fn refuse_syncs(id: &Rc<str>, group: &mut Group, error: ErrorCode, context: &mut Context<'_>) {
     for member in group.member_ids() {
         let state = group.member_mut(&member).expect("an existing member");
@@ -225,7 +224,7 @@ pub fn refuse_syncs(id: &Rc<str>, group: &mut Group, error: ErrorCode, context: 
     }
 }
 
-/// Removes a member, or the id of a client that must rejoin. Answers its waiting requests with
+/// Removes a member, or the id of a client that must rejoin. Completes its waiting requests with
 /// `error`.
 pub fn remove_member(
     id: &Rc<str>,

@@ -22,7 +22,6 @@ use crate::time::Now;
 const REBALANCE_TIMEOUT_SINCE: i16 = 1;
 
 impl Groups {
-    /// Applies one record.
     pub(super) fn replay_record(
         &mut self,
         origin: &BatchOrigin,

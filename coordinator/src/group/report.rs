@@ -11,7 +11,7 @@ pub struct Report {
     pub group: Rc<str>,
     /// The group's generation at that time.
     pub generation: i32,
-    /// What happened.
+    /// The step of the rebalance.
     pub event: GroupEvent,
 }
 
@@ -36,7 +36,7 @@ pub enum GroupEvent {
 /// What a member did or failed to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cause {
-    /// What it was.
+    /// What the member did or failed to do.
     pub kind: CauseKind,
     /// The id of the member.
     pub member: Rc<str>,
@@ -44,7 +44,7 @@ pub struct Cause {
     pub client_reason: Option<String>,
 }
 
-/// See [`Cause`].
+/// The kinds of member actions and timeouts that start a rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CauseKind {
     /// It is new.

@@ -104,7 +104,7 @@ pub enum Reply {
 /// timeout.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Join {
-    /// The request.
+    /// As the client sent it.
     pub request: JoinGroupRequest<'static>,
     /// The client's `client.id`.
     pub client_id: String,
@@ -119,11 +119,11 @@ pub struct Join {
     pub may_skip_assignment: bool,
 }
 
-/// An OffsetCommit request with the maximum size of its batch; the log would refuse a larger one.
+/// An OffsetCommit request with the maximum size of its batch; the log would reject a larger one.
 /// No limit if the log compresses batches.
 #[derive(Clone, PartialEq, Debug)]
 pub struct CommitOffsets {
-    /// The request.
+    /// As the client sent it.
     pub request: OffsetCommitRequest<'static>,
     /// Maximum size of the batch, in bytes.
     pub batch_bytes_max: Option<usize>,
@@ -132,7 +132,7 @@ pub struct CommitOffsets {
 /// A TxnOffsetCommit, with the same limit as [`CommitOffsets`].
 #[derive(Clone, PartialEq, Debug)]
 pub struct CommitInTransaction {
-    /// The request.
+    /// As the client sent it.
     pub request: TxnOffsetCommitRequest<'static>,
     /// Maximum size of the batch, in bytes.
     pub batch_bytes_max: Option<usize>,

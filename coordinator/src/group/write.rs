@@ -37,7 +37,7 @@ pub struct Commit {
     pub group: Rc<str>,
     /// The producer, if the commit is transactional.
     pub producer: Option<ProducerId>,
-    /// All partitions, including refused ones.
+    /// All partitions, including rejected ones.
     pub topics: Vec<CommitTopic>,
 }
 
@@ -60,9 +60,9 @@ pub enum CommitPart {
 pub enum CommitDecision {
     /// Each portion is appended if it is still allowed.
     Accepted,
-    /// The commit is refused.
+    /// The commit is rejected.
     Refused(ErrorCode),
-    /// The log would refuse the batch, so nothing is appended.
+    /// The log would reject the batch, so nothing is appended.
     TooLarge,
 }
 
@@ -80,7 +80,7 @@ pub struct CommitPartition {
     pub index: i32,
     /// The offset to commit.
     pub offset: CommittedOffset,
-    /// NONE, or the reason for a refusal.
+    /// NONE, or the reason for a rejection.
     pub error: ErrorCode,
 }
 
@@ -116,7 +116,6 @@ pub struct Removal {
     pub group: Rc<str>,
     /// Topics and partitions.
     pub offsets: Vec<(String, i32)>,
-    /// The next step.
     pub then: Then,
 }
 
@@ -130,11 +129,11 @@ pub struct Extension {
 
 /// The next step after appending tombstones.
 pub enum Then {
-    /// Nothing.
+    /// No request waits for the tombstones.
     Nothing,
-    /// Answer a request.
+    /// Respond to a request.
     Answer(Token, OffsetDeleteResponse<'static>),
-    /// Remove the group, and answer a waiting request.
+    /// Remove the group, and respond to a waiting request.
     RemoveGroup(Option<Token>),
     /// Continue to remove the group's offsets at this partition.
     RemoveMore(Option<Token>, (String, i32)),

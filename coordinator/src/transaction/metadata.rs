@@ -43,7 +43,7 @@ pub(super) struct TransactionMetadata {
 #[derive(Clone, Debug)]
 pub(super) struct Transaction {
     pub(super) metadata: TransactionMetadata,
-    /// While set, requests that would change the metadata are refused with CONCURRENT_TRANSACTIONS.
+    /// While set, requests that would change the metadata are rejected with CONCURRENT_TRANSACTIONS.
     pub(super) pending: Option<Pending>,
     /// An epoch was allocated to fence a producer but could not be recorded. No client has it, so
     /// the next attempt may use it.

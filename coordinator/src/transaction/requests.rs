@@ -78,7 +78,7 @@ impl Coordinator {
         out: &mut Out,
     ) {
         let Some(asked) = self.initialising.remove(&token) else {
-            return; // The partition was unloaded meanwhile, and the request was answered.
+            return; // The partition was unloaded meanwhile, and the request was completed.
         };
         match given {
             Ok(fresh) => self.initialise(now, token, asked, Some(fresh), out),

@@ -101,7 +101,7 @@ impl Harness {
         }
     }
 
-    /// Sends a request, which may be answered later.
+    /// Sends a request, whose response may come later.
     fn ask(&mut self, request: Request) -> Token {
         let (now, token) = (self.now, Token(self.next_token));
         self.next_token += 1;

@@ -65,15 +65,15 @@ pub(super) struct Transition {
 /// The next step after a change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Then {
-    /// Answer InitProducerId.
+    /// Respond to InitProducerId.
     Initialised(Token),
-    /// Answer AddPartitionsToTxn or AddOffsetsToTxn.
+    /// Respond to AddPartitionsToTxn or AddOffsetsToTxn.
     Added(Token),
-    /// Answer the request that decided the end, and write markers.
+    /// Respond to the request that decided the end, and write markers.
     Decided(DecidedBy),
     /// Nothing: the transaction is completed.
     Completed,
-    /// Nothing: the request was already answered.
+    /// Nothing: the request was already completed.
     Nothing,
 }
 
@@ -84,7 +84,7 @@ pub(super) enum DecidedBy {
     Producer(Token),
     /// The next producer's InitProducerId, which must be repeated.
     Successor(Token),
-    /// A retry of a decision whose request was already answered.
+    /// A retry of a decision whose request was already completed.
     Retry,
     /// The timeout, which fences the producer.
     Timeout,

@@ -24,7 +24,7 @@ impl Invariants {
         assert!(self.outstanding.insert(token), "tokens are used once");
     }
 
-    /// Records a response: every request is answered exactly once.
+    /// Records a response: every request gets exactly one.
     pub fn answered_exactly_once(&mut self, token: Token) {
         assert!(
             self.outstanding.remove(&token),
@@ -41,7 +41,7 @@ impl Invariants {
         );
     }
 
-    /// Records a crash: waiting requests will not be answered.
+    /// Records a crash: waiting requests get no response.
     pub fn crashed(&mut self) {
         self.outstanding.clear();
         self.reported.clear();

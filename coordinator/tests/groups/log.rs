@@ -61,7 +61,7 @@ pub fn parse(record: &Record) -> Parsed {
 }
 
 impl Log {
-    /// Appends a batch; answers the offset of its first record.
+    /// Appends a batch; returns the offset of its first record.
     pub fn append(&mut self, append: Append) -> Offset {
         let at = Offset(self.end);
         assert!(!append.records.is_empty(), "a batch has records");

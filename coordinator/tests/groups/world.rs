@@ -1,5 +1,5 @@
 //! The environment of one schedule: the machine, its log, the clients, the time, and faults.
-//! `requests` has the clients' requests, `answers` handles the responses.
+//! `requests` has the clients' requests, `responses` handles the responses.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
@@ -294,7 +294,7 @@ impl World {
         });
     }
 
-    /// Sends a request that is answered at once.
+    /// Sends a request whose response comes at once.
     fn ask_now(&mut self, request: Request) -> Reply {
         self.ask(0, What::Other("now"), request);
         let (_, reply) = self.answers.pop().expect("answered at once");

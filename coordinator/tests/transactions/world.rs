@@ -1,5 +1,5 @@
 //! The environment of the coordinator: its log, the partitions, the clients and the clock. Each
-//! step runs a random action (`clients`, `effects`, `faults`); `promises` has the invariants.
+//! step runs a random action (`clients`, `effects`, `faults`); the checks are in `invariants`.
 
 mod clients;
 mod effects;

@@ -1,6 +1,6 @@
 //! Damages a log directory left by a clean shutdown or a crash. The input is a list of edits to its
 //! files: flipped bits, changed bytes, truncated or extended ends, copied, removed or renamed
-//! files. The directory must open or be refused, without a panic, and never return a record that
+//! files. The directory must open or be rejected, without a panic, and never return a record that
 //! was not written; after an unclean shutdown, no damaged batch either.
 
 #![no_main]

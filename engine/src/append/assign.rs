@@ -63,7 +63,7 @@ impl Log {
     /// is empty or a write is in flight.
     ///
     /// The caller must run the write and pass it to [`Log::finish_write`], even if it writes
-    /// nothing: that call also returns the refused appends.
+    /// nothing: that call also returns the rejected appends.
     pub fn start_write(&mut self, now: TimestampMs) -> Option<Write> {
         if self.in_flight.is_some() || self.queue.is_empty() {
             return None;

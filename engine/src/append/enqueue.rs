@@ -2,8 +2,8 @@
 //! this sender.
 //!
 //! Looks only at the append and the topic's configuration, never at single records: if those need a
-//! check, it returns a [`Preparation`] for `prepare`. Checks that depend on the log's state
-//! (offsets, sequence numbers, time) happen in `assign`.
+//! check, it returns a [`Preparation`] for `validate_records`. Checks that depend on the log's state
+//! (offsets, sequence numbers, time) happen in `assign_offsets`.
 
 use crate::append::prepare::Preparation;
 use crate::append::record_check::RecordTimes;
@@ -146,7 +146,7 @@ impl Queued {
         })
     }
 
-    /// Refuses an append larger than a segment. Exception: a single batch from the leader, since
+    /// Rejects an append larger than a segment. Exception: a single batch from the leader, since
     /// the leader has stored it.
     pub(crate) fn require_segment(&self, config: &LogConfig) -> Result<(), AppendError> {
         let is_kept = self.origin == Origin::Leader && self.rest.is_empty();
@@ -174,7 +174,7 @@ impl Queued {
 }
 
 impl AppendQueue {
-    /// Queues an append, or refuses it if the queue is full. An empty queue accepts any size.
+    /// Queues an append, or rejects it if the queue is full. An empty queue accepts any size.
     pub(crate) fn push(&mut self, append: Queued, bytes_max: usize) -> Result<(), AppendError> {
         let bytes = self.bytes + append.bytes.len();
         if bytes > bytes_max && !self.appends.is_empty() {
@@ -278,7 +278,7 @@ fn require_offsets_in_range(header: &BatchHeader) -> Result<(), AppendError> {
     }
 }
 
-/// Refuses a batch over `max.message.bytes`.
+/// Rejects a batch over `max.message.bytes`.
 pub(crate) fn require_size(
     bytes: usize,
     origin: Origin,

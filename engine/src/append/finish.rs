@@ -115,7 +115,7 @@ impl Log {
             }
         };
         for (_, outcome) in &mut in_flight.outcomes {
-            // A duplicate of a batch from an earlier write keeps its answer.
+            // A duplicate of a batch from an earlier write keeps its result.
             let is_earlier_duplicate =
                 |a: &Appended| a.duplicate && a.first_offset < in_flight.first_offset;
             if outcome

@@ -33,7 +33,7 @@ pub enum FlushTo {
     LogEnd,
 }
 
-/// A planned flush.
+/// A planned flush, which owns the files to sync. Its result must be passed to `finish_flush`.
 #[derive(Debug)]
 #[must_use = "a flush must be run and given to finish_flush"]
 pub struct Flush {

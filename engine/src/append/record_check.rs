@@ -15,7 +15,7 @@ const DECOMPRESSED_RATIO_MAX: usize = 128;
 /// Maximum size of any batch's decompressed records.
 pub(crate) const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
-/// Maximum number of refused records that are reported.
+/// Maximum number of rejected records that are reported.
 const ERRORS_MAX: usize = 1000;
 
 /// The timestamps of a batch's records.
@@ -92,7 +92,7 @@ impl<'a> Inspection<'a> {
             .then(|| "a producer may not set the timestamp type to LogAppendTime".into())
     }
 
-    /// Refuses the current record.
+    /// Rejects the current record.
     fn refuse(&mut self, message: String) {
         if self.errors.len() < ERRORS_MAX {
             self.errors.push(RecordError {
@@ -102,7 +102,7 @@ impl<'a> Inspection<'a> {
         }
     }
 
-    /// Returns the timestamps, or an error if any record was refused.
+    /// Returns the timestamps, or an error if any record was rejected.
     pub(crate) fn finish(self) -> Result<RecordTimes, AppendError> {
         let errors = self.errors;
         if !errors.is_empty() {

@@ -59,7 +59,7 @@ impl Reserve {
 
     /// The range to prepare now that the segment ends at `end`; `None` if enough is left. `end_max`
     /// is where the segment will be closed. The range counts as prepared from now on, even if the
-    /// file system then refuses: writes succeed without it.
+    /// file system then returns an error: writes succeed without it.
     pub(crate) fn due(&mut self, end: u64, end_max: u64) -> Option<Ahead> {
         let written = end - self.opened_at;
         if self

@@ -1,9 +1,9 @@
-//! The step after `assign`: writes the bytes to the files.
+//! The step after `assign_offsets`: writes the bytes to the files.
 //!
 //! A [`Write`] owns everything it needs and does not know the log's state; [`Written`] is its
 //! result. Order: checkpoint of the leader epochs, new segment, batches, index of aborted
 //! transactions, index entries that are due. A write that fails after its first byte truncates the
-//! file to its old length. Space for later writes (`reserve`) is prepared after the batches or in
+//! file to its old length. Space for later writes (`preallocate`) is prepared after the batches or in
 //! the background.
 
 use crate::append::assign::InFlight;

@@ -1,7 +1,7 @@
 //! The newest offset of each key, in memory of a fixed size: 24 bytes a key, of which 16 are a
 //! hash, as in Kafka.
 //!
-//! Pure. Keys are compared by hash only; the hash function is seeded randomly, so that nobody can
+//! Pure. Keys are compared by hash only; the hash function is seeded randomly, so that no client can
 //! construct colliding keys. Invariant: never fuller than its limit.
 
 use protocol::ids::Offset;

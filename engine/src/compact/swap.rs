@@ -3,7 +3,7 @@
 //! Order on disk: the new segment's files are renamed from `.cleaned` to `.swap`, which makes them
 //! valid; the old files are renamed to `.deleted`; then the suffix `.swap` is removed. After a
 //! crash, the next start discards the new segment if one of its files is still `.cleaned`, and
-//! completes the swap otherwise (`leftovers`).
+//! completes the swap otherwise (`leftover_files`).
 
 use super::rewrite::{KINDS, Rewritten, path, remove_unfinished};
 use super::run::CleanedGroup;

@@ -15,7 +15,7 @@ pub(crate) const FILE: &str = "meta.properties";
 /// Where a node stores its metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetaVersion {
-    /// In ZooKeeper.
+    /// Version 0, with `broker.id`: the metadata is in ZooKeeper.
     V0,
     /// In a metadata log.
     V1,
@@ -24,7 +24,7 @@ pub enum MetaVersion {
 /// The content of `meta.properties`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaProperties {
-    /// The file's version.
+    /// Decides whether the node's id is stored as `broker.id` or `node.id`.
     pub version: MetaVersion,
     /// The node's id; absent only in version 0 before the first start.
     pub node_id: Option<BrokerId>,

@@ -1,4 +1,4 @@
-//! The file `chiplog.replicas`: what a member of a cluster must still know about its replicas after a
+//! The file `chiplog.replicas`: what a ZooKeeper-mode broker must know about its replicas after a
 //! restart. It exists only while it has entries, and Kafka ignores it.
 //!
 //! Blocking.

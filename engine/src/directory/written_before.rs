@@ -1,8 +1,8 @@
-//! Finds out from the times of files which records of a log are older than some moment. The timestamps of
-//! records cannot tell, since producers choose them.
+//! Derives from files' modification times which records of a log are older than some moment. The
+//! timestamps of records cannot be used, since producers choose them.
 //!
-//! Blocking; only reads. Invariant: the result is never too high while the wall clock has not gone back. A
-//! copy that does not keep the times of files makes it lower.
+//! Blocking; only reads. Invariant: the result is never too high while the wall clock has not gone
+//! back. A copy that does not keep the times of files makes it lower.
 
 use crate::directory::partition_name::TopicPartition;
 use crate::directory::{LogDirectory, METADATA_TOPIC};

@@ -54,7 +54,7 @@ pub(crate) type Site = (&'static str, u32);
 pub(crate) struct Seen {
     /// Number of calls.
     pub(crate) calls: u64,
-    /// The places that made them.
+    /// The call sites of those calls.
     pub(crate) sites: BTreeSet<Site>,
     /// What a power loss would leave.
     pub(crate) durable: Durable,

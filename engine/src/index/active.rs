@@ -8,7 +8,7 @@
 
 use crate::index::entry::{Entry, is_valid};
 
-/// Number of newest entries that stay in memory after they were written. They answer nearly all
+/// Number of newest entries that stay in memory after they were written. They serve nearly all
 /// look-ups, which are near the end of the log.
 pub(crate) const WARM_ENTRIES: usize = 512;
 
@@ -37,7 +37,7 @@ pub(crate) enum MemoryLookup<E> {
     InFile,
 }
 
-/// The growing index.
+/// An index of the active segment, with its newest entries in memory.
 #[derive(Debug)]
 pub(crate) struct ActiveIndex<E> {
     entries_max: usize,
@@ -142,7 +142,6 @@ impl<E: Entry> ActiveIndex<E> {
         self.entries_max = index_bytes_max as usize / E::BYTES;
     }
 
-    /// The newest entry.
     pub(crate) fn last(&self) -> Option<E> {
         self.tail.last().copied()
     }

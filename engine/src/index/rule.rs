@@ -60,7 +60,6 @@ impl IndexRule {
         self
     }
 
-    /// Changes `index.interval.bytes`.
     pub(crate) fn set_interval(&mut self, interval_bytes: u32) {
         self.interval_bytes = interval_bytes;
     }

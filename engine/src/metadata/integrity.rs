@@ -1,9 +1,9 @@
 //! Checks the metadata log before it is opened: recovery would cut off what follows damage, and topics
 //! that are cut off there lose their logs.
 //!
-//! Every change of the metadata is synced before it is answered. So a crash leaves at most an incomplete
-//! last write: its end is missing, or blocks of it are zeroes. Whatever else is missing or damaged was
-//! there. Blocking; only reads.
+//! Every change of the metadata is synced before the response. So a crash leaves at most an incomplete
+//! last write: its end is missing, or blocks of it are zeroes. Whatever else is missing or damaged had
+//! been stored durably. Blocking; only reads.
 
 use crate::directory::{METADATA_TOPIC, RECOVERY_POINTS, checkpoint};
 use crate::disk;

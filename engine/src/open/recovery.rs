@@ -126,7 +126,7 @@ pub(crate) fn recover_segment(
     })
 }
 
-/// Whether the rest of the file consists of zeroes written by `reserve`. Fewer zeroes than a
+/// Whether the rest of the file consists of zeroes written by `preallocate`. Fewer zeroes than a
 /// batch's offset and length fields may be the beginning of a batch.
 fn is_zeroes_ahead(file: &File, from: Position, end: Position) -> io::Result<bool> {
     let bytes = (end.0 - from.0) as usize;

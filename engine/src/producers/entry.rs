@@ -67,7 +67,7 @@ pub(crate) struct Marker {
     pub(crate) aborts: bool,
 }
 
-/// Which checks apply.
+/// Which epoch and sequence checks apply to a batch, depending on its origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rules {
     /// Checks epoch and sequence numbers.
@@ -96,7 +96,7 @@ impl ProducerEntry {
         batches_count: 0,
     };
 
-    /// Adds a data batch, or returns why it is refused.
+    /// Adds a data batch, or returns why it is rejected.
     pub(crate) fn add_data(&mut self, batch: &DataBatch, rules: Rules) -> Result<(), AppendError> {
         self.check_epoch(batch.producer, batch.epoch, rules)?;
         if rules == Rules::Client {

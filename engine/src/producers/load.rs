@@ -154,7 +154,7 @@ impl Replay<'_> {
     }
 
     /// The base of the segment in which the log starts. Deleted batches count too: without them a producer whose
-    /// marker follows would be known without a sequence number, and its next batch would be refused.
+    /// marker follows would be known without a sequence number, and its next batch would be rejected.
     fn replay_start(&self) -> Offset {
         let bases = self.segments.iter().map(|(base, _)| *base);
         let before = bases.take_while(|base| *base <= self.log_start);

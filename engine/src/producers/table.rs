@@ -67,7 +67,7 @@ impl ProducerTable {
         }
     }
 
-    /// Reverts the changes since the mark, after an append was refused.
+    /// Reverts the changes since the mark, after an append was rejected.
     pub(crate) fn unstage(&mut self, mark: Mark) {
         let staged = &mut self.staged;
         staged.started.truncate(mark.started);
@@ -242,7 +242,6 @@ impl ProducerTable {
         self.verifications.expire(now, expiration_ms);
     }
 
-    /// Removes everything.
     pub(crate) fn clear(&mut self) {
         self.producers.clear();
         self.ongoing.clear();
@@ -255,7 +254,6 @@ impl ProducerTable {
         self.producers.contains_key(&producer)
     }
 
-    /// All producers.
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (ProducerId, &ProducerEntry)> {
         self.producers
             .iter()

@@ -66,7 +66,7 @@ impl Verifications {
         known.is_some_and(|known| known.guard == guard)
     }
 
-    /// Refuses a batch that overtook an earlier one.
+    /// Rejects a batch that overtook an earlier one.
     pub(crate) fn check_sequence(
         &self,
         producer: ProducerId,

@@ -111,7 +111,6 @@ impl Walk {
         }
     }
 
-    /// The first step.
     pub(crate) fn begin(&self) -> WalkStep {
         if self.next >= self.end {
             return WalkStep::End;

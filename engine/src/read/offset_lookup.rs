@@ -1,6 +1,6 @@
 //! ListOffsets: finds the earliest or latest offset, or the first one at or after a timestamp.
 //!
-//! Queries that need no file are answered at once. Others run on a helper thread, since they may
+//! Queries that need no file return at once. Others run on a helper thread, since they may
 //! have to decompress a batch. Returns the offset of a record, not of its batch.
 
 use crate::append::record_check;
@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-/// The requested offset.
+/// Which offset a ListOffsets request looks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetQuery {
     /// The first in the log (-2).
@@ -51,10 +51,10 @@ pub struct FoundOffset {
     pub leader_epoch: LeaderEpoch,
 }
 
-/// A look-up.
+/// A ListOffsets look-up: complete already, or a search that needs the segments' files.
 #[derive(Debug)]
 pub enum OffsetLookup {
-    /// Answered from memory.
+    /// The result was found without file access.
     Ready(Option<FoundOffset>),
     /// Needs the files.
     Search(Box<Search>),

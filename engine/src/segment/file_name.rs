@@ -30,7 +30,7 @@ pub(crate) enum Stage {
     Deleted(u32),
     /// Written by compaction, not valid yet.
     Cleaned,
-    /// Valid, about to replace the segments it was made from.
+    /// Valid, about to replace the segments it was built from.
     Swap,
 }
 

@@ -2,7 +2,6 @@
 //! headers.
 //! Blocking. Damage is reported as `None`, so that the caller can repair it; read failures are
 //! errors.
-//! error.
 
 use crate::index::entry::{OffsetEntry, relative};
 use crate::read::batch_walk::{Located, Walk, find_blocking};

@@ -161,7 +161,7 @@ impl Model {
             assert!(faulty);
             (self.batches, self.end) = (before, end);
             self.check(log);
-            // Appends after the failed write may be refused because of missing sequence numbers.
+            // Appends after the failed write may be rejected because of missing sequence numbers.
             self.drain(log);
             return;
         }

@@ -55,9 +55,9 @@ impl Default for BatchOptions {
 /// A record to add to a batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct NewRecord<'a> {
-    /// The timestamp.
+    /// Milliseconds since the Unix epoch.
     pub timestamp: TimestampMs,
-    /// The key.
+    /// `None` is a null key, which differs from an empty one.
     pub key: Option<&'a [u8]>,
     /// The value; `None` makes the record a tombstone.
     pub value: Option<&'a [u8]>,

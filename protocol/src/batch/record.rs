@@ -11,7 +11,7 @@ pub(super) const RECORD_BYTES_MIN: usize = 7;
 /// A record, borrowed from its batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RecordView<'a> {
-    /// The offset.
+    /// The absolute offset: the batch's base offset plus the record's delta.
     pub offset: Offset,
     /// The timestamp; the batch's largest one if the broker sets timestamps.
     pub timestamp: TimestampMs,
@@ -19,7 +19,7 @@ pub struct RecordView<'a> {
     pub key: Option<&'a [u8]>,
     /// The value; `None` makes the record a tombstone.
     pub value: Option<&'a [u8]>,
-    /// The headers.
+    /// In the producer's order; a name may occur more than once.
     pub headers: Headers<'a>,
 }
 

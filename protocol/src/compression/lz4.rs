@@ -22,7 +22,7 @@ const BLOCK_BYTES: usize = 64 * 1024;
 const STORED: u32 = 1 << 31;
 /// The maximum distance of a back reference in dependent blocks.
 const WINDOW_BYTES: usize = 64 * 1024;
-/// The maximum compression ratio of LZ4. A block that claims more is refused before memory is
+/// The maximum compression ratio of LZ4. A block that claims more is rejected before memory is
 /// allocated.
 const RATIO_MAX: usize = 255;
 

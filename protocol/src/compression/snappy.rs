@@ -12,7 +12,7 @@ const HEADER_BYTES: usize = MAGIC.len() + 8;
 /// The block size of Kafka's clients.
 const BLOCK_BYTES: usize = 32 * 1024;
 /// The maximum compression ratio of Snappy: 3 bytes give at most 64. A block that claims more is
-/// refused before memory is allocated.
+/// rejected before memory is allocated.
 const RATIO_MAX: usize = 22;
 
 pub(super) fn decompress(

@@ -22,7 +22,7 @@ use std::borrow::Cow;
 const BUDGET_PER_FRAME_BYTE: usize = 4;
 /// The same for frames from brokers of this cluster.
 const BUDGET_PER_PEER_FRAME_BYTE: usize = 16;
-/// An additional memory budget for each frame, so that small frames are never refused.
+/// An additional memory budget for each frame, so that small frames are never rejected.
 const BUDGET_BASE_BYTES: usize = 64 * 1024;
 /// Reads a frame from the beginning.
 ///
@@ -174,49 +174,49 @@ impl<'a> Decoder<'a> {
         self.fixed::<1>()[0] != 0
     }
 
-    /// An int8.
+    /// Reads one byte as a signed integer.
     #[inline]
     pub fn i8(&mut self) -> i8 {
         i8::from_be_bytes(self.fixed())
     }
 
-    /// An int16.
+    /// Reads 2 bytes as a signed big-endian integer.
     #[inline]
     pub fn i16(&mut self) -> i16 {
         i16::from_be_bytes(self.fixed())
     }
 
-    /// An int32.
+    /// Reads 4 bytes as a signed big-endian integer.
     #[inline]
     pub fn i32(&mut self) -> i32 {
         i32::from_be_bytes(self.fixed())
     }
 
-    /// An int64.
+    /// Reads 8 bytes as a signed big-endian integer.
     #[inline]
     pub fn i64(&mut self) -> i64 {
         i64::from_be_bytes(self.fixed())
     }
 
-    /// A uint16.
+    /// Reads 2 bytes as an unsigned big-endian integer.
     #[inline]
     pub fn u16(&mut self) -> u16 {
         u16::from_be_bytes(self.fixed())
     }
 
-    /// A uint32.
+    /// Reads 4 bytes as an unsigned big-endian integer.
     #[inline]
     pub fn u32(&mut self) -> u32 {
         u32::from_be_bytes(self.fixed())
     }
 
-    /// A float64.
+    /// Reads 8 bytes as a big-endian IEEE 754 number.
     #[inline]
     pub fn f64(&mut self) -> f64 {
         f64::from_be_bytes(self.fixed())
     }
 
-    /// A uuid.
+    /// Reads the 16 bytes of a UUID.
     #[inline]
     pub fn uuid(&mut self) -> Uuid {
         Uuid(self.fixed())
@@ -326,7 +326,7 @@ impl<'a> Decoder<'a> {
         })
     }
 
-    /// A string.
+    /// Reads a length and that many bytes of UTF-8; not nullable.
     pub fn string(&mut self) -> Cow<'a, str> {
         let value = self.nullable_string();
         self.not_null(value)
@@ -347,7 +347,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// A byte string.
+    /// Reads a length and that many bytes; not nullable.
     pub fn bytes(&mut self) -> Cow<'a, [u8]> {
         let value = self.nullable_bytes();
         self.not_null(value)

@@ -17,7 +17,7 @@ pub struct Encoder {
     error: Option<EncodeError>,
 }
 
-/// An encoded frame.
+/// The bytes of a frame, and the places where bytes from elsewhere are spliced in.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Encoded {
     /// The bytes of the frame, without spliced ones.
@@ -171,67 +171,67 @@ impl Encoder {
         self.bytes.push(u8::from(value));
     }
 
-    /// An int8.
+    /// Writes one byte as a signed integer.
     #[inline]
     pub fn i8(&mut self, value: i8) {
         self.raw(&value.to_be_bytes());
     }
 
-    /// An int16.
+    /// Writes 2 bytes as a signed big-endian integer.
     #[inline]
     pub fn i16(&mut self, value: i16) {
         self.raw(&value.to_be_bytes());
     }
 
-    /// An int32.
+    /// Writes 4 bytes as a signed big-endian integer.
     #[inline]
     pub fn i32(&mut self, value: i32) {
         self.raw(&value.to_be_bytes());
     }
 
-    /// An int64.
+    /// Writes 8 bytes as a signed big-endian integer.
     #[inline]
     pub fn i64(&mut self, value: i64) {
         self.raw(&value.to_be_bytes());
     }
 
-    /// A uint16.
+    /// Writes 2 bytes as an unsigned big-endian integer.
     #[inline]
     pub fn u16(&mut self, value: u16) {
         self.raw(&value.to_be_bytes());
     }
 
-    /// A uint32.
+    /// Writes 4 bytes as an unsigned big-endian integer.
     #[inline]
     pub fn u32(&mut self, value: u32) {
         self.raw(&value.to_be_bytes());
     }
 
-    /// A float64.
+    /// Writes 8 bytes as a big-endian IEEE 754 number.
     #[inline]
     pub fn f64(&mut self, value: f64) {
         self.raw(&value.to_be_bytes());
     }
 
-    /// A uuid.
+    /// Writes the 16 bytes of a UUID.
     #[inline]
     pub fn uuid(&mut self, value: Uuid) {
         self.raw(&value.0);
     }
 
-    /// An unsigned varint.
+    /// Writes 1 to 5 bytes of 7 bits each, lowest bits first.
     #[inline]
     pub fn unsigned_varint(&mut self, value: u32) {
         self.unsigned_varlong(u64::from(value));
     }
 
-    /// A zigzag varint.
+    /// Writes 1 to 5 bytes in zigzag encoding, which keeps small negative numbers short.
     #[inline]
     pub fn varint(&mut self, value: i32) {
         self.unsigned_varlong(u64::from(zigzag32(value)));
     }
 
-    /// A zigzag varlong.
+    /// Writes 1 to 10 bytes in zigzag encoding.
     #[inline]
     pub fn varlong(&mut self, value: i64) {
         self.unsigned_varlong(zigzag64(value));
@@ -256,7 +256,7 @@ impl Encoder {
         }
     }
 
-    /// A string.
+    /// Writes a length and that many bytes of UTF-8; not nullable.
     pub fn string(&mut self, value: &str) {
         self.nullable_string(Some(value));
     }
@@ -274,7 +274,7 @@ impl Encoder {
         self.raw(value.unwrap_or_default().as_bytes());
     }
 
-    /// A byte string.
+    /// Writes a length and that many bytes; not nullable.
     pub fn bytes(&mut self, value: &[u8]) {
         self.nullable_bytes(Some(value));
     }

@@ -1,4 +1,4 @@
-//! Checks the messages of this crate against random frames made from Kafka's layouts, frames that
+//! Checks the messages of this crate against random frames built from Kafka's layouts, frames that
 //! Kafka wrote, and another implementation.
 
 mod any_message;

@@ -1,4 +1,4 @@
-//! Values that a version does not have are refused, or dropped where Kafka's schema allows it.
+//! Values that a version does not have are rejected, or dropped where Kafka's schema allows it.
 
 use protocol::api::ApiKey;
 use protocol::messages::api_versions::ApiVersionsResponse;

@@ -25,15 +25,15 @@ pub struct Process {
     pub role: Role,
     /// The process has loaded the groups and transactions of the partition.
     pub is_coordinator: bool,
-    /// The connection on which a fetch has no answer yet.
+    /// The connection on which a fetch has no response yet.
     pub fetching: Option<u64>,
-    /// The connection on which a proposal has no answer yet.
+    /// The connection on which a proposal has no response yet.
     pub proposing: Option<u64>,
     /// The latest controller that the process has sent a proposal to.
     pub controller_epoch: u64,
-    /// The latest request of the real controller, or its epoch at the start. Earlier ones are refused.
+    /// The latest request of the real controller, or its epoch at the start. Earlier ones are rejected.
     pub last_request: Option<(ControllerEpoch, u64)>,
-    /// The newest state that the controller has told.
+    /// The newest state that the controller has sent.
     pub partition_epoch: PartitionEpoch,
     /// The replicas that were proposed last.
     pub proposed: Vec<(BrokerId, BrokerEpoch)>,

@@ -31,23 +31,23 @@ pub enum Event {
     SessionExpired,
     Joined,
     Left,
-    /// The controller refused a replica.
+    /// The controller rejected a replica.
     Refused,
     /// The controller has another state.
     Outdated,
     /// A leader found an earlier controller.
     Earlier,
-    /// The controller read the state again, since a leader asked for it.
+    /// The controller read the state again, since a leader requested it.
     Notified,
     Truncated,
-    /// A follower began its log anew.
+    /// A follower restarted its log at another offset.
     BegunAnew,
     ReplicaDeleted,
     LostRecords,
     DiskFailed,
     Acknowledged,
     NotEnoughReplicas,
-    /// ZooKeeper refused a write of an earlier controller.
+    /// ZooKeeper rejected a write of an earlier controller.
     Fenced,
     /// A broker reported the end of its log for an election.
     LogCompared,
@@ -320,7 +320,7 @@ impl Cluster {
         Some(Message::Fetch(leader, fetch))
     }
 
-    /// A leader sends its proposal, but not to an earlier controller than before: that one may refuse what the
+    /// A leader sends its proposal, but not to an earlier controller than before: that one may reject what the
     /// present one has accepted.
     pub fn propose(&mut self, broker: BrokerId, answering: Answering) -> Option<Message> {
         let (connection, controller_epoch) = (self.number(), self.controller.epoch());
@@ -362,7 +362,7 @@ impl Cluster {
         written
     }
 
-    /// Answers producers. Returns the number of writes that are stored.
+    /// Responds to producers. Returns the number of writes that are stored.
     pub fn answer_writes(&mut self, broker: BrokerId) -> usize {
         let Some(leader) = self.running(broker) else {
             return 0;

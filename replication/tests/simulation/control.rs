@@ -26,7 +26,7 @@ pub trait Controller {
     fn register(&mut self, broker: BrokerId, start: Start) -> BrokerEpoch;
     /// The broker's session ended.
     fn on_death(&mut self, broker: BrokerId);
-    /// The broker asks to be relieved of its leaderships. From now on it cannot join.
+    /// The broker requests a controlled shutdown. From now on it cannot join.
     fn on_shutdown(&mut self, broker: BrokerId);
     fn is_shutting_down(&self, broker: BrokerId) -> bool;
     /// The broker reports that a log directory has failed.
@@ -39,15 +39,15 @@ pub trait Controller {
     fn assign_all(&mut self);
     /// Another controller is elected. The earlier one does not know it yet.
     fn fail_over(&mut self);
-    /// AlterPartition. Returns the answer, if there is one at once.
+    /// AlterPartition. Returns the response, if there is one at once.
     fn alter(&mut self, proposal: Proposal, answering: Answering) -> Option<Message>;
     /// What a broker is sent next.
     fn publish(&self, broker: BrokerId) -> Option<Message>;
-    /// Does everything that needs no broker. Returns the answers to proposals.
+    /// Does everything that needs no broker. Returns the responses to proposals.
     fn settle(&mut self) -> Vec<Message>;
 }
 
-/// What happened to a broker before it registers. Only the model is told whether a crash lost anything.
+/// What happened to a broker before it registers. Only the model knows whether a crash lost anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
     Clean,
@@ -73,7 +73,7 @@ pub enum Link {
     Works,
     LosesRequest,
     LosesAnswer,
-    /// The answer is lost, and the repeated write is refused.
+    /// The response is lost, and the repeated write is rejected.
     Repeats,
 }
 
@@ -90,11 +90,11 @@ pub struct State {
     pub complete: Vec<BrokerId>,
 }
 
-/// Which controller answers a proposal, and what becomes of its write.
+/// Which controller handles a proposal, and what becomes of its write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answering {
     Present,
-    /// ZooKeeper's answer to the write is lost, and the controller does not know that it was done.
+    /// ZooKeeper's response to the write is lost, and the controller does not know that it was done.
     WithoutZooKeepersAnswer,
     /// A controller that has been replaced and does not know it.
     Earlier,

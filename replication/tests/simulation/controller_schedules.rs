@@ -36,7 +36,7 @@ impl Cluster {
         self.controller.real().expect("it is not the model")
     }
 
-    /// The controller does all that it can, and running brokers answer it.
+    /// The controller does all that it can, and running brokers respond to it.
     fn settle(&mut self) {
         for _ in 0..10 {
             for answer in self.controller.settle() {
@@ -104,7 +104,7 @@ fn kip_903_a_late_proposal_does_not_add_an_empty_replica() {
     }
 }
 
-/// A sends its proposal twice. The second is refused, since B shuts down, and A commits a record without B. The
+/// A sends its proposal twice. The second is rejected, since B shuts down, and A commits a record without B. The
 /// first reaches the next controller, which does not know of the shutdown.
 #[test]
 fn the_next_controller_does_not_accept_a_refused_proposal() {
@@ -261,7 +261,7 @@ fn kafka_9539_a_late_deletion_is_refused() {
         assert!(late.is_some());
         cluster.controller.fail_over();
         cluster.recover();
-        // Only the request's leader epoch is left to refuse it.
+        // Only the request's leader epoch is left to reject it.
         cluster
             .broker(C)
             .process
@@ -272,7 +272,7 @@ fn kafka_9539_a_late_deletion_is_refused() {
     });
 }
 
-/// KAFKA-14144: ZooKeeper's answer is lost, and then the controller's.
+/// KAFKA-14144: ZooKeeper's response is lost, and then the controller's.
 #[test]
 fn kafka_14144_a_proposal_survives_lost_answers() {
     for link in [Link::LosesRequest, Link::LosesAnswer, Link::Repeats] {
@@ -366,7 +366,7 @@ fn kip_704_followers_join_only_a_recovered_leader() {
             request.partitions[0].2.recovery = recovery;
             cluster.settle();
             assert_eq!(cluster.isr(), isr);
-            // A leader that was refused waits for its next epoch.
+            // A leader that was rejected waits for its next epoch.
             cluster.take_out(C);
         });
     }

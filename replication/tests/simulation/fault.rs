@@ -3,13 +3,13 @@
 /// The rule that is missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// A write with acks=all is answered once it is committed.
+    /// A write with acks=all is acknowledged once it is committed.
     AcknowledgesUnreplicated,
     /// A follower cuts its log where the epochs differ, not at its high watermark (KIP-101).
     TruncatesToHighWatermark,
     /// The log knows where an epoch begins before there are records of it (KAFKA-6361, KAFKA-7415).
     HidesEpochStart,
-    /// A leader only answers followers of its own epoch (KAFKA-7395).
+    /// A leader only serves followers of its own epoch (KAFKA-7395).
     ServesOtherEpochs,
     /// Replicas join that have all records from before the leader's epoch (KAFKA-7128).
     AdmitsBelowEpochStart,
@@ -17,30 +17,30 @@ pub enum Fault {
     AdmitsBeforeDeletion,
     /// A follower begins again in every epoch, even if the leader is the same (KAFKA-7164).
     KeepsFetchingFromSameLeader,
-    /// Answers from an earlier epoch are ignored (KAFKA-7786).
+    /// Responses from an earlier epoch are ignored (KAFKA-7786).
     UsesAnswersOfOtherEpochs,
-    /// Requests that the controller sent to an earlier process are refused (KAFKA-7235).
+    /// Requests that the controller sent to an earlier process are rejected (KAFKA-7235).
     ObeysRequestsToEarlierProcess,
     /// A replica is not stopped by an earlier epoch (KAFKA-9539).
     StopsInLaterEpoch,
     /// A replica counts as in sync until the controller has removed it (KIP-497).
     ShrinksBeforeAnswer,
-    /// A proposed replica counts as in sync until the controller has refused it (KIP-497).
+    /// A proposed replica counts as in sync until the controller has rejected it (KIP-497).
     ForgetsProposal,
-    /// An answer to a proposal that a newer state ended changes nothing (KAFKA-12686).
+    /// A response to a proposal that a newer state ended changes nothing (KAFKA-12686).
     AppliesLateAnswer,
     /// A proposal is repeated unchanged, so that the controller recognizes it (KAFKA-14144).
     ReordersProposal,
-    /// After a refused replica another one may join at once (KAFKA-13916, KAFKA-14140).
+    /// After a rejected replica another one may join at once (KAFKA-13916, KAFKA-14140).
     WaitsAfterRefusal,
     /// A fetch after other records says nothing about what the follower has (KAFKA-13141).
     CountsDivergingFetch,
-    /// The high watermark in an answer does not apply to records that the follower has to remove
+    /// The high watermark in a response does not apply to records that the follower has to remove
     /// (KAFKA-14704).
     CommitsBeforeTruncation,
     /// Records of a later epoch than that of the fetch are dropped (KAFKA-18723).
     AppendsLaterEpochs,
-    /// A leader does not send what replaced the records of an answer.
+    /// A leader does not send what replaced the records of a response.
     SendsReplacedRecords,
     /// Consumers read up to the high watermark that was taken first (KAFKA-9807, KAFKA-9835).
     ReadsUncommitted,

@@ -26,7 +26,7 @@ impl Fetcher {
         }
     }
 
-    /// One request, and the writes that follow from its answer.
+    /// One request, and the writes that follow from its response.
     pub fn fetch(&mut self, partitions: &mut [Cluster]) {
         if self.session.is_empty() {
             return;

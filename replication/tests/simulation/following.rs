@@ -1,4 +1,4 @@
-//! What a broker does as a follower: it copies the leader's log.
+//! What a broker does as a follower: it replicates the leader's log.
 
 use std::ops::Range;
 
@@ -14,10 +14,10 @@ use crate::log::Record;
 #[derive(Clone, Debug)]
 pub struct Fetch {
     pub from: BrokerId,
-    /// The process that asks. The answer does not reach another one.
+    /// The process that sends it. The response does not reach another one.
     pub run: u64,
     pub broker_epoch: BrokerEpoch,
-    /// The connection: once it is closed, the answer is lost.
+    /// The connection: once it is closed, the response is lost.
     pub connection: u64,
     pub position: FetchPosition,
 }
@@ -44,7 +44,7 @@ impl Broker {
         Some((leader, fetch))
     }
 
-    /// Takes the leader's answer.
+    /// Takes the leader's response.
     pub fn on_fetched(&mut self, fetched: &Fetched) -> Option<NextStep> {
         let process = self.process.as_mut()?;
         if process.fetching != Some(fetched.fetch.connection) {

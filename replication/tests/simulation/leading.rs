@@ -1,4 +1,4 @@
-//! What a broker does as the leader: it answers producers and followers, and proposes changes of the in-sync
+//! What a broker does as the leader: it responds to producers and followers, and proposes changes of the in-sync
 //! replicas.
 
 use std::ops::Range;
@@ -16,10 +16,10 @@ use crate::fault::Fault;
 use crate::following::Fetch;
 use crate::log::Record;
 
-/// The records in one answer to a fetch.
+/// The records in one response to a fetch.
 const FETCHED_MAX: i64 = 4;
 
-/// A leader's answer.
+/// A leader's response.
 #[derive(Clone, Debug)]
 pub struct Fetched {
     pub fetch: Fetch,
@@ -30,7 +30,7 @@ pub struct Fetched {
     planned: Range<Offset>,
     /// How often the leader's log had been cut when this was planned.
     cuts: usize,
-    /// Read when the answer is sent, which may be long after it was decided.
+    /// Read when the response is sent, which may be long after it was decided.
     pub records: Vec<Record>,
 }
 
@@ -101,7 +101,7 @@ impl Broker {
         leader
     }
 
-    /// Decides on the answer to a follower.
+    /// Decides on the response to a follower.
     pub fn on_fetch(&mut self, fetch: Fetch, now: Instant) -> Option<Fetched> {
         self.process.as_ref()?;
         let answer = self.answer(&fetch);
@@ -166,7 +166,7 @@ impl Broker {
         }
     }
 
-    /// Reads the records of an answer. None if it cannot be sent any more.
+    /// Reads the records of a response. None if it cannot be sent any more.
     pub fn read(&self, mut fetched: Fetched) -> Option<Fetched> {
         if fetched.answer == FetchAnswer::Records {
             if fetched.planned.start < self.log.start() {
@@ -271,7 +271,7 @@ impl Broker {
         })
     }
 
-    /// The controller answered the proposal.
+    /// The controller responded to the proposal.
     pub fn on_isr_answer(
         &mut self,
         proposal: &Proposal,
@@ -316,7 +316,7 @@ impl Broker {
     }
 }
 
-/// The answer that a controller gives if it accepts `change`.
+/// The response that a controller gives if it accepts `change`.
 fn accepted(change: &IsrChange) -> CommittedIsr {
     CommittedIsr {
         leader_epoch: change.leader_epoch,

@@ -1,4 +1,5 @@
-//! A model of the controller of one partition: registrations, elections, reassignments, and the answers to proposals.
+//! A model of the controller of one partition: registrations, elections, reassignments, and the
+//! responses to proposals.
 //!
 //! It follows Kafka's rules for clusters with ZooKeeper, and closes two of their holes: registrations are
 //! compared (KIP-903), and brokers that left the in-sync replicas while those were too few can be elected if
@@ -80,7 +81,7 @@ impl Model {
         Some(between)
     }
 
-    /// Reads the partition's state, since a leader asks for it.
+    /// Reads the partition's state, since a leader requests it.
     fn read(&mut self) {
         self.known = self.stored.clone();
     }
@@ -143,7 +144,7 @@ impl Model {
     }
 
     /// AlterPartition: the checks and their order are Kafka's, and the registrations are compared too. None if
-    /// there is no answer.
+    /// there is no response.
     fn answer(
         &mut self,
         from: (BrokerId, BrokerEpoch),
@@ -165,7 +166,7 @@ impl Model {
             return Some(Ok(committed(known)));
         }
         if answering == Answering::Earlier {
-            return None; // ZooKeeper refuses its write, and it resigns.
+            return None; // ZooKeeper rejects its write, and it resigns.
         }
         if known.partition_epoch != self.stored.partition_epoch {
             return Some(Err(ErrorCode::InvalidUpdateVersion));

@@ -15,14 +15,14 @@ use crate::office::Request;
 
 const MESSAGES_MAX: usize = 40;
 
-/// Answers go to the process that asked.
+/// Responses go to the process that sent the request.
 #[derive(Clone, Debug)]
 pub enum Message {
     Fetch(BrokerId, Fetch),
-    /// The process of a leader has decided on an answer, and sends it next.
+    /// The process of a leader has decided on a response, and sends it next.
     Planned(BrokerId, u64, Fetched),
     Fetched(BrokerId, Fetched),
-    /// A follower asks where the leader's log begins and ends.
+    /// A follower requests the leader's log start and end offsets.
     AskRange(BrokerId, Fetched),
     LeaderRange(BrokerId, Fetched, Range<Offset>),
     Propose(Proposal, Answering),
@@ -123,7 +123,7 @@ impl Network {
         self.cut.clear();
     }
 
-    /// The controller sends a request only after those before it were answered.
+    /// The controller sends a request only after those before it got their responses.
     pub fn forget_states(&mut self, to: BrokerId) {
         let is_other = |message: &Message| !matches!(message, Message::State(b, ..) if *b == to);
         self.messages.retain(is_other);

@@ -1,5 +1,5 @@
 //! A term of the real controller with what the server has around it: a queue of events, one of operations on
-//! ZooKeeper, and one of requests for each broker, of which the first is repeated until it is answered.
+//! ZooKeeper, and one of requests for each broker, of which the first is repeated until it has a response.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -71,7 +71,7 @@ impl Office {
         office
     }
 
-    /// Does one step. Returns the answers to proposals.
+    /// Does one step. Returns the responses to proposals.
     pub fn work(&mut self, work: Work, zookeeper: &mut ZooKeeper) -> Vec<Message> {
         match work {
             Work::Watch if self.known < zookeeper.zxid => {

@@ -37,7 +37,7 @@ struct Checked {
 }
 
 impl Promises {
-    /// A producer was told that its record is stored.
+    /// A record was acknowledged to its producer.
     pub fn on_acknowledged(&mut self, write: Write) {
         let last = self.acknowledged.as_ref().map(|last| last.end);
         if last < Some(write.end) {

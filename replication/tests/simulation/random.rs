@@ -120,7 +120,7 @@ pub struct Played {
     pub fingerprint: u64,
 }
 
-/// Plays the schedule of a seed, and prints its steps if they are asked for. Panics if a promise is broken.
+/// Plays the schedule of a seed, and prints its steps on request. Panics if a promise is broken.
 pub fn play(kind: Kind, seed: u64, fault: Option<Fault>, steps: Steps) -> Played {
     let mut rng = Rng::scrambled(seed);
     let actions = ACTIONS.map(|(action, frequency, factors)| {
@@ -190,7 +190,7 @@ struct Schedule {
     cluster: Cluster,
     rng: Rng,
     late_percent: usize,
-    /// Answers that leaders send long after they were decided on.
+    /// Responses that leaders send long after they were decided on.
     late_answers_percent: usize,
     /// Whether brokers return with older copies of their logs.
     has_copies: bool,
@@ -478,7 +478,7 @@ impl Schedule {
         }
     }
 
-    /// Sometimes a follower does not wait for the answer to its last fetch.
+    /// Sometimes a follower does not wait for the response to its last fetch.
     fn may_fetch(&mut self, broker: BrokerId) -> bool {
         let gives_up = self.rng.percent(10);
         let process = self

@@ -1,5 +1,5 @@
 //! chiplog's controller in the simulated cluster: the present term, and an earlier one that runs on until
-//! ZooKeeper refuses one of its writes. Unlike the model it learns of everything late, and works step by step.
+//! ZooKeeper rejects one of its writes. Unlike the model it learns of everything late, and works step by step.
 
 use std::collections::BTreeSet;
 
@@ -48,7 +48,7 @@ impl Real {
         self.shutting_down.clear();
     }
 
-    /// The earlier controller does one step. Returns its answers to proposals.
+    /// The earlier controller does one step. Returns its responses to proposals.
     pub fn work_earlier(&mut self, work: Work) -> Vec<Message> {
         let answers = self
             .earlier
@@ -58,7 +58,7 @@ impl Real {
         answers.unwrap_or_default()
     }
 
-    /// A broker answered a request.
+    /// A broker responded to a request.
     pub fn on_answer(&mut self, request: &Request, answer: Option<&Event>) {
         for office in self.earlier.iter_mut().chain([&mut self.present]) {
             office.on_answer(request, answer);

@@ -73,7 +73,7 @@ fn kip_101_followers_keep_what_is_above_their_high_watermark() {
         cluster.copy(C);
         cluster.fetch_once(B);
         let lost = cluster.ask(B);
-        drop(lost); // It would tell B that the record is committed.
+        drop(lost); // It would show B that the record is committed.
         cluster.answer_writes(A);
         cluster.elect(A);
         cluster.publish_to(B);
@@ -173,7 +173,7 @@ fn kafka_7164_followers_begin_again_in_every_epoch() {
     });
 }
 
-/// KAFKA-7786: the answer says that the epoch is over, when the follower knows the next one already.
+/// KAFKA-7786: the response says that the epoch is over, when the follower knows the next one already.
 #[test]
 fn kafka_7786_answers_of_an_earlier_epoch_are_ignored() {
     requires(Fault::UsesAnswersOfOtherEpochs, STUCK, 1, |cluster| {
@@ -265,7 +265,7 @@ fn kafka_12686_answers_from_before_an_election_change_nothing() {
     });
 }
 
-/// KAFKA-13091: a write waits for C, and no fetch follows the answer that removes C.
+/// KAFKA-13091: a write waits for C, and no fetch follows the response that removes C.
 #[test]
 fn kafka_13091_the_answer_that_removes_a_replica_commits_records() {
     play(None, 1, |cluster| {
@@ -277,7 +277,7 @@ fn kafka_13091_the_answer_that_removes_a_replica_commits_records() {
     });
 }
 
-/// KAFKA-14144: the controller's answer is lost, and the proposal is sent again.
+/// KAFKA-14144: the controller's response is lost, and the proposal is sent again.
 #[test]
 fn kafka_14144_repeated_proposals_are_recognized() {
     requires(Fault::ReordersProposal, STUCK, 1, |cluster| {
@@ -340,7 +340,7 @@ fn kafka_14704_records_to_remove_are_not_committed() {
     });
 }
 
-/// KAFKA-18723: A has decided on an answer to C. Before it is sent, A follows B, and has B's records there.
+/// KAFKA-18723: A has decided on a response to C. Before it is sent, A follows B, and has B's records there.
 #[test]
 fn kafka_18723_records_of_a_later_epoch_are_dropped() {
     requires(Fault::AppendsLaterEpochs, LOSS, 1, |cluster| {
@@ -386,7 +386,7 @@ fn answers_do_not_contain_records_that_replaced_others() {
     });
 }
 
-/// KAFKA-9807, KAFKA-9835: the log grows while a consumer's answer is read.
+/// KAFKA-9807, KAFKA-9835: the log grows while a consumer's response is read.
 #[test]
 fn kafka_9807_consumers_read_up_to_one_high_watermark() {
     requires(Fault::ReadsUncommitted, UNCOMMITTED, 1, |cluster| {
@@ -462,7 +462,7 @@ fn kip_903_a_replica_joins_only_with_the_log_that_it_had() {
     });
 }
 
-/// ZooKeeper's answer to the controller's write is lost, so that a Kafka controller refuses the change for ever.
+/// ZooKeeper's response to the controller's write is lost, so that a Kafka controller rejects the change for ever.
 #[test]
 fn a_leader_makes_the_controller_read_a_state_that_it_missed() {
     play(None, 1, |cluster| {

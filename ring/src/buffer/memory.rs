@@ -69,7 +69,7 @@ impl Memory {
     }
 
     pub(super) fn bytes(&self) -> &[u8] {
-        // SAFETY: start is valid for len initialised bytes (zeroed when made) as long as self is.
+        // SAFETY: start is valid for len initialised bytes (zeroed when allocated) as long as self is.
         unsafe { std::slice::from_raw_parts(self.start.as_ptr(), self.len) }
     }
 

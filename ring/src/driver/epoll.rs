@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 /// Maximum number of events per turn; the next turn gets the rest.
 const EVENTS_MAX: usize = 256;
-/// Event data for the doorbell, which only ends a wait.
+/// Event data for the notifier, which only ends a wait.
 const DOORBELL: u64 = u64::MAX;
 /// Event data for results of helper threads.
 const ANSWERED: u64 = u64::MAX - 1;
@@ -166,7 +166,7 @@ fn register(epoll: &OwnedFd, descriptor: RawFd, events: i32, data: u64) -> std::
     }
 }
 
-/// Set to false when the kernel (before 5.11) or a sandbox refuses `epoll_pwait2`.
+/// Set to false when the kernel (before 5.11) or a sandbox denies `epoll_pwait2`.
 static HAS_NANOSECONDS: AtomicBool = AtomicBool::new(true);
 /// The number of epoll_pwait2, the same on all architectures.
 const SYS_EPOLL_PWAIT2: libc::c_long = 441;

@@ -19,7 +19,7 @@ use std::time::Instant;
 
 /// `user_data` of cancellations and heads of chains, whose result is ignored.
 const IGNORED: u64 = u64::MAX;
-/// `user_data` of the read of the doorbell.
+/// `user_data` of the read of the notifier.
 const DOORBELL: u64 = u64::MAX - 1;
 /// A head and one operation.
 const CHAIN_ENTRIES_MIN: usize = 2;
@@ -37,7 +37,7 @@ pub(super) struct Uring {
     backlog: VecDeque<squeue::Entry>,
     doorbell: RawFd,
     doorbell_armed: bool,
-    /// Buffer for reading the doorbell; on the heap, since the driver may move.
+    /// Buffer for reading the notifier; on the heap, since the driver may move.
     doorbell_count: Box<u64>,
 }
 
@@ -116,14 +116,14 @@ impl Uring {
         }
     }
 
-    /// Cancels the read of the doorbell.
+    /// Cancels the read of the notifier.
     pub(super) fn cancel_doorbell(&mut self) {
         if self.doorbell_armed {
             self.push_cancel(DOORBELL);
         }
     }
 
-    /// As [`enter`](Self::enter), but without reading the doorbell again.
+    /// As [`enter`](Self::enter), but without reading the notifier again.
     pub(super) fn enter_at_end(&mut self, deadline: Instant) {
         self.push_backlog();
         match self.immediate.is_empty() {
@@ -160,8 +160,8 @@ impl Uring {
     }
 
     fn try_push(&mut self, entry: &squeue::Entry) -> bool {
-        // SAFETY: what the entry points to is held in the slab until it is answered (the contract
-        // of `Operation::start`), or is the doorbell's count, which lives until the ring has been
+        // SAFETY: what the entry points to is held in the slab until it completes (the contract
+        // of `Operation::start`), or is the notifier's count, which lives until the ring has been
         // drained.
         unsafe { self.ring.submission().push(entry) }.is_ok()
     }

@@ -1,7 +1,7 @@
 //! Raises this broker's change count after its start and after each change of the cluster's metadata: first in
-//! ZooKeeper, then in the log directories. `verification` recognizes an older ZooKeeper by it.
+//! ZooKeeper, then in the log directories. `connection_verifier` recognizes an older ZooKeeper by it.
 //!
-//! Runs on the metadata shard. Only a shutdown waits for it (`stored_count`).
+//! Runs on the metadata shard. Only a shutdown waits for it (`stored_change_count`).
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -69,7 +69,7 @@ pub async fn count_forever(shard: Rc<Shard>, broker: Rc<ZkBrokerState>, live: Ar
     }
 }
 
-/// Reads each new block of producer ids, which is a change that no request tells the other brokers of.
+/// Reads each new block of producer ids, which is a change that no request reports to the other brokers.
 pub async fn follow_producer_ids(reader: Reader<'_>) {
     loop {
         let watched = reader.zookeeper.watch(&Znode::ProducerIds).await;

@@ -1,11 +1,11 @@
-//! The control lane: serves the controller's requests LeaderAndIsr, StopReplica and UpdateMetadata one
+//! The control queue: serves the controller's requests LeaderAndIsr, StopReplica and UpdateMetadata one
 //! after another, whatever connection they come from. It runs on the metadata shard.
 //!
-//! LeaderAndIsr and StopReplica change the partitions of the node: the lane asks the shards that own
-//! them, and each decides by the partition's epoch (`replication::control_request`). UpdateMetadata
-//! only changes what clients are told.
+//! LeaderAndIsr and StopReplica change the partitions of the node: the queue sends requests to the shards
+//! that own them, and each decides by the partition's epoch (`replication::control_request`). UpdateMetadata
+//! only changes the metadata that clients receive.
 //!
-//! Invariant: nothing here needs an answer of ZooKeeper, which may be unavailable.
+//! Invariant: nothing here needs a response from ZooKeeper, which may be unavailable.
 
 mod assign;
 mod former_topic;
@@ -40,7 +40,7 @@ use crate::shard::mail::{AnswerSender, Question};
 use crate::shard::task_queue::TaskQueue;
 use local_topics::LocalTopics;
 
-/// The lane's state, on the metadata shard.
+/// Serves the controller's requests one at a time, on the metadata shard.
 pub struct ControlLane {
     queue: Rc<TaskQueue>,
     fence: RefCell<ControllerFence>,
@@ -53,7 +53,7 @@ pub struct ControlLane {
     revoked: Event,
 }
 
-/// Assigns roles to partitions (LeaderAndIsr). Answered with an error code for each partition, in the
+/// Assigns roles to partitions (LeaderAndIsr). Returns an error code for each partition, in the
 /// order of the request, or with one for the whole request.
 pub struct AssignRoles {
     /// The epochs of the request.
@@ -62,11 +62,10 @@ pub struct AssignRoles {
     pub topics: Arc<[AssignedTopic]>,
 }
 
-/// Stops replicas, and deletes them if requested (StopReplica). Answered like [`AssignRoles`].
+/// Stops replicas, and deletes them if requested (StopReplica). The response is as for [`AssignRoles`].
 pub struct StopReplicas {
     /// The epochs of the request.
     pub epochs: RequestEpochs,
-    /// The partitions.
     pub partitions: Arc<[StoppedPartition]>,
 }
 
@@ -116,7 +115,7 @@ impl Question for UpdateImage {
 }
 
 impl ControlLane {
-    /// A lane that changes this image. `requests_max` limits the concurrent requests to ZooKeeper.
+    /// Creates a queue that changes this image. `requests_max` limits the concurrent requests to ZooKeeper.
     pub fn new(
         image: Arc<LiveImage>,
         zookeeper: Arc<dyn ZooKeeper>,
@@ -136,7 +135,7 @@ impl ControlLane {
         }
     }
 
-    /// Waits until a request was refused because of a wrong ZooKeeper. The broker has to register again then.
+    /// Waits until a request was rejected because of a wrong ZooKeeper. The broker has to register again then.
     pub async fn revoked(shard: &Shard) {
         ControlLane::of(shard).revoked.wait().await;
     }

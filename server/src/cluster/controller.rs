@@ -1,18 +1,19 @@
 //! This broker as the controller of its cluster: carries out what `controller::cluster_control` decides.
 //!
-//! `election` waits for the office. `office` is the loop of one term: `watching` turns changed znodes into
-//! events, `states` and `removal` write the decisions behind a `fence`, and `channels` sends them to the
-//! brokers, this one included. Handlers reach the controller through `requests` and `administration`.
-//! `reports` logs what was decided, and `vacancy` that no broker is elected.
+//! `election` waits until this broker is elected. `event_loop` runs one term: `znode_events` turns changed
+//! znodes into events, `partition_states` and `topic_removal` write the decisions behind an `epoch_fence`,
+//! and `broker_channels` sends them to the brokers, this one included. Handlers reach the controller through
+//! `handler_requests` and `admin_operations`. The `report_*` modules write its log lines.
 //!
 //! The steps of a fail-over:
-//! 1. The leader's session expires. `watching` reads the registrations, and `office` passes them to the `Term`.
+//! 1. The leader's session expires. `znode_events` reads the registrations; `event_loop` passes them on.
 //! 2. `controller::cluster_control` elects a leader and shrinks the ISR, in its `partition/next_state`.
-//! 3. `states` writes the new states to ZooKeeper, and the `Term` learns the outcome.
-//! 4. `channels` sends LeaderAndIsr to the replicas, and UpdateMetadata to all brokers.
-//! 5. On each broker `cluster/control/assign` checks the epoch and calls `Shard::update_role`. `partition/role` begins
-//!    the epoch, and the shard's observers start fetchers and load coordinators.
-//! 6. Followers truncate and fetch from the new leader (`links/fetcher`). Clients find it in the published image.
+//! 3. `partition_states` writes the new states to ZooKeeper, and the `Term` learns the outcome.
+//! 4. `broker_channels` sends LeaderAndIsr to the replicas, and UpdateMetadata to all brokers.
+//! 5. On each broker `control_requests/leader_and_isr` checks the epoch and calls `Shard::update_role`.
+//!    `partition/role` begins the epoch, and the shard's observers start fetchers and load coordinators.
+//! 6. Followers truncate and fetch from the new leader (`inter_broker/fetcher`). Clients find it in the
+//!    published image.
 //!
 //! It has a thread of its own: deciding about all partitions of a cluster takes longer than a shard or the
 //! session with ZooKeeper may wait.
@@ -50,7 +51,7 @@ use crate::node::membership::Member;
 use election::Candidate;
 use input::{ControllerRequest, REQUESTS_MAX};
 
-/// The way to the controller's thread, on the metadata shard.
+/// The handle for sending requests to the controller's thread, on the metadata shard.
 #[derive(Clone)]
 pub struct ControllerThread {
     requests: Sender<ControllerRequest>,
@@ -58,7 +59,7 @@ pub struct ControllerThread {
 }
 
 impl ControllerThread {
-    /// Lets a registered member take part in elections.
+    /// Lets a registered broker take part in elections.
     pub fn start(
         node: Arc<Node>,
         zookeeper: Arc<dyn ZooKeeper>,
@@ -77,7 +78,7 @@ impl ControllerThread {
         Ok(ControllerThread { requests, stop })
     }
 
-    /// Ends the work of the thread. The office ends with the session.
+    /// Ends the work of the thread. The broker remains the controller until its session ends.
     pub fn stop(&self) {
         // It fails if the work has ended.
         let _ = self.stop.try_send(());

@@ -31,7 +31,7 @@ pub fn usable(image: &Image, entity: &ConfigEntity, data: &[u8]) -> (Settings, O
         _ => Default::default(),
     };
     let (mut settings, problem) = match (Settings::parse(data), entity) {
-        // Nobody writes that for a topic.
+        // No tool writes that for a topic.
         (Ok(_), ConfigEntity::Topic(_)) if data.is_empty() => {
             (Overrides::clone(&known), "it is empty".to_owned())
         }

@@ -15,7 +15,7 @@ use crate::shard::Shard;
 /// How long one attempt waits for ZooKeeper.
 const WITHIN: Duration = Duration::from_secs(5);
 
-/// The endpoints of a member that differ from those of its start.
+/// The endpoints of a broker that differ from those of its start.
 pub struct ChangedEndpoints {
     endpoints: Vec<Endpoint>,
     /// The registration that has them.

@@ -1,5 +1,5 @@
 //! Makes the controller read the state of partitions from ZooKeeper. It is needed where the controller
-//! has missed ZooKeeper's answer to its own write: it would refuse every change of their in-sync replicas.
+//! has missed ZooKeeper's response to its own write: it would reject every change of their in-sync replicas.
 
 use std::sync::Arc;
 

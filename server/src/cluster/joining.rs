@@ -1,4 +1,4 @@
-//! The start as a member of a ZooKeeper cluster, in the order of a Kafka broker: connect, check and read the
+//! Starts a broker in ZooKeeper mode, in the order of a Kafka broker: connect, check and read the
 //! identity and the metadata, and after the logs are loaded register.
 //!
 //! These functions block, since no shard runs yet. The session lives on its own thread meanwhile.
@@ -60,7 +60,7 @@ pub enum JoinError {
     /// The control thread cannot run.
     #[error("could not start the thread for ZooKeeper: {0}")]
     Thread(String),
-    /// The process was asked to end.
+    /// The process received a signal to stop.
     #[error("{0:?} at the start")]
     Ended(Signal),
 }
@@ -76,7 +76,7 @@ pub struct Joining {
     last_seen: Option<LastSeen>,
 }
 
-/// A registered member: what the metadata shard needs to stay one.
+/// A broker that has registered in ZooKeeper: what the metadata shard needs to keep it registered.
 pub struct Joined {
     /// The session with ZooKeeper.
     pub session: Arc<Session>,
@@ -125,7 +125,7 @@ impl Joining {
         self.cluster_id.as_deref()
     }
 
-    /// Refuses a ZooKeeper that is being recovered, or that is older than what the log directories have seen.
+    /// Rejects a ZooKeeper that is being recovered, or that is older than what the log directories have seen.
     pub fn verify(&mut self, last_seen: Option<LastSeen>) -> Result<(), JoinError> {
         self.last_seen.clone_from(&last_seen);
         self.with_session(async move |session| {
@@ -196,7 +196,7 @@ impl Joining {
         Ok(id)
     }
 
-    /// The last change count that all log directories of a broker had on disk, if it has told ZooKeeper.
+    /// The last change count that all log directories of a broker had on disk, if it is stored in ZooKeeper.
     pub fn stored_count(&self, broker: BrokerId) -> Result<Option<ChangeCount>, JoinError> {
         self.with_session(async move |session| {
             Ok(until_answered(async || stored_count::read(session, broker).await).await?)
@@ -260,7 +260,7 @@ impl Joining {
         })
     }
 
-    /// Refuses now what [`Joining::register`] would refuse, for a start that writes to ZooKeeper before that.
+    /// Rejects now what [`Joining::register`] would reject, for a start that writes to ZooKeeper before that.
     pub fn check_registration(
         &self,
         id: BrokerId,
@@ -344,7 +344,7 @@ impl Joined {
         Ok(())
     }
 
-    /// The lane for the controller's requests.
+    /// Creates the queue for the controller's requests.
     pub fn control_lane(&self) -> ControlLane {
         let session = self.session.clone();
         let fence = ControllerFence::new(self.controller_epoch);
@@ -391,7 +391,7 @@ pub fn patience(settings: &ZooKeeperSettings) -> Duration {
     settings.session_timeout * 3
 }
 
-/// Runs a step on the control thread, unless the process is asked to end before.
+/// Runs a step on the control thread, unless the process receives a signal to stop first.
 fn run<T: Send + 'static>(
     control: &ControlThread,
     step: impl AsyncFnOnce() -> Result<T, JoinError> + Send + 'static,

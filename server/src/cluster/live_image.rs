@@ -1,4 +1,4 @@
-//! The newest metadata that a member of a cluster knows. It is changed by the controller's requests,
+//! The newest metadata that a broker in ZooKeeper mode knows. It is changed by the controller's requests,
 //! by notifications from ZooKeeper, and by this node's own writes to ZooKeeper.
 //!
 //! After a change, `metadata::publish` brings the newest image to all shards.
@@ -50,7 +50,7 @@ impl LiveImage {
         self.lock().newest.clone()
     }
 
-    /// Applies the records that `decide` returns for the newest image. Nobody else changes the image
+    /// Applies the records that `decide` returns for the newest image. No other caller changes the image
     /// in between. After an error the image is unchanged.
     pub fn change(&self, decide: impl FnOnce(&Image) -> Vec<Record>) -> Result<(), ReplayError> {
         let mut state = self.lock();

@@ -1,6 +1,6 @@
 //! Notifies the controller when replicas of this node go offline or come back: a log directory failed, or
 //! a log that could not be opened can be used again. The controller then assigns all partitions of the
-//! broker once more, and the answers tell it which replicas are offline.
+//! broker once more, and the responses report which replicas are offline.
 
 use std::rc::Rc;
 use std::sync::Arc;

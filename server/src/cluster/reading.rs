@@ -2,7 +2,7 @@
 //! of entities that were changed.
 //!
 //! What cannot be understood is reported. Such a topic is left out, and such settings are
-//! replaced (`edited_settings`). Leaders and in-sync replicas are not read: the controller sends them.
+//! replaced (`unreadable_settings`). Leaders and in-sync replicas are not read: the controller sends them.
 
 use std::collections::HashSet;
 use std::sync::Arc;

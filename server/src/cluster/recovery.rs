@@ -39,7 +39,7 @@ pub enum RecoveryError {
          Nothing was changed"
     )]
     OtherCluster(Mismatch),
-    /// ZooKeeper refused something, or did not respond.
+    /// ZooKeeper rejected something, or did not respond.
     #[error("{0}. Run the command again")]
     ZooKeeper(#[from] ZooKeeperError),
 }
@@ -56,7 +56,7 @@ pub enum RecoveryProgress {
     },
 }
 
-/// Refuses a ZooKeeper that is in use, or that has another cluster.
+/// Rejects a ZooKeeper that is in use, or that has another cluster.
 pub async fn check_unused(
     zookeeper: &dyn ZooKeeper,
     cluster_id: &str,

@@ -1,7 +1,7 @@
 //! Registers the node in ZooKeeper as `/brokers/ids/<id>`. The transaction that creates the znode is the
-//! broker's epoch, by which the controller tells one start of a broker from the next.
+//! broker's epoch, by which the controller distinguishes one start of a broker from the next.
 //!
-//! The znode ends with the session. After kill -9 the one of the former process is there until its
+//! The znode ends with the session. After kill -9 that of the previous process exists until its
 //! session expires: the node waits for that.
 
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::zookeeper::{
     Lifetime, Refused, SessionId, Step, Stored, ZooKeeper, ZooKeeperError, read_all,
 };
 
-/// The pause before a request without an answer is repeated.
+/// The pause before a request without a response is repeated.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// Why the node is not registered.
@@ -27,21 +27,19 @@ pub enum RegistrationError {
         waited.as_secs()
     )]
     Taken {
-        /// The id.
         id: BrokerId,
         /// Its advertised listeners.
         addresses: String,
         /// How long the node waited.
         waited: Duration,
     },
-    /// Clients could not tell the brokers apart.
+    /// Clients could not distinguish the brokers.
     #[error(
         "broker {other} is registered with the address {address} too: check advertised.listeners"
     )]
     SameAddress {
         /// The other broker.
         other: BrokerId,
-        /// The address.
         address: String,
     },
     /// Kafka's controller fails while a broker has no listener with the name that it connects to.
@@ -52,7 +50,6 @@ pub enum RegistrationError {
     OtherListener {
         /// The other broker.
         other: BrokerId,
-        /// The listener.
         listener: String,
     },
     /// Kafka's controller may connect to a listener that only this broker does not have.
@@ -61,7 +58,6 @@ pub enum RegistrationError {
          The controller may send its requests there, and fails without it: add it to listeners"
     )]
     MissingListener {
-        /// The listener.
         listener: String,
     },
     /// The brokers of a cluster have racks, or none has.
@@ -70,7 +66,7 @@ pub enum RegistrationError {
          topics while only some have one: set broker.rack"
     )]
     NoRack,
-    /// ZooKeeper refuses it or does not answer.
+    /// ZooKeeper rejects it or does not respond.
     #[error("the broker cannot be registered in ZooKeeper: {0}")]
     ZooKeeper(#[from] ZooKeeperError),
 }
@@ -217,7 +213,7 @@ pub async fn register(
             continue;
         };
         if found.owner == Some(zookeeper.session()) {
-            return Ok(BrokerEpoch(found.created_by)); // The answer was lost.
+            return Ok(BrokerEpoch(found.created_by)); // The response was lost.
         }
         if found.owner.is_some() && found.owner == former {
             // It is this process's own, whose session has expired. Whatever the outcome, it is read

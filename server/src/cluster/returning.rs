@@ -1,8 +1,8 @@
-//! Decides what becomes of records that a member wrote as a standalone node, before it registers again.
+//! Decides whether to keep records that a broker wrote as a standalone node, before it registers again.
 //!
 //! They have offsets and leader epochs that the other replicas may have used for other records, so replication
 //! would not notice the difference. An in-sync replica has all committed records: the first one that returns
-//! becomes the only one in sync and keeps its log. All others give the end of theirs up. The version of the
+//! becomes the only one in sync and keeps its log. All others set their ends aside. The version of the
 //! partition's state decides between brokers that return at the same time.
 
 use std::collections::HashSet;
@@ -14,7 +14,7 @@ use protocol::ids::{BrokerId, LeaderEpoch};
 use super::joining::{JoinError, Joining};
 use super::zookeeper::{Refused, Step, ZooKeeper, ZooKeeperError};
 
-/// What happens to the end of a log.
+/// Whether a log keeps the records that it received on a standalone node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// It is the partition's now, and this epoch is newer than those of all records anywhere.

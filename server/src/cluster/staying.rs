@@ -2,7 +2,7 @@
 //! settings that other brokers have changed. Brokers are notified of changed settings, but not of those
 //! with which a topic is created: they are read when the controller sends the topic.
 //!
-//! Runs on the metadata shard. While ZooKeeper is away it waits, and clients are served as before.
+//! Runs on the metadata shard. While ZooKeeper is unavailable it waits, and clients are served as before.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -42,7 +42,7 @@ const KNOWN_WITHIN: Duration = Duration::from_secs(30);
 /// The age at which brokers delete notifications, as in Kafka.
 const NOTIFICATION_AGE_MAX_MS: i64 = 15 * 60 * 1000;
 
-/// The session of a member with its cluster, on the metadata shard.
+/// Keeps this broker registered and follows changes in ZooKeeper, on the metadata shard.
 pub struct Stay {
     session: Arc<Session>,
     registration: Registration,
@@ -121,7 +121,7 @@ impl Stay {
         Ok(())
     }
 
-    /// Replaces a registration for which requests were refused, so that the controller sends everything again.
+    /// Replaces a registration for which requests were rejected, so that the controller sends everything again.
     async fn replace_revoked(self: Rc<Self>, shard: Rc<Shard>) {
         let member = shard.node.member().expect("only members stay in a cluster");
         let id = shard.node.broker_id;

@@ -1,4 +1,4 @@
-//! The store of a member of a ZooKeeper cluster: decisions about settings, quotas, credentials, topics and
+//! The store of a broker in ZooKeeper mode: decisions about settings, quotas, credentials, topics and
 //! producer ids are written to znodes. The controller reads them there, and elects the leaders.
 //!
 //! A write replaces the versions of the znodes that the decision was made on. If another broker was
@@ -22,9 +22,9 @@ use super::zookeeper::{Refused, Step, ZooKeeper, ZooKeeperError, until_answered}
 use crate::metadata::store::{Pending, Store, Written};
 use plan::Planner;
 
-/// How long a client waits for ZooKeeper. If it has been away for longer, changes are refused at once.
+/// How long a client waits for ZooKeeper. If it has been unavailable for longer, changes are rejected at once.
 const WITHIN: Duration = Duration::from_secs(15);
-/// The pause before a request without an answer is repeated.
+/// The pause before a request without a response is repeated.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// The number of entities whose settings are read in one step.
 const REFRESHED_TOGETHER_MAX: usize = 500;
@@ -56,7 +56,7 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Repeats what had no answer for as long as a client waits.
+    /// Retries a request without a response for as long as a client waits.
     async fn patiently<T>(
         &self,
         attempt: impl AsyncFn() -> Result<T, Refusal>,
@@ -128,7 +128,7 @@ impl ZooKeeperStore {
         }
     }
 
-    /// Whether a write whose response was lost has been carried out. Deciding again would refuse the client's
+    /// Whether a write whose response was lost has been carried out. Deciding again would reject the client's
     /// request then, since its topic or its partitions exist.
     async fn is_written(&self, steps: &[Step]) -> bool {
         let mut has_evidence = false;
@@ -152,7 +152,7 @@ impl ZooKeeperStore {
         has_evidence
     }
 
-    /// ZooKeeper refuses it if the znode has children. An empty znode that stays has no effect.
+    /// ZooKeeper rejects it if the znode has children. An empty znode that stays has no effect.
     async fn remove_if_empty(&self, znode: Znode) {
         if let Ok(Some(found)) = self.zookeeper.read(&znode).await
             && Settings::parse(&found.data).is_ok_and(|settings| settings.0.is_empty())
@@ -196,7 +196,7 @@ impl Store for ZooKeeperStore {
             for entities in entities.chunks(REFRESHED_TOGETHER_MAX) {
                 let read = async || match self.reader().read_settings(entities.to_vec()).await {
                     Err(error @ ZooKeeperError::Unknown(_)) => Err(error.into()),
-                    // The decision or its write refuses a name that is no path.
+                    // The decision or its write rejects a name that is no path.
                     _ => Ok(()),
                 };
                 self.patiently(read).await?;

@@ -1,5 +1,5 @@
-//! Tells ZooKeeper the last change count that all log directories of this broker have on disk. A directory with a
-//! lower one is an older copy of itself, which the marker of a clean shutdown cannot show.
+//! Stores in ZooKeeper the last change count that all log directories of this broker have on disk. A
+//! directory with a lower one is an older copy of itself, which the marker of a clean shutdown cannot show.
 //!
 //! ```text
 //!                                      directory   stored count
@@ -29,7 +29,7 @@ const SHUTDOWN_WAIT_MAX: Duration = Duration::from_secs(5);
 /// The pause after an error.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// Tracks the change count of each log directory, and stores in ZooKeeper the count that all have reached.
 pub struct StoredCount {
     zookeeper: Arc<dyn ZooKeeper>,
     verifier: Arc<Verifier>,
@@ -100,7 +100,7 @@ impl StoredCount {
         }
     }
 
-    /// The logs are closed: has one more count stored, so that every copy from before is older.
+    /// Stores one more count after the logs are closed, so that every earlier backup is older.
     pub async fn count_shutdown(&self) {
         let before = self.raised_from().count;
         self.exceed(before);
@@ -123,7 +123,7 @@ impl StoredCount {
     }
 
     /// Whether a later process of this broker has run, or a later state of this one: a snapshot of a virtual machine
-    /// was resumed. Must be asked before the broker registers again.
+    /// was resumed. Must be called before the broker registers again.
     pub async fn is_resumed_copy(&self) -> Result<bool, ZooKeeperError> {
         let own = self.verifier.last_seen();
         let stored = read(&*self.zookeeper, own.broker).await?;

@@ -25,7 +25,7 @@ pub const ADVICE: &str = "Check zookeeper.connect with its path, and that ZooKee
 /// The pause after an error.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// The checks of a member.
+/// Checks that each connection leads to this broker's cluster, and not to an older state of it.
 pub struct Verifier {
     live: Arc<LiveImage>,
     state: Mutex<State>,

@@ -1,11 +1,11 @@
 //! ZooKeeper as the node uses it: [`ZooKeeper`] has the operations, [`session`] carries them out,
 //! `security` has what encryption and access need, and tests have a server in memory.
 //!
-//! A session has one `connection` at a time, which `connecting` finds among the `addresses` of the `servers`.
-//! `current` gives it to `requests`, and `watches` outlive it.
+//! A session has one `connection` at a time, which `server_selection` finds among the `addresses` of the
+//! servers in the `connect_string`. `current_connection` shares it with `requests`, and `watches` outlive it.
 //!
-//! An operation whose answer was lost may have been carried out. Whoever gets
-//! [`ZooKeeperError::Unknown`] must read what is there before deciding what to do next.
+//! An operation whose response was lost may have been carried out. A caller that gets
+//! [`ZooKeeperError::Unknown`] must read the znodes before deciding what to do next.
 
 mod addresses;
 mod connecting;
@@ -30,10 +30,10 @@ use protocol::ids::TimestampMs;
 
 /// The largest size of a write. ZooKeeper closes the connection on requests of 1 MiB.
 pub const WRITE_BYTES_MAX: usize = 1_000_000;
-/// The pause before an operation without an answer is repeated.
+/// The pause before an operation without a response is repeated.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
-/// A pending answer of ZooKeeper. The request is sent when the future is created.
+/// A pending response from ZooKeeper. The request is sent when the future is created.
 pub type Answer<T> = Pin<Box<dyn Future<Output = Result<T, ZooKeeperError>> + Send>>;
 
 /// Ends when a znode has changed after it was read, or when this can no longer be observed.
@@ -42,15 +42,14 @@ pub type Changed = Pin<Box<dyn Future<Output = ()> + Send>>;
 /// Why an operation failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ZooKeeperError {
-    /// ZooKeeper refused the operation. Nothing was changed.
+    /// ZooKeeper rejected the operation. Nothing was changed.
     #[error("{why}")]
     Refused {
-        /// The index of the refused step of a write.
+        /// The index of the rejected step of a write.
         step: usize,
-        /// The reason.
         why: Refused,
     },
-    /// No answer came: ZooKeeper is unavailable, or the session has expired.
+    /// No response arrived: ZooKeeper is unavailable, or the session has expired.
     #[error("no answer from ZooKeeper: {0}")]
     Unknown(String),
     /// The content of a znode cannot be understood.
@@ -58,7 +57,7 @@ pub enum ZooKeeperError {
     Invalid(#[from] InvalidZnode),
 }
 
-/// Why ZooKeeper refused an operation.
+/// Why ZooKeeper rejected an operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     /// The znode or its parent does not exist.
@@ -88,7 +87,6 @@ pub struct SessionId(pub i64);
 /// A znode that exists.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
-    /// Its content.
     pub data: Vec<u8>,
     /// The number of changes of the content.
     pub version: i32,
@@ -107,16 +105,13 @@ pub struct Stored {
 pub enum Step {
     /// Creates a znode. Its parent must exist.
     Create {
-        /// The znode.
         znode: Znode,
-        /// Its content.
         data: Vec<u8>,
         /// When it ends.
         lifetime: Lifetime,
     },
     /// Replaces the content of a znode.
     Replace {
-        /// The znode.
         znode: Znode,
         /// The new content.
         data: Vec<u8>,
@@ -125,7 +120,7 @@ pub enum Step {
     },
     /// Deletes a znode without children.
     Delete(Znode),
-    /// Changes nothing, and is refused unless the znode has this version.
+    /// Changes nothing, and is rejected unless the znode has this version.
     Check(Znode, i32),
     /// Creates a notification, whose number ZooKeeper chooses.
     Notify(Notifications, Vec<u8>),
@@ -221,7 +216,7 @@ pub trait Guard: Send + Sync {
 }
 
 impl ZooKeeperError {
-    /// Why ZooKeeper refused the operation, if it did.
+    /// Why ZooKeeper rejected the operation, if it did.
     pub fn refused(&self) -> Option<&Refused> {
         match self {
             Self::Refused { why, .. } => Some(why),
@@ -230,7 +225,7 @@ impl ZooKeeperError {
     }
 }
 
-/// Repeats `operation` for as long as ZooKeeper does not answer it. It may be carried out more than once.
+/// Repeats `operation` for as long as ZooKeeper does not respond to it. It may be carried out more than once.
 pub async fn until_answered<T>(
     mut operation: impl AsyncFnMut() -> Result<T, ZooKeeperError>,
 ) -> Result<T, ZooKeeperError> {
@@ -257,7 +252,7 @@ pub async fn read_all(
     ask_all(at_once, znodes, |znode| zookeeper.read(znode), existing).await
 }
 
-/// Sends a request for each znode, `at_once` of them at the same time, and passes the answers to `take`.
+/// Sends a request for each znode, `at_once` of them at the same time, and passes the responses to `take`.
 pub async fn ask_all<T>(
     at_once: usize,
     znodes: Vec<Znode>,

@@ -54,7 +54,7 @@ impl ConnectionSettings {
     }
 }
 
-/// The limits of a listener. A limit of 0 would close it permanently, which Kafka refuses at run
+/// The limits of a listener. A limit of 0 would close it permanently, which Kafka rejects at run
 /// time; here 0 means no limit.
 fn of_listener(values: &Values, listener: &str) -> Limits {
     let limit = |key: &str| {

@@ -46,7 +46,7 @@ const THREADS: [&str; 5] = [
     "num.replica.fetchers",
 ];
 
-/// Limits that cannot be set to 0 at run time, since nobody could connect to change them back.
+/// Limits that cannot be set to 0 at run time, since no client could connect to change them back.
 const CONNECTIONS: [&str; 2] = ["max.connection.creation.rate", "max.connections"];
 
 /// The scope of a dynamic setting.
@@ -180,7 +180,7 @@ fn check_key(name: &str, text: &str, level: Level) -> Result<(), String> {
     check_keys(&[(name.to_owned(), text.to_owned())].into(), level)
 }
 
-/// Refuses a new password. Kafka stores it encrypted, since everybody may read ZooKeeper.
+/// Rejects a new password. Kafka stores it encrypted, since any client may read ZooKeeper.
 fn check_passwords(settings: &Overrides, stored: &Overrides) -> Result<(), String> {
     let mut new = settings
         .iter()

@@ -18,7 +18,7 @@ pub(super) struct ServerProperties {
     pub(super) warnings: Vec<String>,
 }
 
-/// Reads the file. A file without any known key is refused: it is not a `server.properties`, and
+/// Reads the file. A file without any known key is rejected: it is not a `server.properties`, and
 /// the node would start with defaults only.
 pub(super) fn read(path: &Path) -> Result<ServerProperties, ConfigError> {
     let bytes = std::fs::read(path).map_err(|source| ConfigError::Read {

@@ -90,7 +90,7 @@ impl ServerConfig {
         Ok(config)
     }
 
-    /// The same configuration with the id that a member of a cluster was given.
+    /// The same configuration with the id that a broker got in ZooKeeper mode.
     pub fn with_broker_id(&self, id: BrokerId) -> Self {
         let mut given = self.values.given().clone();
         for name in ["node.id", "broker.id"] {
@@ -128,7 +128,7 @@ impl ServerConfig {
 }
 
 /// `node.id` and `broker.id` are synonyms: if only one is set, the other gets its value. Without
-/// either the id is 0, except for a member of a cluster, which has its id from there.
+/// either the id is 0, except in ZooKeeper mode, where the id is generated.
 fn name_node_both_ways(given: &mut BTreeMap<String, String>) {
     let is_named = joins(given) || given.contains_key("node.id") || given.contains_key("broker.id");
     if !is_named {

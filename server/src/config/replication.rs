@@ -11,7 +11,7 @@ const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelect
 /// Where a leader sends consumers that may read from any replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicaSelector {
-    /// Nowhere: it answers them itself.
+    /// Nowhere: the leader serves them itself.
     Leader,
     /// To a follower in their rack.
     RackAware,
@@ -62,7 +62,7 @@ impl ReplicationSettings {
         let int = |name| i32::try_from(values.whole(name)).expect("an INT key");
         Self {
             inter_broker_listener,
-            // Older ones are refused for members of a cluster. Standalone nodes have no other brokers.
+            // Older ones are rejected in ZooKeeper mode. Standalone nodes have no other brokers.
             request_versions: RequestVersions::of(&protocol).unwrap_or(RequestVersions::newest()),
             lag_time_max: values.millis("replica.lag.time.max.ms"),
             fetch_bytes_max: int("replica.fetch.max.bytes"),

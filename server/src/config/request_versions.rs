@@ -1,8 +1,8 @@
 //! The versions of the requests that this node sends to other brokers.
 //!
 //! `inter.broker.protocol.version` is what all brokers of the cluster know: less than their release while
-//! they are upgraded. Some APIs have the same version since 2.8, the oldest protocol that a member speaks. For
-//! AlterPartition and AddPartitionsToTxn the other broker is asked first which versions it knows.
+//! they are upgraded. Some APIs have the same version since 2.8, the oldest supported protocol. For
+//! AlterPartition and AddPartitionsToTxn the version is negotiated with ApiVersions.
 
 use controller::metadata_version::MetadataVersion;
 
@@ -12,7 +12,7 @@ pub const CONTROLLED_SHUTDOWN: i16 = 3;
 pub const WRITE_TXN_MARKERS: i16 = 1;
 /// The newest version of AlterPartition. Older controllers get an older one.
 pub const ALTER_PARTITION_MAX: i16 = 3;
-/// The version of AddPartitionsToTxn, the first one for brokers. Older coordinators are not asked.
+/// The version of AddPartitionsToTxn, the first one for brokers. It is not sent to older coordinators.
 pub const ADD_PARTITIONS_TO_TXN: i16 = 4;
 
 /// The versions that depend on `inter.broker.protocol.version`.

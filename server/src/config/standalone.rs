@@ -1,4 +1,4 @@
-//! What the settings of a node without `zookeeper.connect` say about whether it is meant to be alone.
+//! Finds hints in the settings of a node without `zookeeper.connect` that it is meant to be in a cluster.
 
 use super::{Values, spelling};
 
@@ -19,7 +19,7 @@ pub(super) const DEFAULTS: [(&str, &str); 3] = [
     ("transaction.state.log.min.isr", "1"),
 ];
 
-/// The signs that a node is meant to be a member of a cluster.
+/// The settings which suggest that a node is meant to run in ZooKeeper mode.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberSigns {
     /// An unknown key in place of `zookeeper.connect`.

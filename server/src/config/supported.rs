@@ -1,4 +1,4 @@
-//! Refuses settings for unsupported features if starting without the feature would be unsafe.
+//! Rejects settings for unsupported features if starting without the feature would be unsafe.
 
 use super::load::refuse;
 use super::{ConfigError, Values, zookeeper};
@@ -30,7 +30,7 @@ pub(super) fn check(values: &Values) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Refuses `${provider:name}` if config providers are set, since it would be used literally.
+/// Rejects `${provider:name}` if config providers are set, since it would be used literally.
 fn check_values_are_written_out(values: &Values) -> Result<(), ConfigError> {
     let mut given = values.given().iter();
     match given.find(|(_, value)| value.contains("${")) {
@@ -42,7 +42,7 @@ fn check_values_are_written_out(values: &Values) -> Result<(), ConfigError> {
     }
 }
 
-/// Refuses the role of a node in a larger cluster. The node would start a cluster of its own in
+/// Rejects the role of a node in a larger cluster. The node would start a cluster of its own in
 /// directories that belong to the other one.
 fn check_stands_alone(values: &Values) -> Result<(), ConfigError> {
     let roles = values.words("process.roles");

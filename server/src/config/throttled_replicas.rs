@@ -1,4 +1,4 @@
-//! The replicas of a topic whose copying is throttled: `leader.replication.throttled.replicas` and
+//! The replicas of a topic whose replication is throttled: `leader.replication.throttled.replicas` and
 //! `follower.replication.throttled.replicas`.
 
 use protocol::ids::{BrokerId, PartitionIndex};
@@ -6,9 +6,9 @@ use protocol::ids::{BrokerId, PartitionIndex};
 /// The throttled replicas of one broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ThrottledReplicas {
-    /// Those that other brokers copy from it.
+    /// Those that other brokers fetch from it.
     pub leading: ThrottledPartitions,
-    /// Those that it copies from others.
+    /// Those that it fetches from others.
     pub following: ThrottledPartitions,
 }
 

@@ -20,7 +20,7 @@ pub struct TopicSettings {
     pub min_insync_replicas: usize,
     /// The conversion of records for old clients.
     pub conversion: Conversion,
-    /// The replicas of this node whose copying is throttled.
+    /// The replicas of this node whose replication is throttled.
     pub throttled: ThrottledReplicas,
 }
 

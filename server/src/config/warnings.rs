@@ -1,5 +1,5 @@
 //! The warnings about a configuration with which the node starts: keys that are ignored, and settings that
-//! Kafka refuses but that do no harm here.
+//! Kafka rejects but that do no harm here.
 
 use std::path::PathBuf;
 
@@ -81,7 +81,7 @@ pub(super) fn unknown_control_plane(values: &Values, advertised: &[Listener]) ->
     })
 }
 
-/// What Kafka's `KafkaConfig` refuses, and what happens here instead.
+/// What Kafka's `KafkaConfig` rejects, and what happens here instead.
 fn refused_by_kafka(values: &Values, inter_broker: &str) -> Vec<String> {
     let is_member = values.text("zookeeper.connect").is_some();
     let control_plane = values.text("control.plane.listener.name");

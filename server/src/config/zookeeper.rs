@@ -1,4 +1,4 @@
-//! The settings of a member of a Kafka cluster with ZooKeeper.
+//! The settings of a broker in ZooKeeper mode.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use protocol::ids::BrokerId;
 use super::load::refuse;
 use super::{ConfigError, RequestVersions, Values, ZooKeeperTls};
 
-/// The settings of a member of a Kafka cluster with ZooKeeper.
+/// How a broker connects to ZooKeeper, and under which id it registers there.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ZooKeeperSettings {
     /// `zookeeper.connect`: the servers, followed by the path of the cluster if that is not the root.
@@ -31,7 +31,7 @@ pub struct ZooKeeperSettings {
 }
 
 impl ZooKeeperSettings {
-    /// The settings of a member; `None` if the node is standalone.
+    /// Reads the settings; `None` if the node is standalone.
     pub(super) fn of(values: &Values) -> Result<Option<Self>, ConfigError> {
         let Some(connect) = values.text("zookeeper.connect") else {
             return Ok(None);
@@ -76,7 +76,7 @@ impl ZooKeeperSettings {
     }
 }
 
-/// Refuses settings that a member must not ignore.
+/// Rejects settings that must not be ignored in ZooKeeper mode.
 pub(super) fn check(values: &Values) -> Result<(), ConfigError> {
     if values.is_given("process.roles") {
         return refuse(

@@ -47,7 +47,7 @@ pub fn weight_bytes(frame: &Bytes) -> usize {
         Weight::Elements(walk) if walk(&mut decoder, version) => {
             decoder.elements_seen().saturating_mul(BYTES_PER_ELEMENT)
         }
-        // An invalid request is refused by its handler and takes no memory.
+        // An invalid request is rejected by its handler and takes no memory.
         Weight::Elements(_) => 0,
         Weight::Bytes => {
             (frame.len() * BYTES_PER_BYTE_DECODED).min(request::budget_bytes(frame.len()))

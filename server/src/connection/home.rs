@@ -1,6 +1,6 @@
-//! Chooses the shard that serves a follower's connection. chiplog fetches over one connection for each
-//! of its shards. If both brokers have equally many shards, all partitions of such a connection also
-//! belong to one shard here, which then answers the fetches alone.
+//! Chooses the shard that serves a follower's connection. chiplog fetches over one connection for each of its
+//! shards. If both brokers have equally many shards, all partitions of such a connection also belong to one
+//! shard here, which then serves the fetches alone.
 
 use bytes::Bytes;
 use protocol::api::ApiKey;
@@ -17,7 +17,7 @@ const VERSION_MIN: i16 = 15;
 /// The epoch of a fetch that names all partitions of its session.
 const FULL: i32 = 0;
 
-/// Where a connection belongs, as far as one of its requests shows.
+/// The shard that should serve a connection, as far as one of its requests shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Home {
     /// The request does not show it.

@@ -1,4 +1,4 @@
-//! The connections of one shard, and when they are closed.
+//! Tracks the connections of one shard, and closes idle, stalled and surplus ones.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -13,8 +13,8 @@ use crate::shard::Shard;
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The connection is closed if an incomplete request has not continued for this time.
 const PARTIAL_REQUEST_IDLE_MAX: Duration = Duration::from_secs(30);
-/// The connection is closed if the client has not received its replies for this time and other
-/// requests wait for memory.
+/// The connection is closed if the client has not received its responses for this time and other requests
+/// wait for memory.
 const ANSWER_UNTAKEN_MAX: Duration = Duration::from_secs(30);
 
 /// A connection with its permit.
@@ -31,7 +31,6 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// The connections of a shard.
     pub fn of(shard: &Shard) -> &Connections {
         shard.part()
     }
@@ -65,7 +64,6 @@ impl Connections {
         self.close(reason, |served| served.connection.is_idle());
     }
 
-    /// Closes all of them.
     pub fn close_all(&self, reason: &str) {
         self.close(reason, |_| true);
     }

@@ -1,6 +1,6 @@
-//! Sends the replies of a connection in the order of its requests.
+//! Sends the responses of a connection in the order of its requests.
 //!
-//! Invariant: a reply is sent after all earlier requests have been answered.
+//! Invariant: a response is sent after all earlier requests have completed.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -10,7 +10,7 @@ use ring::event::Event;
 
 use crate::request::Outcome;
 
-/// The replies of one connection.
+/// The responses of one connection, with a slot for each request in flight.
 pub struct ReplyQueue {
     slots: RefCell<VecDeque<Option<Outcome>>>,
     /// The number of the request at the front.
@@ -19,7 +19,7 @@ pub struct ReplyQueue {
     drained: Event,
 }
 
-/// The slot for one reply. If it is dropped without one, the connection is closed.
+/// The slot for one response. If it is dropped without one, the connection is closed.
 pub struct Slot {
     queue: Rc<ReplyQueue>,
     number: u64,
@@ -27,7 +27,6 @@ pub struct Slot {
 }
 
 impl ReplyQueue {
-    /// An empty queue.
     pub fn new() -> Rc<ReplyQueue> {
         Rc::new(ReplyQueue {
             slots: RefCell::new(VecDeque::new()),
@@ -37,7 +36,7 @@ impl ReplyQueue {
         })
     }
 
-    /// Reserves the slot for the next reply.
+    /// Reserves the slot for the next response.
     pub fn reserve(self: &Rc<Self>) -> Slot {
         let mut slots = self.slots.borrow_mut();
         slots.push_back(None);
@@ -49,12 +48,12 @@ impl ReplyQueue {
         }
     }
 
-    /// Whether all requests are answered.
+    /// Whether no request is in flight.
     pub fn is_empty(&self) -> bool {
         self.slots.borrow().is_empty()
     }
 
-    /// Waits until fewer than `requests` are unanswered.
+    /// Waits until fewer than `requests` are in flight.
     pub async fn wait_below(&self, requests: usize) {
         while self.slots.borrow().len() >= requests {
             self.drained.wait().await;
@@ -66,7 +65,7 @@ impl ReplyQueue {
         self.front.get() + self.slots.borrow().len() as u64
     }
 
-    /// Waits until the first `requests` of the connection are answered.
+    /// Waits until the first `requests` of the connection have completed.
     pub async fn wait_for_answers(&self, requests: u64) {
         while self.front.get() < requests {
             self.drained.wait().await;

@@ -4,7 +4,7 @@
 //! Its actions are carried out before the next event; events that these cause are queued, so the
 //! machine is never borrowed twice.
 //!
-//! Invariants: every request is answered once. The result of every append is reported to the
+//! Invariants: every request gets one response. The result of every append is reported to the
 //! machine once, before the machine is unloaded.
 
 use std::cell::{Cell, RefCell};
@@ -55,10 +55,10 @@ struct State<C: Coordinator> {
     appends_under_way: usize,
 }
 
-/// Where the answer to a request goes.
+/// Where the response to a request goes.
 type Slot<C> = (Rc<Gather<Answer<C>>>, usize);
 
-/// The life of a driver, in this order. A failed driver can only end.
+/// The states of a driver, in this order. A failed driver can only end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
     /// The partition is being replayed.
@@ -67,9 +67,9 @@ enum Stage {
     Failed,
     /// Requests are accepted.
     Serving,
-    /// Requests are refused; appends are in progress.
+    /// Requests are rejected; appends are in progress.
     Ending,
-    /// All requests are answered.
+    /// Every request has its response.
     Ended,
 }
 
@@ -115,7 +115,7 @@ impl<C: Coordinator> Driver<C> {
         &self.partition
     }
 
-    /// Sends a request to the machine. The answer goes into `slot` of `gather`. Records that the
+    /// Sends a request to the machine. The response goes into `slot` of `gather`. Records that the
     /// machine appends in a producer's transaction have the given origin.
     pub fn consult(
         self: &Rc<Self>,
@@ -164,7 +164,7 @@ impl<C: Coordinator> Driver<C> {
         self.handle(Event::EffectDone(Box::new(report)));
     }
 
-    /// Refuses new requests, and ends once the appends in progress are done.
+    /// Rejects new requests, and ends once the appends in progress are done.
     pub fn end(self: &Rc<Self>) {
         self.handle(Event::End);
     }
@@ -226,7 +226,7 @@ impl<C: Coordinator> Driver<C> {
         }
     }
 
-    /// Whether all requests are answered, and no more are accepted.
+    /// Whether all requests are complete, and no more are accepted.
     pub(super) fn has_ended(&self) -> bool {
         self.state.borrow().stage == Stage::Ended
     }
@@ -317,7 +317,7 @@ impl<C: Coordinator> Driver<C> {
         }
     }
 
-    /// Clients are told only that the coordinator is not available.
+    /// Clients see only that the coordinator is not available.
     fn log_append(&self, result: Result<Offset, ErrorCode>) {
         static FAILURES: Limit = Limit::few();
         match result {

@@ -1,5 +1,4 @@
-//! Ends a decided transaction: has a marker written to each of its partitions by the broker that
-//! leads it.
+//! Sends the commit or abort markers of a transaction to the leaders of its partitions.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -69,7 +68,7 @@ async fn write_here(
     partitions.into_iter().zip(errors).collect()
 }
 
-/// Asks another broker for the markers of the partitions that it leads.
+/// Sends WriteTxnMarkers to another broker for the partitions that it leads.
 async fn ask(
     shard: &Rc<Shard>,
     leader: BrokerId,
@@ -86,7 +85,7 @@ async fn ask(
         response.map_err(|_| ())
     });
     let error_of = |partition: &TopicPartition| {
-        // Without an answer, there may be another leader soon.
+        // Without a response, there may be another leader soon.
         let Ok(response) = &response else {
             return ErrorCode::NotLeaderOrFollower;
         };

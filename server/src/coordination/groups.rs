@@ -119,7 +119,7 @@ fn committer_error(error: ErrorCode) -> ErrorCode {
     }
 }
 
-/// Sends a request to the coordinators of several groups. The answers are in the order of `ids`.
+/// Sends a request to the coordinators of several groups. The results are in the order of `ids`.
 pub async fn ask_each(
     shard: &Rc<Shard>,
     ids: Vec<String>,

@@ -24,7 +24,6 @@ use crate::shard::mail::{AnswerSender, Question};
 /// The end of a producer's transaction.
 #[derive(Clone, Copy, Debug)]
 pub struct Marker {
-    /// The producer.
     pub producer: Producer,
     /// Whether the transaction was committed or aborted.
     pub result: TransactionResult,
@@ -32,7 +31,7 @@ pub struct Marker {
     pub coordinator_epoch: i32,
 }
 
-/// Asks a shard to append markers to its partitions. Answered with an error code for each.
+/// Appends markers to the partitions of one shard. Returns an error code for each.
 struct MarkerQuestion {
     deadline: Instant,
     markers: Vec<(Marker, PartitionKey)>,

@@ -1,6 +1,6 @@
 //! Requests of this shard's coordinators to other brokers of the cluster.
 //!
-//! Brokers answer the requests of a connection one after the other, and markers wait for replicas.
+//! Brokers process the requests of a connection one after the other, and markers wait for replicas.
 //! So there is a connection for each API of each broker. The first request opens it, and the next
 //! one after an error replaces it.
 
@@ -20,10 +20,10 @@ use crate::shard::Shard;
 
 /// How long a broker may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// A version that every broker since Kafka 0.10 answers.
+/// A version that every broker since Kafka 0.10 supports.
 const API_VERSIONS_VERSION: i16 = 0;
 
-/// Why another broker has not answered.
+/// Why a request to another broker got no response.
 #[derive(Debug, thiserror::Error)]
 pub enum PeerError {
     /// The broker has left the cluster, or has no listener for brokers.
@@ -37,7 +37,7 @@ pub enum PeerError {
     Unsupported(ApiKey, i16),
 }
 
-/// See the module.
+/// The connections of one shard's coordinators, by broker and API.
 #[derive(Default)]
 pub struct Peers {
     connected: RefCell<HashMap<(BrokerId, ApiKey), Rc<Peer>>>,
@@ -51,7 +51,7 @@ struct Peer {
 }
 
 impl Peers {
-    /// Sends a request, and waits for the answer up to `request.timeout.ms`. The first failure of a
+    /// Sends a request, and waits for the response up to `request.timeout.ms`. The first failure of a
     /// broker is logged.
     pub async fn ask(
         &self,

@@ -7,7 +7,7 @@ use coordinator::group::report::{Cause, CauseKind, GroupEvent, Report};
 use crate::logging::limit::Limit;
 use crate::logging::text::Quoted;
 
-/// A group that cannot become stable rebalances as fast as its members ask.
+/// A group that cannot become stable rebalances as fast as its members rejoin.
 static LINES: Limit = Limit::new(1000, 10);
 
 /// Logs what happened to a group.

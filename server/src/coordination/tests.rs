@@ -48,7 +48,7 @@ const PRODUCER: Producer = Producer {
     epoch: ProducerEpoch(0),
 };
 
-/// A member of a cluster with the only partition of `__consumer_offsets`.
+/// A broker in ZooKeeper mode with the only partition of `__consumer_offsets`.
 struct Broker {
     shard: Rc<Shard>,
     partition: Rc<Partition>,
@@ -116,7 +116,7 @@ impl Broker {
         self.shard.update_role(&self.partition, &assignment).await;
     }
 
-    /// Asks once the partition is loaded.
+    /// Sends the request once the partition is loaded.
     async fn ask(&self, request: Request) -> Result<Reply, ErrorCode> {
         loop {
             match groups::ask(&self.shard, "g", request.clone()).await {

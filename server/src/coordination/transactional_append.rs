@@ -55,16 +55,16 @@ impl Transaction {
 
 /// The result of the first attempt to append a batch.
 enum Attempt {
-    /// The batch was refused before any shard was asked.
+    /// The batch was rejected before it was sent to a shard.
     Ended(AppendOutcome),
-    /// The batch is being appended. The outcome is among those promised to the question with this
+    /// The batch is being appended. The outcome is among those promised by the shard request with this
     /// number.
     Appending(usize),
     /// The transaction must be verified; then the batch is sent again.
     Unverified(AppendPart),
 }
 
-/// Sends one request's parts to one shard. Answered at once with an attempt for each part, in
+/// Sends a request's batches to one shard. Returns at once an attempt for each partition, in
 /// order; the outcomes of the appends follow through `outcomes`.
 struct AttemptQuestion {
     parts: AppendQuestion,
@@ -72,8 +72,8 @@ struct AttemptQuestion {
     outcomes: Promise<Vec<AppendOutcome>>,
 }
 
-/// Appends the parts of a request. `question` creates the question for some of them. `placed` is
-/// called as soon as later requests can no longer overtake any of them. The outcomes are in the
+/// Appends the batches of a request. `question` builds the request for one shard. `placed` is
+/// called as soon as later requests can no longer overtake any batch. The outcomes are in the
 /// order of the request.
 pub async fn append(
     shard: &Rc<Shard>,
@@ -128,7 +128,7 @@ pub async fn append(
 }
 
 /// Verifies the attempts that need it. Returns an entry for each attempt, which is an outcome if
-/// the coordinator refused it.
+/// the coordinator rejected it.
 async fn refusals(
     shard: &Rc<Shard>,
     transaction: &Transaction,
@@ -236,7 +236,7 @@ impl Question for AttemptQuestion {
     }
 }
 
-/// Begins a verification if the part needs one, and returns its guard.
+/// Begins a verification if the partition needs one, and returns its guard.
 fn guard_of(shard: &Rc<Shard>, part: &AppendPart) -> Option<VerificationGuard> {
     let header = BatchHeader::parse(&part.batches).ok()?;
     if part.origin != Origin::Client || !header.attributes.is_transactional() {
@@ -252,11 +252,9 @@ fn guard_of(shard: &Rc<Shard>, part: &AppendPart) -> Option<VerificationGuard> {
 }
 
 /// Begins the verification of a producer's transaction on the shard that owns the partition.
-/// Answered with its guard, or `None` if the transaction has already written to the partition.
+/// Returns its guard, or `None` if the transaction has already written to the partition.
 pub struct BeginVerification {
-    /// The partition.
     pub key: PartitionKey,
-    /// The producer.
     pub producer: Producer,
 }
 

@@ -1,4 +1,4 @@
-//! Asks the transaction coordinator on another broker whether partitions are part of a producer's
+//! Verifies with the transaction coordinator on another broker that partitions are part of a producer's
 //! transaction (KIP-890).
 
 use std::collections::BTreeSet;

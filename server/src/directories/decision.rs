@@ -83,14 +83,14 @@ pub enum Refusal {
         second: String,
         second_cluster: String,
     },
-    /// A member of a ZooKeeper cluster has no metadata of its own.
+    /// A broker in ZooKeeper mode has no metadata log.
     #[error(
         "{0} belongs to a standalone node, and its topics are not those of the ZooKeeper cluster. \
          Nothing was changed. Remove zookeeper.connect to start the standalone node, or set log.dirs \
          to empty directories to join the cluster"
     )]
     StandaloneNode(String),
-    /// A member has lost its `zookeeper.connect`.
+    /// A broker of a ZooKeeper cluster has lost its `zookeeper.connect`.
     #[error(
         "zookeeper.connect is not set, but {0}. Nothing was changed. Set zookeeper.connect to start a \
          member of the cluster. To start a standalone node, whose records no cluster gets, set \
@@ -103,7 +103,7 @@ pub enum Refusal {
          be opened. Repair what the errors above name, or move it out of log.dirs"
     )]
     IncompleteReturn,
-    /// The directory belongs to a member of another cluster.
+    /// The directory belongs to a broker of another cluster.
     #[error(
         "{path} belongs to cluster {found}, but zookeeper.connect leads to cluster {cluster}: check \
          zookeeper.connect, also its path, and log.dirs. Nothing was changed"
@@ -113,7 +113,7 @@ pub enum Refusal {
         found: String,
         cluster: String,
     },
-    /// A member does not create another cluster in place of its own.
+    /// A broker does not create another cluster in place of its own.
     #[error(
         "{path} belongs to cluster {found}, but zookeeper.connect leads to a ZooKeeper without a cluster: \
          check zookeeper.connect, also its path, and that ZooKeeper has its data directory. If its data is \

@@ -1,8 +1,8 @@
-//! Refuses to start a standalone node that is meant to be a member of a ZooKeeper cluster. It would
+//! Prevents a standalone start of a node that is meant to be a broker of a ZooKeeper cluster. It would
 //! acknowledge records that the cluster never gets.
 //!
 //! The directories of the only broker of a cluster may be taken over, and Kafka's files do not say how many
-//! brokers there are. So only signs of a mistake or of other brokers count. Blocks on the disk.
+//! brokers there are. So only hints of a mistake or of other brokers count. Blocks on the disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use super::decision::{Decision, Refusal, Survey, Surveyed};
 use crate::config::standalone::MemberSigns;
 
 impl Survey {
-    /// Returns an error if the settings or the directories are those of a member.
+    /// Returns an error if the settings or the directories are those of a broker in ZooKeeper mode.
     pub(super) fn refuse_member(
         &self,
         decision: &Decision,

@@ -1,4 +1,4 @@
-//! Copies of logs that are being moved to another directory.
+//! Future logs (KIP-113): the copies of logs that are being moved to another directory.
 //!
 //! At startup a copy beside its log continues to be filled. If the log is missing, the copy becomes
 //! the log, provided that the metadata names its directory or the log was just deleted by the move.

@@ -1,4 +1,4 @@
-//! Keeps in each log directory of a member what the broker last saw in ZooKeeper. Blocking.
+//! Stores in each log directory what the broker last saw in ZooKeeper. Blocking.
 
 use std::path::Path;
 

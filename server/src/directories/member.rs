@@ -1,4 +1,4 @@
-//! Opens the log directories of a member of a ZooKeeper cluster. They contain no metadata, and their
+//! Opens the log directories of a broker in ZooKeeper mode. They contain no metadata, and their
 //! `meta.properties` has version 0, as that of a Kafka broker with ZooKeeper.
 //!
 //! All functions block on the disk. Nothing is changed if the directories do not belong to the cluster.
@@ -19,7 +19,7 @@ use super::{Directories, DirectoriesError, OwnMetadata};
 use crate::config::ServerConfig;
 use crate::entropy::random_uuid;
 
-/// The directories of a starting member, before the broker has an id.
+/// Opens the directories of a starting broker in ZooKeeper mode, before it has an id.
 pub struct MemberOpening {
     survey: Survey,
     /// The id in `meta.properties`.
@@ -58,7 +58,7 @@ impl MemberOpening {
         self.found
     }
 
-    /// The metadata log, if the broker has run as a standalone node since it was a member.
+    /// The metadata log, if the broker has run as a standalone node since it was last in the cluster.
     pub fn own_metadata(&self, cluster_id: &str) -> Option<OwnMetadata> {
         let directories = || self.survey.directories.iter();
         let was_member = directories().any(|it| it.version() == Some(MetaVersion::V0));

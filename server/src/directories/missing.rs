@@ -16,8 +16,8 @@ use protocol::ids::Uuid;
 use super::Directories;
 use crate::clock;
 
-/// The first and the longest pause before a log that could not be opened is retried.
-/// DirectoryOpening may include a long recovery.
+/// The first and the longest pause before a log that could not be opened is retried. Opening may include a
+/// long recovery.
 const REOPEN_WAIT: Duration = Duration::from_secs(1);
 const REOPEN_WAIT_MAX: Duration = Duration::from_secs(60);
 

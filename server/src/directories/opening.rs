@@ -1,6 +1,7 @@
-//! Opens the configured directories at startup, in this order: read the contents of all
-//! (`decision`); open those that are not empty; replay the metadata log; find missing directories
-//! (`absent`); then open the empty ones, and write `meta.properties` where it is incomplete.
+//! Opens the directories of a standalone node at startup, in this order: read the contents of all
+//! (`locate_metadata_log`); open those that are not empty; replay the metadata log; find those that are
+//! missing (`missing_directories`); then open the empty ones, and write `meta.properties` where it is
+//! incomplete.
 //!
 //! All functions block on the disk. Invariant: a failed start creates no `meta.properties`, unless
 //! the metadata log exists.
@@ -30,12 +31,12 @@ use crate::config::ServerConfig;
 use crate::config::standalone::MemberSigns;
 use crate::entropy::random_uuid;
 
-/// The directories of a starting node, before its metadata is known.
+/// Opens the directories of a starting standalone node, before its metadata is known.
 pub struct DirectoryOpening {
     survey: Survey,
     decision: Decision,
     cluster_id: String,
-    /// In the order of the survey; `None` if the directory is empty or unusable.
+    /// In the order of the scan; `None` if the directory is empty or unusable.
     opened: Vec<Option<LogDirectory>>,
 }
 

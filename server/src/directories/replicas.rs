@@ -1,5 +1,5 @@
-//! What a member knows about its logs beside their content: which were found incomplete, and which must not be
-//! continued.
+//! The condition of each log of a broker in ZooKeeper mode: which were found incomplete, and which must not
+//! be continued.
 //!
 //! A follower continues at the end of its log. If that log is from an earlier assignment, or from a backup, the
 //! leader may have compacted away a tombstone since, and the deleted key would stay on this replica for ever.
@@ -20,7 +20,7 @@ use super::{Directories, LogCheckpoint};
 use crate::clock;
 use crate::logging::repeated;
 
-/// See the module.
+/// Which logs of this broker are incomplete, stale, or being added by a reassignment.
 #[derive(Default)]
 pub(super) struct Replicas(Mutex<Lists>);
 
@@ -61,8 +61,8 @@ impl Replicas {
 }
 
 impl Directories {
-    /// Judges the logs of a starting member, and returns a finding for each assigned replica. `older_copies`
-    /// has an entry for each directory. Blocking.
+    /// Assesses the logs of a starting broker, and returns a finding for each assigned replica.
+    /// `older_copies` has an entry for each directory. Blocking.
     pub fn judge_replicas(
         &self,
         replicas: Vec<StartingReplica<'_>>,
@@ -141,7 +141,7 @@ impl Directories {
         lists.is_changed
     }
 
-    /// A member has closed all these logs. Blocking.
+    /// The broker has closed all these logs. Blocking.
     pub fn on_replicas_closed(&self, logs: &[LogCheckpoint]) {
         let mut lists = self.replicas.lists();
         for log in logs {

@@ -1,5 +1,5 @@
-//! What the directories of a member show of a time as a standalone node. That time began with the metadata
-//! log, and is over when the metadata log has been renamed.
+//! Finds what a broker of a ZooKeeper cluster wrote while it ran as a standalone node. That period began with
+//! the creation of the metadata log, and ends when the metadata log is renamed.
 //!
 //! All functions block on the disk.
 
@@ -15,7 +15,7 @@ use super::decision::{Refusal, Surveyed};
 use super::opening::at;
 use super::{Directories, DirectoriesError};
 
-/// The metadata log in the directories of a member.
+/// The metadata log that a standalone period left in the directories of a broker in ZooKeeper mode.
 pub struct OwnMetadata {
     /// Its log directory.
     directory: PathBuf,
@@ -23,7 +23,7 @@ pub struct OwnMetadata {
     was_used: bool,
 }
 
-/// The logs of a member that has been a standalone node.
+/// The period in which a broker of a ZooKeeper cluster ran standalone, and where it began in each log.
 pub struct TimeAlone {
     metadata: OwnMetadata,
     /// `None` if no client was served.
@@ -43,7 +43,7 @@ impl OwnMetadata {
 
 impl TimeAlone {
     /// An offset below which a log has only records of the cluster. It may be lower than the first record
-    /// that was written alone, and higher than the log's end.
+    /// that was written standalone, and higher than the log's end.
     pub fn shared_below(&self, partition: &TopicPartition) -> Offset {
         match &self.written_before {
             Some(offsets) => offsets.get(partition).copied().unwrap_or(Offset::ZERO),

@@ -17,12 +17,11 @@ use crate::node::membership::Membership;
 use crate::request::{Outcome, Request};
 use crate::shard::Shard;
 
-/// Handles a request.
+/// The function that serves the requests of one API.
 pub type Handler = fn(Rc<Shard>, Request) -> Pin<Box<dyn Future<Output = Outcome>>>;
 
 /// The properties of an API that clients may call.
 pub struct Api {
-    /// The handler.
     pub handler: Handler,
     /// The earlier requests of the connection that it waits for.
     pub order: Order,
@@ -52,7 +51,7 @@ pub enum Order {
     AppendsAndHoldsNext,
     /// It changes what requests with [`Order::Reads`] return.
     Changes,
-    /// It waits until all earlier requests with changes are answered: a consumer that commits
+    /// It waits until all earlier requests with changes are complete: a consumer that commits
     /// offsets and then fetches them gets its own commit.
     Reads,
     /// It also waits for earlier appends, since it reads logs.
@@ -61,8 +60,8 @@ pub enum Order {
     ChangesLogs,
 }
 
-/// Whether the node serves an API: a member of a cluster with ZooKeeper has the APIs of Kafka's brokers
-/// there, a node on its own those of KRaft.
+/// Whether the node serves an API: a broker in ZooKeeper mode has the APIs of Kafka in that mode,
+/// a standalone node those of KRaft.
 pub fn is_enabled(key: ApiKey, node: &Node) -> bool {
     let is_of_members = matches!(
         key,
@@ -252,7 +251,7 @@ pub fn api(key: ApiKey) -> Option<Api> {
         ApiKey::UnregisterBroker => api!(cluster::unregister_broker::unregister_broker, Changes),
         ApiKey::AddRaftVoter => api!(cluster::raft_voters::add_raft_voter, Changes),
         ApiKey::RemoveRaftVoter => api!(cluster::raft_voters::remove_raft_voter, Changes),
-        // The requests of a cluster's controller to its members. They wait for each other.
+        // The controller's requests to brokers in ZooKeeper mode. They wait for each other.
         ApiKey::LeaderAndIsr => api!(cluster::leader_and_isr::leader_and_isr, ChangesLogs),
         ApiKey::StopReplica => api!(cluster::stop_replica::stop_replica, ChangesLogs),
         ApiKey::UpdateMetadata => api!(cluster::update_metadata::update_metadata, ChangesLogs),

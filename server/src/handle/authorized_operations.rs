@@ -1,7 +1,7 @@
 //! The operations that a client is authorized for, as the bit fields in Metadata and
 //! DescribeCluster (KIP-430). Without an authorizer these are all operations of the resource.
 
-/// The value if the request does not ask for them.
+/// The value if the authorized operations were not requested.
 pub const NOT_ASKED: i32 = i32::MIN;
 
 const READ: i32 = 1 << 3;

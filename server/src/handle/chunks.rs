@@ -1,7 +1,7 @@
-//! Splits the changes of a request into chunks. Each is decided, committed and answered before the
-//! next, so that the memory for a request does not grow with the number of its changes.
+//! Splits the changes of a request into chunks. Each is decided, committed and added to the response
+//! before the next, so that the memory for a request does not grow with the number of its changes.
 //!
-//! Duplicate changes are refused, also if they are far apart. A request of several chunks is
+//! Duplicate changes are rejected, also if they are far apart. A request of several chunks is
 //! therefore searched for duplicates first: the chunk with the first one contains it twice, and
 //! later ones are skipped.
 

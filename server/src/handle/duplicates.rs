@@ -15,11 +15,11 @@ pub enum Occurrence {
     Repeated(u32),
 }
 
-/// Duplicates are answered again while the response is shorter than this. Kafka has no such limit,
-/// but an answer may be many times as large as the name in the request.
+/// Duplicates get a result each while the response is shorter than this. Kafka has no such limit,
+/// but a result may be many times as large as the name in the request.
 pub const REPEATS_BYTES_MAX: usize = 1024 * 1024;
 
-/// The table of positions.
+/// A hash table of the frame positions of the elements seen so far.
 pub struct DuplicateFinder {
     /// The position of an element plus one; 0 is free.
     slots: Vec<u32>,
@@ -39,7 +39,7 @@ impl DuplicateFinder {
     /// Adds the element `name` at the position `place`; `at` reads the element at another position.
     ///
     /// # Panics
-    /// If there are more elements than the table is made for.
+    /// If there are more elements than the table was sized for.
     pub fn add<K: std::hash::Hash + Eq>(
         &mut self,
         place: u32,

@@ -1,4 +1,4 @@
-//! Converts refusals to the error code and message of a response.
+//! Converts API errors to the error code and message of a response.
 
 use std::borrow::Cow;
 
@@ -11,7 +11,7 @@ pub fn code_of<T>(result: &Result<T, Refusal>) -> i16 {
     code.unwrap_or(ErrorCode::None).code()
 }
 
-/// The message of a refusal.
+/// The error message for the response.
 pub fn message_of<T>(result: Result<T, Refusal>) -> Option<Cow<'static, str>> {
     result.err()?.message.map(Cow::Owned)
 }

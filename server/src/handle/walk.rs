@@ -9,7 +9,7 @@ use crate::routing::scatter::Scatter;
 use crate::shard::mail::Question;
 use crate::shard::{STEPS_MAX, Shard};
 
-/// A step through a request.
+/// One step of the iteration over a request's topics and partitions.
 pub enum Step<T, P> {
     /// The next topic.
     Topic(T),
@@ -26,7 +26,7 @@ pub async fn yield_between_steps(step: usize) {
     }
 }
 
-/// The walk through a request.
+/// Iterates over a request's topics and partitions.
 pub struct Walk<'a, T, P> {
     topics: protocol::wire::Iter<'a, T>,
     parts_of: fn(&T) -> Elements<'a, P>,
@@ -43,8 +43,8 @@ impl<'a, T, P> Walk<'a, T, P> {
         }
     }
 
-    /// Asks the shards that own the partitions and writes their answers. For each partition `plan`
-    /// adds one part or one answer to the scatter. `write` gets the same steps, with the answer of
+    /// Sends requests to the owning shards and writes their results. For each partition `plan`
+    /// adds one request or one result to the scatter. `write` gets the same steps, with the result of
     /// each partition.
     pub async fn ask<S, A, Q>(
         self,

@@ -102,7 +102,7 @@ fn decrypted(
     }
 }
 
-/// What was not read yet.
+/// Reads a JKS file from the front; holds the unread bytes.
 struct Rest<'b>(&'b [u8]);
 
 impl<'b> Rest<'b> {

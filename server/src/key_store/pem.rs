@@ -9,7 +9,7 @@ use super::{Identity, KeyStore, KeyStoreError, content};
 /// Reads a file. All its certificates are trusted, and with a key they are its chain too.
 pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyStore, KeyStoreError> {
     let text = text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned());
-    // Its content tells whether a key is encrypted.
+    // Its content shows whether a key is encrypted.
     let text = text.replace("ENCRYPTED PRIVATE KEY", "PRIVATE KEY");
     let lines: Vec<&str> = text.lines().map(str::trim).collect();
     let text = lines.join("\n");

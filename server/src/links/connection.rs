@@ -1,8 +1,8 @@
-//! A client connection to another broker. Requests are sent without waiting for the answers to
-//! earlier ones; answers arrive in the order of the requests.
+//! A client connection to another broker. Requests are sent without waiting for the responses to earlier
+//! ones; responses arrive in the order of the requests.
 //!
-//! Used on one shard. Invariant: the connection is closed as soon as one answer is late, so a later
-//! answer is never taken for it.
+//! Used on one shard. Invariant: the connection is closed as soon as one response is late, so a later
+//! response is never mistaken for it.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -21,22 +21,22 @@ use ring::net::{Piece, Stream};
 use crate::request::SIZE_PREFIX_BYTES;
 use crate::request::frame::{FrameError, FrameReader};
 
-/// Why a broker cannot be asked.
+/// Why a request to another broker failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {
     /// The address cannot be resolved or connected to.
     #[error("cannot connect: {0}")]
     Connect(#[source] io::Error),
-    /// Connecting takes too long.
+    /// The connection was not established within this time.
     #[error("cannot connect within {0:?}")]
     ConnectTimeout(Duration),
-    /// An answer takes too long.
+    /// No response arrived within this time.
     #[error("no answer within {0:?}")]
     AnswerTimeout(Duration),
-    /// The connection ended before the answer.
+    /// The connection ended before the response.
     #[error("the connection was closed")]
     Closed,
-    /// The broker sent something other than an answer.
+    /// The response cannot be decoded.
     #[error("the answer is not valid: {0}")]
     InvalidAnswer(#[from] DecodeError),
     /// The request cannot be encoded.
@@ -44,7 +44,7 @@ pub enum ConnectionError {
     InvalidRequest(#[from] EncodeError),
 }
 
-/// See the module. Dropping it closes the connection.
+/// A pipelined connection to another broker. Dropping it closes the connection.
 pub struct Connection {
     shared: Rc<Shared>,
 }
@@ -58,7 +58,7 @@ struct Shared {
     queued: Event,
     unanswered: RefCell<VecDeque<Unanswered>>,
     is_closed: Cell<bool>,
-    /// Part of an answer has arrived.
+    /// Part of a response has arrived.
     is_receiving: Cell<bool>,
 }
 
@@ -67,7 +67,7 @@ struct Unanswered {
     frame: OneshotSender<Bytes>,
 }
 
-/// Why a connection ends. The requests without an answer get [`ConnectionError::Closed`].
+/// Why a connection ends. The requests in flight get [`ConnectionError::Closed`].
 #[derive(Debug, thiserror::Error)]
 enum Broken {
     #[error("the broker closed it")]
@@ -80,7 +80,7 @@ enum Broken {
     Unexpected,
 }
 
-/// The frame of an answer.
+/// A response that is not decoded yet.
 pub struct Answer {
     /// The frame without its size.
     pub frame: Bytes,
@@ -88,7 +88,7 @@ pub struct Answer {
     version: i16,
 }
 
-/// A request that was sent.
+/// The response to a request that was sent.
 #[must_use]
 pub struct Asked {
     frame: OneshotReceiver<Bytes>,
@@ -98,7 +98,7 @@ pub struct Asked {
 }
 
 impl Asked {
-    /// Waits for the answer.
+    /// Waits for the response. Closes the connection if it takes longer than `timeout`.
     pub async fn answer(self, timeout: Duration) -> Result<Answer, ConnectionError> {
         let Ok(frame) = ring::timer::timeout(timeout, self.frame).await else {
             self.connection.stream.shutdown();
@@ -113,7 +113,7 @@ impl Asked {
 }
 
 impl Answer {
-    /// Decodes the answer.
+    /// Decodes the response.
     pub fn decode<'a, T>(
         &'a self,
         decode: impl FnOnce(&mut Decoder<'a>, i16) -> Result<T, DecodeError>,
@@ -150,7 +150,7 @@ impl Connection {
         Ok(Connection { shared })
     }
 
-    /// Sends a request whose body `encode` writes. It is on its way when this returns.
+    /// Sends a request whose body `encode` writes. It is queued for sending when this returns.
     pub fn ask(
         &self,
         api: ApiKey,
@@ -165,7 +165,7 @@ impl Connection {
         })
     }
 
-    /// Whether part of an answer has arrived.
+    /// Whether part of a response has arrived.
     pub fn is_receiving(&self) -> bool {
         self.shared.is_receiving.get()
     }
@@ -329,7 +329,7 @@ mod tests {
         })
     }
 
-    /// The answer to a request, with an error code.
+    /// The response to a request, with an error code.
     fn answer(correlation_id: i32, error_code: i16) -> Vec<Piece> {
         let mut encoder = Encoder::new();
         encoder.i32(0);

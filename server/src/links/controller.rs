@@ -1,4 +1,4 @@
-//! Requests to the controller of the cluster.
+//! Sends this broker's requests to the controller of the cluster.
 
 pub(crate) mod alter_partition;
 pub(crate) mod controlled_shutdown;
@@ -21,10 +21,10 @@ use crate::shard::Shard;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a waiting request checks whether there is another controller.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// A version that every broker since Kafka 0.10 answers.
+/// A version that every broker since Kafka 0.10 supports.
 const API_VERSIONS_VERSION: i16 = 0;
 
-/// Why the controller cannot be asked, or does not help.
+/// Why a request to the controller failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ControllerError {
     /// No controller is known, or no address of it.
@@ -36,10 +36,10 @@ pub enum ControllerError {
     /// It cannot be reached.
     #[error(transparent)]
     Connection(#[from] ConnectionError),
-    /// It is of a release that does not have the request.
+    /// The controller's release does not support the request.
     #[error("the controller does not support {0:?}")]
     Unsupported(ApiKey),
-    /// It refused the request.
+    /// The controller rejected the request.
     #[error("the controller refused the request: {}", .0.name())]
     Refused(ErrorCode),
 }
@@ -52,7 +52,7 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// Connects to the controller that this node knows, and asks for its API versions.
+    /// Connects to the controller that this node knows, and requests its API versions.
     pub async fn connect(shard: &Shard) -> Result<Controller, ControllerError> {
         let id = shard.node.controller().ok_or(ControllerError::Unknown)?;
         let endpoint = endpoint_of(shard, id).ok_or(ControllerError::Unknown)?;
@@ -73,8 +73,8 @@ impl Controller {
         })
     }
 
-    /// Sends a request in the newest version up to `version_max` that the controller has, and waits for the
-    /// answer for as long as this broker is the controller.
+    /// Sends a request in the newest version up to `version_max` that the controller supports, and waits for
+    /// the response for as long as that broker is the controller.
     pub async fn ask(
         &self,
         shard: &Shard,

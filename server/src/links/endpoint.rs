@@ -1,4 +1,4 @@
-//! Where other brokers of the cluster are reached.
+//! Finds the inter-broker address of another broker in the metadata.
 
 use controller::image::Endpoint;
 use protocol::ids::BrokerId;

@@ -1,14 +1,16 @@
-//! Copies the logs of partitions that this shard follows. There is one fetcher, with one connection,
-//! for each leader.
+//! Replicates the logs of partitions that this shard follows. There is one fetcher, with one connection, for
+//! each leader.
 //!
-//! The steps of a follower's fetch, in the loop of `copying`:
-//! 1. Follower: `request` names the partitions whose log end has changed.
-//! 2. Leader: `handle/records/fetch/follower` finds the session, and `routing/session_shares` its changed partitions.
-//! 3. Leader: `serve_part` in `routing/read` checks the epoch, compares the logs and plans the read. Its step
-//!    `commit_replicated` advances the high watermark to what the followers have.
+//! The steps of a follower's fetch, in `fetch_loop`:
+//! 1. Follower: `fetch_request` names the partitions whose log end has changed.
+//! 2. Leader: `handle/records/fetch/follower_session` finds the session, and `routing/follower_sessions` its
+//!    changed partitions.
+//! 3. Leader: `serve_part` in `routing/fetch_records` checks the epoch, compares the logs and plans the read.
+//!    Its step `commit_replicated` advances the high watermark to what the followers have.
 //! 4. Leader: without records the fetch waits in `partition/pending_fetches`, and is then read again.
-//! 5. Follower: `answer` gets the next step from `Follower::after_fetch`. `partition/following` appends the batches and
-//!    takes the leader's high watermark, or `partition/truncating` cuts a log that differs.
+//! 5. Follower: `fetch_response` gets the next step from `Follower::after_fetch`.
+//!    `partition/append_as_follower` appends the batches and takes the leader's high watermark, or
+//!    `partition/truncate_log` cuts a log that diverges.
 //!
 //! Owned by one shard. Invariant: a partition is fetched from one leader at most.
 

@@ -1,18 +1,18 @@
-//! The pauses between attempts to reach a broker: short at first, then twice as long each time.
+//! Computes the backoff between attempts to reach a broker: short at first, then twice as long each time.
 
 use std::time::Duration;
 
 /// The first pause.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 
-/// See the module.
+/// Counts consecutive failures, which determine the next pause.
 #[derive(Debug, Default)]
 pub struct Retry {
     failures: u32,
 }
 
 impl Retry {
-    /// The broker answered. Returns whether it had not before.
+    /// The broker responded. Returns whether the attempt before had failed.
     pub fn on_success(&mut self) -> bool {
         std::mem::take(&mut self.failures) > 0
     }

@@ -200,7 +200,7 @@ async fn accept(shard: Rc<Shard>, from: Rc<Socket>) {
 }
 
 /// Waits for a permit for a connection, after earlier connections of the same listener. Returns
-/// `None` if the connection is refused.
+/// `None` if the connection is rejected.
 async fn admit(shard: &Rc<Shard>, from: &Socket, peer: SocketAddr) -> Option<ConnectionPermit> {
     let _turn = from.admission.lock().await;
     let limits = &shard.node.connection_limits;

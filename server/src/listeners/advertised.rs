@@ -37,7 +37,7 @@ pub fn endpoints(config: &ServerConfig, ports: &HashMap<String, u16>) -> Vec<End
     advertised.iter().map(endpoint).collect()
 }
 
-/// Returns the full name of the machine, or its short name if the resolver does not answer in time.
+/// Returns the full name of the machine, or its short name if the resolver does not respond in time.
 fn host_name(short: String, within: Duration, resolve: fn(&str) -> io::Result<String>) -> String {
     let (answer, answered) = mpsc::channel();
     let name = short.clone();

@@ -1,7 +1,7 @@
 //! Opens and closes listeners when `listeners` changes at run time (KIP-226). A listener with a new
 //! name is opened; one whose name was removed is closed with its connections.
 //!
-//! A member of a cluster also registers changed `advertised.listeners`, once their listeners are open. If
+//! A broker in ZooKeeper mode also registers changed `advertised.listeners`, once they are open. If
 //! the port of an existing name changes, it listens on both until the next start, so that it is reached
 //! at whichever is advertised. On a standalone node that change has no effect, as in Kafka.
 //!
@@ -22,7 +22,6 @@ use crate::shard::{Shard, ShardId};
 /// How often the settings are checked.
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// An open listener.
 struct Open {
     name: String,
     /// The port that was bound.

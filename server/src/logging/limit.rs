@@ -1,5 +1,5 @@
-//! Limits the lines of one kind that name a topic, a group or a client. Thousands of these may have the
-//! same trouble at once, and `repeated` would take their lines for different ones.
+//! Limits the lines of one kind that name a topic, a group or a client. Thousands of these may fail in
+//! the same way at once, and `repeated` only suppresses identical lines.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::repeated::INTERVAL;
 
-/// The limit of one kind of line, usually in a `static` beside it.
+/// The rate limit of one kind of log line, usually in a `static` beside it.
 pub struct Limit {
     lines_max: u32,
     per_subject_max: u32,

@@ -17,7 +17,8 @@ use crate::moving::Moves;
 use crate::shard::mail::{AnswerSender, Question};
 use crate::shard::{Shard, ShardId};
 
-/// Asks the metadata shard to write the checkpoints of one log directory now. A node that stops writes them anyway.
+/// A request to the metadata shard to write the checkpoints of one log directory now. A node that stops
+/// writes them anyway.
 pub struct WriteCheckpoints {
     /// The id of the directory.
     pub directory: Uuid,
@@ -29,7 +30,7 @@ type Written = Result<(), ErrorCode>;
 /// The number of requests that wait for one directory. Further ones do not, since its disk stalls.
 const WAITING_MAX: usize = 1024;
 
-/// The requests that wait for the next write in each log directory.
+/// The writer of each log directory, with the requests that wait for its next write.
 #[derive(Default)]
 pub struct CheckpointRequests(RefCell<Vec<Rc<Writer>>>);
 
@@ -64,7 +65,7 @@ impl Question for WriteCheckpoints {
     }
 }
 
-/// Asks a shard for the checkpoints of its logs in one directory.
+/// Requests from a shard the checkpoints of its logs in one directory.
 struct CheckpointQuestion {
     directory: Uuid,
 }

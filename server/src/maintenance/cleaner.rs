@@ -1,9 +1,9 @@
 //! The log cleaner. Each of its `log.cleaner.threads` compacts the node's dirtiest log; if no log
 //! is dirty enough, it checks again after `log.cleaner.backoff.ms`.
 //!
-//! The cleaner runs on the metadata shard and asks the others which logs are dirty, and to compact
-//! one of theirs. Files are read and written on separate threads. When its settings change, a new
-//! cleaner replaces it, and compactions under way continue with the old settings.
+//! The cleaner runs on the metadata shard and sends requests to the others, to list their dirty logs and to
+//! compact one. Files are read and written on separate threads. When its settings change, a new cleaner
+//! replaces it, and compactions under way continue with the old settings.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashSet;
@@ -60,7 +60,7 @@ impl Settings {
     }
 }
 
-/// Asks a shard which of its partitions may need compaction.
+/// Requests from a shard the partitions that may need compaction.
 struct DirtyPartitionsQuestion;
 
 /// A partition that may need compaction; its files have not been read yet.
@@ -89,7 +89,7 @@ impl Question for DirtyPartitionsQuestion {
     }
 }
 
-/// Asks a shard to compact a partition. Answered when that has ended.
+/// A request to a shard to compact a partition. The response is sent when the compaction has ended.
 struct CompactQuestion {
     key: PartitionKey,
     cleanable: Cleanable,

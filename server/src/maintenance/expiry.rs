@@ -1,4 +1,4 @@
-//! Ends the waits in partitions whose deadline has passed, and looks after those that cannot be used.
+//! Expires the delayed operations of partitions, and checks for failed directories and unwritable logs.
 
 use std::rc::Rc;
 use std::time::Duration;

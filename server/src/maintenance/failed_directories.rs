@@ -5,9 +5,8 @@ use std::rc::Rc;
 
 use crate::shard::{METADATA_SHARD, Shard};
 
-/// Marks the partitions of log directories that failed since the last call. Writers get the error
-/// from the engine at once; this informs everyone else. `known` is the number of failed directories
-/// at the last call.
+/// Marks the partitions of log directories that failed since the last call. Writers get the error from the
+/// engine at once; this covers all other users. `known` is the number of failed directories at the last call.
 ///
 /// If all directories have failed, or the metadata log's, the process exits without further disk
 /// access, as Kafka does.

@@ -1,5 +1,5 @@
-//! Changes of the cluster's metadata. The metadata shard makes them one after another: each is
-//! decided on the newest image, stored, published to every shard, and only then answered.
+//! Changes of the cluster's metadata. The metadata shard applies them one after another: each is decided on
+//! the newest image, stored, published to every shard, and only then completed.
 //!
 //! If the metadata changed elsewhere after a decision, the decision is repeated on the newer image.
 
@@ -27,7 +27,7 @@ use crate::shard::task_queue::TaskQueue;
 /// of the earlier call.
 type Decide<T> = Box<dyn Fn(&Image) -> Result<Decision<T>, Refusal> + Send>;
 
-/// Asks the metadata shard to change the metadata. The answer is the decision's outcome, sent once
+/// A request to the metadata shard to change the metadata. The response is the decision's outcome, sent once
 /// every shard uses an image with the change.
 pub struct Change<T> {
     decide: Decide<T>,
@@ -92,8 +92,7 @@ impl<T: Send + 'static> Question for Change<T> {
 
 /// The changes that wait for the metadata shard, and the store that they are written to.
 pub struct ChangeQueue {
-    /// The metadata log of a standalone node (`metadata/kraft/log`), or the cluster's ZooKeeper
-    /// (`cluster/store`).
+    /// The metadata log of a standalone node (`metadata/kraft/log`), or the cluster's ZooKeeper.
     store: Box<dyn Store>,
     queue: Rc<TaskQueue>,
     /// Held while an image is published.
@@ -125,7 +124,7 @@ impl ChangeQueue {
         self.store.quorum_end()
     }
 
-    /// Queues a change and passes its outcome to `answer`.
+    /// Queues a change and passes its outcome to the callback.
     fn submit<T: 'static>(
         self: Rc<Self>,
         change: Change<T>,
@@ -139,8 +138,8 @@ impl ChangeQueue {
         });
     }
 
-    /// Waits for the queued changes, makes a last one and closes the store, which refuses later
-    /// changes. Returns the log that holds the metadata, if it is one of this node's.
+    /// Waits for the queued changes, applies a last one and closes the store, which rejects later changes.
+    /// Returns the log that holds the metadata, if it is one of this node's.
     pub async fn end(&self, change: Change<()>) -> Option<Log> {
         self.queue.wait_until_idle().await;
         if let Err(refusal) = self.commit(change, async || ()).await {

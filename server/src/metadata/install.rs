@@ -6,8 +6,8 @@
 //! Invariant: no shard uses an image before all shards are prepared, so that every topic in the
 //! current image has its partitions.
 //!
-//! A member of a cluster gets its partitions and their roles from the controller's requests
-//! (`cluster/control`). There an image only changes what clients are told, and topic settings.
+//! A broker in ZooKeeper mode gets its partitions and their roles from the controller's requests
+//! (`zk/control_requests`). There an image only changes the metadata that clients get, and topic settings.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -26,8 +26,8 @@ use crate::shard::Shard;
 use crate::shard::hosted_partitions::LogAbsence;
 use crate::shard::mail::{AnswerSender, Question};
 
-/// Prepares the shard for an image. Answered with the directories of replicas that the image does
-/// not name.
+/// Prepares the shard for an image. The response has the directories of replicas that the image does not
+/// name.
 pub struct Prepare {
     /// The new image.
     pub image: Arc<Image>,

@@ -1,6 +1,6 @@
-//! Producer ids for the clients of one shard, from blocks that the metadata log allocates
-//! (KIP-730). A member of a ZooKeeper cluster allocates them there itself, as the controller does for Kafka's
-//! brokers: that needs no controller, and is the same for every `inter.broker.protocol.version`.
+//! Producer ids for the clients of one shard, from blocks that the metadata log allocates (KIP-730). A broker
+//! in ZooKeeper mode allocates them in ZooKeeper itself, as the controller does for Kafka's brokers: that
+//! needs no controller, and is the same for every `inter.broker.protocol.version`.
 //!
 //! Invariant: no id is returned twice. After a restart the rest of a block is not used.
 

@@ -1,7 +1,7 @@
 //! Publishes a new image to every shard of the node.
 //!
-//! The changes are found by comparing it with the image that the shards use, whoever made
-//! them.
+//! The changes are found by comparing it with the image that the shards use, so they include those of other
+//! brokers.
 
 use std::rc::Rc;
 use std::sync::Arc;

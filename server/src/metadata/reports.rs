@@ -1,4 +1,4 @@
-//! Logs the changes of topics and settings that take effect on this node, whichever broker was asked for them.
+//! Logs the changes of topics and settings that take effect on this node, whichever broker got the request.
 
 use std::collections::BTreeSet;
 

@@ -47,7 +47,7 @@ pub enum StoreError {
     Outdated,
 }
 
-/// How often a change is decided before it is given up.
+/// How often a change is decided before it fails.
 pub const DECISIONS_MAX: usize = 100;
 
 /// The outcome of a write.
@@ -64,8 +64,8 @@ pub enum Written {
 /// A pending operation of a store, on the metadata shard.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
-/// A store of metadata. Writes are made one after another; the records of each were decided on the
-/// image that [`Store::image`] returned when the write began.
+/// A store of metadata. Writes run one after another; the records of each were decided on the image that
+/// [`Store::image`] returned when the write began.
 pub trait Store: Send {
     /// The newest image.
     fn image(&self) -> Arc<Image>;
@@ -73,7 +73,7 @@ pub trait Store: Send {
     /// Stores all of the records, or none if it returns an error.
     fn write<'a>(&'a self, records: &'a [Record]) -> Pending<'a, Result<Written, Refusal>>;
 
-    /// Brings the settings of these entities in the image up to date. A store that nobody else writes to has
+    /// Brings the settings of these entities in the image up to date. A store without other writers has
     /// nothing to do.
     fn refresh<'a>(&'a self, _entities: &'a [ConfigEntity]) -> Pending<'a, Result<(), Refusal>> {
         Box::pin(async { Ok(()) })
@@ -86,8 +86,8 @@ pub trait Store: Send {
     /// the store is closed.
     fn quorum_end(&self) -> Option<(LeaderEpoch, Offset)>;
 
-    /// Refuses later writes. Returns the log that holds the metadata, if it is one of this node's,
-    /// for the caller to close.
+    /// Rejects later writes. Returns the log that holds the metadata, if it is one of this node's, for the
+    /// caller to close.
     fn close(&self) -> Option<Log>;
 }
 

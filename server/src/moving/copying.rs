@@ -1,5 +1,5 @@
-//! Carries out one move. The copy is filled until it is close to the end of the log, the metadata
-//! records the new directory, and while writers wait the copy gets the rest and replaces the log.
+//! Runs one move. The copy is filled until it is close to the end of the log, the metadata records the new
+//! directory, and while writers wait the copy gets the rest and replaces the log.
 //!
 //! Data is copied in steps on a thread of the lowest priority; the shard only plans them. A failed
 //! step is retried, as a follower's fetch is. If the destination fails the move ends, if the source
@@ -86,7 +86,7 @@ enum CopyPriority {
     WritersWait,
 }
 
-/// Carries out a move until it is done or cancelled.
+/// Runs a move until it is done or cancelled.
 pub(super) async fn carry_out(shard: Rc<Shard>, one: Rc<Move>, found_end: Option<Offset>) {
     let mut unchecked = found_end;
     let mut last_error = String::new();

@@ -1,4 +1,4 @@
-//! Asks a shard to move logs of its partitions (AlterReplicaLogDirs).
+//! The shard request that starts moves between log directories (AlterReplicaLogDirs).
 //!
 //! If a move to another directory is under way, the new request replaces it; a request for the
 //! directory that holds the log cancels it.
@@ -22,7 +22,7 @@ pub struct RequestedMove {
     pub to: Uuid,
 }
 
-/// The moves that one request asks of one shard. Answered with an error code each, in order.
+/// Starts moves on one shard. The response has an error code for each, in order.
 pub struct MoveQuestion {
     /// The requested moves.
     pub moves: Vec<RequestedMove>,

@@ -1,4 +1,4 @@
-//! The slots that limit how many moves of the node copy data at the same time.
+//! The permits that limit how many moves of the node copy data at the same time.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::shard::Shard;
 /// How often a waiting move checks for a slot that another shard has released.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A slot of the node, released on drop.
+/// Holds one of the node's move slots, and releases it on drop.
 #[must_use]
 pub(super) struct Slot(Rc<Shard>);
 

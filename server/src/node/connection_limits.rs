@@ -1,9 +1,9 @@
 //! Limits the number of connections of the node, of each listener and of each address, and their
 //! rate (KIP-308, KIP-402, KIP-612).
 //!
-//! Connections above a limit wait, except that those of an address with too many are refused. If
-//! the brokers have a separate listener, the broker-wide limits do not delay it; connections of
-//! other listeners are closed instead.
+//! Connections above a limit wait, except that those of an address with too many are rejected. If the brokers
+//! have a separate listener, the broker-wide limits do not delay it; connections of other listeners are
+//! closed instead.
 //!
 //! All shards share the limits. The lock is taken only when a connection begins or ends.
 

@@ -1,10 +1,10 @@
 //! Keeps an idempotent producer's batches from overtaking its first one.
 //!
-//! A log accepts any sequence number of a producer that it does not know. A client may hear of a new topic or
-//! leader before the leader does: its first batch is refused, and those that it sent behind it would be stored.
-//! The first one could then never be, and librdkafka would report it as delivered.
+//! A log accepts any sequence number of a producer that it does not know. A client may learn of a new topic
+//! or leader before the leader does: its first batch is rejected, and those that it sent behind it would be
+//! stored. The first one could then never be stored, and librdkafka would report it as delivered.
 //!
-//! Shared by all shards, since a batch is refused on that of its connection or that of its partition.
+//! Shared by all shards, since a batch is rejected on the shard of its connection or that of its partition.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -18,13 +18,13 @@ use protocol::ids::{PartitionIndex, ProducerId};
 
 /// The default `request.timeout.ms` of producers.
 const REMEMBERED_FOR: Duration = Duration::from_secs(30);
-/// With more refusals all earlier ones are forgotten.
+/// With more rejections all earlier ones are forgotten.
 const REFUSALS_MAX: usize = 50_000;
 
-/// The first batches that were refused, and have not been accepted since.
+/// The first batches that were rejected, and have not been accepted since.
 #[derive(Default)]
 pub struct FirstBatches {
-    /// Without refusals an append takes no lock.
+    /// Without rejections an append takes no lock.
     has_refusals: AtomicBool,
     refusals: Mutex<Refusals>,
     hasher: RandomState,
@@ -49,7 +49,7 @@ pub struct ProducedBatch<'a> {
 }
 
 impl FirstBatches {
-    /// A batch was refused with an error after which producers send it again.
+    /// A batch was rejected with an error after which producers send it again.
     pub fn on_refused(&self, batch: ProducedBatch<'_>, error: ErrorCode, now: Instant) {
         let first = self.identify(batch);
         let Some((key, _)) = first.filter(|(_, header)| header.base_sequence == 0) else {

@@ -1,4 +1,4 @@
-//! Who assigns the roles of this node's partitions.
+//! Whether the node is standalone or a broker in ZooKeeper mode, and its state as such a broker.
 
 use std::borrow::Cow;
 use std::sync::Mutex;
@@ -8,7 +8,7 @@ use controller::image::{Partition, PartitionEpoch, RecoveryState};
 use controller::zookeeper::LogConditions;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 
-/// Who assigns the roles of this node's partitions.
+/// Where the metadata is kept, and so who assigns the roles of this node's partitions.
 #[derive(Debug)]
 pub enum Membership {
     /// The node is a cluster of its own: its partitions have the roles that the image says.
@@ -28,7 +28,8 @@ impl Membership {
     }
 }
 
-/// What a member knows of its place in the cluster.
+/// The state of this broker in a ZooKeeper cluster: its epoch, the controller, and whether it is shutting
+/// down.
 #[derive(Debug)]
 pub struct Member {
     epoch: AtomicI64,
@@ -42,7 +43,7 @@ pub struct Member {
 const NO_CONTROLLER: i32 = -1;
 
 impl Member {
-    /// A member with the epoch of its first registration.
+    /// A broker with the epoch of its first registration.
     pub fn new(epoch: BrokerEpoch) -> Member {
         Member {
             epoch: AtomicI64::new(epoch.0),
@@ -63,7 +64,7 @@ impl Member {
         self.epoch.store(epoch.0, Ordering::Release);
     }
 
-    /// The broker that is the controller, if it has made itself known.
+    /// The broker that is the controller, if it is known.
     pub fn controller(&self) -> Option<BrokerId> {
         let id = self.controller.load(Ordering::Relaxed);
         (id != NO_CONTROLLER).then_some(BrokerId(id))
@@ -114,7 +115,7 @@ impl Member {
         self.is_elected.store(false, Ordering::Release);
     }
 
-    /// A controller has made itself known.
+    /// Records which broker is the controller.
     pub fn follow_controller(&self, id: BrokerId) {
         self.controller.store(id.0, Ordering::Relaxed);
     }

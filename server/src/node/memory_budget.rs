@@ -21,7 +21,7 @@ const V1: (&str, &[&str]) = ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"])
 /// The memory limits of all shards together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryBudget {
-    /// The limit for requests and their answers.
+    /// The limit for requests and their responses.
     pub requests_bytes: usize,
     /// The limit for unused buffers that are kept for later requests.
     pub cached_bytes: usize,

@@ -4,7 +4,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The slots of the node.
+/// A counting semaphore for the moves of all shards.
 #[derive(Debug)]
 pub struct MoveSlots {
     count: usize,
@@ -34,7 +34,7 @@ impl MoveSlots {
         taken.is_ok()
     }
 
-    /// Releases a slot.
+    /// Frees a slot that `try_take` took.
     pub fn give_back(&self) {
         self.free.fetch_add(1, Ordering::Relaxed);
     }

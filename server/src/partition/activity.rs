@@ -80,7 +80,7 @@ impl Flusher {
 /// The task that deletes or replaces old segments.
 #[derive(Debug, Default)]
 pub(super) enum Cleaner {
-    /// There is none.
+    /// No task changes old segments.
     #[default]
     Idle,
     /// A task is deleting old segments, or excludes changes of them.
@@ -90,7 +90,6 @@ pub(super) enum Cleaner {
 }
 
 impl Cleaner {
-    /// Whether no task changes old segments.
     pub(super) fn is_idle(&self) -> bool {
         matches!(self, Cleaner::Idle)
     }

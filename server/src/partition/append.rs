@@ -1,8 +1,8 @@
-//! Checks a produced record set and queues it for the log. If the topic requires it, records are
-//! validated, recompressed or converted.
+//! Checks a produced record set on the leader and queues it for the log. If the topic requires it, records
+//! are validated, recompressed or converted.
 //!
-//! Work that takes long is done on another thread, for one append of a partition at a time.
-//! Invariant: appends reach the log in the order in which they arrived.
+//! Expensive work is done on another thread, for one append of a partition at a time. Invariant: appends
+//! reach the log in the order in which they arrived.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -32,7 +32,7 @@ struct Arrival {
     wait: AppendWait,
 }
 
-/// An append that takes long to prepare.
+/// An append that is prepared on another thread, because that takes long.
 struct Large {
     preparation: Preparation,
     /// The leader epoch in which it was accepted.
@@ -63,8 +63,8 @@ impl Partition {
         }
     }
 
-    /// Lets new appends wait until [`Partition::admit_held_back`]. Returns whether that is to be called:
-    /// they may already wait for one that is being prepared.
+    /// Makes new appends wait until [`Partition::admit_held_back`]. Returns whether the caller must call
+    /// that: they may already wait for one that is being prepared.
     pub(super) fn hold_back_appends(&self) -> bool {
         !std::mem::replace(&mut self.state.borrow_mut().arriving.is_preparing, true)
     }
@@ -113,7 +113,7 @@ impl Partition {
         }
     }
 
-    /// Queues an append for the log or refuses it. Returns it if it takes long to prepare.
+    /// Queues an append for the log or rejects it. Returns it if it takes long to prepare.
     fn admit(self: &Rc<Self>, arrival: Arrival) -> Option<Large> {
         let state = self.state.borrow();
         let wait = arrival.wait;

@@ -1,8 +1,8 @@
-//! Advances the high watermark and answers the requests that waited for it: appends with acks=all,
-//! fetches and DeleteRecords.
+//! Advances the high watermark and completes the requests that waited for it: appends with acks=all, fetches
+//! and DeleteRecords.
 //!
-//! The high watermark is the smallest log end of the in-sync replicas. It advances when the leader
-//! appends, when a follower fetches, and when the in-sync replicas change.
+//! The high watermark is the smallest log end of the in-sync replicas. It advances when the leader appends,
+//! when a follower fetches, and when the in-sync replicas change.
 
 use std::time::Instant;
 
@@ -17,7 +17,7 @@ use crate::logging::limit::Limit;
 /// An unknown number of committed bytes: more than any fetch waits for.
 pub(super) const UNKNOWN_BYTES: u64 = u64::MAX;
 
-/// The answers of waiting requests. They are sent when the partition's state is no longer borrowed.
+/// The results of delayed requests. They are delivered when the partition's state is no longer borrowed.
 #[derive(Default)]
 pub(super) struct Answers {
     pub(super) appends: Vec<(AppendWait, AppendOutcome)>,
@@ -90,7 +90,7 @@ impl Partition {
 
 impl State {
     /// Applies `progress` to this node's role. If that advances the high watermark, `bytes` more are
-    /// committed, and the requests that waited for it are answered.
+    /// committed, and the requests that waited for it are completed.
     pub(super) fn advance(
         &mut self,
         bytes: u64,
@@ -125,7 +125,7 @@ impl State {
         });
     }
 
-    /// Refuses all waiting requests that only a leader can answer.
+    /// Rejects all waiting requests that only a leader can complete.
     pub(super) fn refuse_waiting(&mut self, answers: &mut Answers) {
         self.appends.reject_uncommitted(answers);
         (self.deletions).fail(ErrorCode::NotLeaderOrFollower, |_| true, answers);

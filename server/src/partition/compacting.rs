@@ -1,8 +1,8 @@
-//! Compacts a partition. The records are read and written on a cleaner thread; the shard replaces
-//! each group of segments that is finished.
+//! Compacts a partition. The records are read and written on a cleaner thread; the shard replaces each group
+//! of segments that is finished.
 //!
-//! Meanwhile no old segment is deleted and the partition is not given up: a task that needs the
-//! partition stops the compaction first.
+//! Meanwhile no old segment is deleted and the partition is not closed: a task that needs the partition stops
+//! the compaction first.
 
 use std::io;
 use std::ops::ControlFlow;

@@ -1,5 +1,5 @@
-//! Deletes the records below an offset (DeleteRecords, KIP-107). The request is answered when every
-//! replica has deleted them.
+//! Deletes the records below an offset (DeleteRecords, KIP-107). The request completes when every replica has
+//! deleted them.
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -16,7 +16,7 @@ use crate::partition::gather::Gather;
 /// The value that means the high watermark in a request.
 const HIGH_WATERMARK: Offset = Offset(-1);
 
-/// A client's wait for the replicas.
+/// One partition of a DeleteRecords request that waits for the other replicas.
 pub struct DeletionWait {
     /// When the wait ends with REQUEST_TIMED_OUT.
     pub deadline: Instant,
@@ -50,7 +50,7 @@ impl Partition {
 }
 
 impl State {
-    /// Answers the deletions that all replicas have done.
+    /// Completes the deletions that all replicas have done.
     pub(super) fn finish_deletions(&mut self, answers: &mut Answers) {
         let pending = &mut self.deletions.0;
         if pending.is_empty() {

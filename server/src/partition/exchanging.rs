@@ -10,7 +10,7 @@ use engine::{Exchanged, Removal};
 use super::Partition;
 use super::activity::{Cleaner, Flusher, Writer};
 
-/// A partition whose files do not change until this is dropped.
+/// Keeps a partition's files unchanged until it is dropped.
 pub struct Held {
     partition: Rc<Partition>,
 }
@@ -30,8 +30,7 @@ impl Partition {
         self.wait_until(|state| state.cleaner.is_idle()).await;
     }
 
-    /// Waits for the tasks that change the files, and prevents new ones. `None` if the partition is
-    /// given up.
+    /// Waits for the tasks that change the files, and prevents new ones. `None` if the partition is closed.
     pub async fn hold(self: &Rc<Self>) -> Option<Held> {
         // The cleaner first, because a task that deletes old segments may wait for the writer.
         self.wait_until(|state| state.cleaner.try_begin()).await;
@@ -46,7 +45,6 @@ impl Partition {
 }
 
 impl Held {
-    /// The log.
     pub fn log(&self) -> Ref<'_, Log> {
         Ref::map(self.partition.state.borrow(), |state| {
             state.log.get().expect("a held partition has a log")

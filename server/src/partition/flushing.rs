@@ -45,7 +45,7 @@ impl Partition {
                 self.gather(answered).await;
             }
         }
-        // An offline log is not flushed any more. Answers the appends that still wait for a flush.
+        // An offline log is not flushed any more. Fails the appends that still wait for a flush.
         let offline = Err(AppendError::Offline("its log directory failed".to_owned()));
         while let Some(finished) = self.next_flushed(&offline) {
             self.answer(finished, &offline);
@@ -135,11 +135,11 @@ impl State {
     }
 }
 
-/// The number of appends that the next flush waits for, after one that answered `answered` appends
-/// and ended when `waiting` others had arrived: half of all, since some producers append to another
-/// partition next, or stop (docs/benchmarks.md, group commit, has measurements of other shares).
-/// Producers that do not wait for answers are not delayed: as many appends arrive during a flush as it
-/// answers, so that enough of them wait when it ends.
+/// The number of appends that the next flush waits for, after one that completed `answered` appends and ended
+/// when `waiting` others had arrived: half of all, since some producers append to another partition next, or
+/// stop (docs/benchmarks.md, group commit, has measurements of other fractions). Producers that do not wait
+/// for responses are not delayed: as many appends arrive during a flush as it completes, so that enough of
+/// them wait when it ends.
 fn enough_to_flush(answered: usize, waiting: usize) -> usize {
     (answered + waiting) / 2
 }

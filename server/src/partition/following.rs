@@ -1,5 +1,5 @@
-//! Copies the leader's log: from where to fetch, what the leader's answers mean, and appending its
-//! batches unchanged. Which steps these are is in `replication::follower`.
+//! Appends the leader's batches unchanged to a follower's log, and provides the position of its next fetch.
+//! `replication::follower` decides the step after each response.
 //!
 //! Invariant: a fetch position only covers records that are written.
 
@@ -62,7 +62,7 @@ impl Partition {
         Some(position(follower, log)).filter(|present| follower.must_truncate(present))
     }
 
-    /// What to do after the leader's answer to a fetch from `asked`.
+    /// The next step after the leader's response to a fetch from `asked`.
     pub fn step_after_fetch(&self, asked: &FetchPosition, answer: FetchAnswer) -> NextStep {
         self.next_step(|follower, log| {
             let own = |epoch| end_of(log, epoch);
@@ -70,8 +70,7 @@ impl Partition {
         })
     }
 
-    /// What to do after a fetch from `asked`, which is outside the leader's log. That has the records of
-    /// `leaders`.
+    /// The next step after a fetch from `asked` was out of range. `leaders` is the range of the leader's log.
     pub fn step_in_range(&self, asked: &FetchPosition, leaders: Range<Offset>) -> NextStep {
         if let Role::Following(follower) = &mut self.state.borrow_mut().role {
             follower.on_out_of_range(asked, &leaders);
@@ -155,8 +154,8 @@ impl Partition {
         }
     }
 
-    /// The complete batches up to the first one of an epoch above `epoch_max`, in parts that each fit
-    /// into a segment.
+    /// The complete batches up to the first one of an epoch above `epoch_max`, in chunks that each fit into a
+    /// segment.
     fn split(&self, records: &Bytes, epoch_max: LeaderEpoch) -> Result<Vec<Bytes>, ErrorCode> {
         let bytes_max = self.log()?.config().segment_bytes_max as usize;
         split(records, epoch_max, bytes_max)
@@ -174,7 +173,7 @@ impl Partition {
         may_be_within && (is_empty || log.latest_epoch().is_none())
     }
 
-    /// Lets the log end where the first batch begins, unless it ends before.
+    /// Truncates the log to the beginning of the first batch, unless it ends before that.
     async fn truncate_before_first(
         self: &Rc<Self>,
         records: Bytes,

@@ -1,5 +1,5 @@
-//! Collects several answers on one shard: slots are filled in any order, and passed on together once
-//! all are filled.
+//! Collects the results of a request's partitions on one shard: slots are filled in any order, and passed on
+//! together once all are filled.
 //!
 //! Invariant: a slot is filled exactly once.
 

@@ -1,4 +1,4 @@
-//! How long a partition has been waiting for a disk that does not respond.
+//! Measures how long a partition has been waiting for a disk that does not respond.
 //!
 //! A write that only waits behind others does not hang: its disk makes progress.
 
@@ -19,7 +19,7 @@ pub(super) struct DiskWaits {
     write: Option<DiskWait>,
     /// Only if appends wait for it.
     flush: Option<DiskWait>,
-    /// The log has a line about this wait.
+    /// This wait has been logged.
     is_reported: bool,
     /// See [`Partition::decline_leadership`].
     pub(super) declines_leadership: bool,

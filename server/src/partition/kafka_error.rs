@@ -9,7 +9,7 @@ use protocol::error::ErrorCode;
 
 use crate::partition::{AppendOutcome, RefusalDetails};
 
-/// The outcome of an append that was refused or failed.
+/// The outcome of an append that was rejected or failed.
 pub fn of_append(error: &AppendError) -> AppendOutcome {
     let message = match error {
         AppendError::InvalidRecord(_)
@@ -31,7 +31,7 @@ pub fn of_append(error: &AppendError) -> AppendOutcome {
     }
 }
 
-/// The error code of a read that was refused.
+/// The error code of a rejected read.
 pub fn of_read(error: &ReadError) -> ErrorCode {
     error.code()
 }

@@ -11,7 +11,7 @@ use protocol::ids::Uuid;
 
 use crate::partition::PartitionKey;
 
-/// See the module.
+/// The partitions of the node whose log is unavailable.
 #[derive(Default)]
 pub struct OfflinePartitions {
     changes: AtomicU64,
@@ -19,7 +19,6 @@ pub struct OfflinePartitions {
 }
 
 impl OfflinePartitions {
-    /// Adds a partition.
     pub fn add(&self, key: PartitionKey) {
         let mut keys = self.keys.lock().expect("lock poisoned");
         let is_new = keys.insert(key);

@@ -1,5 +1,5 @@
-//! A partition's log, which is on its shard, lent to a helper thread or given up, and what has to be remembered
-//! for and about its truncations.
+//! Tracks who has a partition's log (its shard, a helper thread that truncates it, or none after it is
+//! closed), and the offsets that a truncation must respect and report.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use protocol::ids::Offset;
 
 pub(super) struct PartitionLog {
     place: LogPlace,
-    /// The smallest end that the log had since a move last looked.
+    /// The smallest log end offset since a move between directories last checked.
     truncated_to: Option<Offset>,
     /// Responses may still be sent from the log's files below this offset.
     sent_below: Offset,
@@ -80,7 +80,7 @@ impl PartitionLog {
         self.place = LogPlace::OnShard(log);
     }
 
-    /// Takes the log for ever.
+    /// Takes the log permanently, when the partition is closed.
     pub(super) fn retire(&mut self) -> Option<Log> {
         self.take(LogPlace::Retired)
     }

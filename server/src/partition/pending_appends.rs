@@ -52,7 +52,7 @@ impl PendingAppends {
         self.next_token += 1;
     }
 
-    /// The write of the oldest queued append has ended. `leader` has been told of it, if this node leads.
+    /// The write of the oldest queued append has ended. It has been reported to `leader`, if this node leads.
     pub(super) fn on_written(
         &mut self,
         token: u64,

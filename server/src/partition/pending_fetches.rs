@@ -1,4 +1,5 @@
-//! The fetches that wait for a partition's records, and the sessions of followers that have to know its changes.
+//! Wakes the fetches that wait for a partition's records, and marks the partition as changed in the fetch
+//! sessions of its followers.
 
 use std::rc::Rc;
 
@@ -34,7 +35,7 @@ impl Partition {
         self.state.borrow_mut().fetches.wake_all();
     }
 
-    /// Sets `mark` whenever something changes that the follower has to know.
+    /// Sets `mark` on every change that must be reported to the follower.
     pub fn add_mark(&self, mark: &Rc<SessionMark>) {
         let marks = &mut self.state.borrow_mut().fetches.sessions;
         if !marks.iter().any(|known| Rc::ptr_eq(known, mark)) {
@@ -67,7 +68,7 @@ fn add_watch(watches: &mut Vec<Rc<Watch>>, watch: Rc<Watch>) {
 }
 
 impl PendingFetches {
-    /// The leader's log has `appends` more, with `bytes`.
+    /// The leader's log has grown by `appends` appends with `bytes` bytes.
     pub(super) fn on_appended(&mut self, appends: usize, bytes: u64) {
         self.followers.retain(|watch| !watch.is_over());
         self.followers.iter().for_each(|watch| watch.on_more(bytes));

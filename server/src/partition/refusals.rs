@@ -1,9 +1,10 @@
-//! Refuses appends with acks=all while this node cannot commit them, and the batches that were sent behind those.
+//! Rejects appends with acks=all unless this node leads with `min.insync.replicas` in sync. A producer's
+//! following batches get the same error.
 //!
-//! An idempotent producer has several batches on their way. If an election or a replica's return falls between
-//! two of them, the first is refused and the second is out of sequence. After OUT_OF_ORDER_SEQUENCE_NUMBER,
-//! librdkafka sends all unanswered records again in a new producer epoch, which duplicates those that were
-//! stored. The second batch therefore gets the error of the first, and both are sent again unchanged.
+//! An idempotent producer has several batches in flight. If this node is elected or a replica rejoins between
+//! two of them, the first is rejected and the second is out of sequence. After OUT_OF_ORDER_SEQUENCE_NUMBER,
+//! librdkafka sends all unacknowledged records again in a new producer epoch, which duplicates those that
+//! were stored. The second batch therefore gets the error of the first, and both are sent again unchanged.
 
 use std::time::{Duration, Instant};
 
@@ -15,10 +16,10 @@ use replication::Leader;
 use super::{AppendOutcome, Partition, State, kafka_error};
 use crate::logging::limit::Limit;
 
-/// The default `request.timeout.ms` of producers: a refusal may wait this long behind other answers.
+/// The default `request.timeout.ms` of producers: a rejection may wait this long behind other responses.
 pub(super) const REMEMBERED_FOR: Duration = Duration::from_secs(30);
 
-/// The last refusal of a partition.
+/// The error and time of the last append that a partition rejected.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Refusal {
     error: ErrorCode,
@@ -26,7 +27,7 @@ pub(super) struct Refusal {
 }
 
 impl Partition {
-    /// Refuses an append unless this node leads with at least `min.insync.replicas` in sync.
+    /// Rejects an append unless this node leads with at least `min.insync.replicas` in sync.
     pub fn require_in_sync(&self) -> Result<(), ErrorCode> {
         let in_sync = self.leader().and_then(|leader| {
             leader
@@ -36,7 +37,7 @@ impl Partition {
         in_sync.inspect_err(|&error| self.on_refused(error))
     }
 
-    /// An append was refused before it reached the log.
+    /// Records that an append was rejected before it reached the log.
     pub fn on_refused(&self, error: ErrorCode) {
         let at = ring::timer::now();
         self.state.borrow_mut().refusal = Some(Refusal { error, at });
@@ -63,7 +64,7 @@ impl Partition {
 }
 
 impl State {
-    /// The answer to an append that the log did not store.
+    /// The outcome of an append that the log did not store.
     pub(super) fn outcome_of(&self, error: &AppendError, now: Instant) -> AppendOutcome {
         match (error, self.refusal) {
             (AppendError::OutOfOrderSequence { .. }, Some(refusal))

@@ -1,8 +1,7 @@
-//! The role of this node for a partition, from the metadata: it leads, follows another broker, or gives
-//! the partition up.
+//! Applies the role that the metadata assigns to this node for a partition: leader, follower, or none.
 //!
-//! When a leader's role ends, requests that wait for it get NOT_LEADER_OR_FOLLOWER.
-//! `replication::role` defines the transitions.
+//! When a leadership ends, the requests that wait for it get NOT_LEADER_OR_FOLLOWER. `replication::role`
+//! defines the transitions.
 
 use std::cell::Ref;
 use std::rc::Rc;
@@ -75,7 +74,7 @@ impl Partition {
         self.leader()
     }
 
-    /// Refuses a client that knows another leader epoch, whichever broker leads.
+    /// Rejects a client that knows another leader epoch, whichever broker leads.
     pub fn check_epoch(&self, known: LeaderEpoch) -> Result<(), ErrorCode> {
         self.state.borrow().role.check_epoch(known)
     }
@@ -145,7 +144,7 @@ impl Partition {
         self.wait_for_writes().await;
     }
 
-    /// Only these brokers are alive.
+    /// Replaces the set of brokers that may join the in-sync replicas.
     pub fn set_live_brokers(&self, brokers: &Rc<[(BrokerId, BrokerEpoch)]>) {
         self.state.borrow_mut().live_brokers = brokers.clone();
         self.on_replica_progress(|leader| tell_brokers(leader, brokers));
@@ -155,7 +154,7 @@ impl Partition {
         self.wait_until(|state| state.writer == Writer::Idle).await;
     }
 
-    /// Ends the leadership in its own epoch. Requests that wait for it are refused.
+    /// Ends the leadership in its own epoch. Waiting requests are rejected.
     pub fn step_down(&self) {
         self.update(|state, answers| {
             let Some(log_end) = state.log.get().map(Log::log_end_offset) else {
@@ -167,8 +166,8 @@ impl Partition {
         });
     }
 
-    /// Gives the partition up. Accepted appends are written, and waiting requests are refused. Returns
-    /// the log with its high watermark. From now on clients get NOT_LEADER_OR_FOLLOWER.
+    /// Closes the partition. Accepted appends are written, and waiting requests are rejected. Returns the log
+    /// with its high watermark. From now on clients get NOT_LEADER_OR_FOLLOWER.
     pub async fn retire(&self) -> Option<(Log, Offset)> {
         self.stop_compaction();
         self.wait_until(|state| !state.is_busy()).await;
@@ -212,7 +211,7 @@ impl State {
         self.advance(UNKNOWN_BYTES, answers, |role| role.become_next(next));
         match self.role.leader() {
             None => self.refuse_waiting(answers),
-            // Those who wait name the old epoch.
+            // The waiting fetches are of the old epoch.
             Some(_) => self.fetches.wake_all(),
         }
     }

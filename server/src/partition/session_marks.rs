@@ -1,8 +1,8 @@
-//! Marks the partitions of a follower's fetch session that may have news, so that a fetch reads only
-//! these (KIP-227): a follower may copy thousands of partitions of which few change.
+//! Marks the partitions of a follower's fetch session that may have changed, so that a fetch reads only these
+//! (KIP-227): a follower may replicate thousands of partitions of which few change.
 //!
-//! Belongs to the shard that owns the partitions. Invariant: a partition without a mark has not changed
-//! since it was last read, and its follower is in sync.
+//! Belongs to the shard that owns the partitions. Invariant: a partition without a mark has not changed since
+//! it was last read, and its follower is in sync.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ pub struct SessionMarks {
     follower: BrokerId,
     /// By the order in which they are read.
     marked: RefCell<BTreeMap<u64, PartitionKey>>,
-    /// The number of appends since the last answer to the follower.
+    /// The number of appends since the last response to the follower.
     appends: Cell<u32>,
     /// When the follower last fetched.
     last_fetch: Cell<Option<Instant>>,
@@ -29,7 +29,7 @@ pub struct SessionMarks {
 }
 
 impl SessionMarks {
-    /// The marks of a session in which `follower` copies partitions.
+    /// The marks of a new fetch session of `follower`.
     pub fn new(follower: BrokerId) -> Rc<SessionMarks> {
         Rc::new(SessionMarks {
             follower,
@@ -69,7 +69,7 @@ pub struct SessionMark {
     key: PartitionKey,
     place: Cell<u64>,
     is_set: Cell<bool>,
-    /// When the partition came into the session.
+    /// When the partition was added to the session.
     since: Instant,
 }
 
@@ -92,7 +92,7 @@ impl SessionMark {
         mark
     }
 
-    /// The partition may have news.
+    /// The partition may have changed.
     pub fn set(&self) {
         if !self.is_set.replace(true) {
             let mut marked = self.session.marked.borrow_mut();
@@ -107,7 +107,6 @@ impl SessionMark {
         self.set();
     }
 
-    /// Removes the mark.
     pub fn clear(&self) {
         if self.is_set.replace(false) {
             self.session.marked.borrow_mut().remove(&self.place.get());

@@ -364,7 +364,7 @@ fn a_restart_begins_with_the_high_watermark_of_the_checkpoint() {
     });
 }
 
-/// A follower with nine records that was started again: no answers are being sent.
+/// A follower with nine records that was restarted: no responses are being sent.
 async fn restarted_follower(directory: &LogDirectory) -> Rc<Partition> {
     let partition = open(directory, LogConfig::default(), &metadata(3, ME, &[ME]));
     for _ in 0..9 {

@@ -1,5 +1,5 @@
-//! Which copies of a partition are throttled. Replicas that are in sync are never held back, or they would
-//! soon be in sync no more.
+//! Decides whether the replication of a partition is throttled. In-sync replicas never are, since they would
+//! fall out of sync.
 
 use protocol::ids::BrokerId;
 use replication::Role;
@@ -7,7 +7,7 @@ use replication::Role;
 use super::Partition;
 use crate::config::throttled_replicas::ThrottledReplicas;
 
-/// Whether this node's replica is throttled.
+/// Whether this node's replica is throttled as a leader and as a follower.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Throttled {
     leading: bool,
@@ -24,7 +24,7 @@ impl Throttled {
 }
 
 impl Partition {
-    /// Whether what is copied counts for the limit of this node's role.
+    /// Whether the replicated bytes count towards the limit of this node's role.
     pub fn is_throttled(&self) -> bool {
         let state = self.state.borrow();
         match state.role {

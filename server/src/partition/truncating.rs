@@ -41,7 +41,7 @@ impl Partition {
         let disk = log.disk();
         let truncate = move || {
             let removed = match truncation {
-                // Answers that are still being sent must not contain later records.
+                // Responses that are still being sent must not contain later records.
                 Truncation::To(end) if end < sent_below => log
                     .truncate_to(end, now)
                     .and_then(|removed| log.continue_in_new_file(now).map(|()| removed)),
@@ -94,7 +94,8 @@ impl Partition {
         }
     }
 
-    /// A consumer is being sent records below `end`. A follower has to know: an unclean election may remove them.
+    /// A consumer is being sent records below `end`. A follower tracks that: an unclean election may remove
+    /// them.
     pub fn on_sent(&self, end: Offset) {
         let mut state = self.state.borrow_mut();
         if state.role.leader().is_none() {

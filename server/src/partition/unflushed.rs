@@ -1,9 +1,7 @@
-//! Queue of one partition's writes that are complete, but answered only after a flush
-//! (`flush.messages`).
+//! Queues one partition's writes that have ended, but are acknowledged only after a flush (`flush.messages`).
 //!
-//! Pure. Writes continue during a flush, and are covered by the next one. Invariant: writes are
-//! answered in their order, so that with `flush.messages` the high watermark never exceeds the
-//! recovery point.
+//! Pure. Writes continue during a flush, and are covered by the next one. Invariant: writes are acknowledged
+//! in order, so that with `flush.messages` the high watermark never exceeds the recovery point.
 
 use std::collections::VecDeque;
 
@@ -18,11 +16,11 @@ pub struct FinishedWrite {
     pub bytes: u64,
     /// The end of the log after this write.
     pub log_end: Offset,
-    /// Whether it is answered only when the log is flushed up to `log_end`.
+    /// Whether it is acknowledged only when the log is flushed up to `log_end`.
     pub must_flush: bool,
 }
 
-/// See the module.
+/// The writes that wait for a flush, oldest first.
 #[derive(Default)]
 pub struct Unflushed {
     writes: VecDeque<FinishedWrite>,
@@ -31,7 +29,7 @@ pub struct Unflushed {
 }
 
 impl Unflushed {
-    /// Queues a write, or returns it if it can be answered at once.
+    /// Queues a write, or returns it if it need not wait for a flush.
     pub fn admit(&mut self, write: FinishedWrite) -> Option<FinishedWrite> {
         if self.writes.is_empty() && !write.must_flush {
             return Some(write);
@@ -41,7 +39,7 @@ impl Unflushed {
         None
     }
 
-    /// Removes the next write that can be answered, after a flush up to `recovery_point`.
+    /// Removes the next write that can be acknowledged after a flush up to `recovery_point`.
     pub fn release(&mut self, recovery_point: Offset) -> Option<FinishedWrite> {
         let front = self.writes.front()?;
         if front.must_flush && front.log_end > recovery_point {
@@ -55,7 +53,6 @@ impl Unflushed {
         self.take_first()
     }
 
-    /// Whether no write waits.
     pub fn is_empty(&self) -> bool {
         self.writes.is_empty()
     }

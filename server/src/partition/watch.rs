@@ -7,7 +7,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// See the module.
+/// What a delayed fetch still needs from one shard, and the callback that wakes it.
 pub struct Watch {
     needed_bytes: Cell<u64>,
     needed_appends: Cell<u32>,
@@ -41,7 +41,7 @@ impl Watch {
         self.needed_appends.set(appends);
     }
 
-    /// A watched partition has got `appends`, with `bytes`.
+    /// A watched partition has grown by `appends` appends with `bytes` bytes.
     pub fn on_appends(&self, appends: u32, bytes: u64) {
         let needed = self.needed_appends.get().saturating_sub(appends);
         self.needed_appends.set(needed);
@@ -62,7 +62,7 @@ impl Watch {
             .set(self.needed_bytes.get().saturating_sub(bytes).max(1));
     }
 
-    /// Cancels the wait.
+    /// Ends the wait without waking the fetch.
     pub fn cancel(&self) {
         self.is_over.set(true);
         self.wake.take();

@@ -1,5 +1,5 @@
-//! How long the writes of a partition have been failing. Each was undone, so that the log can be used: the
-//! usual reason is a full disk.
+//! Tracks how long the writes of a partition have been failing, usually because the disk is full. Each failed
+//! write was undone, so the log is still usable.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use engine::append::{AppendError, Appended};
 
 use super::{Partition, State};
 
-/// See the module.
+/// The times of the first and the last failure since the last successful write.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct WriteFailures {
     first: Instant,
@@ -21,7 +21,7 @@ impl Partition {
         failures.map_or(Duration::ZERO, |it| it.last.duration_since(it.first))
     }
 
-    /// Lets the partition look as if no write had succeeded for this time.
+    /// Simulates that no write has succeeded for this time.
     #[cfg(test)]
     pub fn fail_writes_for(&self, duration: Duration) {
         let first = ring::timer::now();

@@ -1,5 +1,5 @@
-//! Writes a partition's queued appends to its log, and answers the producers: at once (acks=1), after
-//! a flush if one is required, or when the high watermark has passed them (acks=all; `committing`).
+//! Writes a partition's queued appends to its log, and acknowledges them: at once (acks=1), after a flush if
+//! one is required, or when the high watermark has passed them (acks=all; `advance_high_watermark`).
 //!
 //! All appends of one turn are coalesced into one write (`engine/append/assign`).
 
@@ -71,7 +71,7 @@ impl Partition {
         self.start_flush_timer();
     }
 
-    /// Answers the producers of a write, or lets them wait for the high watermark.
+    /// Completes the appends of a write, or lets them wait for the high watermark.
     pub(super) fn answer(&self, finished: FinishedWrite, flushed: &Result<(), AppendError>) {
         let now = ring::timer::now();
         self.update(|state, answers| {

@@ -1,12 +1,12 @@
-//! Splits the bytes of a connection into frames. A frame has a size of four bytes and a request, or
-//! the answer to one.
+//! Splits the bytes of a connection into frames. A frame has a size of four bytes and a request or a
+//! response.
 //!
-//! A buffer grows as the bytes of a frame arrive, not when its size is announced. After a
-//! connection has sent a frame of some size, the next one of up to that size gets its whole buffer
-//! at once. Small frames are received several at a time.
+//! A buffer grows as the bytes of a frame arrive, not when its size is announced. After a connection has sent
+//! a frame of some size, the next one of up to that size gets its whole buffer at once. Small frames are
+//! received several at a time.
 //!
-//! Invariant: the memory for a frame is limited by a small multiple of the bytes that have arrived,
-//! or by the size of an earlier frame or receive of the same connection.
+//! Invariant: the memory for a frame is limited by a small multiple of the bytes that have arrived, or by the
+//! size of an earlier frame or receive of the same connection.
 
 use bytes::Bytes;
 use ring::buffer::Buffer;
@@ -51,7 +51,7 @@ pub struct FrameReader {
 
 /// The limit of `trusted_bytes`. The buffers of larger frames grow with their bytes.
 const TRUSTED_BYTES_MAX: usize = 1024 * 1024;
-/// The same for answers of brokers. A leader's have several MiB each, and growing to that costs a copy and
+/// The same for responses of brokers. A leader's have several MiB each, and growing to that costs a copy and
 /// new pages.
 const TRUSTED_ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Frames up to this size are received together with the bytes after them. Moving the beginning of
@@ -61,7 +61,7 @@ const TOGETHER_FRAME_BYTES_MAX: usize = 16 * 1024;
 const TOGETHER_BYTES_MAX: usize = 64 * 1024;
 
 impl FrameReader {
-    /// A reader that refuses frames above `size_max` bytes (`socket.request.max.bytes`).
+    /// A reader that rejects frames above `size_max` bytes (`socket.request.max.bytes`).
     pub fn new(size_max: usize) -> FrameReader {
         let buffer = Buffer::with_capacity(FIRST_BUFFER_BYTES);
         FrameReader {
@@ -74,7 +74,7 @@ impl FrameReader {
         }
     }
 
-    /// A reader of another broker's answers, which may have any size.
+    /// A reader of another broker's responses, which may have any size.
     pub fn of_answers() -> FrameReader {
         FrameReader {
             trusted_bytes_max: TRUSTED_ANSWER_BYTES_MAX,

@@ -1,4 +1,4 @@
-//! Appends batches on the shard that owns the partitions.
+//! Appends the batches of a produce request on the shard that owns the partitions.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -14,9 +14,8 @@ use crate::partition::{Acks, AppendOutcome, AppendWait, Partition, PartitionKey}
 use crate::shard::Shard;
 use crate::shard::mail::{AnswerSender, Question};
 
-/// One partition's part of a produce request.
+/// One partition of a produce request.
 pub struct AppendPart {
-    /// The partition.
     pub key: PartitionKey,
     /// The record set as received; formats 0 and 1 only below Produce version 3.
     pub batches: Bytes,
@@ -24,15 +23,14 @@ pub struct AppendPart {
     pub origin: Origin,
 }
 
-/// One produce request's parts for one shard. Answered with an outcome for each, in order.
+/// One produce request's partitions on one shard. The response has an outcome for each, in order.
 pub struct AppendQuestion {
-    /// When an append is answered.
+    /// When an append is acknowledged.
     pub acks: Acks,
     /// The deadline for replication with acks=all.
     pub deadline: Instant,
     /// How long a partition's disk may have stalled, if the shard that received the request is at its memory limit.
     pub stall_max: Option<Duration>,
-    /// The partitions and their batches.
     pub parts: Vec<AppendPart>,
 }
 
@@ -46,7 +44,7 @@ impl Question for AppendQuestion {
 }
 
 impl AppendQuestion {
-    /// Appends each part; its outcome goes into the slot of the same index.
+    /// Appends to each partition; its outcome goes into the slot of the same index.
     pub fn append(self, shard: &Rc<Shard>, gather: &Rc<Gather<AppendOutcome>>) {
         for (slot, part) in self.parts.into_iter().enumerate() {
             match part.partition(shard, self.acks, self.stall_max) {

@@ -14,17 +14,15 @@ use crate::shard::mail::{AnswerSender, Question};
 
 /// One partition of a DeleteRecords request.
 pub struct DeletePart {
-    /// The partition.
     pub key: PartitionKey,
     /// The new log start offset; -1 is the high watermark.
     pub before: Offset,
 }
 
-/// One request's partitions on one shard. Answered with their low watermarks.
+/// One request's partitions on one shard. The response has their low watermarks.
 pub struct DeleteQuestion {
     /// The deadline for the deletion on other replicas.
     pub deadline: Instant,
-    /// The partitions.
     pub parts: Vec<DeletePart>,
 }
 

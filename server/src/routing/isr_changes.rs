@@ -1,5 +1,4 @@
-//! The changes of in-sync replicas that this shard's leaders propose and the controller has not
-//! answered yet.
+//! Tracks the changes of in-sync replicas that this shard's leaders propose, until the controller responds.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -10,7 +9,7 @@ use ring::event::Event;
 
 use crate::partition::{Partition, PartitionKey};
 
-/// See the module. Owned by the shard of the partitions.
+/// The proposals without a response. Owned by the shard of the partitions.
 #[derive(Default)]
 pub struct IsrChanges {
     /// The latest change of each partition.
@@ -44,8 +43,7 @@ impl IsrChanges {
         std::mem::take(&mut *self.unsent.borrow_mut())
     }
 
-    /// The controller answered `change`. If nothing was decided, [`IsrChanges::collect`] takes it
-    /// again.
+    /// The controller responded to `change`. If nothing was decided, [`IsrChanges::collect`] takes it again.
     pub fn on_answer(&self, key: &PartitionKey, change: &IsrChange) {
         let mut unanswered = self.unanswered.borrow_mut();
         if unanswered.get(key) == Some(change) {

@@ -16,17 +16,14 @@ use crate::shard::mail::{AnswerSender, Question};
 
 /// One partition of a ListOffsets request.
 pub struct OffsetPart {
-    /// The partition.
     pub key: PartitionKey,
     /// The client's current leader epoch, or -1.
     pub current_leader_epoch: LeaderEpoch,
-    /// The requested offset.
     pub query: OffsetQuery,
 }
 
 /// One ListOffsets request's partitions on one shard.
 pub struct OffsetsQuestion {
-    /// The partitions.
     pub parts: Vec<OffsetPart>,
     /// Determines the latest offset.
     pub isolation: Isolation,
@@ -117,7 +114,6 @@ fn epoch_of_last_record(log: &Log) -> Option<LeaderEpoch> {
 
 /// One partition of an OffsetForLeaderEpoch request.
 pub struct EpochPart {
-    /// The partition.
     pub key: PartitionKey,
     /// The client's current leader epoch, or -1.
     pub current_leader_epoch: LeaderEpoch,
@@ -127,7 +123,6 @@ pub struct EpochPart {
 
 /// One OffsetForLeaderEpoch request's partitions on one shard.
 pub struct EpochEndsQuestion {
-    /// The partitions.
     pub parts: Vec<EpochPart>,
 }
 

@@ -1,9 +1,9 @@
-//! Reads partitions for a fetch on the shard that owns them. The answers refer to slices of the
-//! logs. A fetch that has to wait leaves a watch at each partition; `partition/pending_fetches` wakes it.
+//! Reads partitions for a fetch on the shard that owns them. The results refer to slices of the logs. A fetch
+//! that has to wait leaves a watcher at each partition; `partition/pending_fetches` wakes it.
 //!
 //! A consumer reads below the high watermark, and with read_committed below the last stable offset; at a
-//! follower these are the ones that it knows. A follower reads everything, and its position tells the
-//! leader what it has.
+//! follower these are the ones that it knows. A follower reads everything, and its fetch offset reports to
+//! the leader what it has replicated.
 
 use std::io;
 use std::rc::Rc;
@@ -39,12 +39,11 @@ pub enum Isolation {
     OwnLogEnd,
 }
 
-/// The broker whose replicas copy the partitions.
+/// The follower that sends a fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Follower {
-    /// The broker.
     pub broker: BrokerId,
-    /// The registration of the process that fetches; -1 if it does not say.
+    /// The registration of the process that fetches; -1 if the request has none.
     pub broker_epoch: BrokerEpoch,
 }
 
@@ -60,7 +59,6 @@ pub enum Attempt {
 /// One partition of a fetch.
 #[derive(Debug, Clone)]
 pub struct ReadPart {
-    /// The partition.
     pub key: PartitionKey,
     /// The first offset to return.
     pub fetch_offset: Offset,
@@ -68,7 +66,7 @@ pub struct ReadPart {
     pub current_leader_epoch: LeaderEpoch,
     /// The epoch of the record before `fetch_offset`, -1 for none (KIP-595).
     pub last_fetched_epoch: LeaderEpoch,
-    /// Where the log of the follower starts that fetches, else -1.
+    /// The log start offset of the fetching follower; -1 for a consumer.
     pub log_start_offset: Offset,
     /// The byte limit of this partition.
     pub max_bytes: usize,
@@ -94,19 +92,17 @@ pub struct ClientSupports {
 
 /// One fetch's partitions on one shard, in the order of the request.
 pub struct ReadQuestion {
-    /// The partitions.
     pub parts: Vec<ReadPart>,
-    /// The isolation level.
     pub isolation: Isolation,
     /// The follower that fetches; `None` for a consumer.
     pub follower: Option<Follower>,
-    /// The replicas that may answer.
+    /// The replicas that may serve the fetch.
     pub replicas: ReadableReplicas,
     /// Whether the partitions are read again.
     pub attempt: Attempt,
     /// The formats that the client supports.
     pub supports: ClientSupports,
-    /// The byte limit of the answer. Each partition is read as if it were the only one.
+    /// The byte limit of the response. Each partition is read as if it were the only one.
     pub max_bytes: usize,
     /// Whether each partition's first batch ignores the limits.
     pub first_batch: FirstBatch,
@@ -123,7 +119,6 @@ pub struct PartRead {
     pub high_watermark: Offset,
     /// See [`Partition::last_stable_offset`].
     pub last_stable_offset: Offset,
-    /// The log start offset.
     pub log_start_offset: Offset,
     /// Later records are not returned.
     pub upper_bound: Offset,
@@ -134,12 +129,11 @@ pub struct PartRead {
     pub nearer_replica: Option<BrokerId>,
     /// With read_committed, the aborted transactions whose records the client has to skip.
     pub aborted: Option<Vec<AbortedTransaction>>,
-    /// The bytes that count for `min.bytes`: those up to the partition's limit, also if they exceed
-    /// the limit of the answer. The maximum if there are later segments.
+    /// The bytes that count for `min.bytes`: those up to the partition's limit, also if they exceed the limit
+    /// of the response. The maximum if there are later segments.
     pub available_bytes: u64,
     /// Whether the records count for the limit of throttled partitions.
     pub is_throttled: bool,
-    /// The records.
     pub slice: Option<LogSlice>,
     /// The records in the format of an old client, instead of the slice.
     pub converted: Option<Vec<u8>>,
@@ -188,7 +182,7 @@ impl Question for ReadQuestion {
     type Answer = Vec<PartRead>;
 
     fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Vec<PartRead>>) {
-        // The watch begins before the read, so that bytes which arrive during a read from disk are
+        // The watcher is registered before the read, so that bytes which arrive during a read from disk are
         // counted.
         let watch = self.watch.map(|watch| self.begin_watch(shard, watch));
         Reading::new(self, watch).run(shard, |_, reads| done.put(reads));
@@ -238,14 +232,14 @@ pub fn available_bytes(reads: &[PartRead]) -> u64 {
     available.fold(0, u64::saturating_add)
 }
 
-/// The read of a partition: the part known from memory, and the lookups that need file access.
+/// The read of a partition: what is known from memory, and the lookups that need file access.
 struct Planned {
     answer: PartRead,
     records: Option<Read>,
     aborted: Option<AbortedLookup>,
 }
 
-/// A question in progress. Its parts are read one after another.
+/// A fetch in progress on one shard. Its partitions are read one after another.
 pub(super) struct Reading {
     question: ReadQuestion,
     watch: Option<Rc<Watch>>,
@@ -262,7 +256,7 @@ impl Reading {
         }
     }
 
-    /// Reads all parts, and passes them to `done` with their results.
+    /// Reads all partitions, and passes them to `done` with their results.
     pub(super) fn run(
         mut self,
         shard: &Rc<Shard>,
@@ -280,7 +274,7 @@ impl Reading {
         }
     }
 
-    /// Reads parts until one needs file access, and returns that one.
+    /// Reads partitions until one needs file access, and returns that one.
     fn read_warm(&mut self, shard: &Shard) -> Option<Planned> {
         while let Some(part) = self.question.parts.get(self.reads.len()) {
             match self.question.serve_part(shard, part) {
@@ -292,7 +286,7 @@ impl Reading {
         None
     }
 
-    /// Reads a part that needs file access, and all parts after it.
+    /// Reads a partition that needs file access, and all after it.
     async fn read_rest(&mut self, shard: &Shard, cold: Planned) {
         let mut next = Some(cold);
         while let Some(cold) = next {
@@ -412,7 +406,7 @@ impl Planned {
         self
     }
 
-    /// Completes the answer if the records are found and no transactions have to be looked up.
+    /// Completes the result if the records are found and no transactions have to be looked up.
     fn use_ready_records(self) -> Planned {
         match (self.records, &self.aborted) {
             (Some(Read::Ready(slice)), None) => Planned::warm(self.answer.with(slice)),

@@ -1,5 +1,5 @@
-//! Which replicas may answer a fetch: only the leader, or for consumers any of them (KIP-392). A leader may send a
-//! consumer on to a follower near it; which one is decided in `replication::leader`.
+//! Checks which replicas may serve a fetch: only the leader, or for consumers any of them (KIP-392). A leader
+//! may redirect a consumer to a follower near it; `replication::leader` decides which.
 
 use std::sync::Arc;
 
@@ -9,20 +9,20 @@ use protocol::ids::BrokerId;
 use crate::partition::Partition;
 use crate::routing::read::{ReadPart, ReadQuestion};
 
-/// See the module.
+/// The replicas that may serve a fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReadableReplicas {
     /// The leader: for followers, and for consumers of old versions.
     Leader,
     /// Any replica.
     Any,
-    /// Any replica, best one on these brokers.
+    /// Any replica, preferably one on these brokers.
     Near(Arc<[BrokerId]>),
 }
 
 impl ReadQuestion {
-    /// Refuses what only the leader may answer unless this node leads, and brokers that have no replica of
-    /// the partition.
+    /// Rejects a fetch that only the leader may serve unless this node leads, and brokers that have no
+    /// replica of the partition.
     pub(super) fn check_role(
         &self,
         partition: &Partition,

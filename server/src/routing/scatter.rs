@@ -1,4 +1,4 @@
-//! Splits a request by the shards that own its parts, and collects the answers in the order of the
+//! Splits a request by the shards that own its partitions, and collects the results in the order of the
 //! request.
 
 use std::rc::Rc;
@@ -6,21 +6,21 @@ use std::rc::Rc;
 use crate::shard::mail::{PendingAnswer, Question};
 use crate::shard::{Shard, ShardId};
 
-/// The parts of a request by owning shard. Some parts may be answered without asking a shard.
+/// The partitions of a request by owning shard. The results of some may be known without a shard.
 pub struct Scatter<P, A> {
     by_shard: Vec<Vec<P>>,
     sources: Vec<AnswerSource<A>>,
 }
 
-/// Where the answer to a part comes from.
+/// Where the result of a partition comes from.
 enum AnswerSource<A> {
     Answered(A),
-    /// The next answer of this shard.
+    /// The next result in this shard's response.
     AskedOf(ShardId),
 }
 
 impl<P, A> Scatter<P, A> {
-    /// A request without parts, on a node with `shards` shards.
+    /// A request without partitions, on a node with `shards` shards.
     pub fn new(shards: usize) -> Scatter<P, A> {
         Scatter {
             by_shard: (0..shards).map(|_| Vec::new()).collect(),
@@ -28,18 +28,18 @@ impl<P, A> Scatter<P, A> {
         }
     }
 
-    /// Adds a part that is answered already.
+    /// Adds a partition whose result is already known.
     pub fn answered(&mut self, answer: A) {
         self.sources.push(AnswerSource::Answered(answer));
     }
 
-    /// Adds a part for the shard `owner`.
+    /// Adds a partition for the shard `owner`. Nothing is sent yet.
     pub fn ask(&mut self, owner: ShardId, part: P) {
         self.by_shard[owner.0].push(part);
         self.sources.push(AnswerSource::AskedOf(owner));
     }
 
-    /// Converts the answers that are given already.
+    /// Converts the results that are already known.
     pub fn map_answers<B>(self, map: impl Fn(A) -> B) -> Scatter<P, B> {
         let sources = self.sources.into_iter().map(|source| match source {
             AnswerSource::Answered(answer) => AnswerSource::Answered(map(answer)),
@@ -51,7 +51,7 @@ impl<P, A> Scatter<P, A> {
         }
     }
 
-    /// The number of shards with parts.
+    /// The number of shards with partitions.
     pub fn shards_asked(&self) -> usize {
         self.by_shard
             .iter()
@@ -59,7 +59,7 @@ impl<P, A> Scatter<P, A> {
             .count()
     }
 
-    /// Sends each shard its question, and returns the answers in the order of the parts.
+    /// Sends each shard its request, and returns the results in the order of the partitions.
     pub async fn gather<Q>(self, shard: &Rc<Shard>, question: impl FnMut(Vec<P>) -> Q) -> Vec<A>
     where
         Q: Question<Answer = Vec<A>>,
@@ -67,7 +67,7 @@ impl<P, A> Scatter<P, A> {
         self.ask_all(shard, question).answers().await
     }
 
-    /// Sends each shard its question. All are sent when this returns.
+    /// Sends each shard its request. All are sent when this returns.
     pub fn ask_all<Q>(self, shard: &Rc<Shard>, mut question: impl FnMut(Vec<P>) -> Q) -> AllAsked<A>
     where
         Q: Question<Answer = Vec<A>>,
@@ -84,14 +84,14 @@ impl<P, A> Scatter<P, A> {
     }
 }
 
-/// A request that was sent to the shards.
+/// The responses that a split request waits for.
 pub struct AllAsked<A> {
     asked: Vec<Option<PendingAnswer<Vec<A>>>>,
     sources: Vec<AnswerSource<A>>,
 }
 
 impl<A> AllAsked<A> {
-    /// Returns the answers in the order of the parts.
+    /// Returns the results in the order of the partitions.
     pub async fn answers(self) -> Vec<A> {
         let mut answers = Vec::with_capacity(self.asked.len());
         for asked in self.asked {

@@ -15,7 +15,6 @@ use crate::shard::mail::{AnswerSender, Question};
 
 /// One partition of a ListOffsets request of version 0.
 pub struct SegmentsPart {
-    /// The partition.
     pub key: PartitionKey,
     /// The requested segments.
     pub query: OffsetQuery,
@@ -23,9 +22,8 @@ pub struct SegmentsPart {
     pub count_max: usize,
 }
 
-/// One request's partitions on one shard. Answered with offsets, newest first.
+/// One request's partitions on one shard. The response has the offsets of each, newest first.
 pub struct SegmentsQuestion {
-    /// The partitions.
     pub parts: Vec<SegmentsPart>,
 }
 

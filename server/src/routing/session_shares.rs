@@ -1,6 +1,6 @@
-//! A shard's share of the fetch sessions in which other brokers copy its partitions. It keeps where each
-//! follower continues, and reads only the partitions that are named or have changed. The shard with
-//! the follower's connection puts the shares together (`handle/records/fetch/follower`).
+//! Serves the fetch sessions of followers on the shard that owns the partitions. A shard session keeps the
+//! follower's fetch offsets, and reads only the partitions that are named or have changed. The shard with the
+//! follower's connection merges the responses (`handle/records/fetch/follower_session`).
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -31,52 +31,48 @@ pub struct SessionKey {
     pub number: u64,
 }
 
-/// What a follower's fetch asks a shard.
+/// A follower's fetch, for one shard of its session.
 pub struct ShareQuestion {
-    /// The session.
     pub session: SessionKey,
-    /// The follower.
     pub follower: Follower,
     /// Whether the fetch has waited.
     pub attempt: Attempt,
     /// The partitions that the request names. They must exist.
     pub named: Vec<ReadPart>,
-    /// The partitions that the session loses.
+    /// The partitions that are removed from the session.
     pub forgotten: Vec<PartitionKey>,
-    /// The byte limit of the answer. Each partition is read as if it were the only one.
+    /// The byte limit of the response. Each partition is read as if it were the only one.
     pub max_bytes: usize,
     /// With this number of available bytes the fetch does not wait.
     pub min_bytes: u64,
     /// The fetch to wake if fewer bytes are available now, after that number of new ones.
     pub watch: Option<(Ticket, u64)>,
-    /// The fetch waits for this number of appends if it waits, but not for long.
+    /// If the fetch waits, it lingers briefly for this number of appends.
     pub gathers: u32,
 }
 
-/// A partition with news for the follower.
+/// The result of a partition that has changed or has records for the follower.
 pub struct ShareRead {
-    /// The partition.
     pub key: PartitionKey,
     /// Its byte limit.
     pub max_bytes: usize,
     /// It is in the response even without records.
     pub has_news: bool,
-    /// The result.
     pub read: PartRead,
 }
 
-/// A shard's answer.
+/// One shard's contribution to the response to a follower.
 #[derive(Default)]
 pub struct ShareAnswer {
-    /// The partitions with news, in the order in which they take part in the response.
+    /// The partitions to return, in the order in which they get room in the response.
     pub reads: Vec<ShareRead>,
-    /// The number of partitions in the share.
+    /// The number of partitions in the shard session.
     pub parts: usize,
-    /// The number of appends since the last answer, see [`replication::gathering`].
+    /// The number of appends since the last response, see [`replication::gathering`].
     pub appends: u32,
 }
 
-/// The shares of one shard.
+/// The followers' sessions on one shard.
 #[derive(Default)]
 pub struct SessionShares {
     by_session: RefCell<HashMap<SessionKey, SessionShare>>,
@@ -92,8 +88,8 @@ struct SessionShare {
 struct SharePart {
     part: ReadPart,
     mark: Rc<SessionMark>,
-    /// The high watermark and the log start offset in the last answer; `None` if the partition must
-    /// be in the next one.
+    /// The high watermark and the log start offset in the last response; `None` if the partition must be in
+    /// the next one.
     sent: Option<(Offset, Offset)>,
 }
 
@@ -239,7 +235,7 @@ impl SessionShare {
         }
     }
 
-    /// Returns the result if the follower has to know it.
+    /// Returns the result if it must be sent to the follower.
     fn keep_answer(&mut self, shard: &Shard, part: &ReadPart, read: PartRead) -> Option<ShareRead> {
         let known = self.parts.get_mut(&part.key)?;
         let bounds = (read.high_watermark, read.log_start_offset);

@@ -1,4 +1,4 @@
-//! Keeps records of throttled partitions from followers (`leader.replication.throttled.rate`).
+//! Withholds the records of throttled partitions from followers (`leader.replication.throttled.rate`).
 
 use crate::partition::Partition;
 use crate::routing::read::{Follower, PartRead};

@@ -24,7 +24,6 @@ pub struct FetchWait<'a> {
 }
 
 impl FetchWaits {
-    /// Registers a fetch.
     pub fn register(&self) -> FetchWait<'_> {
         let number = self.next.get();
         self.next.set(number + 1);

@@ -1,4 +1,4 @@
-//! The watches on one shard's partitions by fetch, so that a fetch can cancel its watch when it
+//! Keeps the watchers of one shard's partitions by fetch, so that a fetch can cancel its watcher when it
 //! ends.
 
 use std::cell::RefCell;
@@ -17,21 +17,21 @@ pub struct Ticket {
     pub number: u64,
 }
 
-/// The watches on the shard that owns the partitions.
+/// The watchers of delayed fetches, on the shard that owns the partitions.
 #[derive(Default)]
 pub struct Watches {
     by_ticket: RefCell<HashMap<Ticket, Rc<Watch>>>,
 }
 
 impl Watches {
-    /// Adds a watch and cancels an earlier one of the same fetch.
+    /// Adds a watcher and cancels an earlier one of the same fetch.
     pub fn add(&self, ticket: Ticket, watch: Rc<Watch>) {
         if let Some(earlier) = self.by_ticket.borrow_mut().insert(ticket, watch) {
             earlier.cancel();
         }
     }
 
-    /// Cancels the watch of a fetch that has ended.
+    /// Cancels the watcher of a fetch that has ended.
     pub fn cancel(&self, ticket: Ticket) {
         if let Some(watch) = self.by_ticket.borrow_mut().remove(&ticket) {
             watch.cancel();

@@ -1,9 +1,8 @@
-//! Admits large requests, and requests with large answers, one after another while memory is
-//! available.
+//! Admits large requests, and requests with large responses, one after another while memory is available.
 //!
-//! A permit is held until the answer is sent. Invariants: permits are given in the order of the
-//! calls. If there is no other permit, the next one is given without regard to the memory limit, so
-//! that one request always makes progress.
+//! A permit is held until the response is sent. Invariants: permits are granted in the order of the calls. If
+//! there is no other permit, the next one is granted regardless of the memory limit, so that one request
+//! always makes progress.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -26,20 +25,19 @@ const LOGGED_AFTER: Duration = Duration::from_secs(5);
 pub struct Admission {
     waiting: RefCell<VecDeque<u64>>,
     next: Cell<u64>,
-    /// Has one more reference for each permit. Answers may be dropped on another thread.
+    /// Has one more reference for each permit. Responses may be dropped on another thread.
     held: Arc<()>,
-    /// Has a second reference while a connection holds the priority pass.
+    /// Has a second reference while a connection holds the priority permit.
     priority: Rc<()>,
 }
 
-/// Allows one connection to receive the rest of its request although the memory limit is exceeded.
-/// Without it all connections could wait for each other with partial requests. It is released on
-/// drop.
+/// Allows one connection to receive the rest of its request although the memory limit is exceeded. Without it
+/// all connections could wait for each other with partial requests. It is released on drop.
 pub struct PriorityPass {
     _priority: Rc<()>,
 }
 
-/// The memory of one large request and its answer, counted until this is dropped.
+/// The memory of one large request and its response, counted until this is dropped.
 pub struct Permit {
     charge: Charge,
     _held: Arc<()>,
@@ -72,7 +70,7 @@ impl Admission {
         !self.waiting.borrow().is_empty()
     }
 
-    /// Returns the priority pass, unless a connection holds it.
+    /// Returns the priority permit, unless a connection holds it.
     pub fn try_priority(&self) -> Option<PriorityPass> {
         let is_free = Rc::strong_count(&self.priority) == 1;
         is_free.then(|| PriorityPass {
@@ -107,7 +105,7 @@ impl MemoryWait {
     }
 }
 
-/// A place in the queue, given up on drop.
+/// A position in the queue, released on drop.
 struct Turn<'a> {
     admission: &'a Admission,
     number: u64,

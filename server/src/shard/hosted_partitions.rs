@@ -1,6 +1,7 @@
-//! Opens, changes and removes the partitions of a shard, whether an image or a controller's request asks for it.
+//! Opens, changes and removes the partitions of a shard, as an image or a controller's request requires.
 //!
-//! 1. [`Shard::prepare_log`] creates a log, unless the start has loaded it. [`Shard::open_partition`] gives it a role.
+//! 1. [`Shard::prepare_log`] creates a log, unless it was loaded at startup. [`Shard::open_partition`]
+//!    assigns a role.
 //! 2. [`Shard::update_role`] changes the role.
 //! 3. [`Shard::close_partition`] ends it and returns the log. [`Shard::delete_partition`] deletes that too.
 //!

@@ -1,11 +1,11 @@
-//! Questions between shards. Each shard has a mailbox. A question runs on the shard that owns the
-//! data, and the answer is sent to the mailbox of the asking shard.
+//! Sends requests and responses between shards. Each shard has a mailbox. A request runs on the shard that
+//! owns the data, and the response is sent to the mailbox of the requesting shard.
 //!
-//! A question to the own shard runs at once. Letters are handled without waiting, so two shards
-//! that write to each other cannot block each other.
+//! A request to the same shard runs at once. Messages are handled without waiting, so two shards that send to
+//! each other cannot block each other.
 //!
-//! Invariants: letters from one shard to another keep their order. A question is answered exactly
-//! once; if its answer is dropped, the asking shard panics.
+//! Invariants: messages from one shard to another keep their order. A request gets exactly one response; if
+//! its sender is dropped without one, the requesting shard panics.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -22,41 +22,40 @@ use ring::mailbox::Sender;
 use crate::shard::trusted_keys::TrustedKeyMap;
 use crate::shard::{Shard, ShardId};
 
-/// A question to another shard. `serve` runs on that shard. It may answer at once or later, but
-/// must not block.
+/// A request to another shard. `serve` runs on that shard. It may respond at once or later, but must not
+/// block.
 pub trait Question: Send + 'static {
-    /// The type of the answer.
+    /// What the requesting shard receives.
     type Answer: Send + 'static;
 
-    /// Answers the question on the shard that was asked.
+    /// Handles the request on the receiving shard.
     fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Self::Answer>);
 }
 
 /// Work for the shard whose mailbox it is in.
 pub type Letter = Box<dyn FnOnce(&Rc<Shard>) + Send>;
 
-/// The capacity of a mailbox. If it is full, the sender keeps its letters in order and retries.
+/// The capacity of a mailbox. If it is full, the sender keeps its messages in order and retries.
 pub const MAILBOX_LETTERS_MAX: usize = 4096;
 
-/// Sends the answer to a question.
+/// Sends the response to a shard request.
 pub enum AnswerSender<A> {
-    /// The question came from this shard.
+    /// The request came from this shard.
     Local(OneshotSender<A>),
-    /// The question came from another shard.
+    /// The request came from another shard.
     Remote {
-        /// The asking shard.
+        /// The requesting shard.
         home: ShardId,
-        /// The number of the question on that shard.
+        /// The number of the request on that shard.
         call: u64,
-        /// The type of the answer.
         answer: PhantomData<fn(A)>,
-        /// The answering shard's post office.
+        /// The outbox of the responding shard.
         from: Rc<PostOffice>,
     },
 }
 
 impl<A: Send + 'static> AnswerSender<A> {
-    /// Sends the answer.
+    /// Sends the response.
     pub fn put(self, answer: A) {
         match self {
             AnswerSender::Local(sender) => sender.send(answer),
@@ -73,8 +72,8 @@ impl<A: Send + 'static> AnswerSender<A> {
     }
 }
 
-/// A second answer to a question, sent later than the first. It is passed to the other shard with
-/// the question.
+/// Allows a second response to a request, sent later than the first. It is passed to the other shard with the
+/// request.
 pub struct Promise<A> {
     home: ShardId,
     call: u64,
@@ -82,7 +81,7 @@ pub struct Promise<A> {
 }
 
 impl<A> Promise<A> {
-    /// Converts the promise on the shard that will keep it.
+    /// Converts the handle into a sender, on the shard that will respond.
     pub fn done(self, shard: &Shard) -> AnswerSender<A> {
         AnswerSender::Remote {
             home: self.home,
@@ -93,7 +92,7 @@ impl<A> Promise<A> {
     }
 }
 
-/// An answer that has not arrived yet.
+/// The response to a shard request, as a future.
 pub struct PendingAnswer<A> {
     receiver: OneshotReceiver<A>,
     call: Option<(Rc<PostOffice>, u64)>,
@@ -116,7 +115,7 @@ impl<A> Drop for PendingAnswer<A> {
     }
 }
 
-/// Sends one shard's letters to the mailboxes of the others.
+/// Sends one shard's messages to the mailboxes of the others.
 pub struct PostOffice {
     here: ShardId,
     senders: Vec<Sender<Letter>>,
@@ -127,7 +126,7 @@ pub struct PostOffice {
 }
 
 impl PostOffice {
-    /// The post office of shard `here`; `senders[n]` writes to shard n's mailbox.
+    /// The outbox of shard `here`; `senders[n]` writes to shard n's mailbox.
     pub fn new(here: ShardId, senders: Vec<Sender<Letter>>) -> Rc<PostOffice> {
         let waiting = senders
             .iter()
@@ -143,7 +142,7 @@ impl PostOffice {
         })
     }
 
-    /// Sends a letter to another shard, in order after those sent before.
+    /// Sends a message to another shard, in order after those sent before.
     pub fn post(self: &Rc<Self>, to: ShardId, letter: Letter) {
         let mut waiting = self.waiting[to.0].borrow_mut();
         if waiting.is_empty() {
@@ -160,8 +159,7 @@ impl PostOffice {
         }
     }
 
-    /// The number of letters that wait for a full mailbox. Connections are not read in the
-    /// meantime.
+    /// The number of messages that wait for a full mailbox. Connections are not read in the meantime.
     pub fn backlog(&self) -> usize {
         self.waiting
             .iter()
@@ -185,7 +183,7 @@ impl PostOffice {
         self.retrying.set(false);
     }
 
-    /// Registers a question and returns its number.
+    /// Registers a request and returns its number.
     fn await_answer<A: 'static>(&self, sender: OneshotSender<A>) -> u64 {
         let call = self.next_call.get();
         self.next_call.set(call + 1);
@@ -195,7 +193,7 @@ impl PostOffice {
 
     fn resolve<A: 'static>(&self, call: u64, answer: A) {
         let Some(sender) = self.calls.borrow_mut().remove(&call) else {
-            return; // The question was cancelled, because its connection was closed.
+            return; // The request was cancelled, because its connection was closed.
         };
         let sender = sender
             .downcast::<OneshotSender<A>>()
@@ -205,8 +203,8 @@ impl PostOffice {
 }
 
 impl Shard {
-    /// Asks shard `to`. The question is sent before this returns, so that questions to one shard
-    /// are served in the order of the calls.
+    /// Sends a request to shard `to`. It is sent before this returns, so that requests to one shard are
+    /// served in the order of the calls.
     pub fn ask<Q: Question>(self: &Rc<Self>, to: ShardId, question: Q) -> PendingAnswer<Q::Answer> {
         let (sender, receiver) = oneshot();
         if to == self.id {
@@ -240,7 +238,7 @@ impl Shard {
         }
     }
 
-    /// Creates a promise to pass with a question, and the answer that will arrive for it.
+    /// Creates a handle to pass with a request, and the future of the response that is sent through it.
     pub fn promise<A: Send + 'static>(&self) -> (Promise<A>, PendingAnswer<A>) {
         let (sender, receiver) = oneshot();
         let office = &self.post_office;

@@ -1,4 +1,4 @@
-//! Notifies other parts of the server of changes to a shard's partitions.
+//! Notifies other modules of the server of changes to a shard's partitions.
 
 use std::future::Future;
 use std::pin::Pin;

@@ -1,25 +1,25 @@
-//! The state that other parts of the server keep on each shard: one value of each type. This way
-//! the shard does not depend on them. `start/parts` has the list.
+//! Holds the services that other modules of the server keep on each shard: one value of each type. This way
+//! the shard does not depend on them. `start/services` has the list.
 
 use std::any::{Any, type_name};
 
 /// A type of which every shard has a value in every mode. For what only some shards have it is an
-/// `Option`. Only the list in `start/parts` implements it, so a request for another type does not compile.
+/// `Option`. Only the list in `start/services` implements it, so a request for another type does not compile.
 pub trait ShardPart: 'static {}
 
-/// Values by type.
+/// A shard's services, looked up by type.
 #[derive(Default)]
 pub struct Parts(Vec<Box<dyn Any>>);
 
 impl Parts {
-    /// Adds the value of a type.
+    /// Adds a service.
     #[must_use]
     pub fn with<T: ShardPart>(mut self, part: T) -> Parts {
         self.0.push(Box::new(part));
         self
     }
 
-    /// Returns the value of a type. Panics if a test has built its shard without it.
+    /// Returns the service of a type. Panics if a test has built its shard without it.
     pub fn get<T: ShardPart>(&self) -> &T {
         let found = self.0.iter().find_map(|part| part.downcast_ref());
         found.unwrap_or_else(|| panic!("{} is missing on this shard", type_name::<T>()))

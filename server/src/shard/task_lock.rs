@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use ring::event::Event;
 
-/// The lock.
+/// An asynchronous mutex without data, for the tasks of one shard.
 #[derive(Default)]
 pub struct TaskLock {
     is_held: Cell<bool>,

@@ -10,7 +10,7 @@ use ring::event::Event;
 
 type Task = Pin<Box<dyn Future<Output = ()>>>;
 
-/// The queue.
+/// The tasks that wait for their turn. At most one runs at a time.
 #[derive(Default)]
 pub struct TaskQueue {
     waiting: RefCell<VecDeque<Task>>,

@@ -1,4 +1,4 @@
-//! Finds out which logs of a starting member may have lost records, for its registration, and logs why.
+//! Finds out which logs of a starting broker may have lost records, for its registration, and logs why.
 
 use std::collections::BTreeMap;
 

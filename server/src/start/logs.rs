@@ -24,9 +24,7 @@ const NAMED_MAX: usize = 10;
 
 /// A log with its partition, for the shard that owns it.
 pub struct AssignedLog {
-    /// The partition.
     pub key: PartitionKey,
-    /// Its log.
     pub log: Log,
     /// The copy in another directory, if the log is being moved, and the id of that directory.
     pub copy: Option<(Log, Uuid)>,
@@ -141,7 +139,7 @@ impl LoadedLogs {
         self.logs.values()
     }
 
-    /// Assigns all logs of a member. Missing ones are created when the controller assigns their replicas.
+    /// Assigns all logs in ZooKeeper mode. Missing ones are created when the controller assigns their replicas.
     ///
     /// Logs of topics that the image does not have are kept without a role: ZooKeeper may have lost the topic.
     pub fn assign_all(mut self, node: &Node, image: &Image) -> Vec<Vec<AssignedLog>> {
@@ -220,8 +218,8 @@ pub fn is_replica(
         && state.is_some_and(|state| state.replicas.contains(&me))
 }
 
-/// Whether a member keeps a log: unless ZooKeeper has another topic with its name. It may have lost the topic or the
-/// partition.
+/// Whether a broker keeps a log: unless ZooKeeper has another topic with its name. ZooKeeper may have lost
+/// the topic or the partition.
 pub fn is_kept_by_member(
     image: &Image,
     partition: &TopicPartition,

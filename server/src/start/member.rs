@@ -1,4 +1,4 @@
-//! Prepares a member of a ZooKeeper cluster. As in Kafka the logs are loaded and the listeners bound
+//! Prepares a broker in ZooKeeper mode. As in Kafka the logs are loaded and the listeners bound
 //! before the broker is registered: from then on the controller connects to it.
 //!
 //! Nothing is written, to ZooKeeper or to the directories, before they are known to belong together.

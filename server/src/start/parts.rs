@@ -1,4 +1,4 @@
-//! The list of the state that the parts of the server keep on every shard (`shard/parts`).
+//! Lists the services of a shard: the state that each component of the server keeps there.
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -1,5 +1,5 @@
-//! Reads the logs of a stopped member as a start does, and reports them to a ZooKeeper that is being recovered
-//! (`cluster/recovery`).
+//! Reads the logs of a stopped broker as a start does, and reports them to a ZooKeeper that is being recovered
+//! (`zk/recovery`).
 
 use std::collections::HashMap;
 
@@ -21,7 +21,7 @@ pub enum RecoverError {
     /// The configuration is that of a standalone node.
     #[error("zookeeper.connect is not set: give the broker's server.properties with --config")]
     NoZooKeeper,
-    /// The directories are not those of a member.
+    /// The directories are not those of a broker in ZooKeeper mode.
     #[error(
         "no directory in log.dirs has a meta.properties with a cluster id and a broker id. Are they mounted?"
     )]

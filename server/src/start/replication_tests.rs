@@ -205,23 +205,23 @@ async fn accept(
     }
 }
 
-/// An answer to AlterPartition that decides nothing.
+/// A response to AlterPartition that decides nothing.
 #[derive(Clone, Copy)]
 enum Refusal {
-    /// The request is refused.
+    /// The request is rejected.
     Request(ErrorCode),
-    /// The partition is refused.
+    /// The partition is rejected.
     Partition(ErrorCode),
-    /// The partition is missing in the answer.
+    /// The partition is missing in the response.
     Missing,
 }
 
 /// Accepts every change of the in-sync replicas, unless it has [`Refusal`]s.
 #[derive(Default)]
 struct TestController {
-    /// The next answers to AlterPartition. Then changes are accepted.
+    /// The next responses to AlterPartition. Then changes are accepted.
     refusals: RefCell<VecDeque<Refusal>>,
-    /// The next answers to ControlledShutdown: an error code, and the number of partitions that the broker
+    /// The next responses to ControlledShutdown: an error code, and the number of partitions that the broker
     /// still leads.
     shutdown_answers: RefCell<VecDeque<(ErrorCode, usize)>>,
     /// The keys and versions of followers' requests.

@@ -1,6 +1,6 @@
-//! Makes the logs of a member fit its cluster again after it has run as a standalone node. Records that it wrote
-//! meanwhile stay where the cluster has no newer ones (`cluster/returning`), and are moved to `-stray`
-//! directories elsewhere. None is deleted.
+//! Reconciles the logs of a broker with its cluster after it has run as a standalone node. Records that it
+//! wrote meanwhile stay where the cluster has no newer ones (`zk/standalone_records`), and are moved to
+//! `-stray` directories elsewhere. None is deleted.
 //!
 //! A start that fails on the way repeats all of it, since the metadata log is renamed last.
 
@@ -18,7 +18,7 @@ use crate::cluster::joining::Joining;
 use crate::cluster::returning::Verdict;
 use crate::directories::{Directories, TimeAlone};
 
-/// A member that returns to its cluster.
+/// A broker that rejoins its cluster after running as a standalone node.
 pub struct Return<'a> {
     /// The id of the broker.
     pub me: BrokerId,

@@ -32,7 +32,7 @@ struct State {
     only: Option<u32>,
     /// A process, and the bytes at which it is to be interrupted.
     trigger: Option<(u32, Vec<u8>)>,
-    /// The client's port of the connection that sent these bytes, until it is answered.
+    /// The client's port of the connection that sent these bytes, until its response arrives.
     unanswered: Option<u16>,
 }
 
@@ -94,7 +94,7 @@ impl Link {
         self.cuts.changed.notify_all();
     }
 
-    /// Waits for the answer to the request that [`Link::cut_at`] held back.
+    /// Waits for the response to the request that [`Link::cut_at`] held back.
     pub fn wait_for_answer(&self) {
         reach("the request is answered", SOON, || {
             self.cuts.lock().unanswered.is_none().then_some(())

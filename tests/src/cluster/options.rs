@@ -55,7 +55,7 @@ pub enum BrokerKind {
 /// How servers reach each other. Clients always reach all brokers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Network {
-    /// Directly.
+    /// Over the loopback interface, without a proxy.
     Loopback,
     /// Through a [`Link`](super::Link), which can hold back chosen requests.
     Proxies,

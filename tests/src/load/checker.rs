@@ -11,14 +11,14 @@ use super::history::{GroupEvent, History, MemberEvent, Outcome, Read, Record};
 /// How many anomalies of each kind are printed.
 const SHOWN_ANOMALIES: usize = 5;
 
-/// A broken rule.
+/// The rule that an anomaly violates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// A record that was acknowledged or read is missing at the end.
     Lost,
     /// A record has two offsets.
     Duplicated,
-    /// A duplicate that no broker can detect, and that does not fail a run. If a broker refuses one request
+    /// A duplicate that no broker can detect, and that does not fail a run. If a broker rejects one request
     /// because it does not lead yet, the next one in flight is out of sequence. librdkafka then raises its epoch
     /// and sends all unanswered records as new ones, also those that an earlier leader has replicated.
     SentInTwoEpochs,
@@ -312,7 +312,7 @@ mod tests {
         pairs.iter().map(read).collect()
     }
 
-    /// Records 0, 1, 2 and so on were acknowledged with these offsets, or not answered.
+    /// Records 0, 1, 2 and so on were acknowledged with these offsets, or got no response.
     fn history(offsets: &[Option<i64>], final_reads: &[(u64, i64)]) -> History {
         let sent = |&offset: &Option<i64>| {
             let outcome = offset.map_or(Outcome::Unknown, |_| Outcome::Succeeded);

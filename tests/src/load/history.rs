@@ -1,4 +1,4 @@
-//! What the clients of a run did and observed.
+//! Records the operations of the clients of a run, with their results.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,7 +24,7 @@ pub enum Outcome {
     Succeeded,
     /// No commit of the transaction was requested.
     Aborted,
-    /// The answer was an error, or there was none.
+    /// The response was an error, or there was none.
     Unknown,
 }
 
@@ -32,7 +32,7 @@ pub enum Outcome {
 #[derive(Clone, Copy, Debug)]
 pub struct Sent {
     pub outcome: Outcome,
-    /// librdkafka does not know it if the answer was lost, and a later one implies the success.
+    /// librdkafka does not know it if the response was lost, and a later one implies the success.
     pub offset: Option<i64>,
 }
 

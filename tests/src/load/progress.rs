@@ -1,4 +1,4 @@
-//! When each client succeeded, and which errors it got. A history without anomalies proves nothing if the clients
+//! Tracks each client's successes and errors. A history without anomalies proves nothing if the clients
 //! were stuck.
 
 use std::collections::BTreeMap;

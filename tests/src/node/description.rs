@@ -1,4 +1,4 @@
-//! What a node says about its cluster in a Metadata response.
+//! A node's description of its cluster, from a Metadata response.
 
 use super::Node;
 use crate::raw::{Body, Connection, METADATA};
@@ -56,7 +56,7 @@ impl Description {
 }
 
 impl Node {
-    /// Returns what the node says about its cluster, if it answers.
+    /// Returns the node's description of its cluster, if it responds.
     pub fn describe(&self) -> Option<Description> {
         const ALL_TOPICS: i32 = -1;
         let mut client = Connection::open_at(self.address()).ok()?;

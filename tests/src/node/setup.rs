@@ -1,4 +1,4 @@
-//! How a node under test is started: its settings, environment and disk.
+//! The setup of a node under test: its settings, environment and disk.
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -79,7 +79,7 @@ impl Setup {
         self
     }
 
-    /// Makes the kernel refuse system calls of the node.
+    /// Makes the kernel reject system calls of the node.
     pub fn inside(mut self, sandbox: Sandbox) -> Setup {
         self.sandbox = Some(sandbox);
         self

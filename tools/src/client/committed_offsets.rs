@@ -6,7 +6,7 @@ use protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTop
 
 use super::{Client, CoordinatorType, Error, TopicPartition};
 
-/// A committed offset.
+/// A group's committed offset of one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committed {
     /// The offset of the next record to be consumed.

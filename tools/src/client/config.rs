@@ -1,5 +1,5 @@
 //! The settings of the client, from properties with Kafka's names. Properties that would be unsafe
-//! to ignore are refused.
+//! to ignore are rejected.
 
 use std::time::Duration;
 

@@ -24,7 +24,7 @@ impl CoordinatorType {
 
 impl Client {
     /// Calls `send` for each broker. A broker lists only what is in the partitions that it leads, so
-    /// after a failure all are asked again: one of them may have taken over.
+    /// after a failure the request is sent to all again: one of them may have taken over.
     pub(super) fn send_to_coordinators<T>(
         &mut self,
         of: CoordinatorType,

@@ -20,7 +20,6 @@ pub enum Error {
     Connection {
         /// `host:port`.
         address: String,
-        /// The cause.
         source: Arc<io::Error>,
     },
     /// The broker returned an error.
@@ -50,7 +49,6 @@ pub enum Error {
         address: String,
         /// The API of the request.
         key: ApiKey,
-        /// The cause.
         source: DecodeError,
     },
     /// The request cannot be encoded in the version that the broker supports.
@@ -58,7 +56,6 @@ pub enum Error {
     Encode {
         /// The API of the request.
         key: ApiKey,
-        /// The cause.
         source: EncodeError,
     },
     /// The metadata contain no broker with this id.
@@ -154,7 +151,7 @@ impl Error {
         self.is_retriable() || matches!(self, Error::TimedOut { .. })
     }
 
-    /// Returns whether the cluster could not serve the request, as opposed to refusing it. Clients
+    /// Returns whether the cluster could not serve the request, as opposed to rejecting it. Clients
     /// retry an unknown topic too, but that is the cluster's response.
     pub fn is_unavailable(&self) -> bool {
         self.is_temporary() && self.code() != Some(ErrorCode::UnknownTopicOrPartition)

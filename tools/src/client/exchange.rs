@@ -7,7 +7,6 @@ use protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
 
 /// A request with its response type and supported versions.
 pub trait Exchange {
-    /// The API.
     const KEY: ApiKey;
     /// The oldest version with all required fields.
     const OLDEST: i16;

@@ -21,13 +21,11 @@ use super::{ByPartition, Client, CoordinatorType, Error, TopicPartition};
 /// The description of a group.
 #[derive(Clone, Debug)]
 pub struct Group {
-    /// Its id.
     pub id: String,
     /// `Stable`, `Empty`, `Dead` and so on.
     pub state: String,
     /// The name of the assignor chosen.
     pub assignor: String,
-    /// Its members.
     pub members: Vec<Member>,
     /// The coordinator: its id and `host:port`.
     pub coordinator: (i32, String),
@@ -36,15 +34,12 @@ pub struct Group {
 /// A member of a group.
 #[derive(Clone, Debug)]
 pub struct Member {
-    /// Its id.
     pub id: String,
     /// Its static id, if it has one.
     pub instance_id: Option<String>,
-    /// Its client id.
     pub client_id: String,
     /// The host that it connects from.
     pub host: String,
-    /// Its partitions.
     pub assignment: Vec<TopicPartition>,
 }
 

@@ -1,5 +1,5 @@
 //! The known properties of Kafka's clients, with Kafka's types, defaults and limits. Values that
-//! Kafka refuses are refused, even of properties without effect.
+//! Kafka rejects are rejected, even of properties without effect.
 
 use controller::config_key::Check::{self, Any, AtLeast, NonEmpty, OneOf, OneOfAnyCase};
 use controller::config_key::ConfigType::{self, Boolean, Class, Int, List, Long, String as Text};

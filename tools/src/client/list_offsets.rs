@@ -10,7 +10,7 @@ use super::{ByPartition, Client, Error, TopicPartition};
 
 /// The id in place of a broker's in requests of consumers.
 const CONSUMER: i32 = -1;
-/// The same for tools that compare replicas: followers answer them too.
+/// The same for tools that compare replicas: followers respond to them too.
 const COMPARING: i32 = -2;
 
 /// Which offset of a partition to look up.

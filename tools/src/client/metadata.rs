@@ -14,9 +14,7 @@ use super::{Client, Error};
 /// A partition of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
-    /// The topic's name.
     pub topic: String,
-    /// The partition's number.
     pub partition: i32,
 }
 
@@ -51,7 +49,6 @@ impl fmt::Display for TopicPartition {
 /// The metadata of a topic.
 #[derive(Clone, Debug)]
 pub struct Topic {
-    /// Its name.
     pub name: String,
     /// Its id; zero if the broker does not support topic ids.
     pub id: Uuid,
@@ -64,7 +61,6 @@ pub struct Topic {
 /// The metadata of a partition.
 #[derive(Clone, Debug, Default)]
 pub struct Partition {
-    /// Its number.
     pub index: i32,
     /// Its leader, if it has one.
     pub leader: Option<i32>,

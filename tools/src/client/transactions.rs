@@ -15,9 +15,7 @@ use super::{ByPartition, Client, CoordinatorType, Error, Listing, TopicPartition
 /// The transaction to abort.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HangingTransaction {
-    /// The producer's id.
     pub producer_id: i64,
-    /// The producer's epoch.
     pub producer_epoch: i16,
     /// The epoch of the coordinator that writes the marker.
     pub coordinator_epoch: i32,

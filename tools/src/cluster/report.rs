@@ -51,7 +51,6 @@ impl Cluster {
         partitions.filter(|partition| partition.leader.is_none())
     }
 
-    /// Prints the tables.
     pub(super) fn print(&self, with_followers: bool, out: &mut dyn Write) -> io::Result<()> {
         let misplaced = self.partitions.iter().filter(|partition| {
             partition.leader.is_some() && partition.leader != partition.replicas.first().copied()

@@ -22,7 +22,6 @@ pub enum EntityType {
 /// An entity, all of a type, or a type's default.
 #[derive(Clone, Debug)]
 pub struct Entity {
-    /// Its type.
     pub kind: EntityType,
     /// Its name; `None` for all entities of the type, an empty string for the default.
     pub name: Option<String>,

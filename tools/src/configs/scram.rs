@@ -74,7 +74,7 @@ fn upsertion<'a>(
     })
 }
 
-/// Creates the error with which Kafka's client refuses a credential.
+/// Creates the error with which Kafka's client rejects a credential.
 fn unacceptable(text: &str) -> Failure {
     Failure::Client(Error::Refused {
         code: ErrorCode::UnacceptableCredential.code(),

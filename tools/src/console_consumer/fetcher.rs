@@ -30,12 +30,10 @@ const BATCH_BYTES_MAX: usize = 1 << 30;
 /// The record formats before Kafka 0.11.
 const LEGACY_MAGICS: [i8; 2] = [0, 1];
 
-/// A fetched record.
+/// A record that was fetched and is passed to the formatter.
 #[derive(Clone, Debug)]
 pub struct Record {
-    /// Its partition.
     pub at: TopicPartition,
-    /// Its offset.
     pub offset: i64,
     /// The timestamp and its type; messages of Kafka before 0.10 have none.
     pub timestamp: Option<(TimestampType, i64)>,

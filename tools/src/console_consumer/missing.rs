@@ -53,7 +53,7 @@ impl Missing {
         self.next_search
     }
 
-    /// Delays the next search, after a broker refused a fetch because it is not the leader.
+    /// Delays the next search, after a broker rejected a fetch because it is not the leader.
     pub fn search_later(&mut self) {
         self.next_search = Instant::now() + self.pause.max(PAUSE_MIN);
     }

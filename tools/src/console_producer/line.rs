@@ -11,11 +11,8 @@ pub type Header = (String, Option<Vec<u8>>);
 /// A record to send.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record {
-    /// Its key.
     pub key: Option<Vec<u8>>,
-    /// Its value.
     pub value: Option<Vec<u8>>,
-    /// Its headers.
     pub headers: Vec<Header>,
 }
 

@@ -21,7 +21,6 @@ const HEADER_OVERHEAD_MAX: usize = 10;
 pub struct QueuedRecord {
     /// The number of its line in the input, from 1.
     pub line: u64,
-    /// The record.
     pub record: Record,
     timestamp: TimestampMs,
 }
@@ -59,7 +58,6 @@ impl QueuedRecord {
 pub struct Identity {
     /// The id of the producer, or -1.
     pub producer_id: ProducerId,
-    /// Its epoch.
     pub producer_epoch: ProducerEpoch,
     /// The sequence number of the first record, or -1.
     pub sequence: i32,
@@ -77,7 +75,6 @@ impl Identity {
 /// Records of a partition that are sent together.
 #[derive(Debug)]
 pub struct Batch {
-    /// The partition.
     pub partition: i32,
     /// The records, at least one.
     pub records: Vec<QueuedRecord>,
@@ -121,7 +118,6 @@ impl Batch {
         self.bytes
     }
 
-    /// Encodes the batch.
     pub fn encode(&self, compression: Compression, identity: Identity) -> Vec<u8> {
         let mut builder = BatchBuilder::new(BatchOptions {
             compression,

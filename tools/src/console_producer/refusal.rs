@@ -95,7 +95,7 @@ impl Refusal {
     }
 }
 
-/// Splits the records of a refused batch into batches to send and invalid records. If the invalid
+/// Splits the records of a rejected batch into batches to send and invalid records. If the invalid
 /// records are unknown, returns two halves to send, which isolates them after some attempts.
 pub fn split<T, E: Clone>(
     records: Vec<T>,

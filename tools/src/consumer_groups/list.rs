@@ -20,7 +20,6 @@ const STATES: [&str; 7] = [
 ];
 const TYPES: [&str; 2] = ["Consumer", "Classic"];
 
-/// Prints the groups.
 pub fn list(client: &mut Client, options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
     let states = names(options.state.as_deref(), &STATES, "state list", "states")?;
     let types = names(options.kind.as_deref(), &TYPES, "types list", "types")?;

@@ -78,11 +78,10 @@ pub enum Kind {
         /// The printed name of the timestamp type.
         timestamp_type: &'static str,
     },
-    /// A batch.
+    /// A record batch of magic 2.
     Batch {
         /// The printed name of the timestamp type.
         timestamp_type: &'static str,
-        /// Its header.
         header: Box<BatchHeader>,
     },
 }

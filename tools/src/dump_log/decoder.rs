@@ -7,13 +7,9 @@ use super::{group_decoder, metadata_decoder, transaction_decoder};
 
 /// The fields of a record that decoders need.
 pub struct LogRecord<'a> {
-    /// Its offset.
     pub offset: i64,
-    /// Its timestamp.
     pub timestamp: i64,
-    /// Its key.
     pub key: Option<&'a [u8]>,
-    /// Its value.
     pub value: Option<&'a [u8]>,
 }
 

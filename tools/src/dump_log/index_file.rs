@@ -12,7 +12,6 @@ pub struct IndexFile<const ENTRY_BYTES: usize> {
 }
 
 impl<const ENTRY_BYTES: usize> IndexFile<ENTRY_BYTES> {
-    /// Reads an index.
     pub fn open(path: &Path) -> Result<Self, Fatal> {
         let base_offset = super::base_offset(path)?;
         let bytes = std::fs::read(path).map_err(|error| Fatal::file(path, &error))?;
@@ -34,7 +33,6 @@ impl<const ENTRY_BYTES: usize> IndexFile<ENTRY_BYTES> {
         self.bytes.len().is_multiple_of(ENTRY_BYTES)
     }
 
-    /// Returns an entry.
     pub fn entry(&self, at: usize) -> &[u8; ENTRY_BYTES] {
         let (entries, _) = self.bytes.as_chunks();
         &entries[at]

@@ -10,26 +10,19 @@ use super::layouts::{self, Field, Kind, Message};
 /// A JSON value. Members of objects keep their order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Json {
-    /// `null`.
     Null,
-    /// `true` or `false`.
     Bool(bool),
-    /// An integer.
     Integer(i64),
     /// A floating-point number, formatted as in Java.
     Double(f64),
-    /// Text.
     Text(String),
     /// Bytes, formatted as base64.
     Bytes(Vec<u8>),
-    /// `[...]`.
     Array(Vec<Json>),
-    /// `{...}`.
     Object(Vec<(String, Json)>),
 }
 
 impl Json {
-    /// Creates an object.
     pub fn object<const N: usize>(members: [(&str, Json); N]) -> Self {
         Self::Object(
             members

@@ -28,7 +28,6 @@ pub struct Message {
 pub struct Field {
     /// Its name in JSON.
     pub json_name: String,
-    /// Its type.
     pub kind: Kind,
     /// The versions in which it is a regular field.
     pub plain: RangeInclusive<i16>,

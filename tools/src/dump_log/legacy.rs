@@ -26,7 +26,6 @@ pub struct Message<'a> {
     pub attributes: Attributes,
     /// -1 in format 0.
     pub timestamp: i64,
-    /// Its key.
     pub key: Option<&'a [u8]>,
     /// Its value, or the compressed messages.
     pub value: Option<&'a [u8]>,

@@ -66,7 +66,6 @@ impl Mismatches {
         list(&mut self.gaps, path).insert(0, (first, second));
     }
 
-    /// Prints all mismatches.
     pub fn print(&self, out: &mut dyn Write) -> io::Result<()> {
         for (path, pairs) in in_order(&self.offset_index) {
             writeln!(out, "Mismatches in :{}", path.display())?;

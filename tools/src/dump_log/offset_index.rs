@@ -16,7 +16,7 @@ const ENTRY_BYTES: usize = 8;
 /// The last entries, which are searched first.
 const WARM_ENTRIES: usize = 8192 / ENTRY_BYTES;
 
-/// An offset index.
+/// The entries of a `.index` file, in memory.
 pub struct OffsetIndex(IndexFile<ENTRY_BYTES>);
 
 /// An entry of the index, which refers to a batch.
@@ -29,7 +29,6 @@ pub struct Entry {
 }
 
 impl OffsetIndex {
-    /// Reads an index.
     pub fn open(path: &Path) -> Result<Self, Fatal> {
         Ok(Self(IndexFile::open(path)?))
     }

@@ -18,7 +18,6 @@ const BOOTSTRAP_SNAPSHOT: &str = "bootstrap.checkpoint";
 /// The maximum size of a decompressed batch.
 const DECOMPRESSED_BYTES_MAX: usize = i32::MAX as usize;
 
-/// Prints a segment.
 pub fn dump(
     path: &Path,
     options: &LogOptions,

@@ -17,7 +17,7 @@ const LENGTH_OVERHEAD: u64 = 12;
 /// The minimum length of a message of the oldest format.
 const LENGTH_MIN: i32 = 14;
 
-/// An open segment.
+/// A `.log` or `.checkpoint` file that is read batch by batch.
 pub struct SegmentFile {
     path: PathBuf,
     file: File,
@@ -35,7 +35,6 @@ pub struct RawBatch {
 }
 
 impl SegmentFile {
-    /// Opens a segment.
     pub fn open(path: &Path) -> Result<Self, Fatal> {
         let file = File::open(path).map_err(|error| Fatal::file(path, &error))?;
         let len = file

@@ -12,7 +12,6 @@ use crate::client::{Client, Error};
 use crate::connect::required;
 use crate::failure::Failure;
 
-/// Creates the topic.
 pub fn create(client: &mut Client, options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
     let name = required(options.topic.as_deref(), "topic")?;
     let assignment = assignment(options)?;

@@ -29,7 +29,6 @@ pub struct Options {
     coordinator_epoch: Option<i32>,
 }
 
-/// Aborts the transaction.
 pub fn abort(client: &mut Client, options: &Options) -> Result<(), Failure> {
     let at = TopicPartition::new(&options.topic, options.partition);
     let transaction = match (options.start_offset, options.producer_id) {

@@ -35,7 +35,6 @@ pub struct Options {
 /// An open transaction: its partition and producer.
 type OpenTransaction = (TopicPartition, ProducerState);
 
-/// Finds hanging transactions.
 pub fn find(client: &mut Client, options: &Options) -> Result<Table, Failure> {
     if options.topic.is_none() && options.broker_id.is_none() {
         return Err(Failure::message(

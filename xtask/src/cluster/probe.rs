@@ -1,4 +1,4 @@
-//! Asks the servers of a cluster whether they are ready.
+//! Checks whether the servers of a cluster are ready.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -23,7 +23,7 @@ pub fn ephemeral_znodes(port: u16) -> Option<Vec<String>> {
     )
 }
 
-/// The ports of the brokers that a broker knows, if it answers and knows a controller.
+/// The ports of the brokers that a broker knows, if it responds and knows a controller.
 pub fn broker_ports(port: u16) -> Option<Vec<u16>> {
     let answer = &mut send(port, &METADATA_REQUEST)?;
     read_i32(answer)?; // length

@@ -16,7 +16,6 @@ const START_TIME_FIELD: usize = 19;
 
 /// A process that was alive when it was looked up.
 pub struct Process {
-    /// The process id.
     pub id: u32,
     /// Whether it was stopped by a signal.
     pub is_paused: bool,
@@ -49,7 +48,6 @@ impl Process {
         fs::write(file, &self.identity).map_err(Failure::at(file))
     }
 
-    /// Sends a signal.
     pub fn signal(&self, signal: Signal) -> Result<(), Failure> {
         let id = Pid::from_raw(self.id.cast_signed()).expect("process ids are positive");
         kill_process(id, signal)

@@ -150,7 +150,6 @@ impl Server {
         })
     }
 
-    /// Pauses the process.
     pub fn pause(&self) -> Result<(), Failure> {
         self.require_running()?.signal(Signal::STOP)?;
         self.wait_until("pause", || self.require_running().is_err())

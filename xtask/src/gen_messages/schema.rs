@@ -10,9 +10,7 @@ use super::names;
 /// The type of a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
-    /// An API request.
     Request,
-    /// An API response.
     Response,
     /// The header of requests or responses.
     Header,
@@ -232,7 +230,6 @@ impl Message {
     }
 }
 
-/// Parses a schema.
 pub fn parse(text: &str) -> Result<Message, String> {
     let json: Value =
         serde_json::from_str(&without_comments(text)).map_err(|error| error.to_string())?;

@@ -37,7 +37,7 @@ use crate::zookeeper::{LogCondition, PartitionState};
 pub(super) enum Reported {
     Asked,
     At(LogEnd),
-    /// The broker answered with an error.
+    /// The broker returned an error.
     Unknown,
 }
 
@@ -61,7 +61,7 @@ impl Pending {
 }
 
 impl Partition {
-    /// The brokers that have to be asked for the ends of their logs.
+    /// The brokers that have to be queried for the ends of their logs.
     pub fn ask_log_ends(&mut self, here: &Surroundings<'_>) -> Vec<BrokerId> {
         let mut brokers = self.awaited_log_ends(here);
         brokers.retain(|id| !self.log_ends.contains_key(id));
@@ -70,7 +70,7 @@ impl Partition {
         brokers
     }
 
-    /// A broker answered where its log ended in this leader epoch.
+    /// A broker reported where its log ended in this leader epoch.
     pub fn on_log_end(&mut self, broker: BrokerId, epoch: LeaderEpoch, end: Option<LogEnd>) {
         if epoch == self.leader_epoch()
             && let Some(known) = self.log_ends.get_mut(&broker)
@@ -94,7 +94,7 @@ impl Partition {
         replicas.iter().copied().filter(is_eligible).collect()
     }
 
-    /// The brokers for whose answers the election waits.
+    /// The brokers for whose responses the election waits.
     pub(super) fn awaited_log_ends(&self, here: &Surroundings<'_>) -> Vec<BrokerId> {
         let state = self.stored.as_ref().map(|stored| &stored.state);
         let Some(now) = state.filter(|now| now.leader.is_none() && !self.is_deleted) else {
@@ -157,7 +157,7 @@ impl Partition {
         }
     }
 
-    /// Elects the longest log of those `compared`; `None` until all have answered.
+    /// Elects the longest log of those `compared`; `None` until all have responded.
     pub(super) fn longest_log(
         &self,
         here: &Surroundings<'_>,
@@ -184,7 +184,7 @@ impl Partition {
         })
     }
 
-    /// The end by which a log is ranked; `None` until its broker has answered.
+    /// The end by which a log is ranked; `None` until its broker has responded.
     fn log_end(
         &self,
         here: &Surroundings<'_>,

@@ -1,4 +1,5 @@
-//! The next state of a partition by the controller's own decision.
+//! Decides a partition's next leader and ISR: after a broker's failure or shutdown, for a requested election, or
+//! in a reassignment.
 
 use protocol::ids::{BrokerId, LeaderEpoch};
 

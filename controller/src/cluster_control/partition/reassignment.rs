@@ -1,4 +1,4 @@
-//! A partition's part of a reassignment: replicas are added, and others leave once that is safe.
+//! The reassignment of one partition: replicas are added, and others leave once that is safe.
 //!
 //! ```text
 //! [1, 2] to [2, 3]   replicas [2, 3, 1]   leader 1, ISR [1, 2]      a leader epoch begins

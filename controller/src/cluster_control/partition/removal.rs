@@ -54,7 +54,7 @@ impl Partition {
         brokers
     }
 
-    /// A broker answered whether it deleted its replica. Returns whether it had been asked.
+    /// A broker reported whether it deleted its replica. Returns whether the deletion had been requested.
     pub fn on_deleted(&mut self, broker: BrokerId, code: ErrorCode) -> bool {
         let next = match code {
             ErrorCode::None => ReplicaPhase::DeletionSuccessful,

@@ -1,4 +1,4 @@
-//! What holds for every state of a partition that this controller writes.
+//! The invariants of every state of a partition that this controller writes.
 //!
 //! A failed assertion ends the process, so it covers only the decision. Kafka or an operator may have left any
 //! state in ZooKeeper, and the next one may inherit its faults.

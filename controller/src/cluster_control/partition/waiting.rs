@@ -17,7 +17,7 @@ pub(in crate::cluster_control) struct Waiting {
     pub elections: Vec<(Demand, Option<Place>)>,
 }
 
-/// The places of results that nobody will have.
+/// The positions of the results of requests that were aborted.
 #[derive(Debug)]
 pub(in crate::cluster_control) struct Ended {
     pub proposals: Vec<Ticket>,
@@ -38,7 +38,7 @@ impl Partition {
         self.waiting.proposals.push_back(proposed);
     }
 
-    /// An election is requested. Its result has this place, if somebody waits for it.
+    /// An election is requested. Its result has this position, if a client waits for it.
     pub fn on_demand(&mut self, demand: Demand, place: Option<Place>) {
         self.waiting.elections.push((demand, place));
     }

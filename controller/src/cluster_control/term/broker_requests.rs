@@ -1,4 +1,4 @@
-//! What brokers send to their controller: AlterPartition, ControlledShutdown, and the answers to
+//! What brokers send to their controller: AlterPartition, ControlledShutdown, and the responses to
 //! LeaderAndIsr and ListOffsets.
 
 use std::collections::BTreeSet;
@@ -121,7 +121,7 @@ impl Term {
                 ErrorCode::KafkaStorageError if self.membership.fail_replica(broker, &name) => {
                     self.stop_replica(&name, broker, &mut next.batch);
                 }
-                // Nothing changed, or a newer request has been answered already.
+                // Nothing changed, or the response to a newer request has arrived already.
                 _ => continue,
             }
             next.concerned.insert(name);

@@ -152,7 +152,7 @@ impl Term {
         }
     }
 
-    /// Asks brokers to delete the replicas of a partition that have to go.
+    /// Requests the deletion of a partition's replicas that are being removed.
     pub(super) fn delete_replicas(
         &mut self,
         name: &TopicPartition,

@@ -1,4 +1,4 @@
-//! Elections that are requested, or that spread the leaders over the brokers again.
+//! Elections by request (ElectLeaders) and by the automatic leader rebalance. A fail-over does not start here.
 
 use std::collections::BTreeMap;
 

@@ -36,7 +36,7 @@ pub(super) struct Move {
     requested: Vec<Requested>,
     /// The assignment in the write in flight, and the number of requests that it fulfils.
     writing: Option<(ReplicaAssignment, usize)>,
-    /// Fulfilled requests. They are answered after the steps that need no broker, so that a cancelled
+    /// Fulfilled requests. Their responses follow the steps that need no broker, so that a cancelled
     /// reassignment is no longer listed.
     written: Vec<Place>,
 }
@@ -78,7 +78,7 @@ impl Move {
 
 impl Term {
     /// The partitions that are being reassigned, in order, for ListPartitionReassignments. Other
-    /// partitions that such a request names are left out of its answer.
+    /// partitions that such a request names are left out of its response.
     pub fn reassignments(&self) -> impl Iterator<Item = (&TopicPartition, &ReplicaAssignment)> {
         let moved = self.topics.values().flat_map(|topic| {
             let names = topic.znode.moves.keys();
@@ -197,7 +197,7 @@ impl Term {
         }
     }
 
-    /// Writes a topic's znode if reassignments begin or have advanced, and answers requests.
+    /// Writes a topic's znode if reassignments begin or have advanced, and completes requests.
     pub(super) fn write_topic(&mut self, name: &Arc<str>, actions: &mut Vec<Action>) {
         let is_deleting = self.is_deleting(name);
         let topic = self.topics.get_mut(name);
@@ -247,7 +247,7 @@ impl Term {
         });
     }
 
-    /// Refuses the requests about a topic that is deleted.
+    /// Rejects the requests about a topic that is deleted.
     pub(super) fn end_moves(
         &mut self,
         moves: BTreeMap<TopicPartition, Move>,

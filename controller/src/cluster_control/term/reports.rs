@@ -1,4 +1,4 @@
-//! What has happened in a term, for the operator's log. A change is reported once it is stored.
+//! The events of a term, for the operator's log. A change is reported once it is stored.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ pub enum Report {
 pub struct StateChange {
     /// Set if the election was unclean.
     pub loss: Option<Loss>,
-    /// The reason.
+    /// What caused the change.
     pub cause: Cause,
     /// The leader before and after the change.
     pub leader: [Option<BrokerId>; 2],

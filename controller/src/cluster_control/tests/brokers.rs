@@ -31,7 +31,7 @@ fn a_dead_leader_is_replaced() {
     assert_eq!(cluster.roles(), [(2, 2, false), (3, 2, false)]);
     cluster.change_brokers(&[3], &[]);
     assert_eq!(cluster.state(0), (2, 2, vec![2]));
-    // The last member stays in the ISR, and nobody else is elected.
+    // The last member stays in the ISR, and no other replica is elected.
     cluster.change_brokers(&[2], &[1, 3]);
     assert_eq!(cluster.state(0), (-1, 3, vec![2]));
     cluster.change_brokers(&[], &[2]);

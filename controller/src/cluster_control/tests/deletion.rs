@@ -37,7 +37,7 @@ fn a_deleted_topic_ends_its_requests() {
     assert_eq!(cluster.state(0), (2, 0, vec![2, 1]));
 }
 
-/// The brokers that were asked to delete replicas, with the partition.
+/// The brokers that were sent requests to delete replicas, with the partition.
 fn asked(cluster: &Cluster) -> Vec<(i32, i32)> {
     let asked = cluster.sent.iter().flat_map(|requests| {
         let deleted = requests.stopped.iter().filter(|it| it.is_deleted);
@@ -100,7 +100,7 @@ fn a_broker_that_restarts_is_asked_again() {
     let written = cluster.znodes.operate(write, Fault::None);
     let requests = cluster.term.on([written]);
     assert_eq!(requests.len(), 2);
-    // One of them ends before it answers.
+    // One of them stops before it responds.
     cluster.change_brokers(&[2], &[2]);
     assert_eq!(
         (asked(&cluster), &cluster.answers[..]),

@@ -45,7 +45,7 @@ impl Cluster {
         )
     }
 
-    /// The brokers that were asked to delete a replica.
+    /// The brokers that were sent a request to delete a replica.
     fn deleted(&self) -> Vec<i32> {
         let deletes = |it: &&Requests| it.stopped.iter().any(|it| it.is_deleted);
         self.sent

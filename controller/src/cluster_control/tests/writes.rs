@@ -1,4 +1,4 @@
-//! Writes whose answers are lost, or that meet those of others.
+//! Writes whose responses are lost, or that meet those of others.
 
 use super::*;
 

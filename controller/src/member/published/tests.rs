@@ -1,4 +1,4 @@
-//! Images of a member after requests of its controller.
+//! Images of a broker after requests of its controller.
 
 use protocol::messages::leader_and_isr::{
     LeaderAndIsrPartitionState, LeaderAndIsrRequest, LeaderAndIsrTopicState,

@@ -89,7 +89,7 @@ fn large_commits_take_several_turns() {
     assert_eq!(harness.end, i64::from(PARTITIONS) + 1);
     assert_eq!(harness.committed().len(), 2);
 
-    // A commit that exceeds the batch size is refused completely.
+    // A commit that exceeds the batch size is rejected completely.
     let end = harness.end;
     let token = harness.begin_commit("", -1, ("t", PARTITIONS), Some(10_000));
     assert_eq!(turns_of(&mut harness, token), 11);

@@ -12,7 +12,7 @@ use crate::office::{Command, Request};
 use crate::zookeeper::partition;
 
 impl Cluster {
-    /// The real controller does one step. Returns its answers to proposals.
+    /// The real controller does one step. Returns its responses to proposals.
     pub fn work(&mut self, work: Work) -> Vec<Message> {
         let real = self.controller.real().expect("the model has no steps");
         let before = matches!(work, Work::Operate(_)).then(|| real.zookeeper.state.clone());
@@ -23,7 +23,7 @@ impl Cluster {
         answers
     }
 
-    /// The earlier real controller does one step. Returns its answers, and its request to `broker`.
+    /// The earlier real controller does one step. Returns its responses, and its request to `broker`.
     pub fn work_earlier(&mut self, work: Work, broker: BrokerId) -> Vec<Message> {
         let Some(real) = self.controller.real().filter(|it| it.earlier.is_some()) else {
             return Vec::new();
@@ -71,7 +71,7 @@ impl Cluster {
         }
     }
 
-    /// A broker follows a request of the real controller. Returns its answer.
+    /// A broker follows a request of the real controller. Returns its response.
     pub(super) fn obey(&mut self, request: Request) -> Option<Message> {
         let (now, min_insync_replicas) = (self.now, self.min_insync_replicas);
         let broker = self.accepting(request.to, request.registration)?;

@@ -3,7 +3,8 @@
 //! followers work without ZooKeeper, until the right one is back or an operator recovers the restored one from the logs
 //! (`controller::zookeeper::recovery`).
 //!
-//! A known limit is left out (docs/cluster_protocol.md): some brokers use the restored ZooKeeper, and others refuse it.
+//! A known limit is left out (docs/cluster_protocol.md): some brokers use the restored ZooKeeper, and
+//! others reject it.
 
 use controller::member::LastSeen;
 use controller::zookeeper::{ChangeCount, ReportedLog};
@@ -21,7 +22,7 @@ const CLUSTER_ID: &str = "cluster";
 #[derive(Default)]
 pub struct ZooKeeperCopies {
     backup: Option<ZooKeeper>,
-    /// The one that runs in place of the right one, and that brokers refuse.
+    /// The one that runs in place of the right one, and that brokers reject.
     refused: Option<ZooKeeper>,
 }
 
@@ -62,7 +63,7 @@ impl Cluster {
         }
     }
 
-    /// Whether brokers only reach a ZooKeeper that they refuse.
+    /// Whether brokers only reach a ZooKeeper that they reject.
     pub fn is_without_zookeeper(&self) -> bool {
         self.zookeeper_copies.refused.is_some()
     }

@@ -10,7 +10,7 @@ use crate::control::Answering;
 use crate::disk::Disk;
 
 impl Cluster {
-    /// Without further faults all replicas get in sync, and producers are answered.
+    /// Without further faults all replicas get in sync, and producers get responses.
     pub fn recover(&mut self) {
         self.bring_zookeeper_back();
         self.network.heal();

@@ -43,7 +43,7 @@ impl Cluster {
         }
     }
 
-    /// A follower's fetch reaches the leader. The answer is on its way.
+    /// A follower's fetch reaches the leader. The response is on its way.
     pub fn ask(&mut self, broker: BrokerId) -> Option<Message> {
         let message = self.fetch(broker)?;
         let answer = self.deliver(message);
@@ -51,7 +51,7 @@ impl Cluster {
         answer
     }
 
-    /// A leader's proposal is sent and answered.
+    /// A leader's proposal is sent and gets its response.
     pub fn change_isr(&mut self, leader: BrokerId) {
         let message = self.propose(leader, Answering::Present);
         self.finish(message);

@@ -1,7 +1,7 @@
 //! Calls on files, which may wait for a disk: they run on helper threads, unless the page cache has
 //! the data.
 //!
-//! The threads are those of the file's disk. The writes of a turn to one disk are made by one thread
+//! The threads are those of the file's disk. The writes of a turn to one disk are run by one thread
 //! and returned together. The memory of a call stays in its operation's slot until the result was
 //! taken, even if the future was dropped.
 
@@ -29,7 +29,7 @@ pub(super) struct FileCalls {
 /// The results of helper threads for one runtime.
 struct Results {
     answers: Mutex<Vec<(Key, i32)>>,
-    /// Whether the eventfd was written since the answers were taken.
+    /// Whether the eventfd was written since the results were taken.
     has_signalled: AtomicBool,
     eventfd: OwnedFd,
 }
@@ -41,8 +41,8 @@ struct FileCall {
     call: Call,
 }
 
-// SAFETY: the pointers lead into the operation's slot, which nobody else reads, writes or frees until
-// the call is answered.
+// SAFETY: the pointers lead into the operation's slot, which nothing else reads, writes or frees until
+// the call completes.
 unsafe impl Send for FileCall {}
 
 impl FileCalls {
@@ -91,7 +91,7 @@ impl FileCalls {
 
     /// Moves the results to `out`.
     pub(super) fn take_answers(&self, out: &mut VecDeque<(Key, i32)>) {
-        // Cleared before the list is taken: an answer after this signals again.
+        // Cleared before the list is taken: a result after this signals again.
         self.results.has_signalled.store(false, Ordering::SeqCst);
         let mut answers = self.results.answers.lock().expect("lock poisoned");
         out.extend(answers.drain(..));
@@ -122,7 +122,7 @@ impl Results {
 fn make(descriptor: RawFd, call: Call) -> i32 {
     loop {
         // SAFETY: all pointers lead into the operation's slot, which holds what they point to, and
-        // the descriptor, until the answer has been taken.
+        // the descriptor, until the result has been taken.
         let returned = unsafe {
             match call {
                 Call::Allocate { mode, offset, len } => {

@@ -89,7 +89,7 @@ impl Socket {
             return None;
         }
         let flags = libc::MSG_DONTWAIT;
-        // SAFETY: the slot of the operation holds the memory until it is answered.
+        // SAFETY: the slot of the operation holds the memory until it completes.
         let got = unsafe { libc::recv(self.number, into.cast(), len as usize, flags) };
         let answer = answer_of(got);
         // A short read empties the socket, and epoll reports the next data.
@@ -105,7 +105,7 @@ impl Socket {
             return None;
         }
         let flags = libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK;
-        // SAFETY: the slot of the operation holds the address until it is answered.
+        // SAFETY: the slot of the operation holds the address until it completes.
         let answer = answer_of(unsafe { libc::accept4(self.number, name, len, flags) } as isize);
         if answer == -libc::EAGAIN {
             self.is_readable = false;
@@ -134,7 +134,7 @@ impl Socket {
         }
     }
 
-    /// Asks the kernel instead of using the stored state, since the caller has just found the
+    /// Polls the kernel instead of using the stored state, since the caller has just found the
     /// socket full.
     fn poll(&self, events: libc::c_short) -> Option<i32> {
         let mut wanted = libc::pollfd {
@@ -159,7 +159,7 @@ pub(super) fn begin_connect(descriptor: &Descriptor, call: Call) -> Option<i32> 
     if let Err(error) = set_nonblocking(descriptor) {
         return Some(error_of(&error));
     }
-    // SAFETY: the slot of the operation holds the name until it is answered.
+    // SAFETY: the slot of the operation holds the name until it completes.
     match answer_of(unsafe { libc::connect(descriptor.raw(), name, len) } as isize) {
         failed if failed == -libc::EINPROGRESS => None,
         answer => Some(answer),

@@ -107,7 +107,7 @@ impl ControlLane {
     }
 }
 
-/// Asks a shard to take roles for its partitions. Answered with an error code each, in order.
+/// Requests a shard to take roles for its partitions. Returns an error code for each, in order.
 struct TakeRoles {
     topics: Arc<[AssignedTopic]>,
     image: Arc<Image>,

@@ -1,5 +1,5 @@
 //! Sets logs aside that an earlier topic of the same name has left here: the assignment of the partition ended
-//! while this node was down, so that nobody asked it to delete the log.
+//! while this node was down, so it received no request to delete the log.
 //!
 //! They are renamed to `-stray` and never deleted. Logs whose partitions have got a role since the node
 //! started are kept: tools that write to ZooKeeper can change the id of a topic that is in use (KAFKA-14190).
@@ -34,7 +34,7 @@ impl ControlLane {
     }
 }
 
-/// Asks a shard whether a partition can be used and has had no role since the node started.
+/// Checks on a shard whether a partition can be used and has had no role since the node started.
 struct IsUnassigned {
     key: PartitionKey,
 }
@@ -48,7 +48,7 @@ impl Question for IsUnassigned {
     }
 }
 
-/// Asks a shard to close the log of a partition and to rename it.
+/// Requests a shard to close the log of a partition and to rename it.
 struct SetAside {
     key: PartitionKey,
 }

@@ -12,7 +12,7 @@ use crate::partition::PartitionKey;
 use crate::shard::mail::{AnswerSender, Question};
 use crate::shard::{Shard, ShardId};
 
-/// See the module.
+/// The ids and partitions of the topics that have replicas on this node, by topic name.
 #[derive(Default)]
 pub struct LocalTopics(RefCell<Option<HashMap<Arc<str>, LocalTopic>>>);
 
@@ -21,7 +21,7 @@ struct LocalTopic {
     partitions: HashSet<PartitionIndex>,
 }
 
-/// Asks a shard for its partitions.
+/// Requests the list of a shard's partitions.
 struct PartitionsQuestion;
 
 impl Question for PartitionsQuestion {

@@ -14,8 +14,8 @@ use crate::cluster::reading::Reader;
 const WITHIN: Duration = Duration::from_secs(1);
 
 impl ControlLane {
-    /// Reads the settings of the topics that `image` does not have. If ZooKeeper does not answer soon,
-    /// they are read later (`cluster/staying`).
+    /// Reads the settings of the topics that `image` does not have. If ZooKeeper does not respond soon,
+    /// they are read later (`zk/watch_cluster`).
     pub(super) async fn read_settings(&self, image: &Image, topics: &[AssignedTopic]) {
         let new = topics.iter().filter(|topic| {
             let known = image.topic(&topic.name);

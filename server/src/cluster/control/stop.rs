@@ -44,7 +44,7 @@ impl ControlLane {
     }
 }
 
-/// Asks a shard to stop its partitions. Answered with an error code each, in order.
+/// Requests a shard to stop its partitions. Returns an error code for each, in order.
 struct StopQuestion {
     partitions: Arc<[StoppedPartition]>,
     /// The places in the request, with the partitions there.

@@ -1,4 +1,4 @@
-//! The lane on a node with one shard, without sockets.
+//! Tests the control queue on a node with one shard, without sockets.
 
 mod deletion_tests;
 mod stale_tests;
@@ -81,7 +81,7 @@ impl Observer for Recorder {
     }
 }
 
-/// A member of a cluster with one shard.
+/// A broker in ZooKeeper mode with one shard.
 struct Broker {
     shard: Rc<Shard>,
     zookeeper: InMemory,
@@ -398,7 +398,7 @@ fn another_broker_leads_a_partition_that_cannot_be_written() {
         check();
         assert!(partition.leader().is_err());
         assert_eq!(broker.observed(), ["leads no more t-0", "follows t-0"]);
-        // The controller asks since it was notified, and elects the other replica.
+        // The controller sends the roles again since it was notified, and elects the other replica.
         assert_eq!(broker.assign(TOPIC, vec![both]).await, [56]);
         let next = state(0, OTHER, 4);
         let published = assigned_topics(&broker.request(TOPIC, vec![next.clone()]));

@@ -1,4 +1,4 @@
-//! Gives an id to a topic that had none, after the controller was upgraded to a version with topic
+//! Assigns an id to a topic that had none, after the controller was upgraded to a version with topic
 //! ids (KIP-516). A partition's shard depends on the id, so its log moves there.
 
 use std::rc::Rc;
@@ -37,7 +37,7 @@ impl ControlLane {
     }
 }
 
-/// Asks a shard for the log of a partition, and its high watermark.
+/// Requests from a shard the log of a partition, and its high watermark.
 struct ReleaseLog {
     key: PartitionKey,
 }

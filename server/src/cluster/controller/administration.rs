@@ -16,7 +16,7 @@ use protocol::ids::PartitionIndex;
 use super::requests::{decide, inspect};
 use crate::shard::Shard;
 
-/// Something for each partition, by topic.
+/// A value for each partition, grouped by topic.
 pub type ByTopic<T> = Vec<(String, Vec<(i32, T)>)>;
 
 /// Elects the leaders of these partitions, or of all that need it.

@@ -1,5 +1,5 @@
 //! Sends the controller's requests. Each broker has a queue and one request in flight, which is repeated
-//! until it is answered or the broker's registration ends. A broker that does not answer delays no other.
+//! until it gets a response or the broker's registration ends. A broker that does not respond delays no other.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -56,7 +56,7 @@ struct Channel {
 enum Queued {
     Requests(Requests),
     LogEnds(LogEndQuery),
-    /// Reports that all before it were answered.
+    /// Signals that all earlier requests have a response.
     Mark(OneshotSender<()>),
 }
 
@@ -128,7 +128,7 @@ impl Channels {
         )
     }
 
-    /// Asks a broker where logs end, after all earlier requests for it.
+    /// Requests log end offsets from a broker, after all earlier requests for it.
     pub fn ask_log_ends(&self, query: LogEndQuery) -> Result<(), ControlError> {
         self.enqueue((query.broker, query.broker_epoch), Queued::LogEnds(query))
     }
@@ -143,7 +143,7 @@ impl Channels {
         Ok(())
     }
 
-    /// Ends when this broker has answered all requests so far, and the others have too or are late.
+    /// Ends when this broker has responded to all requests so far, and the others have too or are late.
     pub fn delivered(&self) -> impl Future<Output = ()> + use<> {
         let marks = self.by_broker.iter().map(|((id, _), channel)| {
             let (mark, reached) = oneshot();
@@ -257,7 +257,7 @@ impl Sender {
         self.inbox.push(Input::Event(Event::LogEnds(query, ends)));
     }
 
-    /// Repeats a request until it is answered. `decode` returns the error of the whole request and the
+    /// Repeats a request until it gets a response. `decode` returns the error of the whole request and the
     /// results; they are returned if there is no such error.
     async fn ask<T>(
         &mut self,

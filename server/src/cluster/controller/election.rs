@@ -1,7 +1,7 @@
 //! The election of the controller. The winner creates the ephemeral znode `/controller` and raises
 //! `/controller_epoch` in one write. The version of the latter fences everything that it writes afterwards.
 //!
-//! Answers to these writes may be lost, so only what is read afterwards decides who has won.
+//! Responses to these writes may be lost, so only what is read afterwards decides who has won.
 
 use controller::zookeeper::{ActiveController, Content, ControllerEpoch, Znode, read};
 use protocol::ids::BrokerId;
@@ -31,7 +31,7 @@ impl<'a> Candidate<'a> {
         }
     }
 
-    /// Gives up the office if this broker has it, and waits until it wins an election.
+    /// Resigns if this broker is the controller, and waits until it wins an election.
     pub async fn win(&mut self) -> Fence<'a> {
         loop {
             match self.take_part().await {

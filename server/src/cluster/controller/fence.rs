@@ -1,5 +1,5 @@
-//! The right to write as the controller. Each write checks the version that `/controller_epoch` had after
-//! the election, so ZooKeeper refuses all writes of a controller that was replaced, even before it knows.
+//! Fences the controller's writes by its epoch. Each write checks the version that `/controller_epoch` had
+//! after the election, so ZooKeeper rejects all writes of a controller that was replaced, even before it knows.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use crate::cluster::zookeeper::{
     Answer, Refused, Step, Stored, WRITE_BYTES_MAX, ZooKeeper, ZooKeeperError, ask_all,
 };
 
-/// The pause before a request without an answer is repeated.
+/// The pause before a request without a response is repeated.
 pub const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// The number of partitions in one write. Each has up to two steps with a name of up to 249 bytes, and
 /// ZooKeeper closes the connection on requests of 1 MiB.
 pub const PARTITIONS_PER_WRITE_MAX: usize = 500;
 
-/// What winning an election gives.
+/// The controller epoch and the znode version that every write of this controller checks.
 #[derive(Clone, Copy)]
 pub struct Fence<'a> {
     /// For reading.
@@ -36,7 +36,7 @@ pub enum ControlError {
     /// The requests for a broker would fill the memory. The next term begins with a short queue.
     #[error("broker {0} has not answered for too long")]
     Backlog(BrokerId),
-    /// ZooKeeper refused something, or did not answer.
+    /// ZooKeeper rejected something, or did not respond.
     #[error(transparent)]
     ZooKeeper(#[from] ZooKeeperError),
 }
@@ -85,7 +85,7 @@ impl<'a> Fence<'a> {
     }
 
     /// Writes to a watched znode. It is no error if that was changed since it was read: it is read again.
-    /// Returns false if the write is refused for another reason, which is logged.
+    /// Returns false if the write is rejected for another reason, which is logged.
     pub async fn write_watched(&self, steps: &[Step]) -> Result<bool, ControlError> {
         Self::outcome(
             steps,
@@ -93,7 +93,7 @@ impl<'a> Fence<'a> {
         )
     }
 
-    /// The same for the deletion of this version of a znode. After a lost answer a tool may have created the
+    /// The same for the deletion of this version of a znode. After a lost response a tool may have created the
     /// znode again: that one stays.
     pub async fn delete_watched(&self, znode: &Znode, version: i32) -> Result<bool, ControlError> {
         let steps = [
@@ -153,7 +153,7 @@ impl<'a> Fence<'a> {
             .collect())
     }
 
-    /// Returns the answer to a request for each znode, in their order.
+    /// Returns the response to a request for each znode, in their order.
     pub async fn ask_all<T>(
         &self,
         znodes: &[Znode],
@@ -172,7 +172,7 @@ impl<'a> Fence<'a> {
     }
 }
 
-/// Repeats `attempt` for as long as ZooKeeper does not answer it.
+/// Repeats `attempt` for as long as ZooKeeper does not respond to it.
 pub async fn until_answered<T, E: Into<ControlError>>(
     mut attempt: impl AsyncFnMut() -> Result<T, E>,
 ) -> Result<T, ControlError> {

@@ -1,4 +1,4 @@
-//! What a term waits for. Watches, timers, connections and handlers only enqueue.
+//! The inputs of the controller's event loop. Watches, timers, connections and handlers only enqueue.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -10,8 +10,8 @@ use ring::mailbox::Sender;
 
 use super::queue::Queue;
 
-/// The number of requests that may wait to be decided, and of those that may wait for their answer. More are
-/// answered with NOT_CONTROLLER, which their senders retry.
+/// The number of requests that may wait to be decided, and of those that may wait for their response. More are
+/// rejected with NOT_CONTROLLER, which their senders retry.
 pub const REQUESTS_MAX: usize = 1024;
 /// The pause before something is tried again that only an operator can mend.
 const REFUSED_PAUSE: Duration = Duration::from_secs(5);
@@ -41,17 +41,17 @@ pub enum TopicWork {
     Remove(Arc<str>, i64),
 }
 
-/// An input from a shard. Dropping it answers NOT_CONTROLLER.
+/// An input from a shard. Dropping it responds with NOT_CONTROLLER.
 pub enum ControllerRequest {
-    /// Creates an event, and is sent the action that answers it.
+    /// Creates an event, and is sent the action with its response.
     Decide(Box<dyn FnOnce(RequestId) -> Event + Send>, Sender<Action>),
     /// Looks at the controller's state.
     Inspect(Box<dyn FnOnce(&Term) + Send>),
-    /// The znodes of these topics were written. It is answered when the brokers know what follows.
+    /// The znodes of these topics were written. It completes when the brokers know the resulting changes.
     Publish(Vec<String>, Sender<()>),
 }
 
-/// Adds an input after a pause, since ZooKeeper has refused a write that it will cause again.
+/// Adds an input after a pause, since ZooKeeper has rejected a write that it will cause again.
 pub fn push_later(inbox: &Inbox, input: Input) {
     let inbox = inbox.clone();
     ring::spawn(async move {

@@ -1,4 +1,4 @@
-//! The controller's requests to brokers as messages of the protocol, and the results in their answers.
+//! The controller's requests to brokers as messages of the protocol, and the results in their responses.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -27,9 +27,9 @@ use crate::config::ServerConfig;
 
 /// The leader of a partition whose topic is being deleted.
 const DELETED: i32 = -2;
-/// The replica id of ListOffsets requests that followers answer too.
+/// The replica id of ListOffsets requests that followers serve too.
 const ANY_REPLICA: i32 = -2;
-/// The timestamp that asks for the end of a log.
+/// The timestamp that requests the end of a log.
 const LATEST: i64 = -1;
 
 /// The messages for one broker.
@@ -120,7 +120,7 @@ impl<'a> Messages<'a> {
         leaders.collect()
     }
 
-    /// The result for each role. Since version 5 answers have the ids of topics in place of their names.
+    /// The result for each role. Since version 5 responses have the ids of topics in place of their names.
     pub fn role_results(
         &self,
         response: &LeaderAndIsrResponse<'_>,
@@ -252,7 +252,7 @@ pub fn list_log_ends(query: &LogEndQuery) -> ListOffsetsRequest<'_> {
     }
 }
 
-/// The end of each log of the query; `None` where the broker has answered with an error. Kafka and
+/// The end of each log of the query; `None` where the broker has responded with an error. Kafka and
 /// earlier versions of chiplog return the current leader epoch, which no record has while there is no leader.
 pub fn log_ends(query: &LogEndQuery, response: &ListOffsetsResponse<'_>) -> Vec<Option<LogEnd>> {
     let mut ends = HashMap::new();

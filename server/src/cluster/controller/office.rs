@@ -261,8 +261,8 @@ impl<'a> Office<'a> {
         Ok(events)
     }
 
-    /// A leader is answered at once. Others wait until the brokers know the result: a client asks them next,
-    /// and a broker that stops may be the controller itself, whose queues end with it.
+    /// A leader gets its response at once. Others wait until the brokers know the result: a client queries
+    /// them next, and a broker that stops may be the controller itself, whose queues end with it.
     fn answer(&mut self, request: RequestId, answer: Action) {
         match (self.unanswered.remove(&request), &answer) {
             (Some(leader), Action::AnswerAlterPartition(..)) => drop(leader.try_send(answer)),

@@ -13,7 +13,6 @@ pub struct Queue<T> {
 }
 
 impl<T> Queue<T> {
-    /// An empty queue.
     pub fn new() -> Rc<Self> {
         Rc::new(Queue {
             items: RefCell::default(),

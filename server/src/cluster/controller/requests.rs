@@ -1,5 +1,5 @@
-//! How handlers on any shard ask the controller. The error is NOT_CONTROLLER if this broker is not the
-//! controller or stops being it, and REQUEST_TIMED_OUT if ZooKeeper keeps the controller waiting.
+//! Passes requests of handlers on any shard to the controller. The error is NOT_CONTROLLER if this broker is
+//! not the controller or stops being it, and REQUEST_TIMED_OUT if ZooKeeper keeps the controller waiting.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::shard::{METADATA_SHARD, Shard};
 /// Less than the 30 s that brokers and clients wait by default.
 const ANSWER_WITHIN: Duration = Duration::from_secs(25);
 
-/// Has the controller decide on a request. Returns the action that answers it.
+/// Has the controller decide on a request. Returns the action with its response.
 pub async fn decide(
     shard: &Rc<Shard>,
     event: impl FnOnce(RequestId) -> Event + Send + 'static,

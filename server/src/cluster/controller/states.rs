@@ -13,11 +13,9 @@ use crate::cluster::zookeeper::{Refused, Step, ZooKeeperError};
 
 /// A new state of a partition.
 pub struct StateWrite {
-    /// The partition.
     pub partition: TopicPartition,
     /// The number of the write.
     pub attempt: Attempt,
-    /// The state.
     pub state: PartitionState,
     /// The version that it replaces; `None` for the first state.
     pub expected: Option<PartitionEpoch>,
@@ -53,7 +51,7 @@ pub async fn read_states(
     Ok(states)
 }
 
-/// Returns the outcomes. Those of writes that would be refused again come through `inbox`, after a pause.
+/// Returns the outcomes. Those of writes that would be rejected again come through `inbox`, after a pause.
 pub async fn write_states(
     fence: &Fence<'_>,
     writes: Vec<StateWrite>,

@@ -1,4 +1,4 @@
-//! Logs that the cluster has no controller. Every member watches for that, also one that is never elected.
+//! Logs that the cluster has no controller. Every broker watches for that, also one that is never elected.
 
 use std::sync::Arc;
 use std::time::Duration;

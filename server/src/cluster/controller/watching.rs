@@ -192,7 +192,7 @@ impl<'a> Watches<'a> {
     }
 
     /// Parses a topic, and writes an id if it has none. Old tools remove the id when they change a topic: it
-    /// gets the same one again, or its replicas would refuse it (KAFKA-14190).
+    /// gets the same one again, or its replicas would reject it (KAFKA-14190).
     async fn identified(
         &mut self,
         name: &str,

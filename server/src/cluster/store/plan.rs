@@ -31,7 +31,7 @@ pub struct Plan {
     last_bytes: usize,
 }
 
-/// Makes the plan for a decision.
+/// Creates the plan for a decision.
 pub struct Planner<'a> {
     reader: &'a Reader<'a>,
     image: &'a Image,

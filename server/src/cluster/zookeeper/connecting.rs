@@ -64,12 +64,12 @@ pub struct Connected {
     pub has_replaced_session: bool,
 }
 
-/// What the round has left beside a connection that is not used.
+/// Whether the round has another server to try after a connection was rejected.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Alternative {
     /// An address that may lead to another ZooKeeper.
     Untried,
-    /// Only addresses that were refused too, if any.
+    /// Only addresses that were rejected too, if any.
     None,
 }
 
@@ -176,7 +176,7 @@ impl Connecting {
         reasons.collect::<Vec<_>>().join("; ")
     }
 
-    /// Why a server has refused the user of this broker, if one has.
+    /// Why a server has rejected the user of this broker, if one has.
     pub fn refused_login(&self) -> Option<String> {
         self.failures.values().find_map(|failed| match &failed.1 {
             Failure::Login(why) => Some(why.clone()),
@@ -258,8 +258,8 @@ impl Connecting {
             Err(Error::SessionExpired) if former.is_some() => (open(None).await?, true),
             opened => (opened?, false),
         };
-        // A server refuses a client that has seen more than itself, but the crate does not say what an earlier
-        // connection has seen. So the server is asked to catch up with its leader.
+        // A server rejects a client that has seen more than itself, but the crate does not say what an earlier
+        // connection has seen. So the server is requested to catch up with its leader.
         let synchronized = connection.serve_during(client.sync("/")).await;
         synchronized.unwrap_or(Err(Error::ConnectionLoss))?;
         Ok(Connected {

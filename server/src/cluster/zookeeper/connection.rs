@@ -23,7 +23,7 @@ pub struct Connection {
     states: StateWatcher,
 }
 
-/// Takes the task that the crate spawns.
+/// Captures the task that `zookeeper-client` spawns.
 #[derive(Default)]
 struct Spawned(RefCell<Option<Task>>);
 

@@ -1,7 +1,7 @@
 //! The connection that requests use, shared between threads. While there is none, requests wait for the next.
 //!
-//! A request stays in the session in which it was made: a write that was decided on an ephemeral znode must not
-//! be carried out once that is gone.
+//! A request stays in the session in which it was created: a write that was decided on an ephemeral znode
+//! must not be carried out once that is gone.
 
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -186,7 +186,7 @@ impl State {
         }
     }
 
-    /// The connection for a request that was made in `session`; `None` if the request has to wait.
+    /// The connection for a request that was created in `session`; `None` if the request has to wait.
     fn usable(&self, session: SessionId) -> Option<Result<Arc<Requests>, ZooKeeperError>> {
         let why = match &self.phase {
             Phase::Connecting => return None,

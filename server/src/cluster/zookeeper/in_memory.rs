@@ -54,7 +54,7 @@ impl InMemory {
         tree.changed();
     }
 
-    /// Carries out the next write, and loses its answer.
+    /// Carries out the next write, and loses its response.
     pub fn lose_next_answer(&self) {
         self.lock().loses_next_answer = true;
     }

@@ -96,7 +96,7 @@ impl Security {
         Some(Trials::run(tls, servers).await)
     }
 
-    /// Why ZooKeeper has refused the user of this broker.
+    /// Why ZooKeeper has rejected the user of this broker.
     pub fn refused_login(&self) -> String {
         match &self.login {
             Some(Login { user, file, .. }) => {

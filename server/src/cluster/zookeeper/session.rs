@@ -26,15 +26,15 @@ use super::watches::{ConnectionNumber, Watches};
 use super::{Answer, Changed, Guard, SessionId, Step, Stored, ZooKeeper};
 use crate::config::ZooKeeperSettings;
 
-/// How long the end of the session is waited for. Without an answer ZooKeeper ends it later.
+/// How long the end of the session is waited for. Without a response ZooKeeper ends it later.
 const CLOSE_WITHIN: Duration = Duration::from_secs(2);
 /// The time without a connection after which its reasons are logged for the first time.
 const FIRST_REPORT_AFTER: Duration = Duration::from_secs(2);
 /// The time between further such lines.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
-/// The pause before the guard is asked about a connection again.
+/// The pause before the guard checks a connection again.
 const GUARD_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a connection is kept that the guard refuses. Each new session is a transaction, and Kafka's brokers
+/// How long a connection is kept that the guard rejects. Each new session is a transaction, and Kafka's brokers
 /// stay away from an older ZooKeeper only while that has fewer transactions than they have seen.
 const REFUSED_KEPT_FOR: Duration = Duration::from_secs(30);
 
@@ -55,13 +55,12 @@ pub enum ConnectError {
     Invalid {
         /// The configured servers.
         connect: String,
-        /// The reason.
         why: String,
     },
     /// A file for encryption or for the login cannot be used.
     #[error("no session with ZooKeeper: {0}")]
     Security(String),
-    /// No server answers.
+    /// No server responds.
     #[error(
         "no ZooKeeper server of zookeeper.connect={connect} has accepted a session within {} s: \
          {reasons}",
@@ -77,14 +76,14 @@ pub enum ConnectError {
     },
 }
 
-/// What keeps a session alive, on its thread.
+/// Keeps a session alive and reconnects it, on the session's thread.
 struct Keeper {
     session: Arc<Session>,
     connecting: Connecting,
     last_number: ConnectionNumber,
     /// The time without a connection at which its reasons are logged next.
     report_after: Duration,
-    /// Whether servers are being asked why they refuse encrypted connections.
+    /// Whether test handshakes are running to find out why servers reject TLS connections.
     has_trials: Rc<Cell<bool>>,
 }
 
@@ -285,8 +284,8 @@ impl Keeper {
         }
     }
 
-    /// Asks the guard about a connection. If it refuses, the other servers are tried once; after that the
-    /// connection is kept, and the guard is asked again.
+    /// Has the guard check a connection. If it rejects, the other servers are tried once; after that the
+    /// connection is kept, and the guard checks it again.
     async fn is_admitted(&mut self, connected: &mut Connected) -> bool {
         let Some(guard) = self.session.guard.lock().expect("lock poisoned").clone() else {
             return true;

@@ -1,7 +1,7 @@
 //! The watches of a session, which outlive its connections.
 //!
 //! ZooKeeper forgets watches with the connection. They are set again on the next one, each by a request whose
-//! response tells whether the znode has changed meanwhile. Other requests do not wait for that, and the watches
+//! response shows whether the znode has changed meanwhile. Other requests do not wait for that, and the watches
 //! of topics come last: the controller knows the brokers at once, however many topics there are.
 //!
 //! Invariant: only watchers of the current connection are polled, and only under the lock.
@@ -19,7 +19,7 @@ use super::Changed;
 /// The number of requests for watches that are under way at once. Another request waits behind up to these.
 const RESTORED_AT_ONCE: usize = 100;
 
-/// Tells the connections of a process apart.
+/// Distinguishes the ZooKeeper connections of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectionNumber(pub u64);
 

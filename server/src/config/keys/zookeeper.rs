@@ -1,4 +1,4 @@
-//! Broker keys for members of a cluster with ZooKeeper.
+//! Broker keys for ZooKeeper mode.
 
 use controller::config_key::Check::{Any, AtLeast, MetadataVersion};
 use controller::config_key::ConfigKey;

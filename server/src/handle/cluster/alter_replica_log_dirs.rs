@@ -1,6 +1,6 @@
 //! AlterReplicaLogDirs: moves a replica to another log directory of the node (KIP-113).
 //!
-//! It is answered when the move has started (see `moving`). If the partition does not exist yet,
+//! It completes when the move has started (see `moving`). If the partition does not exist yet,
 //! the directory is stored, and used when the partition is created.
 
 use std::path::Path;
@@ -26,7 +26,6 @@ use crate::shard::Shard;
 const FUTURE_NAME_BYTES_MAX: usize = 255;
 const FUTURE_SUFFIX_BYTES: usize = ".".len() + 32 + "-future".len();
 
-/// Answers an AlterReplicaLogDirs request.
 pub async fn alter_replica_log_dirs(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(AlterReplicaLogDirsRequest::decode) {
         Ok(body) => body,

@@ -21,7 +21,6 @@ use crate::shard::Shard;
 /// The first version with the name of the client's software, which is validated (KIP-511).
 const SOFTWARE_SINCE: i16 = 3;
 
-/// Answers an ApiVersions request.
 pub async fn api_versions(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(ApiVersionsRequest::decode) {
         Ok(body) => body,
@@ -58,7 +57,7 @@ pub async fn api_versions(shard: Rc<Shard>, request: Request) -> Outcome {
     request.reply(&response, ApiVersionsResponse::encode)
 }
 
-/// Answers an ApiVersions request of an unknown version. The response has version 0 and the
+/// Handles an ApiVersions request of an unknown version. The response has version 0 and the
 /// supported range, so that the client can retry.
 pub fn unsupported(mut request: Request) -> Outcome {
     request.api_version = 0;

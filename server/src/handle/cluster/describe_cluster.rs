@@ -16,7 +16,6 @@ use crate::shard::Shard;
 /// The endpoint type of brokers, as opposed to controllers (KIP-919).
 const BROKERS: i8 = 1;
 
-/// Answers a DescribeCluster request.
 pub async fn describe_cluster(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(DescribeClusterRequest::decode) {
         Ok(body) => body,

@@ -23,7 +23,7 @@ use crate::shard::{Shard, ShardId};
 /// The requested replicas; `None` is all.
 type RequestedReplicas = Option<Arc<HashSet<PartitionKey>>>;
 
-/// Asks a shard for the sizes of its replicas.
+/// Requests from a shard the sizes of its replicas.
 struct SizesQuestion {
     requested: RequestedReplicas,
 }
@@ -82,7 +82,6 @@ impl Question for SizesQuestion {
     }
 }
 
-/// Answers a DescribeLogDirs request.
 pub async fn describe_log_dirs(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(DescribeLogDirsRequest::decode) {
         Ok(body) => body,

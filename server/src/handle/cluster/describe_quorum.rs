@@ -22,7 +22,7 @@ use crate::shard::{METADATA_SHARD, Shard};
 /// The first version with the addresses of the voters (KIP-853).
 const NODES_SINCE: i16 = 2;
 
-/// Asks for the leader epoch and the end offset of the metadata log.
+/// Requests the leader epoch and the end offset of the metadata log.
 struct MetadataEnd;
 
 impl Question for MetadataEnd {
@@ -34,7 +34,6 @@ impl Question for MetadataEnd {
     }
 }
 
-/// Answers a DescribeQuorum request.
 pub async fn describe_quorum(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(DescribeQuorumRequest::decode) {
         Ok(body) => body,

@@ -17,7 +17,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::{METADATA_SHARD, Shard};
 
-/// Answers an ElectLeaders request.
 pub async fn elect_leaders(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(ElectLeadersRequest::decode) {
         Ok(body) => body,

@@ -1,4 +1,4 @@
-//! LeaderAndIsr: the controller assigns roles to partitions of a member of its cluster.
+//! LeaderAndIsr: the controller assigns roles to partitions of a broker in ZooKeeper mode.
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -19,7 +19,6 @@ use crate::shard::{METADATA_SHARD, Shard};
 /// The first version whose response names topics by id.
 const BY_ID_SINCE: i16 = 5;
 
-/// Answers a LeaderAndIsr request.
 pub async fn leader_and_isr(shard: Rc<Shard>, request: Request) -> Outcome {
     let decoded = request.body_from_peer(|decoder, version| {
         let body = LeaderAndIsrRequest::decode(decoder, version)?;
@@ -39,7 +38,7 @@ pub async fn leader_and_isr(shard: Rc<Shard>, request: Request) -> Outcome {
     request.reply(&response, LeaderAndIsrResponse::encode)
 }
 
-/// If the whole request is refused, each partition has the error too.
+/// If the whole request is rejected, each partition has the error too.
 fn response<'a>(
     topics: &'a [AssignedTopic],
     answers: &Result<Vec<ErrorCode>, ErrorCode>,

@@ -23,7 +23,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::{METADATA_SHARD, Shard};
 
-/// Answers an AlterPartitionReassignments request.
 pub async fn alter_partition_reassignments(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(AlterPartitionReassignmentsRequest::decode) {
         Ok(body) => body,
@@ -76,7 +75,6 @@ pub async fn alter_partition_reassignments(shard: Rc<Shard>, request: Request) -
     request.reply(&response, AlterPartitionReassignmentsResponse::encode)
 }
 
-/// Answers a ListPartitionReassignments request.
 pub async fn list_partition_reassignments(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(ListPartitionReassignmentsRequest::decode) {
         Ok(body) => body,

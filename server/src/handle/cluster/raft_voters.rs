@@ -1,4 +1,4 @@
-//! AddRaftVoter and RemoveRaftVoter (KIP-853): refused, since this node is always the only voter.
+//! AddRaftVoter and RemoveRaftVoter (KIP-853): rejected, since this node is always the only voter.
 //! The error messages are those of a Kafka quorum with static voters. The controller listener is
 //! `controller.listener.names`, by default `CONTROLLER`.
 
@@ -15,7 +15,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::Shard;
 
-/// Answers an AddRaftVoter request.
 pub async fn add_raft_voter(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(AddRaftVoterRequest::decode) {
         Ok(body) => body,
@@ -38,7 +37,6 @@ pub async fn add_raft_voter(shard: Rc<Shard>, request: Request) -> Outcome {
     request.reply(&response, AddRaftVoterResponse::encode)
 }
 
-/// Answers a RemoveRaftVoter request.
 pub async fn remove_raft_voter(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(RemoveRaftVoterRequest::decode) {
         Ok(body) => body,
@@ -61,7 +59,7 @@ pub async fn remove_raft_voter(shard: Rc<Shard>, request: Request) -> Outcome {
     request.reply(&response, RemoveRaftVoterResponse::encode)
 }
 
-/// The requested change.
+/// The voter that a request adds or removes.
 struct Change<'a> {
     name: &'static str,
     verb: &'static str,

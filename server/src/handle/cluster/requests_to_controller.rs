@@ -28,7 +28,7 @@ use crate::shard::{METADATA_SHARD, Shard};
 /// The first version of AlterPartition that identifies topics by id.
 const BY_ID_SINCE: i16 = 2;
 
-/// Answers an AlterPartition request (KIP-497).
+/// Handles an AlterPartition request (KIP-497).
 pub async fn alter_partition(shard: Rc<Shard>, request: Request) -> Outcome {
     let decoded = request.body_from_peer(|decoder, version| {
         Ok(AlterPartitionRequest::decode(decoder, version)?.into_owned())
@@ -127,7 +127,7 @@ fn described(partition_index: i32, result: Result<Stored, ErrorCode>) -> Respons
     }
 }
 
-/// Answers an AllocateProducerIds request (KIP-730).
+/// Handles an AllocateProducerIds request (KIP-730).
 pub async fn allocate_producer_ids(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(AllocateProducerIdsRequest::decode) {
         Ok(body) => body,
@@ -164,7 +164,6 @@ async fn allocated(
     block.map_err(|refusal| refusal.code)
 }
 
-/// Answers a ControlledShutdown request.
 pub async fn controlled_shutdown(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(ControlledShutdownRequest::decode) {
         Ok(body) => body,

@@ -1,4 +1,4 @@
-//! StopReplica: the controller stops or deletes replicas of a member of its cluster.
+//! StopReplica: the controller stops or deletes replicas of a broker in ZooKeeper mode.
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -15,7 +15,7 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::{METADATA_SHARD, Shard};
 
-/// Answers a StopReplica request. If the whole request is refused, no partition is named.
+/// Handles a StopReplica request. If the whole request is rejected, no partition is named.
 pub async fn stop_replica(shard: Rc<Shard>, request: Request) -> Outcome {
     let decoded = request.body_from_peer(|decoder, version| {
         let body = StopReplicaRequest::decode(decoder, version)?;

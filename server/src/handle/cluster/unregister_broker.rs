@@ -14,7 +14,7 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::{METADATA_SHARD, Shard};
 
-/// Answers an UnregisterBroker request. This node cannot be removed.
+/// Handles an UnregisterBroker request. This node cannot be removed.
 pub async fn unregister_broker(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(UnregisterBrokerRequest::decode) {
         Ok(body) => body,

@@ -17,7 +17,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::{METADATA_SHARD, Shard};
 
-/// Answers an UpdateFeatures request.
 pub async fn update_features(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(UpdateFeaturesRequest::decode) {
         Ok(body) => body,

@@ -1,4 +1,4 @@
-//! UpdateMetadata: the controller publishes brokers and topics to the members of its cluster.
+//! UpdateMetadata: the controller publishes brokers and topics to the brokers in ZooKeeper mode.
 
 use std::rc::Rc;
 
@@ -10,7 +10,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::{METADATA_SHARD, Shard};
 
-/// Answers an UpdateMetadata request.
 pub async fn update_metadata(shard: Rc<Shard>, request: Request) -> Outcome {
     let decoded = request.body_from_peer(|decoder, version| {
         let body = UpdateMetadataRequest::decode(decoder, version)?;

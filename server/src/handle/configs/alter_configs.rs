@@ -1,6 +1,6 @@
 //! AlterConfigs and IncrementalAlterConfigs: change the configuration of topics, brokers and client
 //! metrics subscriptions (KIP-133, 226, 339, 714). The first replaces all overrides, the second
-//! changes single ones. Changes are effective when they are answered.
+//! changes single ones. Changes are effective before the response is sent.
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
@@ -68,7 +68,6 @@ trait Resource<'a>: Clone {
     fn configs_len(&self) -> usize;
     /// The changes, up to [`CONFIGS_MAX`].
     fn changes(&self) -> Changes;
-    /// Writes the result.
     fn write_result(self, result: ResourceResult, encoder: &mut Encoder, version: i16);
 }
 
@@ -78,7 +77,6 @@ struct ResourceResult {
     error_message: Option<Cow<'static, str>>,
 }
 
-/// Answers an IncrementalAlterConfigs request.
 pub async fn incremental_alter_configs(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(single::in_frame::IncrementalAlterConfigsRequest::decode) {
         Ok(body) => body,
@@ -93,7 +91,6 @@ pub async fn incremental_alter_configs(shard: Rc<Shard>, request: Request) -> Ou
     request.finish_reply(encoder)
 }
 
-/// Answers an AlterConfigs request.
 pub async fn alter_configs(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(whole::in_frame::AlterConfigsRequest::decode) {
         Ok(body) => body,

@@ -23,7 +23,6 @@ use crate::shard::{METADATA_SHARD, Shard};
 /// The cost of deriving the keys of one credential, in steps.
 const HASHING_STEPS: usize = 64;
 
-/// Answers an AlterUserScramCredentials request.
 pub async fn alter_user_scram_credentials(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(AlterUserScramCredentialsRequest::decode) {
         Ok(body) => body,

@@ -28,7 +28,6 @@ const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
 const SPECIFIED: i8 = 2;
 
-/// Answers a DescribeClientQuotas request.
 pub async fn describe_client_quotas(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(DescribeClientQuotasRequest::decode) {
         Ok(body) => body,
@@ -97,7 +96,6 @@ fn component(given: &ComponentData<'_>) -> Result<Component, Refusal> {
     })
 }
 
-/// Answers an AlterClientQuotas request.
 pub async fn alter_client_quotas(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(AlterClientQuotasRequest::decode) {
         Ok(body) => body,

@@ -33,12 +33,11 @@ const CLIENT_METRICS: i8 = 16;
 /// The estimated size of a resource in the response, for which memory is reserved before it is
 /// written.
 const RESOURCE_BYTES: usize = 4 * 1024;
-/// Duplicate resources are refused when the response exceeds this size. Kafka describes them again,
+/// Duplicate resources are rejected when the response exceeds this size. Kafka describes them again,
 /// so that a request of a few MB can have a response of several GB.
 const REPEATED_BYTES_MAX: usize = 16 * 1024 * 1024;
 const REPEATED: &str = "The resource is described already.";
 
-/// Answers a DescribeConfigs request.
 pub async fn describe_configs(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(DescribeConfigsRequest::decode) {
         Ok(body) => body,
@@ -91,7 +90,7 @@ pub async fn describe_configs(shard: Rc<Shard>, request: Request) -> Outcome {
     request.finish_reply(encoder)
 }
 
-/// Checks the resource types. As in Kafka, one invalid type refuses the whole request.
+/// Checks the resource types. As in Kafka, one invalid type rejects the whole request.
 async fn unexpected(body: &DescribeConfigsRequest<'_>) -> Option<String> {
     for (n, resource) in body.resources.iter().enumerate() {
         if ![TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS].contains(&resource.resource_type) {

@@ -16,7 +16,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::Shard;
 
-/// Answers a DescribeUserScramCredentials request.
 pub async fn describe_user_scram_credentials(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(DescribeUserScramCredentialsRequest::decode) {
         Ok(body) => body,

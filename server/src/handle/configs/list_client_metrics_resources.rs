@@ -14,7 +14,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::Shard;
 
-/// Answers a ListClientMetricsResources request.
 pub async fn list_client_metrics_resources(shard: Rc<Shard>, request: Request) -> Outcome {
     if let Err(outcome) = request.body(ListClientMetricsResourcesRequest::decode) {
         return outcome;

@@ -15,7 +15,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::Shard;
 
-/// Answers a ConsumerGroupHeartbeat request.
 pub async fn consumer_group_heartbeat(_shard: Rc<Shard>, request: Request) -> Outcome {
     if let Err(outcome) = request.body(ConsumerGroupHeartbeatRequest::decode) {
         return outcome;
@@ -27,7 +26,6 @@ pub async fn consumer_group_heartbeat(_shard: Rc<Shard>, request: Request) -> Ou
     request.reply(&response, ConsumerGroupHeartbeatResponse::encode)
 }
 
-/// Answers a ConsumerGroupDescribe request.
 pub async fn consumer_group_describe(_shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(ConsumerGroupDescribeRequest::decode) {
         Ok(body) => body,

@@ -18,7 +18,6 @@ use crate::request::Request;
 use crate::shard::STEPS_MAX;
 use crate::shard::Shard;
 
-/// Answers a DeleteGroups request.
 pub async fn delete_groups(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(DeleteGroupsRequest::decode) {
         Ok(body) => body,

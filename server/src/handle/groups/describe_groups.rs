@@ -19,7 +19,6 @@ use crate::request::Request;
 use crate::shard::STEPS_MAX;
 use crate::shard::Shard;
 
-/// Answers a DescribeGroups request.
 pub async fn describe_groups(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(DescribeGroupsRequest::decode) {
         Ok(body) => body,

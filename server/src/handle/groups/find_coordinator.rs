@@ -30,7 +30,6 @@ const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
-/// Answers a FindCoordinator request.
 pub async fn find_coordinator(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(FindCoordinatorRequest::decode) {
         Ok(body) => body,
@@ -59,7 +58,7 @@ pub async fn find_coordinator(shard: Rc<Shard>, request: Request) -> Outcome {
     request.reply(&response, FindCoordinatorResponse::encode)
 }
 
-/// Answers a request with several keys. If there are very many, duplicates are omitted.
+/// Handles a request with several keys. If there are very many, duplicates are omitted.
 async fn find_all(
     shard: &Rc<Shard>,
     request: &Request,

@@ -11,7 +11,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::Shard;
 
-/// Answers a Heartbeat request.
 pub async fn heartbeat(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(HeartbeatRequest::decode) {
         Ok(body) => body,

@@ -1,4 +1,4 @@
-//! JoinGroup: adds a member to a group. It is answered when the next generation begins, which may
+//! JoinGroup: adds a member to a group. The response is sent when the next generation begins, which may
 //! take minutes.
 //!
 //! The request goes to the shard that owns the group's partition of `__consumer_offsets`. There
@@ -28,7 +28,6 @@ const NULL_PROTOCOL_SINCE: i16 = 7;
 /// The first version in which the leader may have nothing to assign (KIP-814).
 const SKIP_ASSIGNMENT_SINCE: i16 = 9;
 
-/// Answers a JoinGroup request.
 pub async fn join_group(shard: Rc<Shard>, mut request: Request) -> Outcome {
     let body = match request.body(JoinGroupRequest::decode) {
         Ok(body) => body,
@@ -49,7 +48,7 @@ pub async fn join_group(shard: Rc<Shard>, mut request: Request) -> Outcome {
         request: asked,
     };
     let client_id = join.client_id.clone();
-    // The coordinator has what it needs, and the answer may take minutes.
+    // The coordinator has what it needs, and the response may take minutes.
     request.frame = Bytes::new();
     drop(request.permit.take());
     let joined = groups::ask(&shard, &group_id, group::Request::Join(Box::new(join))).await;

@@ -13,7 +13,6 @@ use crate::shard::Shard;
 /// The first version with several members.
 const BATCHED_SINCE: i16 = 3;
 
-/// Answers a LeaveGroup request.
 pub async fn leave_group(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(LeaveGroupRequest::decode) {
         Ok(body) => body,

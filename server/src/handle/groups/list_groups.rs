@@ -15,7 +15,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::Shard;
 
-/// Answers a ListGroups request.
 pub async fn list_groups(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(ListGroupsRequest::decode) {
         Ok(body) => body,

@@ -1,5 +1,5 @@
 //! OffsetCommit: commits the offsets of existing partitions with the group's coordinator, and
-//! refuses others.
+//! rejects others.
 
 use std::rc::Rc;
 
@@ -21,7 +21,6 @@ use crate::request::Request;
 use crate::shard::STEPS_MAX;
 use crate::shard::Shard;
 
-/// Answers an OffsetCommit request.
 pub async fn offset_commit(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(OffsetCommitRequest::decode) {
         Ok(body) => body,
@@ -39,7 +38,7 @@ pub async fn offset_commit(shard: Rc<Shard>, request: Request) -> Outcome {
         return reply(&request, answers);
     }
     if request.version() == 0 {
-        // Kafka stores these offsets in ZooKeeper, so the whole request is refused.
+        // Kafka stores these offsets in ZooKeeper, so the whole request is rejected.
         answers.extend(answer(&known, ErrorCode::None).await);
         let topics = failed(answers, ErrorCode::UnsupportedVersion).await;
         return reply(&request, merged(topics));
@@ -109,7 +108,7 @@ async fn split(
     (known, unknown)
 }
 
-/// Returns an answer with this error code for each partition.
+/// Returns a result with this error code for each partition.
 async fn answer(
     topics: &[OffsetCommitRequestTopic<'_>],
     error: ErrorCode,
@@ -136,7 +135,7 @@ async fn answer(
     answers
 }
 
-/// Replaces the error codes of an answer.
+/// Sets this error code for every partition.
 async fn failed(
     mut topics: Vec<OffsetCommitResponseTopic<'static>>,
     error: ErrorCode,

@@ -18,7 +18,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::Shard;
 
-/// Answers an OffsetDelete request.
 pub async fn offset_delete(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(OffsetDeleteRequest::decode) {
         Ok(body) => body,

@@ -25,7 +25,6 @@ const GROUP_ERROR_SINCE: i16 = 2;
 /// The first version with several groups.
 const BATCHED_SINCE: i16 = 8;
 
-/// Answers an OffsetFetch request.
 pub async fn offset_fetch(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(OffsetFetchRequest::decode) {
         Ok(body) => body,

@@ -16,7 +16,6 @@ use crate::shard::Shard;
 /// The first version with the protocol of the group (KIP-559).
 const PROTOCOL_SINCE: i16 = 5;
 
-/// Answers a SyncGroup request.
 pub async fn sync_group(shard: Rc<Shard>, mut request: Request) -> Outcome {
     let body = match request.body(SyncGroupRequest::decode) {
         Ok(body) => body,

@@ -25,12 +25,11 @@ use crate::routing::scatter::Scatter;
 use crate::shard::mail::{AnswerSender, Question};
 use crate::shard::{METADATA_SHARD, Shard};
 
-/// The low watermark in the answer for a partition with an error.
+/// The low watermark in the response for a partition with an error.
 const NO_LOW_WATERMARK: i64 = -1;
 /// How long a deletion waits for its checkpoint.
 const CHECKPOINT_WITHIN: Duration = Duration::from_secs(5);
 
-/// Answers a DeleteRecords request.
 pub async fn delete_records(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(DeleteRecordsRequest::decode) {
         Ok(body) => body,
@@ -76,7 +75,7 @@ pub async fn delete_records(shard: Rc<Shard>, request: Request) -> Outcome {
     request.finish_reply(encoder)
 }
 
-/// Answered when the checkpoints of the partitions' log directories are written too.
+/// Deletes records. Completes when the checkpoints of the partitions' log directories are written too.
 struct WithCheckpoints(DeleteQuestion);
 
 impl Question for WithCheckpoints {

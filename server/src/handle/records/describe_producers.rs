@@ -25,10 +25,9 @@ use crate::shard::mail::{AnswerSender, Question};
 
 type Producers = Result<Vec<ActiveProducer>, Refusal>;
 
-/// Asks a shard for the producers of its partitions.
+/// Requests from a shard the producers of its partitions.
 struct ProducersQuestion(Vec<PartitionKey>);
 
-/// Answers a DescribeProducers request.
 pub async fn describe_producers(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(DescribeProducersRequest::decode) {
         Ok(body) => body,
@@ -77,7 +76,7 @@ pub async fn describe_producers(shard: Rc<Shard>, request: Request) -> Outcome {
     request.finish_reply(encoder)
 }
 
-/// Asks the shards for the producers of each partition, once. Also returns the partitions of
+/// Plans a request for the producers of each partition, once. Also returns the partitions of
 /// existing topics in the request.
 fn plan(
     shard: &Shard,

@@ -54,7 +54,7 @@ const ZSTD_SINCE: i16 = 10;
 /// The first version that supports KAFKA_STORAGE_ERROR.
 const STORAGE_ERROR_SINCE: i16 = 6;
 
-/// The limits of a fetch.
+/// The parameters of a fetch that apply to all its partitions.
 struct Limits {
     isolation: Isolation,
     supports: ClientSupports,
@@ -68,7 +68,6 @@ struct Limits {
     replicas: ReadableReplicas,
 }
 
-/// Answers a fetch request.
 pub async fn fetch(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(FetchRequest::decode) {
         Ok(body) => body,
@@ -182,7 +181,7 @@ fn replica_of(request: &Request, body: &FetchRequest<'_>) -> (i32, i64) {
     }
 }
 
-/// The broker that fetches, if it copies the partitions.
+/// The broker that fetches, if it replicates the partitions.
 fn follower_of(request: &Request, body: &FetchRequest<'_>) -> Option<Follower> {
     let (broker, epoch) = replica_of(request, body);
     (broker >= 0).then_some(Follower {
@@ -227,7 +226,7 @@ fn limits_of(shard: &Shard, request: &Request, body: &FetchRequest<'_>) -> Limit
 }
 
 /// Reads all partitions. If there are too few bytes, it waits for more or for the end of the wait
-/// time, and reads again. Returns a result for each part.
+/// time, and reads again. Returns a result for each partition.
 async fn read_until_enough(
     shard: &Rc<Shard>,
     limits: &Limits,

@@ -38,7 +38,6 @@ const LATEST_TIERED: i64 = -5;
 
 type FoundResult = Result<Option<FoundOffset>, ErrorCode>;
 
-/// Answers a ListOffsets request.
 pub async fn list_offsets(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(ListOffsetsRequest::decode) {
         Ok(body) => body,

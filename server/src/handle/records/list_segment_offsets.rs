@@ -22,7 +22,7 @@ use crate::shard::Shard;
 
 type FoundResult = Result<Vec<Offset>, ErrorCode>;
 
-/// Answers a ListOffsets request of version 0. Duplicate partitions are refused, since the response
+/// Handles a ListOffsets request of version 0. Duplicate partitions are rejected, since the response
 /// could become many times as large as the request.
 pub async fn list_segment_offsets(
     shard: Rc<Shard>,

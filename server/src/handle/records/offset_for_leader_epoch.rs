@@ -23,7 +23,6 @@ use crate::routing::offsets::{EpochEndsQuestion, EpochPart};
 use crate::routing::scatter::Scatter;
 use crate::shard::Shard;
 
-/// Answers an OffsetForLeaderEpoch request.
 pub async fn offset_for_leader_epoch(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(OffsetForLeaderEpochRequest::decode) {
         Ok(body) => body,

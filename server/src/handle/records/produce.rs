@@ -1,4 +1,4 @@
-//! Produce: sends the batches to the shards that own their partitions, and answers when all are
+//! Produce: sends the batches to the shards that own their partitions, and responds when all are
 //! done (KIP-98, KIP-467, KIP-890, KIP-951).
 //!
 //! The steps of a produce with acks=all:
@@ -48,7 +48,6 @@ const ABORTABLE_SINCE: i16 = 11;
 /// Clients with this id may write to internal topics, as in Kafka.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
-/// Answers a produce request.
 pub async fn produce(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(ProduceRequest::decode) {
         Ok(body) => body,
@@ -99,7 +98,7 @@ fn acks_of(acks: i16) -> Option<Acks> {
 
 type AnsweredStep<'a> = Step<TopicProduceData<'a>, (PartitionProduceData<'a>, AppendOutcome)>;
 
-/// Appends all parts, or refuses all. `write` gets the outcomes in the order of the request.
+/// Appends to all partitions, or rejects all. `write` gets the outcomes in the order of the request.
 async fn append<'a>(
     shard: &Rc<Shard>,
     request: &'a Request,
@@ -244,7 +243,7 @@ fn key_of(
 }
 
 /// Checks the records as Kafka's `ProduceRequest.validateRecords` does, which returns no error
-/// message, and removes an incomplete batch at their end. It refuses missing or several batches,
+/// message, and removes an incomplete batch at their end. It rejects missing or several batches,
 /// formats other than 2, and zstd below version 7. Versions below 3 may contain any number of messages
 /// of any format.
 fn usable_records<'a>(

@@ -1,4 +1,4 @@
-//! DescribeAcls, CreateAcls and DeleteAcls: refused, as in Kafka without an authorizer.
+//! DescribeAcls, CreateAcls and DeleteAcls: rejected, as in Kafka without an authorizer.
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -19,7 +19,6 @@ const DISABLED: i16 = ErrorCode::SecurityDisabled.code();
 const NO_AUTHORIZER: Option<Cow<'static, str>> =
     Some(Cow::Borrowed("No Authorizer is configured."));
 
-/// Answers a DescribeAcls request.
 pub async fn describe_acls(_shard: Rc<Shard>, request: Request) -> Outcome {
     if let Err(outcome) = request.body(DescribeAclsRequest::decode) {
         return outcome;
@@ -32,7 +31,6 @@ pub async fn describe_acls(_shard: Rc<Shard>, request: Request) -> Outcome {
     request.reply(&response, DescribeAclsResponse::encode)
 }
 
-/// Answers a CreateAcls request.
 pub async fn create_acls(_shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(CreateAclsRequest::decode) {
         Ok(body) => body,
@@ -49,7 +47,6 @@ pub async fn create_acls(_shard: Rc<Shard>, request: Request) -> Outcome {
     request.reply(&response, CreateAclsResponse::encode)
 }
 
-/// Answers a DeleteAcls request.
 pub async fn delete_acls(_shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(DeleteAclsRequest::decode) {
         Ok(body) => body,

@@ -1,4 +1,4 @@
-//! The APIs for delegation tokens: refused, as in Kafka on a listener without authentication
+//! The APIs for delegation tokens: rejected, as in Kafka on a listener without authentication
 //! (KIP-48).
 
 use std::borrow::Cow;
@@ -30,7 +30,6 @@ const NEVER_MS: i64 = -1;
 /// The first version with the requester of a token (KIP-373).
 const REQUESTER_SINCE: i16 = 3;
 
-/// Answers a CreateDelegationToken request.
 pub async fn create_delegation_token(_shard: Rc<Shard>, request: Request) -> Outcome {
     if let Err(outcome) = request.body(CreateDelegationTokenRequest::decode) {
         return outcome;
@@ -51,7 +50,6 @@ pub async fn create_delegation_token(_shard: Rc<Shard>, request: Request) -> Out
     request.reply(&response, CreateDelegationTokenResponse::encode)
 }
 
-/// Answers a RenewDelegationToken request.
 pub async fn renew_delegation_token(_shard: Rc<Shard>, request: Request) -> Outcome {
     if let Err(outcome) = request.body(RenewDelegationTokenRequest::decode) {
         return outcome;
@@ -64,7 +62,6 @@ pub async fn renew_delegation_token(_shard: Rc<Shard>, request: Request) -> Outc
     request.reply(&response, RenewDelegationTokenResponse::encode)
 }
 
-/// Answers an ExpireDelegationToken request.
 pub async fn expire_delegation_token(_shard: Rc<Shard>, request: Request) -> Outcome {
     if let Err(outcome) = request.body(ExpireDelegationTokenRequest::decode) {
         return outcome;
@@ -77,7 +74,6 @@ pub async fn expire_delegation_token(_shard: Rc<Shard>, request: Request) -> Out
     request.reply(&response, ExpireDelegationTokenResponse::encode)
 }
 
-/// Answers a DescribeDelegationToken request.
 pub async fn describe_delegation_token(_shard: Rc<Shard>, request: Request) -> Outcome {
     if let Err(outcome) = request.body(DescribeDelegationTokenRequest::decode) {
         return outcome;

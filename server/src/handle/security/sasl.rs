@@ -1,4 +1,4 @@
-//! SaslHandshake and SaslAuthenticate: refused, as in Kafka on a listener without SASL. This node
+//! SaslHandshake and SaslAuthenticate: rejected, as in Kafka on a listener without SASL. This node
 //! has no others.
 
 use std::borrow::Cow;
@@ -12,7 +12,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::Shard;
 
-/// Answers a SaslHandshake request.
 pub async fn sasl_handshake(_shard: Rc<Shard>, request: Request) -> Outcome {
     if let Err(outcome) = request.body(SaslHandshakeRequest::decode) {
         return outcome;
@@ -24,7 +23,6 @@ pub async fn sasl_handshake(_shard: Rc<Shard>, request: Request) -> Outcome {
     request.reply(&response, SaslHandshakeResponse::encode)
 }
 
-/// Answers a SaslAuthenticate request.
 pub async fn sasl_authenticate(_shard: Rc<Shard>, request: Request) -> Outcome {
     if let Err(outcome) = request.body(SaslAuthenticateRequest::decode) {
         return outcome;

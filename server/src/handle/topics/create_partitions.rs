@@ -28,7 +28,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::{METADATA_SHARD, Shard};
 
-/// Answers a CreatePartitions request.
 pub async fn create_partitions(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(CreatePartitionsRequest::decode) {
         Ok(body) => body,
@@ -118,7 +117,7 @@ async fn grow_chunk(
 }
 
 fn increase(topic: &CreatePartitionsTopic<'_>) -> PartitionIncrease {
-    // A longer list is refused because of its length.
+    // A longer list is rejected because of its length.
     let assignments = topic.assignments.as_ref().map(|assignments| {
         let considered = assignments.iter().take(RECORDS_PER_REQUEST_MAX + 1);
         let brokers = considered.map(|assignment| {

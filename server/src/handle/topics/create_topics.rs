@@ -1,4 +1,4 @@
-//! CreateTopics: decided on the metadata shard, committed to the metadata, and answered once every
+//! CreateTopics: decided on the metadata shard, committed to the metadata, and completed once every
 //! shard has the new partitions (KIP-4, 525).
 
 use std::borrow::Cow;
@@ -31,7 +31,6 @@ use crate::shard::{METADATA_SHARD, Shard};
 /// unknown or duplicate one among them.
 const CONFIGS_MAX: usize = 1000;
 
-/// Answers a CreateTopics request.
 pub async fn create_topics(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(CreateTopicsRequest::decode) {
         Ok(body) => body,

@@ -29,7 +29,6 @@ const DISABLED_SINCE: i16 = 3;
 /// The first version with error messages.
 const MESSAGES_SINCE: i16 = 5;
 
-/// Answers a DeleteTopics request.
 pub async fn delete_topics(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(DeleteTopicsRequest::decode) {
         Ok(body) => body,
@@ -80,7 +79,7 @@ pub async fn delete_topics(shard: Rc<Shard>, request: Request) -> Outcome {
     request.finish_reply(encoder)
 }
 
-/// The response while it is written.
+/// Deletes topics in chunks and encodes their results.
 struct Reply<'a> {
     shard: &'a Rc<Shard>,
     request: &'a Request,

@@ -22,7 +22,7 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::Shard;
 
-/// Answers a DescribeTopicPartitions request. If the cursor is invalid, each topic gets the error.
+/// Handles a DescribeTopicPartitions request. If the cursor is invalid, each topic gets the error.
 pub async fn describe_topic_partitions(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(DescribeTopicPartitionsRequest::decode) {
         Ok(body) => body,

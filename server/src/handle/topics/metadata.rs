@@ -48,14 +48,12 @@ const BYTES_A_TURN: usize = 256 * 1024;
 const TOPIC_BYTES: usize = 100;
 const PARTITION_BYTES: usize = 50;
 
-/// The requested topics.
 enum RequestedTopics<'a> {
     All,
     ByName(Elements<'a, MetadataRequestTopic<'a>>),
     ById(Elements<'a, MetadataRequestTopic<'a>>),
 }
 
-/// Answers a Metadata request.
 pub async fn metadata(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(MetadataRequest::decode) {
         Ok(body) => body,

@@ -19,7 +19,6 @@ use crate::shard::Shard;
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 
-/// Answers an AddOffsetsToTxn request.
 pub async fn add_offsets_to_txn(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(AddOffsetsToTxnRequest::decode) {
         Ok(body) => body,

@@ -29,7 +29,6 @@ const FENCED_SINCE: i16 = 2;
 /// The first version with several transactions.
 const BATCHED_SINCE: i16 = 4;
 
-/// Answers an AddPartitionsToTxn request.
 pub async fn add_partitions_to_txn(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(AddPartitionsToTxnRequest::decode) {
         Ok(body) => body,
@@ -127,7 +126,7 @@ async fn serve<'a>(
     }
 }
 
-/// Returns the partitions, all of which exist: others were refused.
+/// Returns the partitions, all of which exist: others were rejected.
 fn partitions_of(transaction: &AddPartitionsToTxnTransaction<'_>) -> BTreeSet<TopicPartition> {
     let mut partitions = BTreeSet::new();
     for topic in &transaction.topics {

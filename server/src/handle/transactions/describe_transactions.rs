@@ -17,7 +17,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::Shard;
 
-/// Answers a DescribeTransactions request.
 pub async fn describe_transactions(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(DescribeTransactionsRequest::decode) {
         Ok(body) => body,

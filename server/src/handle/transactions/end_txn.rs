@@ -18,7 +18,6 @@ use crate::shard::Shard;
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 
-/// Answers an EndTxn request.
 pub async fn end_txn(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(EndTxnRequest::decode) {
         Ok(body) => body,

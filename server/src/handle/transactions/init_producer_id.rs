@@ -17,7 +17,6 @@ use crate::shard::Shard;
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 4;
 
-/// Answers an InitProducerId request.
 pub async fn init_producer_id(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(InitProducerIdRequest::decode) {
         Ok(body) => body,

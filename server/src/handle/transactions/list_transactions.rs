@@ -17,7 +17,6 @@ use crate::request::Outcome;
 use crate::request::Request;
 use crate::shard::Shard;
 
-/// Answers a ListTransactions request.
 pub async fn list_transactions(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(ListTransactionsRequest::decode) {
         Ok(body) => body,

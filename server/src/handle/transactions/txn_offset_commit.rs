@@ -31,7 +31,6 @@ const ABORTABLE_SINCE: i16 = 4;
 /// The error codes of the response, by topic and partition.
 type Codes = BTreeMap<String, Vec<(i32, ErrorCode)>>;
 
-/// Answers a TxnOffsetCommit request.
 pub async fn txn_offset_commit(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(TxnOffsetCommitRequest::decode) {
         Ok(body) => body,

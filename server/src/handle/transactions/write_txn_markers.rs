@@ -18,7 +18,7 @@ use crate::request::Request;
 use crate::shard::STEPS_MAX;
 use crate::shard::Shard;
 
-/// Answers a WriteTxnMarkers request. The coordinator sends its next markers after the answer, so
+/// Handles a WriteTxnMarkers request. The coordinator sends its next markers after the response, so
 /// all markers are written at the same time.
 pub async fn write_txn_markers(shard: Rc<Shard>, request: Request) -> Outcome {
     let body = match request.body(WriteTxnMarkersRequest::decode) {

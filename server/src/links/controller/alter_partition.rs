@@ -1,8 +1,8 @@
-//! Sends the changes of in-sync replicas that all shards propose to the controller (AlterPartition,
-//! KIP-497): one request at a time, with all changes that are not answered yet.
+//! Sends the changes of in-sync replicas that all shards propose to the controller (AlterPartition, KIP-497):
+//! one request at a time, with all changes that have no response yet.
 //!
-//! Owned by the metadata shard. Invariant: a change is repeated unchanged until the controller has
-//! decided on it or its leader proposes another one.
+//! Owned by the metadata shard. Invariant: a change is repeated unchanged until the controller has decided on
+//! it or its leader proposes another one.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -35,7 +35,7 @@ use crate::shard::{Shard, ShardId};
 const BY_ID_SINCE: i16 = 2;
 /// The first version with the epochs of brokers (KIP-903).
 const BROKER_EPOCHS_SINCE: i16 = 3;
-/// How long changes wait for a notification: ZooKeeper may be away.
+/// How long changes wait for a notification: ZooKeeper may be unavailable.
 const NOTIFICATION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest pause after a failed request.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -52,7 +52,7 @@ pub struct AlterPartitions {
 struct Pending {
     change: IsrChange,
     owner: ShardId,
-    /// What [`IsrChange::needs_notification`] asks for is still to be done.
+    /// The notification that [`IsrChange::needs_notification`] requires is not written yet.
     is_unnotified: bool,
 }
 
@@ -168,7 +168,7 @@ async fn send(
             }
         }
     }
-    // What is missing in the answer is sent again.
+    // What is missing in the response is sent again.
     match answered {
         0 => Err(ControllerError::Refused(ErrorCode::UnknownServerError)),
         _ => Ok(()),
@@ -205,7 +205,7 @@ async fn notify(shard: &Shard, changes: &AlterPartitions) {
     }
 }
 
-/// Passes the controller's answer to the shard whose partition proposed the change.
+/// Passes the controller's result to the shard whose partition proposed the change.
 fn pass_on(
     shard: &Rc<Shard>,
     changes: &AlterPartitions,

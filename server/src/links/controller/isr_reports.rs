@@ -1,5 +1,5 @@
-//! Which replicas are in sync with this shard's leaders: checks how late followers are, passes
-//! proposed changes to the metadata shard, which sends them, and takes the controller's answers.
+//! Keeps the in-sync replicas of this shard's leaders up to date: checks the lag of followers, passes
+//! proposed changes to the metadata shard, which sends them, and applies the controller's responses.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub async fn report_forever(shard: Rc<Shard>) {
     }
 }
 
-/// Checks every half of `replica.lag.time.max.ms` whether followers are too late.
+/// Checks every half of `replica.lag.time.max.ms` whether followers lag too much.
 pub async fn check_lag_forever(shard: Rc<Shard>) {
     let lag_max = shard.config.replication.lag_time_max;
     loop {
@@ -48,7 +48,7 @@ pub async fn check_lag_forever(shard: Rc<Shard>) {
     }
 }
 
-/// The controller answered a change of one of this shard's partitions.
+/// Applies the controller's response to a change of one of this shard's partitions.
 pub fn on_answer(
     shard: &Rc<Shard>,
     key: PartitionKey,

@@ -1,4 +1,4 @@
-//! What a follower does with the leader's answer to a fetch, partition by partition.
+//! Handles the leader's response to a follower's fetch, partition by partition.
 
 use std::borrow::Cow;
 use std::rc::Rc;

@@ -1,7 +1,7 @@
-//! Copies partitions from one leader: a fetch, the writes that follow from its answer, and so on.
+//! Replicates partitions from one leader: fetches, starts the writes for the response, and fetches again.
 //!
-//! The next fetch does not wait for a slow disk: it leaves out the partitions that are still being
-//! written. A failed partition does not stop the others (KIP-461).
+//! The next fetch does not wait for a slow disk: it leaves out the partitions that are still being written. A
+//! failed partition does not stop the others (KIP-461).
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -26,13 +26,13 @@ use crate::shard::trusted_keys::{TrustedKeyMap, TrustedKeys};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a fetch waits for writes. Most take less, and then all partitions are fetched together.
 const WRITE_WAIT_MAX: Duration = Duration::from_millis(2);
-/// How long a new partition waits for the answer to a fetch without it. An idle leader answers late,
-/// and perhaps producers wait for this follower.
+/// How long a new partition waits for the response to a fetch without it. An idle leader responds late, and
+/// producers may be waiting for this follower.
 const NEWCOMER_WAIT_MAX: Duration = Duration::from_millis(50);
 /// How long the leader waits for new records while partitions are left out because they are written.
 const WAIT_DURING_WRITES_MAX: Duration = Duration::from_millis(10);
 
-/// Copies partitions from one leader.
+/// Replicates partitions from one leader, like Kafka's `ReplicaFetcherThread`.
 pub(super) struct Fetcher {
     pub(super) leader: BrokerId,
     pub(super) replicas: RefCell<TrustedKeyMap<PartitionKey, Rc<Replica>>>,
@@ -40,7 +40,7 @@ pub(super) struct Fetcher {
     pub(super) topics: RefCell<TopicNames>,
     /// Whether the session has the names of topics, not their ids.
     pub(super) is_session_by_name: Cell<bool>,
-    /// The session has a topic that is no longer copied, and whose name is forgotten.
+    /// The session has a topic that is no longer replicated, and whose name is forgotten.
     pub(super) has_unnamed_topic: Cell<bool>,
     paused: RefCell<Vec<Rc<Replica>>>,
     pub(super) out_of_range: RefCell<Vec<Rc<Replica>>>,
@@ -65,7 +65,7 @@ pub(super) enum FetchError {
     Connection(#[from] ConnectionError),
     #[error("it refused the request: {}", .0.name())]
     Refused(ErrorCode),
-    /// Brokers do that with versions that they do not know.
+    /// The connection closed without a response, as brokers do for versions that they do not know.
     #[error(
         "it closed the connection without an answer; if it still runs and its release is older, \
          inter.broker.protocol.version must be set to that"
@@ -149,8 +149,8 @@ impl Fetcher {
         }
     }
 
-    /// Copies over one connection, until no partition follows this leader or a new one has waited too
-    /// long for an answer.
+    /// Replicates over one connection, until no partition follows this leader or a new one has waited too
+    /// long for a response.
     async fn copy(self: &Rc<Self>, shard: &Rc<Shard>, retry: &mut Retry) -> Result<(), FetchError> {
         let endpoint = endpoint_of(shard, self.leader).ok_or(FetchError::NoEndpoint)?;
         let client_id = format!("broker-{}-fetcher-{}", shard.node.broker_id, shard.id.0);
@@ -209,8 +209,8 @@ impl Fetcher {
         }
     }
 
-    /// Returns when a partition that was added after the last request has waited too long for an answer
-    /// that has not even begun.
+    /// Returns when a partition that was added after the last request has waited too long for a response that
+    /// has not even begun.
     async fn late_newcomer(&self, connection: &Connection) {
         while !self.has_newcomers.get() {
             self.added.wait().await;

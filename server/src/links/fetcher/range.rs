@@ -1,5 +1,5 @@
-//! Asks the leader where its logs begin and end, after fetches from offsets that they do not have, and
-//! before a log without leader epochs is truncated.
+//! Requests the leader's log start and end offsets, after a fetch was out of range, and before a log without
+//! leader epochs is truncated.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -43,7 +43,7 @@ impl Fetcher {
         }
         let found = self.continue_in_range(shard, connection, &replicas).await;
         if found.is_err() {
-            // The next connection asks again.
+            // The next connection repeats the request.
             self.out_of_range.borrow_mut().extend(replicas);
         }
         found

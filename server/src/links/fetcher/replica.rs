@@ -1,4 +1,4 @@
-//! A partition that a fetcher copies, and what is being done to it.
+//! Tracks the fetch state of each partition that a fetcher replicates.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -9,31 +9,29 @@ use replication::FetchPosition;
 use crate::links::retry::Retry;
 use crate::partition::Partition;
 
-/// See the module.
+/// A partition that this node follows, with its state in the fetcher.
 pub struct Replica {
-    /// The partition.
     pub partition: Rc<Partition>,
     /// The position in the last request that named it.
     pub asked: Cell<Option<FetchPosition>>,
-    /// What is being done.
     pub activity: Cell<Activity>,
-    /// The pauses after refused fetches. The first ones are short: a new leader may not know its epoch yet,
-    /// and producers wait for this follower.
+    /// The backoff after rejected fetches. It is short at first: a new leader may not know its epoch yet, and
+    /// producers wait for this follower.
     pub retry: RefCell<Retry>,
 }
 
-/// What is being done to a replica. Only those in `Fetching` are in the fetch session.
+/// The state of a followed partition. Only those in `Fetching` are in the fetch session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Activity {
     /// Its next records are fetched.
     Fetching,
     /// Its log is written or truncated.
     Busy,
-    /// Nothing until this time.
+    /// Not fetched until this time.
     Paused(Instant),
-    /// The leader is asked where its log begins and ends.
+    /// The leader's log start and end offsets are being requested.
     OutOfRange,
-    /// Nothing until the next leader epoch.
+    /// Not fetched until the next leader epoch.
     Stopped,
 }
 

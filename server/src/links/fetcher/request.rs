@@ -1,4 +1,4 @@
-//! A follower's Fetch request for the partitions of its session.
+//! Builds and sends a follower's Fetch request for the partitions of its session.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -1,5 +1,5 @@
-//! The names of the topics that a fetcher copies. Requests name topics if the cluster's protocol is older than
-//! topic ids in Fetch (KIP-516), or if a topic has no id.
+//! Maps between the ids and names of the topics that a fetcher replicates. Requests name topics if the
+//! cluster's protocol is older than topic ids in Fetch (KIP-516), or if a topic has no id.
 //!
 //! Pure. Invariant: it has the topics of the partitions that were added and not removed.
 
@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use protocol::ids::Uuid;
 
-/// See the module.
+/// The topics of one fetcher, by id and by name.
 #[derive(Default)]
 pub struct TopicNames {
     topics: HashMap<Uuid, Topic>,
@@ -21,7 +21,7 @@ struct Topic {
 }
 
 impl TopicNames {
-    /// A partition of this topic is copied.
+    /// Counts one more partition of this topic.
     pub fn add(&mut self, name: &Arc<str>, id: Uuid) {
         let topic = self.topics.entry(id).or_insert_with(|| Topic {
             name: name.clone(),
@@ -31,7 +31,7 @@ impl TopicNames {
         self.ids.insert(name.clone(), id);
     }
 
-    /// A partition of this topic is no longer copied. Returns whether it was the last one.
+    /// Counts one partition less of this topic. Returns whether it was the last one.
     pub fn remove(&mut self, id: Uuid) -> bool {
         let topic = self.topics.get_mut(&id).expect("its partition was added");
         topic.partitions -= 1;
@@ -46,7 +46,6 @@ impl TopicNames {
         true
     }
 
-    /// The name of a topic.
     pub fn name_of(&self, id: Uuid) -> Option<&Arc<str>> {
         self.topics.get(&id).map(|topic| &topic.name)
     }

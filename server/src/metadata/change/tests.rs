@@ -116,7 +116,7 @@ fn changes() -> Vec<Change<()>> {
     ]
 }
 
-/// Submits all changes at once, as concurrent clients do. Returns the last image, and the answers
+/// Submits all changes at once, as concurrent clients do. Returns the last image, and the responses
 /// that each change got.
 fn made(
     mut store: Box<dyn StandaloneStore>,

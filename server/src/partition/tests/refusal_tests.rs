@@ -1,4 +1,4 @@
-//! Tests the batches of an idempotent producer that were sent behind a refused one.
+//! Tests the batches of an idempotent producer that were sent behind a rejected one.
 
 use engine::append::AppendError;
 use protocol::ids::{ProducerEpoch, ProducerId};

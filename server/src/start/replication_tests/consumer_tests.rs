@@ -32,7 +32,7 @@ const CONSUMER: Consumer = Consumer {
     wait_max: Duration::ZERO,
 };
 
-/// The answer to a fetch.
+/// The response to a fetch.
 #[derive(Debug, PartialEq, Eq)]
 enum Fetched {
     /// This number of batches.

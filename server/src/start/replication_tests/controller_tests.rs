@@ -1,4 +1,4 @@
-//! What a broker does if the controller is away, refuses its requests or does not decide.
+//! What a broker does if the controller is unavailable, rejects its requests or does not decide.
 
 use super::*;
 use crate::links::controller::controlled_shutdown;
@@ -32,7 +32,7 @@ fn a_stop_waits_until_the_leaderships_are_moved() {
     ];
     let refused = (ErrorCode::NotController, 0);
     let (some_left, moved) = ((ErrorCode::None, 2), (ErrorCode::None, 0));
-    // The answers, and how many of them are not needed.
+    // The responses, and how many of them are not needed.
     let cases = [
         (vec![moved, refused], 1),
         (vec![refused, some_left, moved, refused], 1),

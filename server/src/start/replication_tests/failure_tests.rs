@@ -87,7 +87,7 @@ fn a_leader_that_does_not_know_its_epoch_yet_is_soon_asked_again() {
         let [other, _] = [&pair.one, &pair.two].map(|node| node.open_second(&before));
         let next = pair.assignment(ONE, 2);
         pair.two.assign(&next).await;
-        // The fetch that confirms this record names the next epoch, and is refused for the first partition.
+        // The fetch that confirms this record names the next epoch, and is rejected for the first partition.
         assert_eq!(append(&other, Acks::All, b"other").await, ErrorCode::None);
         pair.one.assign(&next).await;
         assert_eq!(pair.one.append(Acks::All, b"both").await, ErrorCode::None);

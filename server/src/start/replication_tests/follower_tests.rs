@@ -1,4 +1,4 @@
-//! Tests a follower that copies, truncates, falls behind and returns.
+//! Tests a follower that replicates, truncates, falls behind and returns.
 
 use super::*;
 
@@ -111,7 +111,7 @@ fn a_followers_session_reads_what_has_changed() {
         pair.until_in_sync().await;
         let shard = &pair.one.shard;
         // A second session of the follower. Returns the size of the records, if the partition is in the
-        // answer.
+        // response.
         let fetch = async |attempt, from: Option<i64>| {
             let part = |fetch_offset| ReadPart {
                 key: KEY,

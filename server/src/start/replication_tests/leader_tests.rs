@@ -1,4 +1,4 @@
-//! What leaders answer to consumers and to other brokers.
+//! Tests the responses of leaders to consumers and to other brokers.
 
 use engine::{FoundOffset, OffsetQuery};
 use protocol::ids::TimestampMs;

@@ -6,7 +6,7 @@ use protocol::messages::list_offsets::ListOffsetsResponse;
 use super::*;
 
 impl TestController {
-    /// Notes the version of a follower's request. A fetch is always out of range, so that the follower asks for
+    /// Notes the version of a follower's request. A fetch is always out of range, so that the follower requests
     /// the range.
     pub(super) fn answer_follower(&self, api: ApiKey, version: i16, encoder: &mut Encoder) {
         self.asked.borrow_mut().insert(api.code(), version);

@@ -12,9 +12,7 @@ use crate::config::secret::Secret;
 /// A user with a password.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Login {
-    /// The user.
     pub user: String,
-    /// The password.
     pub password: Secret,
     /// The file that has them, for messages.
     pub file: String,
@@ -142,7 +140,7 @@ impl JavaOptions {
     }
 }
 
-/// ZooKeeper expects a text with the letters of ISO-8859-1 in that encoding, and other texts in UTF-8,
+/// ZooKeeper expects a text with the characters of ISO-8859-1 in that encoding, and other texts in UTF-8,
 /// which is what the client sends.
 fn check_can_be_sent(name: &str, value: &str) -> Result<(), String> {
     let is_latin1 = value.chars().all(|letter| letter <= '\u{ff}');

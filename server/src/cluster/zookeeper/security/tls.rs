@@ -1,5 +1,5 @@
 //! The certificates and keys for encrypted connections, in the forms that the client library and
-//! [`trial`](super::trial) need.
+//! `tls_diagnosis` need.
 
 use std::sync::Arc;
 

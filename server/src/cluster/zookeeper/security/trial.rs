@@ -15,7 +15,7 @@ use crate::config::ZooKeeperTls;
 
 /// The time for each step of a trial.
 const STEP_MAX: Duration = Duration::from_secs(2);
-/// How long a server may take to refuse a certificate after a handshake of TLS 1.3.
+/// How long a server may take to reject a certificate after a handshake of TLS 1.3.
 const LATE_REFUSAL_MAX: Duration = Duration::from_millis(300);
 
 /// The outcome of a handshake with each server.
@@ -23,16 +23,16 @@ const LATE_REFUSAL_MAX: Duration = Duration::from_millis(300);
 pub struct Trials {
     /// What failed, with the server's name.
     pub reasons: String,
-    /// Whether all servers and this broker refuse each other. Waiting does not help then.
+    /// Whether all servers and this broker reject each other. Waiting does not help then.
     pub is_final: bool,
 }
 
 enum Outcome {
     /// The handshake succeeds.
     Accepted,
-    /// The server, or its certificate, is refused for this reason.
+    /// The server, or its certificate, is rejected for this reason.
     Refused(Error),
-    /// There is no answer of TLS.
+    /// The server does not respond in TLS.
     NoAnswer(io::Error),
 }
 

@@ -29,7 +29,6 @@ pub struct ConversionTarget {
     pub from: Offset,
 }
 
-/// A converted chunk.
 struct Converted {
     set: Vec<u8>,
     /// The number of bytes read from the log; 0 if the chunk has no complete batch.

@@ -1,8 +1,8 @@
-//! Fetches of brokers that copy partitions, in a session (KIP-227). A session may have thousands of
-//! partitions: what it knows about them is with the shards that own them, which return only those with
-//! news (`routing/session_shares`).
+//! Fetches of followers, in a session (KIP-227). A session may have thousands of
+//! partitions: their state is kept by the shards that own them, which return only those that
+//! changed (`routing/session_shares`).
 //!
-//! Invariant: the epoch of a session counts its fetches; a fetch with another epoch is refused.
+//! Invariant: the epoch of a session counts its fetches; a fetch with another epoch is rejected.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -147,7 +147,7 @@ impl SessionFetch {
     }
 }
 
-/// Begins a fetch. Returns `None` if it is to be answered as other clients' are: without a session, or in
+/// Begins a fetch. Returns `None` if it is to be handled like a consumer's: without a session, or in
 /// one that [`super::FetchSessions`] has.
 pub(super) fn begin(
     shard: &Rc<Shard>,
@@ -182,7 +182,7 @@ fn end(shard: &Rc<Shard>, session: &Session) {
     }
 }
 
-/// Answers a fetch that names and forgets partitions.
+/// Handles a fetch that adds partitions to its session or removes them.
 pub(super) async fn fetch(
     shard: &Rc<Shard>,
     request: &Request,
@@ -221,8 +221,8 @@ pub(super) async fn fetch(
     })
 }
 
-/// Asks the shards. If they have too few bytes, it waits for more or for the end of the wait time, and
-/// asks them again.
+/// Reads from the shards. If they have too few bytes, it waits for more or for the end of the wait time, and
+/// reads again.
 async fn read_until_enough(
     shard: &Rc<Shard>,
     limits: &Limits,
@@ -328,7 +328,7 @@ impl Changes {
         changes
     }
 
-    /// The shards to ask. Each is the first of them in turn, since the first may use up the response.
+    /// The shards to read from. Each is the first of them in turn, since the first may use up the response.
     fn owners(&self, session: &SessionFetch) -> Vec<usize> {
         let shards = session.parts.len();
         let in_turn = (0..shards).map(|n| (n + session.epoch as usize) % shards);
@@ -338,7 +338,7 @@ impl Changes {
     }
 }
 
-/// The partitions with news for a follower.
+/// The partitions with new records or a changed state for a follower.
 struct News {
     reads: Vec<ShareRead>,
     places: TrustedKeyMap<PartitionKey, usize>,

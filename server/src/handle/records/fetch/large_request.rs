@@ -1,5 +1,5 @@
-//! Returns the partitions of a fetch, and answers fetches with very many. Those that exist are few,
-//! and are read as in other fetches. Unknown ones, of which there may be millions, are answered
+//! Returns the partitions of a fetch, and handles fetches with very many. Those that exist are few,
+//! and are read as in other fetches. Unknown ones, of which there may be millions, get their errors
 //! directly from the request and are not stored in a session.
 
 use std::borrow::Cow;
@@ -109,7 +109,7 @@ pub(super) async fn named_parts(
     Some(parts.parts)
 }
 
-/// Answers such a fetch without a session. An existing session is ended, and its client creates a
+/// Handles such a fetch without a session. An existing session is ended, and its client creates a
 /// new one.
 pub(super) async fn fetch(
     shard: &Rc<Shard>,

@@ -1,5 +1,5 @@
-//! Which replicas a consumer may read from: those of its own rack, if `replica.selector.class` is rack-aware
-//! (KIP-392).
+//! Selects the replicas a consumer may read from: those of its own rack, if `replica.selector.class` is
+//! rack-aware (KIP-392).
 
 use crate::config::replication::ReplicaSelector;
 use crate::request::Request;

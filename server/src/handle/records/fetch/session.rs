@@ -1,10 +1,10 @@
 //! Incremental fetch sessions (KIP-227). The client sends only what changed since its last fetch,
-//! and the response contains only partitions with news.
+//! and the response contains only the partitions that changed.
 //!
 //! Each shard has its own cache. A client that reconnects to another shard finds its session
 //! unknown and creates a new one, as after an eviction. The shard is encoded in the session id.
 //!
-//! Invariant: the epoch of a session counts its fetches; a fetch with another epoch is refused.
+//! Invariant: the epoch of a session counts its fetches; a fetch with another epoch is rejected.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{Hash, Hasher};
@@ -38,7 +38,6 @@ pub struct FetchTarget {
     pub topic: Arc<str>,
     /// The id of the topic; zero below version 13.
     pub topic_id: Uuid,
-    /// The partition.
     pub partition: PartitionIndex,
 }
 
@@ -111,7 +110,6 @@ impl Hash for FetchTarget {
 /// One partition of a fetch with its parameters.
 #[derive(Debug, Clone)]
 pub struct FetchPart {
-    /// The partition.
     pub target: FetchTarget,
     /// The first offset to return.
     pub fetch_offset: Offset,
@@ -143,7 +141,7 @@ pub struct SessionClaim {
     pub epoch: i32,
     /// How the request identifies topics.
     pub naming: Naming,
-    /// Whether the client is a broker that copies the partitions.
+    /// Whether the client is a broker that replicates the partitions.
     pub is_follower: bool,
 }
 
@@ -157,7 +155,7 @@ impl SessionClaim {
 /// The session of a fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SessionUse {
-    /// None.
+    /// The fetch neither uses nor creates a session.
     Sessionless,
     /// A session that is created after the fetch.
     New {
@@ -433,7 +431,7 @@ impl Session {
         );
     }
 
-    /// Updates the last response of a partition. Returns whether it has news.
+    /// Updates the last response of a partition. Returns whether it changed.
     fn update_response(&mut self, part: &FetchPart, read: &PartRead) -> bool {
         let Some(place) = self.places.get(&part.target).copied() else {
             return true;
