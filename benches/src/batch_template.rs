@@ -19,7 +19,7 @@ use protocol::batch::{
 use protocol::checksum::{crc32c, crc32c_append};
 
 use crate::clock::Nanos;
-use crate::payload::Noise;
+use crate::payload::PayloadRng;
 
 /// Below this size a CRC is computed from the start, which is faster than combining.
 const COMBINE_FROM_BYTES: usize = 2048;
@@ -28,7 +28,7 @@ const RECORDS_MAX: usize = 1_000_000;
 
 /// The properties of a template's records.
 #[derive(Clone, Copy, Debug)]
-pub struct Shape {
+pub struct RecordShape {
     /// The size of a value in bytes.
     pub record_bytes: usize,
     /// The fraction of a value that is random, from 0 to 1.
@@ -50,17 +50,17 @@ const KEY_STEP: u64 = 2_654_435_761;
 
 /// The records that all batches of a run share.
 pub struct BatchTemplate {
-    shape: Shape,
+    shape: RecordShape,
     values: Vec<Vec<u8>>,
     /// The end of each record, relative to the first one's start; `ends[0]` is 0.
     ends: Vec<usize>,
     /// Indexed by the number of records minus one.
-    sizes: Vec<OnceLock<Sizing>>,
+    sizes: Vec<OnceLock<BatchSizing>>,
     plain: Arc<[u8]>,
 }
 
 /// Precomputed values for batches with a certain number of records.
-struct Sizing {
+struct BatchSizing {
     header: [u8; BATCH_OVERHEAD],
     records: Arc<[u8]>,
     records_bytes: usize,
@@ -71,7 +71,7 @@ struct Sizing {
 
 /// The state of a producer, which may be idempotent.
 #[derive(Clone, Debug)]
-pub struct Sender {
+pub struct ProducerSequencer {
     identity: Option<(i64, i16)>,
     sequences: Vec<i32>,
     records_keyed: u64,
@@ -94,10 +94,10 @@ impl ReadyBatch {
     }
 }
 
-impl Sender {
+impl ProducerSequencer {
     /// A producer that is not idempotent.
-    pub fn plain() -> Sender {
-        Sender {
+    pub fn plain() -> ProducerSequencer {
+        ProducerSequencer {
             identity: None,
             sequences: Vec::new(),
             records_keyed: 0,
@@ -105,8 +105,8 @@ impl Sender {
     }
 
     /// An idempotent producer with sequence number 0 in each partition.
-    pub fn idempotent(producer_id: i64, epoch: i16, partitions: usize) -> Sender {
-        Sender {
+    pub fn idempotent(producer_id: i64, epoch: i16, partitions: usize) -> ProducerSequencer {
+        ProducerSequencer {
             identity: Some((producer_id, epoch)),
             sequences: vec![0; partitions],
             records_keyed: 0,
@@ -126,8 +126,8 @@ impl Sender {
 
 impl BatchTemplate {
     /// Builds the records of the largest batch.
-    pub fn new(shape: Shape) -> BatchTemplate {
-        let mut noise = Noise::new(shape.seed);
+    pub fn new(shape: RecordShape) -> BatchTemplate {
+        let mut noise = PayloadRng::new(shape.seed);
         let mut values = Vec::new();
         let mut ends = vec![0];
         let mut builder = BatchBuilder::new(BatchOptions::default());
@@ -170,7 +170,7 @@ impl BatchTemplate {
     }
 
     /// The properties of the records.
-    pub fn shape(&self) -> &Shape {
+    pub fn shape(&self) -> &RecordShape {
         &self.shape
     }
 
@@ -180,7 +180,12 @@ impl BatchTemplate {
     }
 
     /// A batch for a partition, with the current time as the timestamp.
-    pub fn batch(&self, records: u32, sender: &mut Sender, partition: usize) -> ReadyBatch {
+    pub fn batch(
+        &self,
+        records: u32,
+        sender: &mut ProducerSequencer,
+        partition: usize,
+    ) -> ReadyBatch {
         if self.shape.keys > 0 {
             return self.keyed_batch(records, sender, partition);
         }
@@ -206,7 +211,7 @@ impl BatchTemplate {
     pub fn stamped_batch(
         &self,
         records: u32,
-        sender: &mut Sender,
+        sender: &mut ProducerSequencer,
         partition: usize,
         stamp: impl Fn(u64) -> Nanos,
     ) -> ReadyBatch {
@@ -216,7 +221,12 @@ impl BatchTemplate {
     }
 
     /// A batch whose records have keys.
-    fn keyed_batch(&self, records: u32, sender: &mut Sender, partition: usize) -> ReadyBatch {
+    fn keyed_batch(
+        &self,
+        records: u32,
+        sender: &mut ProducerSequencer,
+        partition: usize,
+    ) -> ReadyBatch {
         let first = sender.records_keyed;
         sender.records_keyed += u64::from(records);
         let length_bytes = varint_bytes(self.shape.record_bytes);
@@ -232,7 +242,7 @@ impl BatchTemplate {
     fn patched_batch(
         &self,
         records: u32,
-        sender: &mut Sender,
+        sender: &mut ProducerSequencer,
         partition: usize,
         change: impl Fn(&mut [u8], u64, usize),
     ) -> ReadyBatch {
@@ -254,11 +264,11 @@ impl BatchTemplate {
         }
     }
 
-    fn sized(&self, records: u32) -> &Sizing {
+    fn sized(&self, records: u32) -> &BatchSizing {
         self.sizes[records as usize - 1].get_or_init(|| self.size(records as usize))
     }
 
-    fn size(&self, records: usize) -> Sizing {
+    fn size(&self, records: usize) -> BatchSizing {
         let batch = build(
             &self.values[..records],
             self.shape.keys,
@@ -277,7 +287,7 @@ impl BatchTemplate {
             _ => payload.into(),
         };
         let header_bits = (payload.len() >= COMBINE_FROM_BYTES).then(|| header_bits(payload.len()));
-        Sizing {
+        BatchSizing {
             header: header.try_into().expect("a header has a fixed size"),
             records: shared,
             records_bytes: payload.len(),
@@ -341,7 +351,7 @@ mod tests {
     use protocol::batch::BatchView;
 
     fn template(record_bytes: usize, compression: Compression) -> BatchTemplate {
-        BatchTemplate::new(Shape {
+        BatchTemplate::new(RecordShape {
             record_bytes,
             random_ratio: 0.5,
             seed: 1,
@@ -360,7 +370,7 @@ mod tests {
     fn batches_of_every_size_are_valid() {
         for record_bytes in [0, 10, 100, 1000] {
             let template = template(record_bytes, Compression::None);
-            let mut sender = Sender::idempotent(77, 3, 2);
+            let mut sender = ProducerSequencer::idempotent(77, 3, 2);
             let mut sequence = 0;
             for records in 1..=template.records_max() {
                 let batch = template.batch(records, &mut sender, 1);
@@ -380,7 +390,7 @@ mod tests {
         for compression in Compression::ALL {
             let template = template(100, compression);
             for records in [1, 2, template.records_max()] {
-                let bytes = whole(&template.batch(records, &mut Sender::plain(), 0));
+                let bytes = whole(&template.batch(records, &mut ProducerSequencer::plain(), 0));
                 let view = BatchView::first_of(&bytes).expect("a batch");
                 view.validate_relaxed().expect("valid");
                 assert_eq!(view.compression(), Ok(compression));
@@ -393,7 +403,7 @@ mod tests {
     fn values_begin_with_timestamps() {
         let template = template(100, Compression::None);
         let stamp = |record| Nanos(1_000_000 + record);
-        let batch = template.stamped_batch(70, &mut Sender::plain(), 0, stamp);
+        let batch = template.stamped_batch(70, &mut ProducerSequencer::plain(), 0, stamp);
         let bytes = whole(&batch);
         let view = BatchView::first_of(&bytes).expect("a batch");
         view.validate_relaxed().expect("valid");
@@ -407,12 +417,12 @@ mod tests {
     #[test]
     fn keyed_batches_are_valid() {
         for record_bytes in [8, 63, 64, 1000] {
-            let template = BatchTemplate::new(Shape {
+            let template = BatchTemplate::new(RecordShape {
                 record_bytes,
                 keys: 50,
                 ..*template(record_bytes, Compression::None).shape()
             });
-            let mut sender = Sender::plain();
+            let mut sender = ProducerSequencer::plain();
             let mut seen = std::collections::HashMap::new();
             for _ in 0..25 {
                 let bytes = whole(&template.batch(8, &mut sender, 0));

@@ -19,26 +19,26 @@ const FRAME_BYTES_MAX: usize = 256 * 1024 * 1024;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Bytes in a connection's send queue.
-pub enum Piece {
+pub enum BenchSendChunk {
     /// Bytes for one request.
     Owned(Vec<u8>),
     /// A range of bytes that several requests share.
     Shared(Arc<[u8]>, Range<usize>),
 }
 
-impl Piece {
+impl BenchSendChunk {
     /// The bytes.
     pub fn bytes(&self) -> &[u8] {
         match self {
-            Piece::Owned(bytes) => bytes,
-            Piece::Shared(bytes, range) => &bytes[range.clone()],
+            BenchSendChunk::Owned(bytes) => bytes,
+            BenchSendChunk::Shared(bytes, range) => &bytes[range.clone()],
         }
     }
 }
 
 /// Whether all queued bytes were sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flushed {
+pub enum SocketFlushStatus {
     /// All were sent.
     All,
     /// The send buffer of the socket is full.
@@ -47,7 +47,7 @@ pub enum Flushed {
 
 /// The result of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Received {
+pub enum SocketReadStatus {
     /// Bytes were received.
     Some,
     /// No bytes are available.
@@ -57,25 +57,25 @@ pub enum Received {
 }
 
 /// A connection to a broker, or of a bare loop to its client.
-pub struct Connection {
+pub struct BenchConnection {
     stream: TcpStream,
-    unsent: VecDeque<Piece>,
+    unsent: VecDeque<BenchSendChunk>,
     unsent_at: usize,
     inbox: Vec<u8>,
     inbox_used: Range<usize>,
 }
 
-impl Connection {
+impl BenchConnection {
     /// Opens a non-blocking connection.
-    pub fn open(address: SocketAddr) -> io::Result<Connection> {
+    pub fn open(address: SocketAddr) -> io::Result<BenchConnection> {
         Self::over(TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?)
     }
 
     /// Uses an existing connection.
-    pub fn over(stream: TcpStream) -> io::Result<Connection> {
+    pub fn over(stream: TcpStream) -> io::Result<BenchConnection> {
         stream.set_nodelay(true)?;
         stream.set_nonblocking(true)?;
-        Ok(Connection {
+        Ok(BenchConnection {
             stream,
             unsent: VecDeque::new(),
             unsent_at: 0,
@@ -85,14 +85,14 @@ impl Connection {
     }
 
     /// Queues a piece, which `flush` sends.
-    pub fn queue(&mut self, piece: Piece) {
+    pub fn queue(&mut self, piece: BenchSendChunk) {
         if !piece.bytes().is_empty() {
             self.unsent.push_back(piece);
         }
     }
 
     /// Sends queued pieces until the send buffer is full.
-    pub fn flush(&mut self) -> io::Result<Flushed> {
+    pub fn flush(&mut self) -> io::Result<SocketFlushStatus> {
         while !self.unsent.is_empty() {
             let mut slices = [IoSlice::new(&[]); PIECES_PER_WRITE_MAX];
             let mut count = 0;
@@ -104,26 +104,28 @@ impl Connection {
             match self.stream.write_vectored(&slices[..count]) {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
                 Ok(sent) => self.drop_sent(sent),
-                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(Flushed::Partly),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    return Ok(SocketFlushStatus::Partly);
+                }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(Flushed::All)
+        Ok(SocketFlushStatus::All)
     }
 
     /// Reads from the socket once, without blocking.
-    pub fn receive(&mut self) -> io::Result<Received> {
+    pub fn receive(&mut self) -> io::Result<SocketReadStatus> {
         self.make_room();
         loop {
             match self.stream.read(&mut self.inbox[self.inbox_used.end..]) {
-                Ok(0) => return Ok(Received::Closed),
+                Ok(0) => return Ok(SocketReadStatus::Closed),
                 Ok(count) => {
                     self.inbox_used.end += count;
-                    return Ok(Received::Some);
+                    return Ok(SocketReadStatus::Some);
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    return Ok(Received::Nothing);
+                    return Ok(SocketReadStatus::Nothing);
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
@@ -198,7 +200,7 @@ impl Connection {
     }
 }
 
-impl AsFd for Connection {
+impl AsFd for BenchConnection {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.stream.as_fd()
     }
@@ -209,9 +211,9 @@ mod tests {
     use super::*;
     use std::net::TcpListener;
 
-    fn pair() -> (Connection, TcpStream) {
+    fn pair() -> (BenchConnection, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
-        let near = Connection::open(listener.local_addr().expect("address")).expect("connect");
+        let near = BenchConnection::open(listener.local_addr().expect("address")).expect("connect");
         (near, listener.accept().expect("accept").0)
     }
 
@@ -228,14 +230,16 @@ mod tests {
         let template: Arc<[u8]> = (0..3_000_000u32).map(|n| n as u8).collect();
         let lengths = [0, 1, 5, 65_532, 65_536, 200_000, 3_000_000, 7];
         for length in lengths {
-            near.queue(Piece::Owned((length as u32).to_be_bytes().to_vec()));
-            near.queue(Piece::Shared(template.clone(), 0..length / 2));
-            near.queue(Piece::Shared(template.clone(), length / 2..length));
+            near.queue(BenchSendChunk::Owned(
+                (length as u32).to_be_bytes().to_vec(),
+            ));
+            near.queue(BenchSendChunk::Shared(template.clone(), 0..length / 2));
+            near.queue(BenchSendChunk::Shared(template.clone(), length / 2..length));
         }
         let mut expected = lengths.iter();
         while expected.len() > 0 {
             near.flush().expect("flush");
-            assert_ne!(near.receive().expect("receive"), Received::Closed);
+            assert_ne!(near.receive().expect("receive"), SocketReadStatus::Closed);
             while let Some(frame) = near.next_frame().expect("frame") {
                 let length = *expected.next().expect("no more frames than were sent");
                 assert!(frame == &template[..length], "frame of {length} bytes");
@@ -249,7 +253,7 @@ mod tests {
     fn excessive_frame_lengths_are_refused() {
         let (mut near, mut far) = pair();
         far.write_all(&[0xff, 0, 0, 0, 1]).expect("write");
-        while near.receive().expect("receive") == Received::Nothing {}
+        while near.receive().expect("receive") == SocketReadStatus::Nothing {}
         while near.inbox_used.len() < 4 {
             near.receive().expect("receive");
         }

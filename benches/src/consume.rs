@@ -14,25 +14,25 @@ use std::thread;
 
 use protocol::api::ApiKey;
 
-pub use options::Options;
-pub use report::Report;
+pub use options::ConsumeBenchOptions;
+pub use report::ConsumeReport;
 
-use crate::Error;
+use crate::BenchError;
 use crate::clock::Nanos;
-use crate::cluster::{Cluster, End, Topic};
-use crate::window::Window;
-use load::{Load, Plan, Tally};
-use request::{Crc, Cursor, Session, Wire};
+use crate::cluster::{BenchAdminClient, BenchOffsetSpec, BenchTopic};
+use crate::measurement_window::MeasurementWindow;
+use load::{ConsumeRunContext, ConsumeThreadStats, ConsumerThread};
+use request::{ConsumerFetchSession, ConsumerPosition, CrcCheckMode, FetchRequestFormat};
 
 /// Runs `bench consume`.
-pub fn run(options: Options) -> Result<Report, Error> {
+pub fn run(options: ConsumeBenchOptions) -> Result<ConsumeReport, BenchError> {
     options.check()?;
-    let mut cluster = Cluster::connect(&options.bootstrap_server)?;
+    let mut cluster = BenchAdminClient::connect(&options.bootstrap_server)?;
     let topic = cluster.topic(&options.topic)?;
     let version = cluster.version_of(ApiKey::Fetch, 4, 17)?;
-    let from = Cluster::offsets(&topic, End::Earliest)?;
-    let to = Cluster::offsets(&topic, End::Latest)?;
-    let wire = Wire {
+    let from = BenchAdminClient::offsets(&topic, BenchOffsetSpec::Earliest)?;
+    let to = BenchAdminClient::offsets(&topic, BenchOffsetSpec::Latest)?;
+    let wire = FetchRequestFormat {
         // Requests contain topic ids from version 13 on, but not all brokers have ids.
         version: if topic.id.is_zero() {
             version.min(12)
@@ -45,13 +45,13 @@ pub fn run(options: Options) -> Result<Report, Error> {
         max_wait_ms: options.max_wait_ms,
         min_bytes: options.min_bytes,
         crc: if options.check_crc {
-            Crc::Check
+            CrcCheckMode::Check
         } else {
-            Crc::Ignore
+            CrcCheckMode::Ignore
         },
     };
-    let window = Window::new(Nanos::now(), options.broker_pid.clone());
-    let mut total = Tally::default();
+    let window = MeasurementWindow::new(Nanos::now(), options.broker_pid.clone());
+    let mut total = ConsumeThreadStats::default();
     for _ in 0..options.passes {
         total.merge(&pass(&options, &wire, &window, &from, &to)?);
     }
@@ -59,26 +59,26 @@ pub fn run(options: Options) -> Result<Report, Error> {
     let there: i64 = to.iter().zip(&from).map(|(to, from)| to - from).sum();
     let there = there as u64 * u64::from(options.passes);
     if options.records.is_none() && records < there {
-        return Err(Error::Broken(format!(
+        return Err(BenchError::Broken(format!(
             "{records} records came, and the offsets say {there}"
         )));
     }
     let costs = window.close(total.last_at, records, bytes)?;
-    Ok(Report::new(&options, &wire.topic, &total, costs))
+    Ok(ConsumeReport::new(&options, &wire.topic, &total, costs))
 }
 
 /// Reads all records once.
 fn pass(
-    options: &Options,
-    wire: &Wire,
-    window: &Window,
+    options: &ConsumeBenchOptions,
+    wire: &FetchRequestFormat,
+    window: &MeasurementWindow,
     from: &[i64],
     to: &[i64],
-) -> Result<Tally, Error> {
+) -> Result<ConsumeThreadStats, BenchError> {
     let so_far = AtomicU64::new(0);
     let enough = AtomicU64::new(options.records.unwrap_or(u64::MAX));
     let timeout = Nanos::from_seconds(options.timeout);
-    let plan = Plan {
+    let plan = ConsumeRunContext {
         wire: wire.clone(),
         window,
         timeout,
@@ -92,7 +92,7 @@ fn pass(
             .into_iter()
             .map(|load| scope.spawn(move || load.run(|_, _| Ok(()))))
             .collect();
-        let mut total = Tally::default();
+        let mut total = ConsumeThreadStats::default();
         for thread in threads {
             total.merge(&thread.join().expect("a load thread panicked")?);
         }
@@ -101,35 +101,35 @@ fn pass(
 }
 
 fn loads<'a>(
-    options: &Options,
-    plan: &'a Plan<'a>,
-    topic: &Topic,
+    options: &ConsumeBenchOptions,
+    plan: &'a ConsumeRunContext<'a>,
+    topic: &BenchTopic,
     from: &[i64],
     to: &[i64],
-) -> Result<Vec<Load<'a>>, Error> {
+) -> Result<Vec<ConsumerThread<'a>>, BenchError> {
     let consumers = options.connections;
     let threads = options.threads.min(consumers);
-    let mut loads: Vec<Load> = (0..threads)
-        .map(|_| Load::new(plan))
-        .collect::<Result<_, Error>>()?;
+    let mut loads: Vec<ConsumerThread> = (0..threads)
+        .map(|_| ConsumerThread::new(plan))
+        .collect::<Result<_, BenchError>>()?;
     for consumer in 0..consumers {
         for (leader, partitions) in topic.by_leader() {
             let own = partitions
                 .into_iter()
                 .filter(|partition| partition % consumers == consumer);
-            let cursor = |partition: usize| Cursor {
+            let cursor = |partition: usize| ConsumerPosition {
                 partition,
                 next: from[partition],
                 end: to[partition],
             };
-            let cursors: Vec<Cursor> = own.map(cursor).collect();
+            let cursors: Vec<ConsumerPosition> = own.map(cursor).collect();
             let session = match options.fetch_session {
-                true => Session::Open {
+                true => ConsumerFetchSession::Open {
                     id: 0,
                     epoch: 0,
                     known: Vec::new(),
                 },
-                false => Session::None,
+                false => ConsumerFetchSession::None,
             };
             if !cursors.is_empty() {
                 loads[consumer % threads].add(leader, cursors, session)?;

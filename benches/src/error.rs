@@ -7,7 +7,7 @@ use protocol::wire::{DecodeError, EncodeError};
 
 /// The reason why a run failed.
 #[derive(Debug, thiserror::Error)]
-pub enum Error {
+pub enum BenchError {
     /// A call to the operating system failed.
     #[error("{doing}: {source}")]
     Io {
@@ -18,7 +18,7 @@ pub enum Error {
     },
     /// The broker returned an error.
     #[error("{doing}: the broker answered {}", name_of(*code))]
-    Refused {
+    Rejected {
         /// The operation that failed, as the error message names it.
         doing: String,
         /// Kafka's error code.
@@ -56,18 +56,18 @@ pub enum Error {
     },
 }
 
-impl Error {
+impl BenchError {
     /// Wraps an error of the operating system with the operation.
-    pub fn io(doing: impl Into<String>) -> impl FnOnce(io::Error) -> Error {
+    pub fn io(doing: impl Into<String>) -> impl FnOnce(io::Error) -> BenchError {
         let doing = doing.into();
-        move |source| Error::Io { doing, source }
+        move |source| BenchError::Io { doing, source }
     }
 
     /// Returns an error if the code is not 0.
-    pub fn refused(doing: impl FnOnce() -> String, code: i16) -> Result<(), Error> {
+    pub fn rejected(doing: impl FnOnce() -> String, code: i16) -> Result<(), BenchError> {
         match code {
             0 => Ok(()),
-            code => Err(Error::Refused {
+            code => Err(BenchError::Rejected {
                 doing: doing(),
                 code,
             }),

@@ -2,9 +2,9 @@
 
 use protocol::api::ApiKey;
 use protocol::messages::header::{RequestHeader, ResponseHeader};
-use protocol::wire::{DecodeError, Decoder, EncodeError, Encoded, Encoder};
+use protocol::wire::{DecodeError, Decoder, EncodeError, EncodedFrame, Encoder};
 
-use crate::Error;
+use crate::BenchError;
 
 /// The client id of the load generator.
 pub const CLIENT_ID: &str = "chiplog-bench";
@@ -15,9 +15,9 @@ pub fn write_request(
     version: i16,
     correlation: i32,
     body: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>,
-) -> Result<Encoded, Error> {
+) -> Result<EncodedFrame, BenchError> {
     let doing = || format!("writing {key:?} v{version}");
-    let wrap = |source| Error::Encode {
+    let wrap = |source| BenchError::Encode {
         doing: doing(),
         source,
     };
@@ -39,14 +39,14 @@ pub fn write_request(
 }
 
 /// Decodes a response, which must have the correlation id `correlation`.
-pub fn read_answer<'a, T>(
+pub fn read_response<'a, T>(
     frame: &'a [u8],
     key: ApiKey,
     version: i16,
     correlation: i32,
     body: impl FnOnce(&mut Decoder<'a>) -> Result<T, DecodeError>,
-) -> Result<T, Error> {
-    let wrap = |source| Error::Decode {
+) -> Result<T, BenchError> {
+    let wrap = |source| BenchError::Decode {
         doing: format!("reading {key:?} v{version}"),
         source,
     };
@@ -54,7 +54,7 @@ pub fn read_answer<'a, T>(
     let header_version = key.spec().response_header_version(version);
     let header = ResponseHeader::decode(&mut decoder, header_version).map_err(wrap)?;
     if header.correlation_id != correlation {
-        return Err(Error::Broken(format!(
+        return Err(BenchError::Broken(format!(
             "a {key:?} answer has correlation id {}, and {correlation} was next",
             header.correlation_id
         )));

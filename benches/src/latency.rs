@@ -15,16 +15,18 @@ const LATENCY_NS_MAX: u64 = 600_000_000_000;
 
 /// A histogram of latencies.
 #[derive(Clone)]
-pub struct Latencies(Histogram<u64>);
+pub struct LatencyHistogram(Histogram<u64>);
 
-impl Default for Latencies {
+impl Default for LatencyHistogram {
     fn default() -> Self {
         let histogram = Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3);
-        Latencies(histogram.expect("bounds of the histogram are constants that are known to hold"))
+        LatencyHistogram(
+            histogram.expect("bounds of the histogram are constants that are known to hold"),
+        )
     }
 }
 
-impl Latencies {
+impl LatencyHistogram {
     /// Adds one latency to the histogram.
     pub fn record(&mut self, latency: Nanos) {
         self.0.saturating_record(latency.0);
@@ -36,16 +38,16 @@ impl Latencies {
     }
 
     /// Adds the histogram of another thread.
-    pub fn merge(&mut self, other: &Latencies) {
+    pub fn merge(&mut self, other: &LatencyHistogram) {
         self.0
             .add(&other.0)
             .expect("all histograms have the same bounds");
     }
 
     /// Returns the percentiles.
-    pub fn summary(&self) -> Summary {
+    pub fn summary(&self) -> LatencyPercentiles {
         let at = |quantile: f64| Nanos(self.0.value_at_quantile(quantile));
-        Summary {
+        LatencyPercentiles {
             count: self.0.len(),
             mean_ns: self.0.mean().round() as u64,
             min_ns: Nanos(self.0.min()),
@@ -62,7 +64,7 @@ impl Latencies {
 
 /// Percentiles of a histogram, in nanoseconds.
 #[derive(Clone, Debug, Serialize)]
-pub struct Summary {
+pub struct LatencyPercentiles {
     /// The number of values.
     pub count: u64,
     /// Arithmetic mean.
@@ -85,7 +87,7 @@ pub struct Summary {
     pub max_ns: Nanos,
 }
 
-impl fmt::Display for Summary {
+impl fmt::Display for LatencyPercentiles {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = |value: Nanos| value.0 as f64 / 1e6;
         write!(
@@ -108,7 +110,7 @@ mod tests {
 
     #[test]
     fn percentiles_of_a_known_series() {
-        let mut latencies = Latencies::default();
+        let mut latencies = LatencyHistogram::default();
         (1..=1000u64).for_each(|us| latencies.record(Nanos(us * 1000)));
         let mut twice = latencies.clone();
         twice.merge(&latencies);

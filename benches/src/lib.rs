@@ -5,7 +5,7 @@
 
 #![forbid(unsafe_code)]
 
-pub mod acknowledged;
+pub mod acknowledged_offsets;
 pub mod batch_template;
 pub mod clock;
 pub mod cluster;
@@ -15,11 +15,11 @@ mod error;
 pub mod floor;
 mod frames;
 pub mod latency;
+pub mod measurement_window;
 pub mod payload;
 pub mod poller;
 pub mod process_cost;
 pub mod produce;
 pub mod schedule;
-pub mod window;
 
-pub use error::Error;
+pub use error::BenchError;

@@ -2,12 +2,12 @@
 //! compressed, except for an optional constant part.
 
 /// SplitMix64, a small and fast random number generator.
-pub struct Noise(u64);
+pub struct PayloadRng(u64);
 
-impl Noise {
+impl PayloadRng {
     /// Creates a generator; the same seed gives the same bytes.
-    pub fn new(seed: u64) -> Noise {
-        Noise(seed)
+    pub fn new(seed: u64) -> PayloadRng {
+        PayloadRng(seed)
     }
 
     /// Returns a value of `len` bytes, of which the fraction `random_ratio` is random and the rest
@@ -39,14 +39,14 @@ mod tests {
     #[test]
     fn a_seed_gives_the_same_values_and_the_ratio_holds() {
         assert_eq!(
-            Noise::new(7).value(1000, 1.0),
-            Noise::new(7).value(1000, 1.0)
+            PayloadRng::new(7).value(1000, 1.0),
+            PayloadRng::new(7).value(1000, 1.0)
         );
         assert_ne!(
-            Noise::new(7).value(1000, 1.0),
-            Noise::new(8).value(1000, 1.0)
+            PayloadRng::new(7).value(1000, 1.0),
+            PayloadRng::new(8).value(1000, 1.0)
         );
-        let half = Noise::new(7).value(1001, 0.5);
+        let half = PayloadRng::new(7).value(1001, 0.5);
         assert!(half[501..].iter().all(|&byte| byte == b' ') && half.len() == 1001);
     }
 }

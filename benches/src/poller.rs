@@ -13,7 +13,7 @@ const EVENTS_MAX: usize = 256;
 
 /// The events to wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Interest {
+pub enum PollInterest {
     /// The socket can be read or was closed.
     Read,
     /// The socket can be read, was closed, or can be written.
@@ -22,7 +22,7 @@ pub enum Interest {
 
 /// A socket that is ready.
 #[derive(Clone, Copy, Debug)]
-pub struct Ready {
+pub struct ReadySocket {
     /// The token of the socket.
     pub token: u64,
     /// Whether it can be read. This includes closed and failed connections.
@@ -32,32 +32,32 @@ pub struct Ready {
 }
 
 /// A level-triggered epoll instance.
-pub struct Poller {
+pub struct EpollPoller {
     epoll: OwnedFd,
 }
 
-impl Poller {
+impl EpollPoller {
     /// Creates a poller without sockets.
-    pub fn new() -> io::Result<Poller> {
+    pub fn new() -> io::Result<EpollPoller> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-        Ok(Poller { epoll })
+        Ok(EpollPoller { epoll })
     }
 
     /// Adds a socket with a token that the caller chooses.
-    pub fn add(&self, socket: impl AsFd, token: u64, interest: Interest) -> io::Result<()> {
+    pub fn add(&self, socket: impl AsFd, token: u64, interest: PollInterest) -> io::Result<()> {
         let data = epoll::EventData::new_u64(token);
         Ok(epoll::add(&self.epoll, socket, data, flags(interest))?)
     }
 
     /// Changes the events of a socket.
-    pub fn change(&self, socket: impl AsFd, token: u64, interest: Interest) -> io::Result<()> {
+    pub fn change(&self, socket: impl AsFd, token: u64, interest: PollInterest) -> io::Result<()> {
         let data = epoll::EventData::new_u64(token);
         Ok(epoll::modify(&self.epoll, socket, data, flags(interest))?)
     }
 
     /// Waits until a socket is ready or `timeout` has passed, and writes the events to `ready`.
     /// Without a timeout it waits forever.
-    pub fn wait(&self, timeout: Option<Nanos>, ready: &mut Vec<Ready>) -> io::Result<()> {
+    pub fn wait(&self, timeout: Option<Nanos>, ready: &mut Vec<ReadySocket>) -> io::Result<()> {
         let timeout = timeout.map(|span| Timespec {
             tv_sec: (span.0 / 1_000_000_000) as i64,
             tv_nsec: (span.0 % 1_000_000_000) as _,
@@ -72,7 +72,7 @@ impl Poller {
         ready.extend(events.iter().map(|event| {
             let flags = event.flags;
             let broken = epoll::EventFlags::ERR | epoll::EventFlags::HUP;
-            Ready {
+            ReadySocket {
                 token: event.data.u64(),
                 readable: flags.intersects(epoll::EventFlags::IN | broken),
                 writable: flags.contains(epoll::EventFlags::OUT),
@@ -82,9 +82,9 @@ impl Poller {
     }
 }
 
-fn flags(interest: Interest) -> epoll::EventFlags {
+fn flags(interest: PollInterest) -> epoll::EventFlags {
     match interest {
-        Interest::Read => epoll::EventFlags::IN,
-        Interest::ReadWrite => epoll::EventFlags::IN | epoll::EventFlags::OUT,
+        PollInterest::Read => epoll::EventFlags::IN,
+        PollInterest::ReadWrite => epoll::EventFlags::IN | epoll::EventFlags::OUT,
     }
 }

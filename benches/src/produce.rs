@@ -17,34 +17,34 @@ use std::thread;
 use protocol::api::ApiKey;
 use protocol::batch::BATCH_OVERHEAD;
 
-pub use options::Options;
-pub use report::Report;
+pub use options::ProduceBenchOptions;
+pub use report::ProduceReport;
 
-use crate::Error;
-use crate::acknowledged::AcknowledgedOffsets;
-use crate::batch_template::{BatchTemplate, Sender, Shape};
+use crate::BenchError;
+use crate::acknowledged_offsets::AcknowledgedOffsets;
+use crate::batch_template::{BatchTemplate, ProducerSequencer, RecordShape};
 use crate::clock::Nanos;
-use crate::cluster::{Cluster, End, NewTopic, Topic};
-use crate::connection::Connection;
+use crate::cluster::{BenchAdminClient, BenchOffsetSpec, BenchTopic, BenchTopicSpec};
+use crate::connection::BenchConnection;
 use crate::consume::tail;
-use crate::latency::Latencies;
-use crate::schedule::{Schedule, share_of};
-use crate::window::Window;
-use feed::{Feed, Flood, Lane, Limits, Paced};
-use load::{Load, Plan, Producer, Tally};
-use request::{Answers, Stamps, Wire};
+use crate::latency::LatencyHistogram;
+use crate::measurement_window::MeasurementWindow;
+use crate::schedule::{OpenLoopSchedule, share_of};
+use feed::{LeaderPartitions, PacedFeed, ProduceRequestLimits, RecordFeed, UnthrottledFeed};
+use load::{BenchProducer, ProduceRunContext, ProduceThreadStats, ProducerThread};
+use request::{ProduceRequestFormat, ProduceResponseFormat, SendTimeStamping};
 
 /// The time between the start of the threads and the first record.
 const START_AFTER: Nanos = Nanos(20_000_000);
 
 /// Runs `bench produce`.
-pub fn run(options: Options) -> Result<Report, Error> {
+pub fn run(options: ProduceBenchOptions) -> Result<ProduceReport, BenchError> {
     options.check()?;
-    let mut cluster = Cluster::connect(&options.bootstrap_server)?;
+    let mut cluster = BenchAdminClient::connect(&options.bootstrap_server)?;
     let topic = find_topic(&mut cluster, &options)?;
     let first_offsets = match options.raw_target {
         true => vec![0; topic.leaders.len()],
-        false => Cluster::offsets(&topic, End::Latest)?,
+        false => BenchAdminClient::offsets(&topic, BenchOffsetSpec::Latest)?,
     };
     let senders = senders(&mut cluster, &options, topic.leaders.len())?;
     let wire = wire(&cluster, &options, &topic)?;
@@ -66,7 +66,7 @@ pub fn run(options: Options) -> Result<Report, Error> {
         .close(tally.last_ack, tally.records, payload_bytes);
     check_offsets(&options, &plan, &topic, &first_offsets, &tally)?;
     let costs = costs?;
-    Ok(Report::new(
+    Ok(ProduceReport::new(
         &options,
         &topic,
         &tally,
@@ -75,9 +75,12 @@ pub fn run(options: Options) -> Result<Report, Error> {
     ))
 }
 
-fn find_topic(cluster: &mut Cluster, options: &Options) -> Result<Topic, Error> {
+fn find_topic(
+    cluster: &mut BenchAdminClient,
+    options: &ProduceBenchOptions,
+) -> Result<BenchTopic, BenchError> {
     if options.create_topic {
-        cluster.controller()?.create_topic(&NewTopic {
+        cluster.controller()?.create_topic(&BenchTopicSpec {
             name: options.topic.clone(),
             partitions: options.partitions,
             replication_factor: options.replication_factor,
@@ -89,44 +92,48 @@ fn find_topic(cluster: &mut Cluster, options: &Options) -> Result<Topic, Error> 
 }
 
 fn senders(
-    cluster: &mut Cluster,
-    options: &Options,
+    cluster: &mut BenchAdminClient,
+    options: &ProduceBenchOptions,
     partitions: usize,
-) -> Result<Vec<Sender>, Error> {
+) -> Result<Vec<ProducerSequencer>, BenchError> {
     let mut senders = Vec::with_capacity(options.connections);
     for _ in 0..options.connections {
         senders.push(match options.idempotent {
-            false => Sender::plain(),
+            false => ProducerSequencer::plain(),
             true => {
                 let (producer_id, epoch) = cluster.producer_id()?;
-                Sender::idempotent(producer_id, epoch, partitions)
+                ProducerSequencer::idempotent(producer_id, epoch, partitions)
             }
         });
     }
     Ok(senders)
 }
 
-fn wire(cluster: &Cluster, options: &Options, topic: &Topic) -> Result<Wire, Error> {
-    Ok(Wire {
+fn wire(
+    cluster: &BenchAdminClient,
+    options: &ProduceBenchOptions,
+    topic: &BenchTopic,
+) -> Result<ProduceRequestFormat, BenchError> {
+    Ok(ProduceRequestFormat {
         topic: topic.name.clone(),
         acks: options.acks()?,
         timeout_ms: (options.timeout * 1e3) as i32,
         version: cluster.version_of(ApiKey::Produce, 3, 11)?,
-        answers: if options.raw_target {
-            Answers::Bare
+        responses: if options.raw_target {
+            ProduceResponseFormat::Bare
         } else {
-            Answers::Full
+            ProduceResponseFormat::Full
         },
         stamps: if options.end_to_end {
-            Stamps::Intended
+            SendTimeStamping::Intended
         } else {
-            Stamps::None
+            SendTimeStamping::None
         },
     })
 }
 
-fn template(options: &Options) -> Result<BatchTemplate, Error> {
-    let template = BatchTemplate::new(Shape {
+fn template(options: &ProduceBenchOptions) -> Result<BatchTemplate, BenchError> {
+    let template = BatchTemplate::new(RecordShape {
         record_bytes: options.record_size,
         random_ratio: options.random_ratio,
         seed: options.seed,
@@ -145,17 +152,17 @@ fn template(options: &Options) -> Result<BatchTemplate, Error> {
 }
 
 fn plan(
-    options: &Options,
-    wire: Wire,
+    options: &ProduceBenchOptions,
+    wire: ProduceRequestFormat,
     template: BatchTemplate,
     begin: Nanos,
     first_offsets: &[i64],
-) -> Result<Plan, Error> {
+) -> Result<ProduceRunContext, BenchError> {
     let (warmup, duration) = options.spans();
     let opens_at = begin.plus(warmup);
-    let limits = Limits {
+    let limits = ProduceRequestLimits {
         batch_records_max: template.records_max(),
-        portions_max: if options.one_record_in_flight {
+        batches_max: if options.one_record_in_flight {
             1
         } else {
             usize::MAX
@@ -164,7 +171,7 @@ fn plan(
         batch_overhead_bytes: BATCH_OVERHEAD,
         record_bytes_max: template.record_bytes_max(),
     };
-    Ok(Plan {
+    Ok(ProduceRunContext {
         wire,
         template,
         limits,
@@ -179,17 +186,24 @@ fn plan(
             .collect(),
         begin,
         stop_at: duration.map_or(Nanos(u64::MAX), |duration| opens_at.plus(duration)),
-        window: Window::new(opens_at, options.broker_pid.clone()),
+        window: MeasurementWindow::new(opens_at, options.broker_pid.clone()),
         timeout: Nanos::from_seconds(options.timeout),
     })
 }
 
 /// Opens each producer's connections to all leaders. This is done before the measurement, because
 /// many connections can fill the broker's backlog.
-fn connections(options: &Options, topic: &Topic) -> Result<Vec<Vec<Connection>>, Error> {
-    let leaders: Vec<_> = topic.by_leader().into_iter().map(|lane| lane.0).collect();
+fn connections(
+    options: &ProduceBenchOptions,
+    topic: &BenchTopic,
+) -> Result<Vec<Vec<BenchConnection>>, BenchError> {
+    let leaders: Vec<_> = topic
+        .by_leader()
+        .into_iter()
+        .map(|leader_partitions| leader_partitions.0)
+        .collect();
     let open = |&address: &SocketAddr| {
-        Connection::open(address).map_err(Error::io(format!("connecting to {address}")))
+        BenchConnection::open(address).map_err(BenchError::io(format!("connecting to {address}")))
     };
     (0..options.connections)
         .map(|_| leaders.iter().map(open).collect())
@@ -198,44 +212,47 @@ fn connections(options: &Options, topic: &Topic) -> Result<Vec<Vec<Connection>>,
 
 /// Distributes the producers over the threads.
 fn loads<'a>(
-    options: &Options,
-    plan: &'a Plan,
-    topic: &Topic,
-    producers: impl Iterator<Item = (Sender, Vec<Connection>)>,
+    options: &ProduceBenchOptions,
+    plan: &'a ProduceRunContext,
+    topic: &BenchTopic,
+    producers: impl Iterator<Item = (ProducerSequencer, Vec<BenchConnection>)>,
     begin: Nanos,
-) -> Result<Vec<Load<'a>>, Error> {
+) -> Result<Vec<ProducerThread<'a>>, BenchError> {
     let threads = options.threads.min(options.connections);
-    let mut loads: Vec<Load> = (0..threads)
-        .map(|_| Load::new(plan))
-        .collect::<Result<_, Error>>()?;
-    let lanes = topic.by_leader();
+    let mut loads: Vec<ProducerThread> = (0..threads)
+        .map(|_| ProducerThread::new(plan))
+        .collect::<Result<_, BenchError>>()?;
+    let partitions_by_leader = topic.by_leader();
     for (at, (sender, connections)) in producers.enumerate() {
         let feed = feed(options, at, topic.leaders.len(), begin);
-        let own_lanes = lanes
-            .iter()
-            .zip(connections)
-            .map(|((address, partitions), connection)| {
-                (*address, connection, Lane::new(partitions.clone(), at))
-            });
-        loads[at % threads].add(Producer { feed, sender }, own_lanes)?;
+        let own_leaders = partitions_by_leader.iter().zip(connections).map(
+            |((address, partitions), connection)| {
+                (
+                    *address,
+                    connection,
+                    LeaderPartitions::new(partitions.clone(), at),
+                )
+            },
+        );
+        loads[at % threads].add(BenchProducer { feed, sender }, own_leaders)?;
     }
     Ok(loads)
 }
 
 /// The records of producer `at`.
-fn feed(options: &Options, at: usize, partitions: usize, begin: Nanos) -> Feed {
+fn feed(options: &ProduceBenchOptions, at: usize, partitions: usize, begin: Nanos) -> RecordFeed {
     let (producer, producers) = (at as u64, options.connections as u64);
     let records = options.records.unwrap_or(u64::MAX);
     let Some(rate) = options.rate else {
-        return Feed::Flood(Flood::new(share_of(records, producer, producers)));
+        return RecordFeed::Flood(UnthrottledFeed::new(share_of(records, producer, producers)));
     };
     let (warmup, duration) = options.spans();
     let scheduled = duration.map_or(u64::MAX, |duration| {
         (rate as f64 * (warmup.seconds() + duration.seconds())) as u64
     });
-    let schedule = Schedule::new(begin, rate, records.min(scheduled), producer, producers);
+    let schedule = OpenLoopSchedule::new(begin, rate, records.min(scheduled), producer, producers);
     let linger = Nanos::from_millis(options.linger_ms);
-    Feed::Paced(Paced::new(
+    RecordFeed::Paced(PacedFeed::new(
         schedule,
         options.partitioner,
         linger,
@@ -246,12 +263,12 @@ fn feed(options: &Options, at: usize, partitions: usize, begin: Nanos) -> Feed {
 
 /// Runs all threads, and the consumer if there is one, and combines their results.
 fn run_all(
-    options: &Options,
-    plan: &Plan,
-    topic: &Topic,
+    options: &ProduceBenchOptions,
+    plan: &ProduceRunContext,
+    topic: &BenchTopic,
     first_offsets: &[i64],
-    loads: &mut Vec<Load<'_>>,
-) -> Result<(Tally, Option<Latencies>), Error> {
+    loads: &mut Vec<ProducerThread<'_>>,
+) -> Result<(ProduceThreadStats, Option<LatencyHistogram>), BenchError> {
     let expected = AtomicU64::new(u64::MAX);
     let opens_at = plan.window.opens_at();
     thread::scope(|scope| {
@@ -262,7 +279,7 @@ fn run_all(
             .drain(..)
             .map(|load| scope.spawn(move || load.run()))
             .collect();
-        let mut total = Tally::default();
+        let mut total = ProduceThreadStats::default();
         let mut failure = None;
         for thread in threads {
             match thread.join().expect("a load thread panicked") {
@@ -287,31 +304,31 @@ fn run_all(
 
 /// Checks that the acknowledged offsets have no gaps, and that the logs contain all records.
 fn check_offsets(
-    options: &Options,
-    plan: &Plan,
-    topic: &Topic,
+    options: &ProduceBenchOptions,
+    plan: &ProduceRunContext,
+    topic: &BenchTopic,
     first_offsets: &[i64],
-    tally: &Tally,
-) -> Result<(), Error> {
+    tally: &ProduceThreadStats,
+) -> Result<(), BenchError> {
     for (partition, acknowledged) in plan.acknowledged.iter().enumerate() {
         let acknowledged = acknowledged.lock().expect("no thread panicked");
         if let Some((from, to)) = acknowledged.gap() {
             let said =
                 format!("no batch was acknowledged at offsets {from} to {to} of {partition}");
-            return Err(Error::Broken(said));
+            return Err(BenchError::Broken(said));
         }
     }
     if !options.verify_offsets {
         return Ok(());
     }
-    let ends = Cluster::offsets(topic, End::Latest)?;
+    let ends = BenchAdminClient::offsets(topic, BenchOffsetSpec::Latest)?;
     let there: i64 = ends
         .iter()
         .zip(first_offsets)
         .map(|(end, first)| end - first)
         .sum();
     if there as u64 != tally.records_ever && options.acks()? != 0 {
-        return Err(Error::Broken(format!(
+        return Err(BenchError::Broken(format!(
             "{} records were acknowledged, and the logs grew by {there}",
             tally.records_ever
         )));

@@ -10,7 +10,7 @@ use crate::clock::Nanos;
 
 /// The schedule of one producer.
 #[derive(Clone, Copy, Debug)]
-pub struct Schedule {
+pub struct OpenLoopSchedule {
     start: Nanos,
     rate_per_second: u64,
     producers: u64,
@@ -18,7 +18,7 @@ pub struct Schedule {
     records: u64,
 }
 
-impl Schedule {
+impl OpenLoopSchedule {
     /// The schedule of producer `producer` of `producers`, which send `records_total` records in
     /// total.
     pub fn new(
@@ -27,11 +27,11 @@ impl Schedule {
         records_total: u64,
         producer: u64,
         producers: u64,
-    ) -> Schedule {
+    ) -> OpenLoopSchedule {
         assert!(rate_per_second > 0, "an open-loop schedule needs a rate");
         assert!(producer < producers, "producer {producer} of {producers}");
         let records = share_of(records_total, producer, producers);
-        Schedule {
+        OpenLoopSchedule {
             start,
             rate_per_second,
             producers,
@@ -77,7 +77,7 @@ mod tests {
     fn due_and_intended_agree_at_every_boundary() {
         for rate in [1, 3, 7_000, 50_000, 999_983] {
             for producer in 0..3 {
-                let schedule = Schedule::new(Nanos(1_000), rate, 100_000, producer, 3);
+                let schedule = OpenLoopSchedule::new(Nanos(1_000), rate, 100_000, producer, 3);
                 for local in [0, 1, 2, 10, 999, 33_000] {
                     let at = schedule.intended(local);
                     assert_eq!(schedule.due(at), local + 1, "rate {rate} local {local}");

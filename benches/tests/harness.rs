@@ -6,37 +6,37 @@ mod fake_broker;
 use std::net::TcpListener;
 use std::thread;
 
-use benches::batch_template::{BatchTemplate, Shape};
-use benches::floor::receive::Receive;
-use benches::floor::sendfile::{self, Sendfile};
-use benches::{Error, consume, produce};
+use benches::batch_template::{BatchTemplate, RecordShape};
+use benches::floor::receive::BareProduceLoop;
+use benches::floor::sendfile::{self, BareFetchLoop};
+use benches::{BenchError, consume, produce};
 use fake_broker::{FakeBroker, Fault};
 use protocol::batch::Compression;
 
 const PARTITIONS: usize = 3;
 
-fn produce_to(broker: &FakeBroker) -> produce::Options {
-    produce::Options {
+fn produce_to(broker: &FakeBroker) -> produce::ProduceBenchOptions {
+    produce::ProduceBenchOptions {
         bootstrap_server: broker.address().to_string(),
         batch_bytes: 4096,
         record_size: 100,
         verify_offsets: true,
-        ..produce::Options::default()
+        ..produce::ProduceBenchOptions::default()
     }
 }
 
-fn consume_from(broker: &FakeBroker) -> consume::Options {
-    consume::Options {
+fn consume_from(broker: &FakeBroker) -> consume::ConsumeBenchOptions {
+    consume::ConsumeBenchOptions {
         bootstrap_server: broker.address().to_string(),
         check_crc: true,
-        ..consume::Options::default()
+        ..consume::ConsumeBenchOptions::default()
     }
 }
 
 #[test]
 fn produced_records_are_consumed() {
     let broker = FakeBroker::start(PARTITIONS, Fault::None);
-    let report = produce::run(produce::Options {
+    let report = produce::run(produce::ProduceBenchOptions {
         connections: 4,
         threads: 2,
         records: Some(20_000),
@@ -51,7 +51,7 @@ fn produced_records_are_consumed() {
         (true, 2, 50_000_000),
         (true, 1, 5_000),
     ] {
-        let report = consume::run(consume::Options {
+        let report = consume::run(consume::ConsumeBenchOptions {
             fetch_session,
             connections,
             max_bytes,
@@ -67,7 +67,7 @@ fn produced_records_are_consumed() {
 fn the_checksum_depends_only_on_the_records() {
     let checksum = |seed| {
         let broker = FakeBroker::start(PARTITIONS, Fault::None);
-        let options = produce::Options {
+        let options = produce::ProduceBenchOptions {
             seed,
             records: Some(1_000),
             ..produce_to(&broker)
@@ -81,7 +81,7 @@ fn the_checksum_depends_only_on_the_records() {
 #[test]
 fn one_record_is_in_flight_on_each_connection() {
     let broker = FakeBroker::start(PARTITIONS, Fault::None);
-    let report = produce::run(produce::Options {
+    let report = produce::run(produce::ProduceBenchOptions {
         connections: 8,
         records: Some(800),
         one_record_in_flight: true,
@@ -98,7 +98,7 @@ fn one_record_is_in_flight_on_each_connection() {
 #[test]
 fn paced_records_are_timed_and_received() {
     let broker = FakeBroker::start(PARTITIONS, Fault::None);
-    let report = produce::run(produce::Options {
+    let report = produce::run(produce::ProduceBenchOptions {
         connections: 2,
         records: Some(400),
         rate: Some(10_000),
@@ -119,24 +119,30 @@ fn paced_records_are_timed_and_received() {
 fn incorrect_brokers_are_detected() {
     let outcome = |fault| {
         let broker = FakeBroker::start(PARTITIONS, fault);
-        produce::run(produce::Options {
+        produce::run(produce::ProduceBenchOptions {
             records: Some(1_000),
             ..produce_to(&broker)
         })
     };
     assert!(matches!(
-        outcome(Fault::Refuse(7)),
-        Err(Error::Refused { code: 7, .. })
+        outcome(Fault::Reject(7)),
+        Err(BenchError::Rejected { code: 7, .. })
     ));
     assert!(matches!(
         outcome(Fault::SameOffsetTwice),
-        Err(Error::Broken(_))
+        Err(BenchError::Broken(_))
     ));
-    assert!(matches!(outcome(Fault::SkipOffset), Err(Error::Broken(_))));
-    assert!(matches!(outcome(Fault::LeaveOut), Err(Error::Broken(_))));
+    assert!(matches!(
+        outcome(Fault::SkipOffset),
+        Err(BenchError::Broken(_))
+    ));
+    assert!(matches!(
+        outcome(Fault::LeaveOut),
+        Err(BenchError::Broken(_))
+    ));
     assert!(matches!(
         outcome(Fault::HangUp),
-        Err(Error::Broken(_) | Error::Io { .. })
+        Err(BenchError::Broken(_) | BenchError::Io { .. })
     ));
 }
 
@@ -145,15 +151,15 @@ fn the_receive_loop_writes_all_frames() {
     let dir = tempfile::tempdir().expect("directory");
     let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
     let address = listener.local_addr().expect("address");
-    let receive = Receive::new(listener, dir.path(), PARTITIONS).expect("bare loop");
+    let receive = BareProduceLoop::new(listener, dir.path(), PARTITIONS).expect("bare loop");
     thread::spawn(move || receive.serve().map(|never| match never {}));
-    let report = produce::run(produce::Options {
+    let report = produce::run(produce::ProduceBenchOptions {
         bootstrap_server: address.to_string(),
         raw_target: true,
         connections: 3,
         records: Some(5_000),
         record_size: 100,
-        ..produce::Options::default()
+        ..produce::ProduceBenchOptions::default()
     })
     .expect("produce");
     assert_eq!(report.records, 5_000);
@@ -168,7 +174,7 @@ fn the_receive_loop_writes_all_frames() {
 #[test]
 fn the_sendfile_loop_sends_the_prepared_files() {
     let dir = tempfile::tempdir().expect("directory");
-    let template = BatchTemplate::new(Shape {
+    let template = BatchTemplate::new(RecordShape {
         record_bytes: 100,
         random_ratio: 1.0,
         seed: 1,
@@ -180,14 +186,14 @@ fn the_sendfile_loop_sends_the_prepared_files() {
     sendfile::prepare(dir.path(), PARTITIONS, 50, &template).expect("files");
     let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
     let address = listener.local_addr().expect("address");
-    let serve = Sendfile::new(listener, dir.path()).expect("bare loop");
+    let serve = BareFetchLoop::new(listener, dir.path()).expect("bare loop");
     thread::spawn(move || serve.serve().map(|never| match never {}));
     for partition_max_bytes in [10_000, 1_000_000] {
-        let report = consume::run(consume::Options {
+        let report = consume::run(consume::ConsumeBenchOptions {
             bootstrap_server: address.to_string(),
             check_crc: true,
             partition_max_bytes,
-            ..consume::Options::default()
+            ..consume::ConsumeBenchOptions::default()
         })
         .expect("consume");
         let records = PARTITIONS as u64 * 50 * u64::from(template.records_max());

@@ -1,20 +1,20 @@
 //! AlterConfigs and IncrementalAlterConfigs of topics, brokers and client metrics subscriptions.
 //!
-//! The table of broker keys is the caller's: [`BrokerRules`] gives access to it.
+//! The table of broker keys is the caller's: [`BrokerConfigRules`] gives access to it.
 
 use protocol::error::ErrorCode;
 
 use crate::client_metrics;
 use crate::config_key::{ConfigKey, ConfigType};
-use crate::config_source::Sources;
-use crate::decision::Refusal;
-use crate::image::{Image, Overrides, ResourceType};
-use crate::record::{ConfigRecord, Record};
+use crate::config_source::BrokerConfigSources;
+use crate::decision::ApiError;
+use crate::image::{ConfigOverrides, ConfigResourceType, MetadataImage};
+use crate::record::{ConfigRecord, MetadataRecord};
 use crate::{topic_config, topic_name};
 
 /// The change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum AlterConfigOp {
     /// Set the value.
     Set(String),
     /// Remove the override.
@@ -27,26 +27,26 @@ pub enum Change {
 
 /// Validates the changes of one topic's configuration and returns their records.
 pub fn alter_topic(
-    image: &Image,
-    sources: &Sources<'_>,
+    image: &MetadataImage,
+    sources: &BrokerConfigSources<'_>,
     topic: &str,
-    changes: &[(String, Change)],
-) -> Result<Vec<Record>, Refusal> {
+    changes: &[(String, AlterConfigOp)],
+) -> Result<Vec<MetadataRecord>, ApiError> {
     if topic.is_empty() {
         let text = "Default topic resources are not allowed.";
-        return Err(Refusal::new(ErrorCode::InvalidRequest, text));
+        return Err(ApiError::new(ErrorCode::InvalidRequest, text));
     }
     topic_name::validate(topic)
-        .map_err(|text| Refusal::new(ErrorCode::InvalidTopicException, text))?;
+        .map_err(|text| ApiError::new(ErrorCode::InvalidTopicException, text))?;
     let before = image.topic_overrides(topic);
-    let resource = (ResourceType::Topic, topic);
+    let resource = (ConfigResourceType::Topic, topic);
     let (after, records) = apply(&before, resource, changes, changed_topic_value)?;
-    let none = Overrides::new();
+    let none = ConfigOverrides::new();
     topic_config::validate(&after, |row| sources.effective_value(row, &none))
-        .map_err(|invalid| Refusal::new(ErrorCode::InvalidConfig, invalid.message))?;
+        .map_err(|invalid| ApiError::new(ErrorCode::InvalidConfig, invalid.message))?;
     match image.topic(topic) {
         Some(_) => Ok(records),
-        None => Err(Refusal::new(
+        None => Err(ApiError::new(
             ErrorCode::UnknownTopicOrPartition,
             format!("The topic '{topic}' does not exist."),
         )),
@@ -54,38 +54,38 @@ pub fn alter_topic(
 }
 
 /// The caller's rules for broker keys.
-pub struct BrokerRules<'a> {
+pub struct BrokerConfigRules<'a> {
     /// Returns the row of a key.
     pub find: &'a dyn Fn(&str) -> Option<&'static ConfigKey>,
     /// Checks a complete set of overrides; the error is the message for the client.
-    pub check: &'a dyn Fn(&Overrides) -> Result<(), String>,
+    pub check: &'a dyn Fn(&ConfigOverrides) -> Result<(), String>,
 }
 
 /// Validates the changes of one broker's configuration; an empty name is the default of all
 /// brokers.
 pub fn alter_broker(
-    image: &Image,
-    rules: &BrokerRules<'_>,
+    image: &MetadataImage,
+    rules: &BrokerConfigRules<'_>,
     broker: &str,
-    changes: &[(String, Change)],
-) -> Result<Vec<Record>, Refusal> {
-    let before = image.overrides(ResourceType::Broker, broker);
-    let resource = (ResourceType::Broker, broker);
+    changes: &[(String, AlterConfigOp)],
+) -> Result<Vec<MetadataRecord>, ApiError> {
+    let before = image.overrides(ConfigResourceType::Broker, broker);
+    let resource = (ConfigResourceType::Broker, broker);
     let (after, records) = apply(&before, resource, changes, |before, name, change| {
         changed_broker_value(rules, before, name, change)
     })?;
-    (rules.check)(&after).map_err(|text| Refusal::new(ErrorCode::InvalidRequest, text))?;
+    (rules.check)(&after).map_err(|text| ApiError::new(ErrorCode::InvalidRequest, text))?;
     Ok(records)
 }
 
 /// Validates the changes of one client metrics subscription (KIP-714).
 pub fn alter_client_metrics(
-    image: &Image,
+    image: &MetadataImage,
     subscription: &str,
-    changes: &[(String, Change)],
-) -> Result<Vec<Record>, Refusal> {
-    let before = image.overrides(ResourceType::ClientMetrics, subscription);
-    let resource = (ResourceType::ClientMetrics, subscription);
+    changes: &[(String, AlterConfigOp)],
+) -> Result<Vec<MetadataRecord>, ApiError> {
+    let before = image.overrides(ConfigResourceType::ClientMetrics, subscription);
+    let resource = (ConfigResourceType::ClientMetrics, subscription);
     let (after, records) = apply(&before, resource, changes, |before, name, change| {
         let is_list = client_metrics::is_list(name);
         listed(
@@ -101,11 +101,11 @@ pub fn alter_client_metrics(
 
 /// Returns the overrides after the changes, and the records that make them.
 fn apply(
-    before: &Overrides,
-    (kind, name): (ResourceType, &str),
-    changes: &[(String, Change)],
-    changed: impl Fn(&Overrides, &str, &Change) -> Result<Option<String>, Refusal>,
-) -> Result<(Overrides, Vec<Record>), Refusal> {
+    before: &ConfigOverrides,
+    (kind, name): (ConfigResourceType, &str),
+    changes: &[(String, AlterConfigOp)],
+    changed: impl Fn(&ConfigOverrides, &str, &AlterConfigOp) -> Result<Option<String>, ApiError>,
+) -> Result<(ConfigOverrides, Vec<MetadataRecord>), ApiError> {
     let mut after = before.clone();
     let mut records = Vec::new();
     for (key, change) in changes {
@@ -115,7 +115,7 @@ fn apply(
             None => after.remove(key),
         };
         if before.get(key) != value.as_ref() {
-            records.push(Record::Config(ConfigRecord {
+            records.push(MetadataRecord::Config(ConfigRecord {
                 resource_type: kind as i8,
                 resource_name: name.to_owned().into(),
                 name: key.clone().into(),
@@ -128,10 +128,10 @@ fn apply(
 
 /// Returns the topic's override after the change; `None` if there is none.
 fn changed_topic_value(
-    before: &Overrides,
+    before: &ConfigOverrides,
     name: &str,
-    change: &Change,
-) -> Result<Option<String>, Refusal> {
+    change: &AlterConfigOp,
+) -> Result<Option<String>, ApiError> {
     let row = topic_config::topic_key(name);
     let is_list = row.is_some_and(|row| row.key.kind == ConfigType::List);
     let default = row.and_then(|row| row.key.default).unwrap_or("");
@@ -142,23 +142,23 @@ fn changed_topic_value(
 /// Returns the broker's override after the change. The errors are those that a Kafka broker returns
 /// before it sends the request to the controller.
 fn changed_broker_value(
-    rules: &BrokerRules<'_>,
-    before: &Overrides,
+    rules: &BrokerConfigRules<'_>,
+    before: &ConfigOverrides,
     name: &str,
-    change: &Change,
-) -> Result<Option<String>, Refusal> {
+    change: &AlterConfigOp,
+) -> Result<Option<String>, ApiError> {
     let verb = match change {
-        Change::Set(_) | Change::Delete => return listed("", name, false, change),
-        Change::Append(_) => "append",
-        Change::Subtract(_) => "subtract",
+        AlterConfigOp::Set(_) | AlterConfigOp::Delete => return listed("", name, false, change),
+        AlterConfigOp::Append(_) => "append",
+        AlterConfigOp::Subtract(_) => "subtract",
     };
     let Some(key) = (rules.find)(name) else {
         let text = format!("key not found: {name}");
-        return Err(Refusal::new(ErrorCode::UnknownServerError, text));
+        return Err(ApiError::new(ErrorCode::UnknownServerError, text));
     };
     if key.kind != ConfigType::List {
         let text = format!("Config value {verb} is not allowed for config key: {name}");
-        return Err(Refusal::new(ErrorCode::InvalidConfig, text));
+        return Err(ApiError::new(ErrorCode::InvalidConfig, text));
     }
     let now = before.get(name).map_or(key.default.unwrap_or(""), |v| v);
     listed(now, name, true, change)
@@ -169,16 +169,16 @@ fn listed(
     now: &str,
     name: &str,
     is_list: bool,
-    change: &Change,
-) -> Result<Option<String>, Refusal> {
+    change: &AlterConfigOp,
+) -> Result<Option<String>, ApiError> {
     let (verb, words) = match change {
-        Change::Set(value) => return Ok(Some(value.clone())),
-        Change::Delete => return Ok(None),
-        Change::Append(words) => ("APPEND", words),
-        Change::Subtract(words) => ("SUBTRACT", words),
+        AlterConfigOp::Set(value) => return Ok(Some(value.clone())),
+        AlterConfigOp::Delete => return Ok(None),
+        AlterConfigOp::Append(words) => ("APPEND", words),
+        AlterConfigOp::Subtract(words) => ("SUBTRACT", words),
     };
     if !is_list {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             ErrorCode::InvalidConfig,
             format!("Can't {verb} to key {name} because its type is not LIST."),
         ));
@@ -186,8 +186,8 @@ fn listed(
     let mut list: Vec<&str> = now.split(',').filter(|word| !word.is_empty()).collect();
     for word in words.split(',') {
         match change {
-            Change::Append(_) if list.contains(&word) => {}
-            Change::Append(_) => list.push(word),
+            AlterConfigOp::Append(_) if list.contains(&word) => {}
+            AlterConfigOp::Append(_) => list.push(word),
             _ => {
                 if let Some(at) = list.iter().position(|each| *each == word) {
                     list.remove(at);
@@ -201,15 +201,15 @@ fn listed(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config_key::{Check, UpdateMode};
+    use crate::config_key::{ConfigUpdateMode, ConfigValidator};
     use crate::testing::{apply as apply_records, image_with};
 
     const LIST: ConfigKey = ConfigKey {
         name: "words",
         kind: ConfigType::List,
         default: Some("a"),
-        check: Check::Any,
-        update: UpdateMode::ClusterWide,
+        check: ConfigValidator::Any,
+        update: ConfigUpdateMode::ClusterWide,
         doc: "",
     };
 
@@ -229,12 +229,16 @@ mod tests {
         }
     }
 
-    fn alter(image: &Image, name: &str, change: Change) -> Result<Vec<Record>, Refusal> {
-        let check = |after: &Overrides| match after.get("number").map(|text| &**text) {
+    fn alter(
+        image: &MetadataImage,
+        name: &str,
+        change: AlterConfigOp,
+    ) -> Result<Vec<MetadataRecord>, ApiError> {
+        let check = |after: &ConfigOverrides| match after.get("number").map(|text| &**text) {
             Some("0") => Err("not that number".to_owned()),
             _ => Ok(()),
         };
-        let rules = BrokerRules {
+        let rules = BrokerConfigRules {
             find: &find,
             check: &check,
         };
@@ -244,41 +248,41 @@ mod tests {
     #[test]
     fn broker_changes_are_checked_and_appended_to_defaults() {
         let mut image = image_with(2);
-        let set = |value: &str| Change::Set(value.to_owned());
+        let set = |value: &str| AlterConfigOp::Set(value.to_owned());
         for (name, change) in [
-            ("words", Change::Append("b,a".to_owned())),
+            ("words", AlterConfigOp::Append("b,a".to_owned())),
             ("number", set("7")),
             ("of.nobody", set("x")),
         ] {
             let records = alter(&image, name, change).unwrap();
             apply_records(&mut image, &records);
         }
-        let now = image.overrides(ResourceType::Broker, "1");
+        let now = image.overrides(ConfigResourceType::Broker, "1");
         let pairs: Vec<_> = now.iter().map(|(k, v)| (&**k, &**v)).collect();
         assert_eq!(
             pairs,
             [("number", "7"), ("of.nobody", "x"), ("words", "a,b")]
         );
         assert_eq!(alter(&image, "number", set("7")).unwrap(), []);
-        let refusals = [
+        let rejections = [
             (alter(&image, "number", set("0")), ErrorCode::InvalidRequest),
             (
-                alter(&image, "number", Change::Append("1".into())),
+                alter(&image, "number", AlterConfigOp::Append("1".into())),
                 ErrorCode::InvalidConfig,
             ),
             (
-                alter(&image, "of.nobody", Change::Subtract("1".into())),
+                alter(&image, "of.nobody", AlterConfigOp::Subtract("1".into())),
                 ErrorCode::UnknownServerError,
             ),
         ];
-        for (refused, code) in refusals {
-            assert_eq!(refused.unwrap_err().code, code);
+        for (rejected, code) in rejections {
+            assert_eq!(rejected.unwrap_err().code, code);
         }
-        let removed = alter(&image, "number", Change::Delete).unwrap();
+        let removed = alter(&image, "number", AlterConfigOp::Delete).unwrap();
         apply_records(&mut image, &removed);
         assert!(
             !image
-                .overrides(ResourceType::Broker, "1")
+                .overrides(ConfigResourceType::Broker, "1")
                 .contains_key("number")
         );
     }

@@ -5,8 +5,8 @@
 
 use protocol::error::ErrorCode;
 
-use crate::decision::Refusal;
-use crate::image::Overrides;
+use crate::decision::ApiError;
+use crate::image::ConfigOverrides;
 
 const INTERVAL_MS: &str = "interval.ms";
 const MATCH: &str = "match";
@@ -28,8 +28,8 @@ pub fn is_list(name: &str) -> bool {
 }
 
 /// Validates the settings of a subscription.
-pub fn validate(subscription: &str, settings: &Overrides) -> Result<(), Refusal> {
-    let invalid = |text: String| Err(Refusal::new(ErrorCode::InvalidRequest, text));
+pub fn validate(subscription: &str, settings: &ConfigOverrides) -> Result<(), ApiError> {
+    let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidRequest, text));
     if subscription.is_empty() {
         return invalid("Subscription name can't be empty".to_owned());
     }
@@ -40,7 +40,7 @@ pub fn validate(subscription: &str, settings: &Overrides) -> Result<(), Refusal>
     if let Some(text) = settings.get(INTERVAL_MS) {
         let Ok(interval) = text.parse::<i32>() else {
             let text = format!("For input string: \"{text}\"");
-            return Err(Refusal::new(ErrorCode::UnknownServerError, text));
+            return Err(ApiError::new(ErrorCode::UnknownServerError, text));
         };
         if !(100..=3_600_000).contains(&interval) {
             return invalid(format!(
@@ -59,7 +59,7 @@ pub fn validate(subscription: &str, settings: &Overrides) -> Result<(), Refusal>
             if MATCHED.contains(&what.trim()) && !value.is_empty());
         if !is_legal {
             let text = format!("Illegal client matching pattern: {pattern}");
-            return Err(Refusal::new(ErrorCode::InvalidConfig, text));
+            return Err(ApiError::new(ErrorCode::InvalidConfig, text));
         }
     }
     Ok(())
@@ -72,8 +72,8 @@ mod tests {
     #[test]
     fn subscriptions_are_validated() {
         let check = |name: &str, key: &str, value: &str| {
-            let settings = Overrides::from([(key.to_owned(), value.to_owned())]);
-            validate(name, &settings).map_err(|refusal| refusal.code)
+            let settings = ConfigOverrides::from([(key.to_owned(), value.to_owned())]);
+            validate(name, &settings).map_err(|rejection| rejection.code)
         };
         assert_eq!(check("s", "interval.ms", "100"), Ok(()));
         assert_eq!(

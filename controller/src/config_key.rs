@@ -116,7 +116,7 @@ pub fn java_double(value: f64) -> String {
 
 /// The allowed values of a key, beyond its type.
 #[derive(Clone, Copy, Debug)]
-pub enum Check {
+pub enum ConfigValidator {
     /// Any value of the type.
     Any,
     /// A number of at least this.
@@ -145,7 +145,7 @@ pub enum Check {
 
 /// When a change of a broker key takes effect (KIP-226).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UpdateMode {
+pub enum ConfigUpdateMode {
     /// Only at the next start.
     ReadOnly,
     /// At once, for one broker.
@@ -154,7 +154,7 @@ pub enum UpdateMode {
     ClusterWide,
 }
 
-impl UpdateMode {
+impl ConfigUpdateMode {
     /// The name in Kafka's documentation.
     pub fn name(self) -> &'static str {
         match self {
@@ -175,9 +175,9 @@ pub struct ConfigKey {
     /// The default as text; `None` is null.
     pub default: Option<&'static str>,
     /// The allowed values.
-    pub check: Check,
+    pub check: ConfigValidator,
     /// When a change takes effect.
-    pub update: UpdateMode,
+    pub update: ConfigUpdateMode,
     /// The description that DescribeConfigs returns.
     pub doc: &'static str,
 }
@@ -235,7 +235,7 @@ impl ConfigKey {
 
     fn parse_type(&self, text: &str) -> Result<ConfigValue, InvalidConfig> {
         let trimmed = text.trim();
-        let refuse = |reason: &str| Err(InvalidConfig::value(self.name, text, reason));
+        let reject = |reason: &str| Err(InvalidConfig::value(self.name, text, reason));
         match self.kind {
             ConfigType::Boolean if trimmed.eq_ignore_ascii_case("true") => {
                 Ok(ConfigValue::Boolean(true))
@@ -243,19 +243,19 @@ impl ConfigKey {
             ConfigType::Boolean if trimmed.eq_ignore_ascii_case("false") => {
                 Ok(ConfigValue::Boolean(false))
             }
-            ConfigType::Boolean => refuse("Expected value to be either true or false"),
+            ConfigType::Boolean => reject("Expected value to be either true or false"),
             ConfigType::String | ConfigType::Class | ConfigType::Password => {
                 Ok(ConfigValue::Text(trimmed.into()))
             }
             ConfigType::Short | ConfigType::Int | ConfigType::Long => {
                 match parse_whole(self.kind, trimmed) {
                     Some(number) => Ok(ConfigValue::Whole(number)),
-                    None => refuse(&format!("Not a number of type {}", self.kind.name())),
+                    None => reject(&format!("Not a number of type {}", self.kind.name())),
                 }
             }
             ConfigType::Double => match trimmed.parse::<f64>() {
                 Ok(number) => Ok(ConfigValue::Double(number)),
-                Err(_) => refuse("Not a number of type DOUBLE"),
+                Err(_) => reject("Not a number of type DOUBLE"),
             },
             ConfigType::List if trimmed.is_empty() => Ok(ConfigValue::List(Vec::new())),
             ConfigType::List => Ok(ConfigValue::List(
@@ -265,43 +265,47 @@ impl ConfigKey {
     }
 
     fn ensure(&self, value: &ConfigValue) -> Result<(), InvalidConfig> {
-        let refuse = |reason: String| Err(InvalidConfig::value(self.name, value, reason));
+        let reject = |reason: String| Err(InvalidConfig::value(self.name, value, reason));
         match (self.check, value) {
-            (Check::Any, _) => Ok(()),
-            (Check::AtLeast(least), _) if number(value) < least as f64 => {
-                refuse(format!("Value must be at least {least}"))
+            (ConfigValidator::Any, _) => Ok(()),
+            (ConfigValidator::AtLeast(least), _) if number(value) < least as f64 => {
+                reject(format!("Value must be at least {least}"))
             }
-            (Check::Between(least, _), _) if number(value) < least => {
-                refuse(format!("Value must be at least {least}"))
+            (ConfigValidator::Between(least, _), _) if number(value) < least => {
+                reject(format!("Value must be at least {least}"))
             }
-            (Check::Between(_, most), _) if number(value) > most => {
-                refuse(format!("Value must be no more than {most}"))
+            (ConfigValidator::Between(_, most), _) if number(value) > most => {
+                reject(format!("Value must be no more than {most}"))
             }
-            (Check::BetweenOr(least, most, or), ConfigValue::Whole(given))
+            (ConfigValidator::BetweenOr(least, most, or), ConfigValue::Whole(given))
                 if given != &or && !(least..=most).contains(given) =>
             {
-                refuse(format!(
+                reject(format!(
                     "Value must be between {least} and {most} or equal to {or}"
                 ))
             }
-            (Check::OneOf(words), ConfigValue::Text(given)) if !words.contains(&&**given) => {
-                refuse(format!("String must be one of: {}", words.join(", ")))
+            (ConfigValidator::OneOf(words), ConfigValue::Text(given))
+                if !words.contains(&&**given) =>
+            {
+                reject(format!("String must be one of: {}", words.join(", ")))
             }
-            (Check::OneOfAnyCase(words), ConfigValue::Text(given))
+            (ConfigValidator::OneOfAnyCase(words), ConfigValue::Text(given))
                 if !words.iter().any(|word| word.eq_ignore_ascii_case(given)) =>
             {
                 let allowed = words.join(", ");
-                refuse(format!(
+                reject(format!(
                     "String must be one of (case insensitive): {allowed}"
                 ))
             }
-            (Check::ClassOf(names), ConfigValue::Text(given)) if !names.contains(&&**given) => {
+            (ConfigValidator::ClassOf(names), ConfigValue::Text(given))
+                if !names.contains(&&**given) =>
+            {
                 let allowed = names.join(", ");
-                refuse(format!(
+                reject(format!(
                     "Class {given} could not be found. Java classes cannot be loaded; allowed: {allowed}"
                 ))
             }
-            (Check::ListOf(words), ConfigValue::List(given)) => {
+            (ConfigValidator::ListOf(words), ConfigValue::List(given)) => {
                 match given.iter().find(|word| !words.contains(&&***word)) {
                     None => Ok(()),
                     Some(word) => Err(InvalidConfig::value(
@@ -311,16 +315,18 @@ impl ConfigKey {
                     )),
                 }
             }
-            (Check::NonEmpty, ConfigValue::Text(given)) if given.is_empty() => {
-                refuse("String must be non-empty".into())
+            (ConfigValidator::NonEmpty, ConfigValue::Text(given)) if given.is_empty() => {
+                reject("String must be non-empty".into())
             }
-            (Check::MetadataVersion, ConfigValue::Text(given))
+            (ConfigValidator::MetadataVersion, ConfigValue::Text(given))
                 if MetadataVersion::parse(given).is_none() =>
             {
-                refuse(format!("Version {given} is not a valid version"))
+                reject(format!("Version {given} is not a valid version"))
             }
-            (Check::ThrottledReplicas, ConfigValue::List(given)) if !is_throttle(given) => {
-                refuse(format!(
+            (ConfigValidator::ThrottledReplicas, ConfigValue::List(given))
+                if !is_throttle(given) =>
+            {
+                reject(format!(
                     "{} must be the literal '*' or a list of replicas in the following format: \
                      [partitionId]:[brokerId],[partitionId]:[brokerId],...",
                     self.name
@@ -364,8 +370,8 @@ fn is_throttle(entries: &[String]) -> bool {
 mod tests {
     use super::*;
 
-    fn key(kind: ConfigType, check: Check) -> ConfigKey {
-        let update = UpdateMode::ReadOnly;
+    fn key(kind: ConfigType, check: ConfigValidator) -> ConfigKey {
+        let update = ConfigUpdateMode::ReadOnly;
         ConfigKey {
             name: "some.key",
             kind,
@@ -380,43 +386,46 @@ mod tests {
     fn errors_match_kafka() {
         let cases: [(ConfigKey, &str, &str); 8] = [
             (
-                key(ConfigType::Int, Check::Any),
+                key(ConfigType::Int, ConfigValidator::Any),
                 "x",
                 "Invalid value x for configuration some.key: Not a number of type INT",
             ),
             (
-                key(ConfigType::Int, Check::AtLeast(14)),
+                key(ConfigType::Int, ConfigValidator::AtLeast(14)),
                 "5",
                 "Invalid value 5 for configuration some.key: Value must be at least 14",
             ),
             (
-                key(ConfigType::Double, Check::Between(0.0, 1.0)),
+                key(ConfigType::Double, ConfigValidator::Between(0.0, 1.0)),
                 "2",
                 "Invalid value 2.0 for configuration some.key: Value must be no more than 1",
             ),
             (
-                key(ConfigType::Boolean, Check::Any),
+                key(ConfigType::Boolean, ConfigValidator::Any),
                 "yes",
                 "Invalid value yes for configuration some.key: Expected value to be either true or false",
             ),
             (
-                key(ConfigType::String, Check::OneOf(&["a", "b"])),
+                key(ConfigType::String, ConfigValidator::OneOf(&["a", "b"])),
                 "c",
                 "Invalid value c for configuration some.key: String must be one of: a, b",
             ),
             (
-                key(ConfigType::Class, Check::ClassOf(&["a.B"])),
+                key(ConfigType::Class, ConfigValidator::ClassOf(&["a.B"])),
                 "c.D",
                 "Invalid value c.D for configuration some.key: Class c.D could not be found. \
                  Java classes cannot be loaded; allowed: a.B",
             ),
             (
-                key(ConfigType::List, Check::ListOf(&["compact", "delete"])),
+                key(
+                    ConfigType::List,
+                    ConfigValidator::ListOf(&["compact", "delete"]),
+                ),
                 "delete,gone",
                 "Invalid value gone for configuration some.key: String must be one of: compact, delete",
             ),
             (
-                key(ConfigType::Int, Check::BetweenOr(1, 9, -1)),
+                key(ConfigType::Int, ConfigValidator::BetweenOr(1, 9, -1)),
                 "10",
                 "Invalid value 10 for configuration some.key: Value must be between 1 and 9 or equal to -1",
             ),
@@ -437,7 +446,7 @@ mod tests {
 
     #[test]
     fn throttles_are_validated() {
-        let throttle = key(ConfigType::List, Check::ThrottledReplicas);
+        let throttle = key(ConfigType::List, ConfigValidator::ThrottledReplicas);
         for text in ["", "*", "0:1", "0:1,12:3"] {
             assert!(throttle.parse(text).is_ok(), "{text}");
         }

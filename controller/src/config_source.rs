@@ -2,15 +2,15 @@
 //! override, the broker's dynamic configuration, the cluster's dynamic default, the broker's file,
 //! or the built-in default.
 //!
-//! The table of broker keys is the caller's; `Sources` gives access to its defaults.
+//! The table of broker keys is the caller's; `BrokerConfigSources` gives access to its defaults.
 
 use std::collections::BTreeMap;
 
 use protocol::ids::BrokerId;
 
 use crate::config_key::{ConfigKey, ConfigType, ConfigValue};
-use crate::image::{Image, Overrides, ResourceType};
-use crate::topic_config::{Convert, TOPIC_KEYS, TopicKey};
+use crate::image::{ConfigOverrides, ConfigResourceType, MetadataImage};
+use crate::topic_config::{ConfigUnitConversion, TOPIC_KEYS, TopicConfigKey};
 
 /// The source of a value, as DescribeConfigs numbers it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,12 +61,12 @@ pub struct ConfigEntry {
     /// The type; `None` for an unknown key.
     pub kind: Option<ConfigType>,
     /// The description.
-    pub doc: Doc,
+    pub doc: ConfigKeyDoc,
 }
 
 /// The description of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Doc {
+pub enum ConfigKeyDoc {
     /// A text, returned on request.
     Text(&'static str),
     /// An unknown broker key.
@@ -76,11 +76,11 @@ pub enum Doc {
 }
 
 /// The configuration of a broker, by source.
-pub struct Sources<'a> {
+pub struct BrokerConfigSources<'a> {
     /// The dynamic configuration of this broker.
-    pub dynamic_broker: &'a Overrides,
+    pub dynamic_broker: &'a ConfigOverrides,
     /// The dynamic default of all brokers.
-    pub dynamic_default: &'a Overrides,
+    pub dynamic_default: &'a ConfigOverrides,
     /// The broker's file and command line.
     pub fixed: &'a BTreeMap<String, String>,
     /// The built-in default of a broker key, as text; `None` for null.
@@ -89,14 +89,17 @@ pub struct Sources<'a> {
 
 /// The dynamic configuration of one broker and the default of all brokers, from the image.
 pub fn dynamic_overrides(
-    image: &Image,
+    image: &MetadataImage,
     broker: BrokerId,
-) -> (std::sync::Arc<Overrides>, std::sync::Arc<Overrides>) {
-    let own = image.overrides(ResourceType::Broker, &broker.0.to_string());
-    (own, image.overrides(ResourceType::Broker, ""))
+) -> (
+    std::sync::Arc<ConfigOverrides>,
+    std::sync::Arc<ConfigOverrides>,
+) {
+    let own = image.overrides(ConfigResourceType::Broker, &broker.0.to_string());
+    (own, image.overrides(ConfigResourceType::Broker, ""))
 }
 
-impl Sources<'_> {
+impl BrokerConfigSources<'_> {
     fn by_precedence(&self) -> [(&BTreeMap<String, String>, ConfigSource); 3] {
         [
             (self.dynamic_broker, ConfigSource::DynamicBroker),
@@ -106,7 +109,11 @@ impl Sources<'_> {
     }
 
     /// The effective value of a topic key as text in the topic's unit, and its source.
-    pub fn effective(&self, row: &TopicKey, overrides: &Overrides) -> (String, ConfigSource) {
+    pub fn effective(
+        &self,
+        row: &TopicConfigKey,
+        overrides: &ConfigOverrides,
+    ) -> (String, ConfigSource) {
         if let Some(text) = overrides.get(row.key.name) {
             return (text.clone(), ConfigSource::Topic);
         }
@@ -125,16 +132,20 @@ impl Sources<'_> {
 
     /// The effective value of a topic key. A stored value that cannot be parsed is replaced by the
     /// broker's, so that one invalid override does not make a topic unreadable.
-    pub fn effective_value(&self, row: &TopicKey, overrides: &Overrides) -> ConfigValue {
+    pub fn effective_value(
+        &self,
+        row: &TopicConfigKey,
+        overrides: &ConfigOverrides,
+    ) -> ConfigValue {
         let parse = |overrides| row.key.parse(&self.effective(row, overrides).0);
-        let none = Overrides::new();
+        let none = ConfigOverrides::new();
         parse(overrides)
             .or_else(|_| parse(&none))
             .unwrap_or_else(|_| row.key.default_value())
     }
 
     /// All topic keys with their effective values, for a CreateTopics response.
-    pub fn created_topic(&self, overrides: &Overrides) -> Vec<ConfigEntry> {
+    pub fn created_topic(&self, overrides: &ConfigOverrides) -> Vec<ConfigEntry> {
         let entries = TOPIC_KEYS.iter().map(|row| {
             let (value, source) = self.effective(row, overrides);
             entry(&row.key, Some(value), source, Vec::new())
@@ -143,7 +154,7 @@ impl Sources<'_> {
     }
 
     /// All topic keys with their effective values and synonyms, for a DescribeConfigs response.
-    pub fn describe_topic(&self, overrides: &Overrides) -> Vec<ConfigEntry> {
+    pub fn describe_topic(&self, overrides: &ConfigOverrides) -> Vec<ConfigEntry> {
         let entries = TOPIC_KEYS.iter().map(|row| {
             let value = self.effective_value(row, overrides);
             let text = value_text(&value);
@@ -211,7 +222,7 @@ pub fn broker_synonyms(name: &str) -> Vec<&str> {
         let converts = row
             .synonyms
             .iter()
-            .any(|each| each.convert != Convert::Same);
+            .any(|each| each.convert != ConfigUnitConversion::Same);
         let is_flush = name == "log.flush.interval.ms" && row.key.name == "flush.ms";
         if (converts || is_flush) && row.synonyms.iter().any(|each| each.name == name) {
             return row.synonyms.iter().map(|each| each.name).collect();
@@ -243,7 +254,7 @@ fn entry(
         sensitive: key.is_sensitive(),
         synonyms,
         kind: Some(key.kind),
-        doc: Doc::Text(key.doc),
+        doc: ConfigKeyDoc::Text(key.doc),
     }
 }
 
@@ -272,16 +283,16 @@ mod tests {
         let row = topic_key("retention.ms").unwrap();
         let (own, all) = (map(&[]), map(&[("log.retention.ms", "5")]));
         let fixed = map(&[("log.retention.hours", "2"), ("log.retention.minutes", "1")]);
-        let sources = Sources {
+        let sources = BrokerConfigSources {
             dynamic_broker: &own,
             dynamic_default: &own,
             fixed: &fixed,
             default: &default,
         };
-        let none = Overrides::new();
+        let none = ConfigOverrides::new();
         let found = sources.effective(row, &none);
         assert_eq!(found, ("60000".into(), ConfigSource::StaticBroker));
-        let sources = Sources {
+        let sources = BrokerConfigSources {
             dynamic_default: &all,
             ..sources
         };
@@ -294,7 +305,7 @@ mod tests {
     #[test]
     fn describe_lists_synonyms_like_kafka() {
         let (none, fixed) = (map(&[]), map(&[("log.retention.hours", "2")]));
-        let sources = Sources {
+        let sources = BrokerConfigSources {
             dynamic_broker: &none,
             dynamic_default: &none,
             fixed: &fixed,

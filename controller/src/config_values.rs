@@ -8,18 +8,21 @@ use std::time::Duration;
 use crate::config_key::{ConfigKey, ConfigValue, InvalidConfig};
 
 /// Returns the row of a key.
-pub type FindKey = fn(&str) -> Option<&'static ConfigKey>;
+pub type ConfigKeyLookup = fn(&str) -> Option<&'static ConfigKey>;
 
 /// The checked values of a configuration.
 #[derive(Clone, Debug)]
-pub struct Values {
+pub struct ConfigValues {
     given: BTreeMap<String, String>,
-    find: FindKey,
+    find: ConfigKeyLookup,
 }
 
-impl Values {
+impl ConfigValues {
     /// Checks the values of all known keys. Unknown keys are kept, for a warning.
-    pub fn new(given: BTreeMap<String, String>, find: FindKey) -> Result<Self, InvalidConfig> {
+    pub fn new(
+        given: BTreeMap<String, String>,
+        find: ConfigKeyLookup,
+    ) -> Result<Self, InvalidConfig> {
         for (name, text) in &given {
             if let Some(key) = find(name) {
                 key.parse(text)?;

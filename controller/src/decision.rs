@@ -3,28 +3,28 @@
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 
-use crate::record::Record;
+use crate::record::MetadataRecord;
 
 /// Records to commit as one atomic batch, and the response that is valid once they are committed.
 #[derive(Clone, Debug, PartialEq)]
 #[must_use]
-pub struct Decision<T> {
+pub struct MetadataDecision<T> {
     /// In the order in which they are applied; empty if nothing changes.
-    pub records: Vec<Record>,
+    pub records: Vec<MetadataRecord>,
     /// The response for the client, sent after the records are committed and applied.
     pub outcome: T,
 }
 
 /// The error of a request or of one of its items, in Kafka's words.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct ApiError {
     /// Sent in the response's `error_code` field.
     pub code: ErrorCode,
     /// The message, if there is one.
     pub message: Option<String>,
 }
 
-impl Refusal {
+impl ApiError {
     /// An error with this message.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self {
@@ -49,11 +49,11 @@ impl Refusal {
 
 /// Limits the size of a response's error messages to 1 MiB. A message may be many times as long as
 /// the item it is about, so messages beyond the limit are omitted.
-pub struct Messages {
+pub struct ErrorMessageBudget {
     left_bytes: usize,
 }
 
-impl Default for Messages {
+impl Default for ErrorMessageBudget {
     fn default() -> Self {
         Self {
             left_bytes: 1024 * 1024,
@@ -61,16 +61,16 @@ impl Default for Messages {
     }
 }
 
-impl Messages {
+impl ErrorMessageBudget {
     /// Returns `result`, without its message if the limit is reached.
-    pub fn admit<T>(&mut self, result: Result<T, Refusal>) -> Result<T, Refusal> {
-        result.map_err(|mut refusal| {
-            let bytes = refusal.message.as_ref().map_or(0, String::len);
+    pub fn admit<T>(&mut self, result: Result<T, ApiError>) -> Result<T, ApiError> {
+        result.map_err(|mut rejection| {
+            let bytes = rejection.message.as_ref().map_or(0, String::len);
             match self.left_bytes.checked_sub(bytes) {
                 Some(left) => self.left_bytes = left,
-                None => refusal.message = None,
+                None => rejection.message = None,
             }
-            refusal
+            rejection
         })
     }
 }
@@ -82,12 +82,12 @@ pub(crate) fn listed(items: impl IntoIterator<Item = impl ToString>) -> String {
 }
 
 /// A source of randomness: the operating system's in the server, a seeded one in simulations.
-pub trait Draw {
+pub trait RandomSource {
     /// 64 uniformly distributed bits.
     fn draw(&mut self) -> u64;
 }
 
-impl<F: FnMut() -> u64> Draw for F {
+impl<F: FnMut() -> u64> RandomSource for F {
     fn draw(&mut self) -> u64 {
         self()
     }
@@ -95,7 +95,7 @@ impl<F: FnMut() -> u64> Draw for F {
 
 /// A random (version 4) id for a topic or a log directory. As in Kafka, its text never begins with
 /// a dash, so that tools accept it as an argument.
-pub fn draw_uuid(draw: &mut dyn Draw) -> Uuid {
+pub fn draw_uuid(draw: &mut dyn RandomSource) -> Uuid {
     loop {
         let mut bytes = [0; 16];
         bytes[..8].copy_from_slice(&draw.draw().to_be_bytes());

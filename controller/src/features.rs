@@ -4,11 +4,11 @@
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
-use crate::bootstrap::{METADATA_VERSION_LEVEL, METADATA_VERSION_LEVEL_MIN};
-use crate::decision::{Decision, Messages, Refusal};
-use crate::image::{Image, KRAFT_VERSION, METADATA_VERSION};
-use crate::record::{FeatureLevelRecord, Record};
-use crate::topics::Mode;
+use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
+use crate::image::{KRAFT_VERSION, METADATA_VERSION, MetadataImage};
+use crate::record::{FeatureLevelRecord, MetadataRecord};
+use crate::standalone_bootstrap::{METADATA_VERSION_LEVEL, METADATA_VERSION_LEVEL_MIN};
+use crate::topics::ExecutionMode;
 
 /// The features that a 3.9 node supports: name, lowest and highest level.
 pub const SUPPORTED: [(&str, i16, i16); 2] = [
@@ -28,7 +28,7 @@ const METADATA_CHANGES: [i16; 11] = [1, 3, 5, 6, 7, 8, 11, 13, 14, 15, 17];
 
 /// The allowed direction of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UpgradeType {
+pub enum FeatureUpgradeType {
     /// An unknown wire value.
     Unknown,
     /// To a higher level only.
@@ -39,42 +39,47 @@ pub enum UpgradeType {
     UnsafeDowngrade,
 }
 
-impl UpgradeType {
+impl FeatureUpgradeType {
     /// The type of a wire value.
-    pub fn from_wire(value: i8) -> UpgradeType {
+    pub fn from_wire(value: i8) -> FeatureUpgradeType {
         match value {
-            1 => UpgradeType::Upgrade,
-            2 => UpgradeType::SafeDowngrade,
-            3 => UpgradeType::UnsafeDowngrade,
-            _ => UpgradeType::Unknown,
+            1 => FeatureUpgradeType::Upgrade,
+            2 => FeatureUpgradeType::SafeDowngrade,
+            3 => FeatureUpgradeType::UnsafeDowngrade,
+            _ => FeatureUpgradeType::Unknown,
         }
     }
 }
 
 /// The change of one feature.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Update {
+pub struct FeatureUpdate {
     /// The name of the feature.
     pub feature: String,
     /// The new level; 0 disables the feature.
     pub level: i16,
     /// The allowed direction.
-    pub upgrade_type: UpgradeType,
+    pub upgrade_type: FeatureUpgradeType,
 }
 
 /// One result for each feature, sorted by name.
-pub type Results = Vec<(String, Result<(), Refusal>)>;
+pub type FeatureUpdateResults = Vec<(String, Result<(), ApiError>)>;
 
 /// Decides on all updates of a request; `me` is the id of the controller.
-pub fn update(image: &Image, me: BrokerId, updates: &[Update], mode: Mode) -> Decision<Results> {
+pub fn update(
+    image: &MetadataImage,
+    me: BrokerId,
+    updates: &[FeatureUpdate],
+    mode: ExecutionMode,
+) -> MetadataDecision<FeatureUpdateResults> {
     let mut records = Vec::new();
-    let mut messages = Messages::default();
-    let mut outcome: Results = updates
+    let mut messages = ErrorMessageBudget::default();
+    let mut outcome: FeatureUpdateResults = updates
         .iter()
         .map(|update| {
             let result = check(image, me, update);
             if result.is_ok() && update.feature != KRAFT_VERSION {
-                records.push(Record::FeatureLevel(FeatureLevelRecord {
+                records.push(MetadataRecord::FeatureLevel(FeatureLevelRecord {
                     name: update.feature.clone().into(),
                     feature_level: update.level,
                 }));
@@ -83,87 +88,91 @@ pub fn update(image: &Image, me: BrokerId, updates: &[Update], mode: Mode) -> De
         })
         .collect();
     outcome.sort_by(|one, other| one.0.cmp(&other.0));
-    if mode == Mode::ValidateOnly {
+    if mode == ExecutionMode::ValidateOnly {
         records.clear();
     }
-    Decision { records, outcome }
+    MetadataDecision { records, outcome }
 }
 
-fn check(image: &Image, me: BrokerId, update: &Update) -> Result<(), Refusal> {
-    let Update {
+fn check(image: &MetadataImage, me: BrokerId, update: &FeatureUpdate) -> Result<(), ApiError> {
+    let FeatureUpdate {
         feature,
         level,
         upgrade_type,
     } = update;
-    let refuse = |reason: String| {
+    let reject = |reason: String| {
         let text = format!("Invalid update version {level} for feature {feature}. {reason}");
-        Err(Refusal::new(ErrorCode::InvalidUpdateVersion, text))
+        Err(ApiError::new(ErrorCode::InvalidUpdateVersion, text))
     };
-    if *upgrade_type == UpgradeType::Unknown {
-        return refuse("The controller does not support the given upgrade type.".into());
+    if *upgrade_type == FeatureUpgradeType::Unknown {
+        return reject("The controller does not support the given upgrade type.".into());
     }
     if *level < 0 {
-        return refuse("A feature version cannot be less than 0.".into());
+        return reject("A feature version cannot be less than 0.".into());
     }
     let known = SUPPORTED.iter().find(|(name, ..)| name == feature);
     match known {
         None if *level != 0 => {
-            return refuse(format!(
+            return reject(format!(
                 "Local controller {me} does not support this feature."
             ));
         }
         Some((_, min, max)) if !(min..=max).contains(&level) => {
             let versions = format!("{min}-{max}");
-            return refuse(format!(
+            return reject(format!(
                 "Local controller {me} only supports versions {versions}"
             ));
         }
         _ => {}
     }
     let now = image.feature(feature).unwrap_or(0);
-    let is_upgrade = *upgrade_type == UpgradeType::Upgrade;
+    let is_upgrade = *upgrade_type == FeatureUpgradeType::Upgrade;
     if *level < now && is_upgrade {
-        return refuse(
+        return reject(
             "Can't downgrade the version of this feature without setting the upgrade type to \
              either safe or unsafe downgrade."
                 .into(),
         );
     }
     if *level > now && !is_upgrade {
-        return refuse("Can't downgrade to a newer version.".into());
+        return reject("Can't downgrade to a newer version.".into());
     }
     match feature.as_str() {
         METADATA_VERSION => check_metadata_version(image, now, update),
-        KRAFT_VERSION if *level != now => refuse(format!(
+        KRAFT_VERSION if *level != now => reject(format!(
             "The quorum has level {now}, which is chosen when its storage is formatted."
         )),
         _ => Ok(()),
     }
 }
 
-fn check_metadata_version(image: &Image, now: i16, update: &Update) -> Result<(), Refusal> {
+fn check_metadata_version(
+    image: &MetadataImage,
+    now: i16,
+    update: &FeatureUpdate,
+) -> Result<(), ApiError> {
     let level = update.level;
-    let refuse = |reason: &str| {
+    let reject = |reason: &str| {
         let text = format!("Invalid metadata.version {level}. {reason}");
-        Err(Refusal::new(ErrorCode::InvalidUpdateVersion, text))
+        Err(ApiError::new(ErrorCode::InvalidUpdateVersion, text))
     };
     const PRE_MIGRATION: i8 = 1;
     const MIGRATION: i8 = 2;
     if [PRE_MIGRATION, MIGRATION].contains(&image.migration_state()) {
-        return refuse("Unable to modify metadata.version while a ZK migration is in progress.");
+        return reject("Unable to modify metadata.version while a ZK migration is in progress.");
     }
     if level < METADATA_VERSION_SET_MIN {
-        return refuse("Unable to set a metadata.version less than 3.3-IV0");
+        return reject("Unable to set a metadata.version less than 3.3-IV0");
     }
     let is_lossy = METADATA_CHANGES
         .iter()
         .any(|change| level < *change && *change <= now);
     match update.upgrade_type {
         _ if !is_lossy => Ok(()),
-        UpgradeType::UnsafeDowngrade => {
-            refuse("Unsafe metadata downgrade is not supported in this version.")
+        FeatureUpgradeType::UnsafeDowngrade => {
+            reject("Unsafe metadata downgrade is not supported in this version.")
         }
-        _ => refuse(
+        _ => reject(
             "Refusing to perform the requested downgrade because it might delete metadata \
              information.",
         ),
@@ -173,30 +182,30 @@ fn check_metadata_version(image: &Image, now: i16, update: &Update) -> Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bootstrap::first_records;
-    use crate::image::Loader;
+    use crate::image::MetadataLoader;
+    use crate::standalone_bootstrap::first_records;
     use crate::testing::apply;
 
     #[test]
     fn downgrades_that_lose_metadata_are_refused() {
-        let mut image = Image::new("c");
+        let mut image = MetadataImage::new("c");
         let records = first_records(&image);
         apply(&mut image, &records);
-        let ask = |image: &Image, level, upgrade_type| {
+        let request_level = |image: &MetadataImage, level, upgrade_type| {
             let feature = METADATA_VERSION.to_owned();
-            let update_one = Update {
+            let update_one = FeatureUpdate {
                 feature,
                 level,
                 upgrade_type,
             };
-            let decision = update(image, BrokerId(1), &[update_one], Mode::Commit);
+            let decision = update(image, BrokerId(1), &[update_one], ExecutionMode::Commit);
             match decision.outcome[0].1.clone() {
                 Ok(()) => Ok(decision.records),
-                Err(refusal) => Err(refusal.message.unwrap()),
+                Err(rejection) => Err(rejection.message.unwrap()),
             }
         };
-        use UpgradeType::{SafeDowngrade, UnsafeDowngrade, Upgrade};
-        assert!(ask(&image, 17, SafeDowngrade).is_ok());
+        use FeatureUpgradeType::{SafeDowngrade, UnsafeDowngrade, Upgrade};
+        assert!(request_level(&image, 17, SafeDowngrade).is_ok());
         for (level, upgrade_type, reason) in [
             (16, SafeDowngrade, "might delete metadata information"),
             (
@@ -213,58 +222,67 @@ mod tests {
             (3, SafeDowngrade, "less than 3.3-IV0"),
             (-1, Upgrade, "cannot be less than 0"),
         ] {
-            let refused = ask(&image, level, upgrade_type).unwrap_err();
-            assert!(refused.contains(reason), "{refused}");
+            let rejected = request_level(&image, level, upgrade_type).unwrap_err();
+            assert!(rejected.contains(reason), "{rejected}");
         }
-        let records = ask(&image, 19, SafeDowngrade).unwrap();
+        let records = request_level(&image, 19, SafeDowngrade).unwrap();
         apply(&mut image, &records);
         assert_eq!(image.feature(METADATA_VERSION), Some(19));
         assert!(
-            ask(&image, 20, SafeDowngrade)
+            request_level(&image, 20, SafeDowngrade)
                 .unwrap_err()
                 .contains("newer")
         );
-        assert!(ask(&image, 21, Upgrade).is_ok());
+        assert!(request_level(&image, 21, Upgrade).is_ok());
     }
 
     #[test]
     fn kraft_version_is_never_a_metadata_record() {
-        let mut loader = Loader::new(Image::new("c"));
-        let written_earlier = Record::FeatureLevel(FeatureLevelRecord {
+        let mut loader = MetadataLoader::new(MetadataImage::new("c"));
+        let written_earlier = MetadataRecord::FeatureLevel(FeatureLevelRecord {
             name: KRAFT_VERSION.into(),
             feature_level: 1,
         });
         loader.apply(&written_earlier).unwrap();
-        let is_accepted = |image: &Image, level, upgrade_type| {
+        let is_accepted = |image: &MetadataImage, level, upgrade_type| {
             let feature = KRAFT_VERSION.to_owned();
-            let updates = [Update {
+            let updates = [FeatureUpdate {
                 feature,
                 level,
                 upgrade_type,
             }];
-            let decision = update(image, BrokerId(1), &updates, Mode::Commit);
+            let decision = update(image, BrokerId(1), &updates, ExecutionMode::Commit);
             assert_eq!(decision.records, []);
             decision.outcome[0].1.is_ok()
         };
         assert_eq!(loader.image().feature(KRAFT_VERSION), None);
-        assert!(is_accepted(loader.image(), 0, UpgradeType::Upgrade));
-        assert!(!is_accepted(loader.image(), 1, UpgradeType::Upgrade));
+        assert!(is_accepted(loader.image(), 0, FeatureUpgradeType::Upgrade));
+        assert!(!is_accepted(loader.image(), 1, FeatureUpgradeType::Upgrade));
         loader.set_kraft_version(1);
-        assert!(is_accepted(loader.image(), 1, UpgradeType::Upgrade));
-        assert!(!is_accepted(loader.image(), 0, UpgradeType::SafeDowngrade));
+        assert!(is_accepted(loader.image(), 1, FeatureUpgradeType::Upgrade));
+        assert!(!is_accepted(
+            loader.image(),
+            0,
+            FeatureUpgradeType::SafeDowngrade
+        ));
         assert!(!loader.image().records().contains(&written_earlier));
     }
 
     #[test]
     fn unknown_features_are_refused() {
-        let update_one = Update {
+        let update_one = FeatureUpdate {
             feature: "group.version".to_owned(),
             level: 1,
-            upgrade_type: UpgradeType::Upgrade,
+            upgrade_type: FeatureUpgradeType::Upgrade,
         };
-        let decision = update(&Image::new("c"), BrokerId(1), &[update_one], Mode::Commit);
-        let refusal = decision.outcome[0].1.clone().unwrap_err();
-        assert_eq!(refusal.code, ErrorCode::InvalidUpdateVersion);
+        let decision = update(
+            &MetadataImage::new("c"),
+            BrokerId(1),
+            &[update_one],
+            ExecutionMode::Commit,
+        );
+        let rejection = decision.outcome[0].1.clone().unwrap_err();
+        assert_eq!(rejection.code, ErrorCode::InvalidUpdateVersion);
         assert!(decision.records.is_empty());
     }
 }

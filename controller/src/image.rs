@@ -8,9 +8,9 @@
 //! Invariant: both topic tables contain the same topics.
 
 mod brokers;
-mod differences;
+mod delta;
 mod loader;
-mod preserved;
+mod preserved_records;
 mod replay;
 mod shared_map;
 mod snapshot;
@@ -24,15 +24,15 @@ use std::sync::Arc;
 use protocol::ids::{BrokerId, ProducerId, Uuid};
 
 pub use brokers::{
-    Broker, Controller, DIRECTORY_LOST, DIRECTORY_MIGRATING, DIRECTORY_UNASSIGNED, Endpoint,
-    SupportedFeature,
+    AdvertisedEndpoint, DIRECTORY_LOST, DIRECTORY_MIGRATING, DIRECTORY_UNASSIGNED,
+    RegisteredBroker, RegisteredController, SupportedFeature,
 };
-pub use differences::Differences;
-pub use loader::Loader;
-pub use replay::ReplayError;
-pub use shared_map::{Difference, SharedMap};
+pub use delta::MetadataDelta;
+pub use loader::MetadataLoader;
+pub use replay::ImageReplayError;
+pub use shared_map::{SharedMap, SharedMapDifference};
 pub(crate) use snapshot::{broker_record, partition_record};
-pub use topics::{Partition, PartitionEpoch, RecoveryState, Topic};
+pub use topics::{LeaderRecoveryState, PartitionEpoch, PartitionImage, TopicImage};
 
 use crate::record::UserScramCredentialRecord;
 use crate::scram_formatter::ScramMechanism;
@@ -40,7 +40,7 @@ use crate::scram_formatter::ScramMechanism;
 /// The type of a resource that has a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(i8)]
-pub enum ResourceType {
+pub enum ConfigResourceType {
     /// A topic, by name.
     Topic = 2,
     /// A broker, by id in decimal; the empty name is the default of all brokers.
@@ -51,7 +51,7 @@ pub enum ResourceType {
     Group = 32,
 }
 
-impl ResourceType {
+impl ConfigResourceType {
     /// The type of a wire value.
     pub fn from_wire(id: i8) -> Option<Self> {
         [Self::Topic, Self::Broker, Self::ClientMetrics, Self::Group]
@@ -61,7 +61,7 @@ impl ResourceType {
 }
 
 /// The overrides of a resource.
-pub type Overrides = BTreeMap<String, String>;
+pub type ConfigOverrides = BTreeMap<String, String>;
 
 /// The feature that determines the format of metadata records.
 pub const METADATA_VERSION: &str = "metadata.version";
@@ -72,20 +72,20 @@ pub const KRAFT_VERSION: &str = "kraft.version";
 
 /// A snapshot of the cluster's metadata.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Image {
+pub struct MetadataImage {
     cluster_id: Arc<str>,
     features: Arc<BTreeMap<String, i16>>,
-    brokers: Arc<SharedMap<BrokerId, Arc<Broker>>>,
-    controllers: Arc<BTreeMap<i32, Arc<Controller>>>,
-    topics: Arc<topics::Topics>,
-    configs: Arc<SharedMap<(ResourceType, String), Arc<Overrides>>>,
+    brokers: Arc<SharedMap<BrokerId, Arc<RegisteredBroker>>>,
+    controllers: Arc<BTreeMap<i32, Arc<RegisteredController>>>,
+    topics: Arc<topics::TopicsImage>,
+    configs: Arc<SharedMap<(ConfigResourceType, String), Arc<ConfigOverrides>>>,
     next_producer_id: Option<ProducerId>,
     migration_state: i8,
-    preserved: Arc<preserved::PreservedRecords>,
+    preserved: Arc<preserved_records::PreservedRecords>,
     hashed_partitions: Arc<BTreeMap<String, usize>>,
 }
 
-impl Image {
+impl MetadataImage {
     /// The image of an empty log.
     pub fn new(cluster_id: impl Into<Arc<str>>) -> Self {
         Self {
@@ -125,32 +125,32 @@ impl Image {
     }
 
     /// A registered broker.
-    pub fn broker(&self, id: BrokerId) -> Option<&Arc<Broker>> {
+    pub fn broker(&self, id: BrokerId) -> Option<&Arc<RegisteredBroker>> {
         self.brokers.get(&id)
     }
 
     /// All registered brokers, sorted by id.
-    pub fn brokers(&self) -> impl ExactSizeIterator<Item = &Arc<Broker>> {
+    pub fn brokers(&self) -> impl ExactSizeIterator<Item = &Arc<RegisteredBroker>> {
         self.brokers.values()
     }
 
     /// All registered controllers, sorted by id.
-    pub fn controllers(&self) -> impl ExactSizeIterator<Item = &Arc<Controller>> {
+    pub fn controllers(&self) -> impl ExactSizeIterator<Item = &Arc<RegisteredController>> {
         self.controllers.values()
     }
 
     /// A topic by name.
-    pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
+    pub fn topic(&self, name: &str) -> Option<&Arc<TopicImage>> {
         self.topics.by_name(name)
     }
 
     /// A topic by id.
-    pub fn topic_by_id(&self, id: Uuid) -> Option<&Arc<Topic>> {
+    pub fn topic_by_id(&self, id: Uuid) -> Option<&Arc<TopicImage>> {
         self.topics.by_id(id)
     }
 
     /// All topics, sorted by name.
-    pub fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<Topic>> {
+    pub fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<TopicImage>> {
         self.topics.all().values()
     }
 
@@ -160,7 +160,7 @@ impl Image {
     }
 
     /// The overrides of one resource; empty if it has none.
-    pub fn overrides(&self, kind: ResourceType, name: &str) -> Arc<Overrides> {
+    pub fn overrides(&self, kind: ConfigResourceType, name: &str) -> Arc<ConfigOverrides> {
         self.configs
             .get(&(kind, name.into()))
             .cloned()
@@ -168,12 +168,12 @@ impl Image {
     }
 
     /// The overrides of one topic.
-    pub fn topic_overrides(&self, topic: &str) -> Arc<Overrides> {
-        self.overrides(ResourceType::Topic, topic)
+    pub fn topic_overrides(&self, topic: &str) -> Arc<ConfigOverrides> {
+        self.overrides(ConfigResourceType::Topic, topic)
     }
 
     /// The names of all resources of one type that have overrides, sorted.
-    pub fn resources_with_overrides(&self, kind: ResourceType) -> impl Iterator<Item = &str> {
+    pub fn resources_with_overrides(&self, kind: ConfigResourceType) -> impl Iterator<Item = &str> {
         let all = self.configs.iter_from(&(kind, String::new()));
         let own = all.take_while(move |((other, _), _)| *other == kind);
         own.map(|((_, name), _)| name.as_str())

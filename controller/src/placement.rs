@@ -4,22 +4,22 @@
 //! starts at a random broker and each next one at the following broker, so that leaders are spread
 //! evenly. Clusters with ZooKeeper have their own pattern, in `planner`.
 
-mod planner;
+mod zk_planner;
 
 use std::sync::Arc;
 
 use protocol::ids::BrokerId;
 
-use crate::decision::Draw;
-use crate::image::{Broker, Image};
-pub(crate) use planner::Planner;
+use crate::decision::RandomSource;
+use crate::image::{MetadataImage, RegisteredBroker};
+pub(crate) use zk_planner::ZkReplicaPlanner;
 
 /// Returns the replicas of each new partition, or Kafka's error message.
 pub fn place(
-    image: &Image,
+    image: &MetadataImage,
     partitions: i32,
     replication_factor: i16,
-    draw: &mut dyn Draw,
+    draw: &mut dyn RandomSource,
 ) -> Result<Vec<Vec<BrokerId>>, String> {
     if replication_factor <= 0 {
         return Err(format!(
@@ -57,8 +57,11 @@ pub fn place(
 }
 
 /// The brokers, alternating between racks: a, b, c, a, b, a for racks of three, two and one.
-fn by_turns<'a>(brokers: impl Iterator<Item = &'a Arc<Broker>>) -> Vec<&'a Broker> {
-    let mut racks: std::collections::BTreeMap<Option<&str>, Vec<&Broker>> = Default::default();
+fn by_turns<'a>(
+    brokers: impl Iterator<Item = &'a Arc<RegisteredBroker>>,
+) -> Vec<&'a RegisteredBroker> {
+    let mut racks: std::collections::BTreeMap<Option<&str>, Vec<&RegisteredBroker>> =
+        Default::default();
     for broker in brokers {
         racks
             .entry(broker.rack.as_deref())

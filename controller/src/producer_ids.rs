@@ -6,33 +6,33 @@ use std::ops::Range;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId};
 
-use crate::decision::{Decision, Refusal};
-use crate::image::Image;
-use crate::record::{ProducerIdsRecord, Record};
+use crate::decision::{ApiError, MetadataDecision};
+use crate::image::MetadataImage;
+use crate::record::{MetadataRecord, ProducerIdsRecord};
 
 /// The number of ids in a block.
 pub const BLOCK_SIZE: i64 = 1000;
 
 /// Allocates the next block to a broker.
 pub fn next_block(
-    image: &Image,
+    image: &MetadataImage,
     broker: BrokerId,
     epoch: BrokerEpoch,
-) -> Result<Decision<Range<i64>>, Refusal> {
+) -> Result<MetadataDecision<Range<i64>>, ApiError> {
     let first = image.next_producer_id().0;
     let Some(next) = first.checked_add(BLOCK_SIZE) else {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             ErrorCode::UnknownServerError,
             "Exhausted all producerIds as the next block's end producerId \
              has exceeded the int64 type limit",
         ));
     };
-    let record = Record::ProducerIds(ProducerIdsRecord {
+    let record = MetadataRecord::ProducerIds(ProducerIdsRecord {
         broker_id: broker.0,
         broker_epoch: epoch.0,
         next_producer_id: next,
     });
-    Ok(Decision {
+    Ok(MetadataDecision {
         records: vec![record],
         outcome: first..next,
     })

@@ -10,42 +10,42 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::error::ErrorCode;
 
 use crate::config_key::ConfigType;
-use crate::decision::{Decision, Messages, Refusal};
-use crate::image::Image;
-use crate::record::{ClientQuotaRecord, EntityData, Record};
-use crate::topics::{Mode, RECORDS_PER_REQUEST_MAX, too_large};
+use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
+use crate::image::MetadataImage;
+use crate::record::{ClientQuotaRecord, EntityData, MetadataRecord};
+use crate::topics::{ExecutionMode, RECORDS_PER_REQUEST_MAX, too_large};
 
 pub(crate) const USER: &str = "user";
 pub(crate) const CLIENT_ID: &str = "client-id";
 pub(crate) const IP: &str = "ip";
 
 /// The clients that a quota applies to.
-pub type Entity = Vec<(String, Option<String>)>;
+pub type ClientQuotaEntity = Vec<(String, Option<String>)>;
 
 /// The changes of an entity's quotas.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Alteration {
+pub struct ClientQuotaAlteration {
     /// The clients whose quotas change.
-    pub entity: Entity,
+    pub entity: ClientQuotaEntity,
     /// Keys with their new values; `None` removes the quota.
     pub ops: Vec<(String, Option<f64>)>,
 }
 
 /// One result for each entity.
-pub type Results = Vec<(Entity, Result<(), Refusal>)>;
+pub type QuotaAlterationResults = Vec<(ClientQuotaEntity, Result<(), ApiError>)>;
 
 /// A condition of a filter.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Component {
+pub struct QuotaFilterComponent {
     /// The entity type.
     pub entity_type: String,
     /// The accepted names.
-    pub names: NameFilter,
+    pub names: QuotaNameFilter,
 }
 
 /// The names of an entity type that a filter accepts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NameFilter {
+pub enum QuotaNameFilter {
     /// This name; `None` is the default.
     Exactly(Option<String>),
     /// Every name, including the default.
@@ -54,21 +54,21 @@ pub enum NameFilter {
 
 /// Decides on all entities of a request. An `Err` is the error of the whole request.
 pub fn alter(
-    image: &Image,
-    alterations: &[Alteration],
-    mode: Mode,
-) -> Result<Decision<Results>, Refusal> {
+    image: &MetadataImage,
+    alterations: &[ClientQuotaAlteration],
+    mode: ExecutionMode,
+) -> Result<MetadataDecision<QuotaAlterationResults>, ApiError> {
     let mut records = Vec::new();
-    let mut outcome = Results::new();
+    let mut outcome = QuotaAlterationResults::new();
     let mut seen = BTreeMap::new();
-    let mut messages = Messages::default();
+    let mut messages = ErrorMessageBudget::default();
     for alteration in alterations {
         let mut entity = alteration.entity.clone();
         entity.sort();
         if let Some(first) = seen.insert(entity.clone(), outcome.len()) {
-            let text = format!("Ignoring duplicate entity {}", shown(&entity));
-            let refused = Err(Refusal::new(ErrorCode::InvalidRequest, text));
-            outcome[first].1 = messages.admit(refused);
+            let text = format!("Ignoring duplicate entity {}", entity_text(&entity));
+            let rejected = Err(ApiError::new(ErrorCode::InvalidRequest, text));
+            outcome[first].1 = messages.admit(rejected);
             seen.insert(entity, first);
             continue;
         }
@@ -78,21 +78,21 @@ pub fn alter(
             return Err(too_large());
         }
     }
-    if mode == Mode::ValidateOnly {
+    if mode == ExecutionMode::ValidateOnly {
         records.clear();
     }
-    Ok(Decision { records, outcome })
+    Ok(MetadataDecision { records, outcome })
 }
 
 fn alter_one(
-    image: &Image,
-    entity: &Entity,
+    image: &MetadataImage,
+    entity: &ClientQuotaEntity,
     ops: &[(String, Option<f64>)],
-) -> Result<Vec<Record>, Refusal> {
-    let invalid = |text: String| Err(Refusal::new(ErrorCode::InvalidRequest, text));
+) -> Result<Vec<MetadataRecord>, ApiError> {
+    let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidRequest, text));
     let mut seen = BTreeSet::new();
     if !ops.iter().all(|(key, _)| seen.insert(key)) {
-        return invalid(format!("Ignoring duplicate entity {}", shown(entity)));
+        return invalid(format!("Ignoring duplicate entity {}", entity_text(entity)));
     }
     check_entity(entity)?;
     let is_ip = entity[0].0 == IP;
@@ -118,12 +118,16 @@ fn alter_one(
 }
 
 /// The record that sets a quota, or removes it.
-pub(crate) fn quota_record(entity: &Entity, key: &str, value: Option<f64>) -> Record {
+pub(crate) fn quota_record(
+    entity: &ClientQuotaEntity,
+    key: &str,
+    value: Option<f64>,
+) -> MetadataRecord {
     let parts = entity.iter().map(|(entity_type, name)| EntityData {
         entity_type: entity_type.clone().into(),
         entity_name: name.clone().map(Into::into),
     });
-    Record::ClientQuota(ClientQuotaRecord {
+    MetadataRecord::ClientQuota(ClientQuotaRecord {
         entity: parts.collect(),
         key: key.to_owned().into(),
         value: value.unwrap_or(0.0),
@@ -131,8 +135,8 @@ pub(crate) fn quota_record(entity: &Entity, key: &str, value: Option<f64>) -> Re
     })
 }
 
-fn check_entity(entity: &Entity) -> Result<(), Refusal> {
-    let invalid = |text: String| Err(Refusal::new(ErrorCode::InvalidRequest, text));
+fn check_entity(entity: &ClientQuotaEntity) -> Result<(), ApiError> {
+    let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidRequest, text));
     if entity.is_empty() {
         return invalid("Invalid empty client quota entity".to_owned());
     }
@@ -175,8 +179,8 @@ pub(crate) fn value_type(is_ip: bool, key: &str) -> Option<ConfigType> {
     }
 }
 
-fn check_value(is_ip: bool, key: &str, value: f64) -> Result<(), Refusal> {
-    let invalid = |text: String| Err(Refusal::new(ErrorCode::InvalidRequest, text));
+fn check_value(is_ip: bool, key: &str, value: f64) -> Result<(), ApiError> {
+    let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidRequest, text));
     let Some(kind) = value_type(is_ip, key) else {
         return invalid(format!("Invalid configuration key {key}"));
     };
@@ -198,7 +202,7 @@ fn check_value(is_ip: bool, key: &str, value: f64) -> Result<(), Refusal> {
 }
 
 /// An entity as Kafka's messages show it.
-fn shown(entity: &Entity) -> String {
+fn entity_text(entity: &ClientQuotaEntity) -> String {
     let parts: Vec<String> = entity
         .iter()
         .map(|(entity_type, name)| format!("{entity_type}={}", name.as_deref().unwrap_or("null")))
@@ -207,15 +211,15 @@ fn shown(entity: &Entity) -> String {
 }
 
 /// An entity with its quotas.
-pub type Described<'a> = (&'a [(String, Option<String>)], Vec<(&'a str, f64)>);
+pub type DescribedQuotaEntity<'a> = (&'a [(String, Option<String>)], Vec<(&'a str, f64)>);
 
 /// Returns the entities that match a filter, with their quotas. With `strict`, entities must not
 /// have other types than the filter.
 pub fn describe<'a>(
-    image: &'a Image,
-    filter: &[Component],
+    image: &'a MetadataImage,
+    filter: &[QuotaFilterComponent],
     strict: bool,
-) -> Result<Vec<Described<'a>>, Refusal> {
+) -> Result<Vec<DescribedQuotaEntity<'a>>, ApiError> {
     check_filter(filter)?;
     let passes = |entity: &[(String, Option<String>)]| {
         let all = filter.iter().all(|component| {
@@ -223,14 +227,14 @@ pub fn describe<'a>(
             parts.any(|(entity_type, name)| {
                 *entity_type == component.entity_type
                     && match &component.names {
-                        NameFilter::Any => true,
-                        NameFilter::Exactly(wanted) => name == wanted,
+                        QuotaNameFilter::Any => true,
+                        QuotaNameFilter::Exactly(wanted) => name == wanted,
                     }
             })
         });
         all && (!strict || entity.len() == filter.len())
     };
-    let mut found: Vec<Described<'a>> = Vec::new();
+    let mut found: Vec<DescribedQuotaEntity<'a>> = Vec::new();
     for (entity, key, value) in image.quotas().filter(|(entity, ..)| passes(entity)) {
         match found.last_mut() {
             Some((last, values)) if *last == entity => values.push((key, value)),
@@ -240,9 +244,9 @@ pub fn describe<'a>(
     Ok(found)
 }
 
-fn check_filter(filter: &[Component]) -> Result<(), Refusal> {
-    let invalid = |text: String| Err(Refusal::new(ErrorCode::InvalidRequest, text));
-    for (at, Component { entity_type, .. }) in filter.iter().enumerate() {
+fn check_filter(filter: &[QuotaFilterComponent]) -> Result<(), ApiError> {
+    let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidRequest, text));
+    for (at, QuotaFilterComponent { entity_type, .. }) in filter.iter().enumerate() {
         if entity_type.is_empty() {
             return invalid("Invalid empty entity type.".to_owned());
         }
@@ -256,7 +260,7 @@ fn check_filter(filter: &[Component]) -> Result<(), Refusal> {
         }
         if ![USER, CLIENT_ID, IP].contains(&&**entity_type) {
             let text = format!("Unsupported entity type {entity_type}");
-            return Err(Refusal::new(ErrorCode::UnsupportedVersion, text));
+            return Err(ApiError::new(ErrorCode::UnsupportedVersion, text));
         }
     }
     match filter.len() > 1 && filter.iter().any(|component| component.entity_type == IP) {
@@ -274,7 +278,7 @@ mod tests {
     use super::*;
     use crate::testing::apply;
 
-    fn entity(parts: &[(&str, &str)]) -> Entity {
+    fn entity(parts: &[(&str, &str)]) -> ClientQuotaEntity {
         let named = |name: &str| (name != "<default>").then(|| name.to_owned());
         let parts = parts
             .iter()
@@ -283,23 +287,24 @@ mod tests {
     }
 
     fn set(
-        image: &mut Image,
+        image: &mut MetadataImage,
         whom: &[(&str, &str)],
         key: &str,
         value: Option<f64>,
-    ) -> Result<usize, Refusal> {
-        let alteration = Alteration {
+    ) -> Result<usize, ApiError> {
+        let alteration = ClientQuotaAlteration {
             entity: entity(whom),
             ops: vec![(key.to_owned(), value)],
         };
-        let Decision { records, outcome } = alter(image, &[alteration], Mode::Commit).unwrap();
+        let MetadataDecision { records, outcome } =
+            alter(image, &[alteration], ExecutionMode::Commit).unwrap();
         apply(image, &records);
         outcome[0].1.clone().map(|()| records.len())
     }
 
     #[test]
     fn quotas_are_set_and_removed() {
-        let mut image = Image::new("c");
+        let mut image = MetadataImage::new("c");
         let whom = [("user", "ann"), ("client-id", "<default>")];
         assert_eq!(
             set(&mut image, &whom, "producer_byte_rate", Some(7.0)),
@@ -325,7 +330,7 @@ mod tests {
 
     #[test]
     fn describe_filters_entities() {
-        let mut image = Image::new("c");
+        let mut image = MetadataImage::new("c");
         for whom in [
             &[("user", "ann")][..],
             &[("user", "<default>")],
@@ -341,52 +346,61 @@ mod tests {
             Some(1.0),
         )
         .unwrap();
-        let count = |filter: &[(&str, NameFilter)], strict| {
-            let filter: Vec<Component> = filter
+        let count = |filter: &[(&str, QuotaNameFilter)], strict| {
+            let filter: Vec<QuotaFilterComponent> = filter
                 .iter()
-                .map(|(kind, names)| Component {
+                .map(|(kind, names)| QuotaFilterComponent {
                     entity_type: (*kind).to_owned(),
                     names: names.clone(),
                 })
                 .collect();
             describe(&image, &filter, strict)
                 .map(|found| found.len())
-                .map_err(|refusal| refusal.code)
+                .map_err(|rejection| rejection.code)
         };
-        let named = |name: &str| NameFilter::Exactly(Some(name.to_owned()));
+        let named = |name: &str| QuotaNameFilter::Exactly(Some(name.to_owned()));
         assert_eq!(count(&[], false), Ok(5));
         assert_eq!(count(&[], true), Ok(0));
-        assert_eq!(count(&[("user", NameFilter::Any)], false), Ok(3));
-        assert_eq!(count(&[("user", NameFilter::Any)], true), Ok(2));
+        assert_eq!(count(&[("user", QuotaNameFilter::Any)], false), Ok(3));
+        assert_eq!(count(&[("user", QuotaNameFilter::Any)], true), Ok(2));
         assert_eq!(count(&[("user", named("ann"))], false), Ok(2));
-        assert_eq!(count(&[("user", NameFilter::Exactly(None))], false), Ok(1));
+        assert_eq!(
+            count(&[("user", QuotaNameFilter::Exactly(None))], false),
+            Ok(1)
+        );
         assert_eq!(
             count(
-                &[("user", named("ann")), ("client-id", NameFilter::Any)],
+                &[("user", named("ann")), ("client-id", QuotaNameFilter::Any)],
                 true
             ),
             Ok(1)
         );
-        assert_eq!(count(&[("ip", NameFilter::Any)], true), Ok(1));
+        assert_eq!(count(&[("ip", QuotaNameFilter::Any)], true), Ok(1));
         let invalid = Err(ErrorCode::InvalidRequest);
-        assert_eq!(count(&[("", NameFilter::Any)], false), invalid);
+        assert_eq!(count(&[("", QuotaNameFilter::Any)], false), invalid);
         assert_eq!(
-            count(&[("user", NameFilter::Any), ("user", named("x"))], false),
+            count(
+                &[("user", QuotaNameFilter::Any), ("user", named("x"))],
+                false
+            ),
             invalid
         );
         assert_eq!(
-            count(&[("user", NameFilter::Any), ("ip", NameFilter::Any)], false),
+            count(
+                &[("user", QuotaNameFilter::Any), ("ip", QuotaNameFilter::Any)],
+                false
+            ),
             invalid
         );
         assert_eq!(
-            count(&[("group", NameFilter::Any)], false),
+            count(&[("group", QuotaNameFilter::Any)], false),
             Err(ErrorCode::UnsupportedVersion)
         );
     }
 
     #[test]
     fn invalid_quotas_are_refused() {
-        let mut image = Image::new("c");
+        let mut image = MetadataImage::new("c");
         let user = [("user", "ann")];
         for (whom, key, value) in [
             (&[][..], "producer_byte_rate", 1.0),
@@ -404,21 +418,21 @@ mod tests {
             (&user, "producer_byte_rate", 1.5),
             (&user, "producer_byte_rate", 1e300),
         ] {
-            let refused = set(&mut image, whom, key, Some(value)).unwrap_err();
+            let rejected = set(&mut image, whom, key, Some(value)).unwrap_err();
             assert_eq!(
-                refused.code,
+                rejected.code,
                 ErrorCode::InvalidRequest,
                 "{whom:?} {key} {value}"
             );
         }
-        let twice = Alteration {
+        let twice = ClientQuotaAlteration {
             entity: entity(&user),
             ops: Vec::new(),
         };
-        let decision = alter(&image, &[twice.clone(), twice], Mode::Commit).unwrap();
-        let refusal = decision.outcome[0].1.clone().unwrap_err();
+        let decision = alter(&image, &[twice.clone(), twice], ExecutionMode::Commit).unwrap();
+        let rejection = decision.outcome[0].1.clone().unwrap_err();
         assert_eq!(
-            refusal.message.as_deref(),
+            rejection.message.as_deref(),
             Some("Ignoring duplicate entity ClientQuotaEntity(entries={user=ann})")
         );
     }

@@ -16,7 +16,7 @@ pub use protocol::records::metadata::{
 
 /// One record of the metadata log.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Record {
+pub enum MetadataRecord {
     /// A broker registered.
     RegisterBroker(RegisterBrokerRecord<'static>),
     /// A broker was removed from the cluster.

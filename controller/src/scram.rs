@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use protocol::error::ErrorCode;
 
-use crate::decision::{Decision, Messages, Refusal};
-use crate::image::Image;
-use crate::record::{Record, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
+use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
+use crate::image::MetadataImage;
+use crate::record::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 use crate::scram_formatter::ScramMechanism;
 use crate::topics::{RECORDS_PER_REQUEST_MAX, too_large};
 
@@ -19,15 +19,18 @@ const ITERATIONS_MAX: i32 = 16384;
 
 /// The change of one credential.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Alteration {
+pub enum ScramAlteration {
     /// Deletes a credential. The mechanism is Kafka's number.
     Remove(Box<str>, i8),
     /// Creates or replaces a credential, or is rejected because the request is invalid.
-    Set(Box<str>, Result<Credential, AlterationError>),
+    Set(
+        Box<str>,
+        Result<StoredScramCredential, ScramAlterationError>,
+    ),
 }
 
 /// A credential as it is stored.
-pub type Credential = Box<UserScramCredentialRecord<'static>>;
+pub type StoredScramCredential = Box<UserScramCredentialRecord<'static>>;
 
 /// The password as a client sends it, salted and hashed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,47 +45,49 @@ pub struct SaltedPassword<'a> {
 
 /// The reason why a credential is not changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AlterationError {
+pub struct ScramAlterationError {
     code: ErrorCode,
     text: Option<&'static str>,
 }
 
-const NO_USER: AlterationError = refused(
+const NO_USER: ScramAlterationError = rejected(
     ErrorCode::UnacceptableCredential,
     "Username must not be empty",
 );
-const NO_MECHANISM: AlterationError = refused(
+const NO_MECHANISM: ScramAlterationError = rejected(
     ErrorCode::UnsupportedSaslMechanism,
     "Unknown SCRAM mechanism",
 );
-const TOO_FEW: AlterationError = refused(ErrorCode::UnacceptableCredential, "Too few iterations");
-const TOO_MANY: AlterationError = refused(ErrorCode::UnacceptableCredential, "Too many iterations");
+const TOO_FEW: ScramAlterationError =
+    rejected(ErrorCode::UnacceptableCredential, "Too few iterations");
+const TOO_MANY: ScramAlterationError =
+    rejected(ErrorCode::UnacceptableCredential, "Too many iterations");
 /// Java rejects empty keys; Kafka returns no message for this.
-const NO_PASSWORD: AlterationError = AlterationError {
+const NO_PASSWORD: ScramAlterationError = ScramAlterationError {
     code: ErrorCode::UnknownServerError,
     text: None,
 };
-const NOT_FOUND: AlterationError = refused(
+const NOT_FOUND: ScramAlterationError = rejected(
     ErrorCode::ResourceNotFound,
     "Attempt to delete a user credential that does not exist",
 );
-const DUPLICATE: AlterationError = refused(
+const DUPLICATE: ScramAlterationError = rejected(
     ErrorCode::DuplicateResource,
     "A user credential cannot be altered twice in the same request",
 );
 
-const fn refused(code: ErrorCode, text: &'static str) -> AlterationError {
-    AlterationError {
+const fn rejected(code: ErrorCode, text: &'static str) -> ScramAlterationError {
+    ScramAlterationError {
         code,
         text: Some(text),
     }
 }
 
-impl From<AlterationError> for Refusal {
-    fn from(refused: AlterationError) -> Refusal {
-        match refused.text {
-            Some(text) => Refusal::new(refused.code, text),
-            None => Refusal::silent(refused.code),
+impl From<ScramAlterationError> for ApiError {
+    fn from(rejected: ScramAlterationError) -> ApiError {
+        match rejected.text {
+            Some(text) => ApiError::new(rejected.code, text),
+            None => ApiError::silent(rejected.code),
         }
     }
 }
@@ -93,7 +98,7 @@ pub fn credential(
     user: &str,
     mechanism: i8,
     password: &SaltedPassword<'_>,
-) -> Result<Credential, AlterationError> {
+) -> Result<StoredScramCredential, ScramAlterationError> {
     let known = check_name(user, mechanism)?;
     match password.iterations {
         ..ITERATIONS_MIN => return Err(TOO_FEW),
@@ -114,7 +119,7 @@ pub fn credential(
     }))
 }
 
-fn check_name(user: &str, mechanism: i8) -> Result<ScramMechanism, AlterationError> {
+fn check_name(user: &str, mechanism: i8) -> Result<ScramMechanism, ScramAlterationError> {
     match user.is_empty() {
         true => Err(NO_USER),
         false => ScramMechanism::from_wire(mechanism).ok_or(NO_MECHANISM),
@@ -122,22 +127,25 @@ fn check_name(user: &str, mechanism: i8) -> Result<ScramMechanism, AlterationErr
 }
 
 /// One result for each user, with the index of the user's first alteration.
-pub type Results = Vec<(usize, Result<(), Refusal>)>;
+pub type ScramResultsByUser = Vec<(usize, Result<(), ApiError>)>;
 
 /// The combined result of a user's alterations so far.
-struct UserResult {
+struct ScramUserResult {
     first_at: usize,
     /// One bit for each mechanism in the request.
     mechanisms: u8,
-    result: Result<(), AlterationError>,
+    result: Result<(), ScramAlterationError>,
 }
 
 /// Decides on all alterations of a request, which lists deletions first. An `Err` is the error of the
 /// whole request.
-pub fn alter(image: &Image, alterations: &[Alteration]) -> Result<Decision<Results>, Refusal> {
-    let mut users: BTreeMap<&str, UserResult> = BTreeMap::new();
+pub fn alter(
+    image: &MetadataImage,
+    alterations: &[ScramAlteration],
+) -> Result<MetadataDecision<ScramResultsByUser>, ApiError> {
+    let mut users: BTreeMap<&str, ScramUserResult> = BTreeMap::new();
     for (at, alteration) in alterations.iter().enumerate() {
-        let user = users.entry(alteration.user()).or_insert(UserResult {
+        let user = users.entry(alteration.user()).or_insert(ScramUserResult {
             first_at: at,
             mechanisms: 0,
             result: Ok(()),
@@ -152,24 +160,24 @@ pub fn alter(image: &Image, alterations: &[Alteration]) -> Result<Decision<Resul
             user.result = result;
         }
     }
-    let accepted = |alteration: &&Alteration| users[alteration.user()].result.is_ok();
+    let accepted = |alteration: &&ScramAlteration| users[alteration.user()].result.is_ok();
     let accepted = alterations.iter().filter(accepted);
     if accepted.clone().count() > RECORDS_PER_REQUEST_MAX {
         return Err(too_large());
     }
     let records = accepted.map(record).collect();
-    let mut messages = Messages::default();
+    let mut messages = ErrorMessageBudget::default();
     let results = users.into_values().map(|user| {
-        let result = user.result.map_err(Refusal::from);
+        let result = user.result.map_err(ApiError::from);
         (user.first_at, messages.admit(result))
     });
     let outcome = results.collect();
-    Ok(Decision { records, outcome })
+    Ok(MetadataDecision { records, outcome })
 }
 
 /// The error with the highest rank is returned for a user. Kafka checks first for invalid requests,
 /// then for duplicates, then for missing credentials.
-fn rank(result: Result<(), AlterationError>) -> u8 {
+fn rank(result: Result<(), ScramAlterationError>) -> u8 {
     match result {
         Ok(()) => 0,
         Err(NOT_FOUND) => 1,
@@ -178,27 +186,29 @@ fn rank(result: Result<(), AlterationError>) -> u8 {
     }
 }
 
-impl Alteration {
+impl ScramAlteration {
     fn user(&self) -> &str {
-        let (Alteration::Remove(user, _) | Alteration::Set(user, _)) = self;
+        let (ScramAlteration::Remove(user, _) | ScramAlteration::Set(user, _)) = self;
         user
     }
 
     /// The bit of the mechanism; 0 if the alteration is invalid.
     fn mechanism_bit(&self) -> u8 {
         let mechanism = match self {
-            Alteration::Remove(_, mechanism) => *mechanism,
-            Alteration::Set(_, Ok(credential)) => credential.mechanism,
-            Alteration::Set(_, Err(_)) => return 0,
+            ScramAlteration::Remove(_, mechanism) => *mechanism,
+            ScramAlteration::Set(_, Ok(credential)) => credential.mechanism,
+            ScramAlteration::Set(_, Err(_)) => return 0,
         };
         ScramMechanism::from_wire(mechanism).map_or(0, |_| 1 << mechanism)
     }
 }
 
-fn check(image: &Image, alteration: &Alteration) -> Result<(), AlterationError> {
+fn check(image: &MetadataImage, alteration: &ScramAlteration) -> Result<(), ScramAlterationError> {
     let (user, mechanism) = match alteration {
-        Alteration::Set(_, credential) => return credential.as_ref().map(drop).map_err(|it| *it),
-        Alteration::Remove(user, mechanism) => (user, *mechanism),
+        ScramAlteration::Set(_, credential) => {
+            return credential.as_ref().map(drop).map_err(|it| *it);
+        }
+        ScramAlteration::Remove(user, mechanism) => (user, *mechanism),
     };
     check_name(user, mechanism)?;
     let credentials = image.scram_credentials_of(user);
@@ -209,14 +219,14 @@ fn check(image: &Image, alteration: &Alteration) -> Result<(), AlterationError> 
 }
 
 /// The record of a valid alteration.
-fn record(alteration: &Alteration) -> Record {
+fn record(alteration: &ScramAlteration) -> MetadataRecord {
     match alteration {
-        Alteration::Set(_, credential) => {
+        ScramAlteration::Set(_, credential) => {
             let credential = credential.as_ref().expect("the alteration is valid");
-            Record::UserScramCredential(UserScramCredentialRecord::clone(credential))
+            MetadataRecord::UserScramCredential(UserScramCredentialRecord::clone(credential))
         }
-        Alteration::Remove(user, mechanism) => {
-            Record::RemoveUserScramCredential(RemoveUserScramCredentialRecord {
+        ScramAlteration::Remove(user, mechanism) => {
+            MetadataRecord::RemoveUserScramCredential(RemoveUserScramCredentialRecord {
                 name: user.to_string().into(),
                 mechanism: *mechanism,
             })
@@ -235,25 +245,29 @@ mod tests {
         salted_password: &[7; 32],
     };
 
-    fn set(user: &str, mechanism: i8, iterations: i32) -> Alteration {
+    fn set(user: &str, mechanism: i8, iterations: i32) -> ScramAlteration {
         let password = SaltedPassword {
             iterations,
             ..SALTED
         };
-        Alteration::Set(user.into(), credential(user, mechanism, &password))
+        ScramAlteration::Set(user.into(), credential(user, mechanism, &password))
     }
 
-    fn remove(user: &str, mechanism: i8) -> Alteration {
-        Alteration::Remove(user.into(), mechanism)
+    fn remove(user: &str, mechanism: i8) -> ScramAlteration {
+        ScramAlteration::Remove(user.into(), mechanism)
     }
 
     /// Applies the alterations and returns each user's error code.
-    fn run(image: &mut Image, alterations: &[Alteration]) -> Vec<(String, Option<ErrorCode>)> {
-        let Decision { records, outcome } = alter(image, alterations).unwrap();
+    fn run(
+        image: &mut MetadataImage,
+        alterations: &[ScramAlteration],
+    ) -> Vec<(String, Option<ErrorCode>)> {
+        let MetadataDecision { records, outcome } = alter(image, alterations).unwrap();
         apply(image, &records);
-        let code = |result: Result<(), Refusal>| result.err().map(|refusal| refusal.code);
+        let code = |result: Result<(), ApiError>| result.err().map(|rejection| rejection.code);
         let user_at = |at: usize| {
-            let (Alteration::Remove(user, _) | Alteration::Set(user, _)) = &alterations[at];
+            let (ScramAlteration::Remove(user, _) | ScramAlteration::Set(user, _)) =
+                &alterations[at];
             user.to_string()
         };
         outcome
@@ -262,7 +276,7 @@ mod tests {
             .collect()
     }
 
-    fn all(image: &Image) -> Vec<(String, i8, i32)> {
+    fn all(image: &MetadataImage) -> Vec<(String, i8, i32)> {
         let credentials = image.scram_credentials();
         credentials
             .map(|(user, mechanism, iterations)| (user.to_owned(), mechanism, iterations))
@@ -271,7 +285,7 @@ mod tests {
 
     #[test]
     fn credentials_are_set_replaced_and_deleted() {
-        let mut image = Image::new("c");
+        let mut image = MetadataImage::new("c");
         let done = |user: &str| (user.to_owned(), None);
         let first = [set("bea", 1, 4096), set("ann", 2, 16384)];
         assert_eq!(run(&mut image, &first), [done("ann"), done("bea")]);
@@ -282,7 +296,7 @@ mod tests {
             all(&image),
             held.map(|(user, mechanism, times)| (user.to_owned(), mechanism, times))
         );
-        let mut again = Image::new("c");
+        let mut again = MetadataImage::new("c");
         apply(&mut again, &image.records());
         assert_eq!(again, image, "snapshots contain credentials");
         let removed = [remove("ann", 2), set("bea", 2, 4096)];
@@ -296,7 +310,7 @@ mod tests {
 
     #[test]
     fn both_mechanisms_of_a_user_are_altered_together() {
-        let mut image = Image::new("c");
+        let mut image = MetadataImage::new("c");
         let done = [("ann".to_owned(), None)];
         let both = [set("ann", 1, 8192), set("ann", 2, 4096)];
         assert_eq!(run(&mut image, &both), done);
@@ -321,27 +335,33 @@ mod tests {
     #[test]
     fn invalid_alterations_are_refused() {
         use ErrorCode as E;
-        let mut image = Image::new("c");
-        let mut refused = |alteration: Alteration| run(&mut image, &[alteration])[0].1;
-        assert_eq!(refused(set("", 1, 4096)), Some(E::UnacceptableCredential));
-        assert_eq!(refused(set("ann", 0, 1)), Some(E::UnsupportedSaslMechanism));
-        assert_eq!(refused(remove("ann", 3)), Some(E::UnsupportedSaslMechanism));
+        let mut image = MetadataImage::new("c");
+        let mut rejected = |alteration: ScramAlteration| run(&mut image, &[alteration])[0].1;
+        assert_eq!(rejected(set("", 1, 4096)), Some(E::UnacceptableCredential));
         assert_eq!(
-            refused(set("ann", 1, 4095)),
+            rejected(set("ann", 0, 1)),
+            Some(E::UnsupportedSaslMechanism)
+        );
+        assert_eq!(
+            rejected(remove("ann", 3)),
+            Some(E::UnsupportedSaslMechanism)
+        );
+        assert_eq!(
+            rejected(set("ann", 1, 4095)),
             Some(E::UnacceptableCredential)
         );
         assert_eq!(
-            refused(set("ann", 2, 16385)),
+            rejected(set("ann", 2, 16385)),
             Some(E::UnacceptableCredential)
         );
-        assert_eq!(refused(remove("ann", 1)), Some(E::ResourceNotFound));
+        assert_eq!(rejected(remove("ann", 1)), Some(E::ResourceNotFound));
         let empty = SaltedPassword {
             salted_password: b"",
             ..SALTED
         };
-        let empty = Alteration::Set("ann".into(), credential("ann", 1, &empty));
-        assert_eq!(refused(empty), Some(E::UnknownServerError));
-        assert_eq!(refused(set("ann", 1, 4096)), None);
+        let empty = ScramAlteration::Set("ann".into(), credential("ann", 1, &empty));
+        assert_eq!(rejected(empty), Some(E::UnknownServerError));
+        assert_eq!(rejected(set("ann", 1, 4096)), None);
         let twice = [
             remove("ann", 1),
             remove("ghost", 1),

@@ -5,36 +5,38 @@ use std::collections::BTreeMap;
 
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
-use crate::bootstrap::{METADATA_VERSION_LEVEL, Registration, Stage, advance, register};
-use crate::config_source::Sources;
-use crate::image::{Endpoint, Image, METADATA_VERSION, Overrides};
-use crate::record::{FeatureLevelRecord, Record};
-use crate::topics::create::{Defaults, NewTopic};
+use crate::config_source::BrokerConfigSources;
+use crate::image::{AdvertisedEndpoint, ConfigOverrides, METADATA_VERSION, MetadataImage};
+use crate::record::{FeatureLevelRecord, MetadataRecord};
+use crate::standalone_bootstrap::{
+    METADATA_VERSION_LEVEL, NodeLifecycleStage, NodeRegistration, advance, register,
+};
+use crate::topics::create::{NewTopic, NewTopicDefaults};
 
 /// An image with `brokers` active brokers, numbered from 0.
-pub fn image_with(brokers: i32) -> Image {
+pub fn image_with(brokers: i32) -> MetadataImage {
     let racks = (0..brokers as usize).map(|id| Some(["rack-0", "rack-1"][id % 2]));
     let mut image = member_image(&racks.collect::<Vec<_>>());
     let version = FeatureLevelRecord {
         name: METADATA_VERSION.into(),
         feature_level: METADATA_VERSION_LEVEL,
     };
-    apply(&mut image, &[Record::FeatureLevel(version)]);
+    apply(&mut image, &[MetadataRecord::FeatureLevel(version)]);
     image
 }
 
 /// The image of a cluster with ZooKeeper whose brokers, numbered from 0, are in these racks.
-pub fn member_image(racks: &[Option<&str>]) -> Image {
-    let mut image = Image::new("cluster");
+pub fn member_image(racks: &[Option<&str>]) -> MetadataImage {
+    let mut image = MetadataImage::new("cluster");
     for (id, rack) in (0..).zip(racks) {
         let epoch = BrokerEpoch(i64::from(id));
-        let endpoint = Endpoint {
+        let endpoint = AdvertisedEndpoint {
             name: "PLAINTEXT".into(),
             host: "localhost".into(),
             port: 9092,
             security_protocol: 0,
         };
-        let registration = Registration {
+        let registration = NodeRegistration {
             id: BrokerId(id),
             epoch,
             incarnation: Uuid([1; 16]),
@@ -46,7 +48,7 @@ pub fn member_image(racks: &[Option<&str>]) -> Image {
             &mut image,
             &[
                 register(&registration),
-                advance(BrokerId(id), epoch, Stage::Ready),
+                advance(BrokerId(id), epoch, NodeLifecycleStage::Ready),
             ],
         );
     }
@@ -54,7 +56,7 @@ pub fn member_image(racks: &[Option<&str>]) -> Image {
 }
 
 /// Applies records to the image; an error fails the test.
-pub fn apply(image: &mut Image, records: &[Record]) {
+pub fn apply(image: &mut MetadataImage, records: &[MetadataRecord]) {
     for record in records {
         image
             .apply(record)
@@ -72,12 +74,12 @@ pub fn counted() -> impl FnMut() -> u64 {
 }
 
 /// Calls `check` with the defaults of a broker without configuration.
-pub fn with_defaults<T>(check: impl FnOnce(&Defaults<'_>) -> T) -> T {
-    let (none, fixed) = (Overrides::new(), BTreeMap::new());
-    check(&Defaults {
+pub fn with_defaults<T>(check: impl FnOnce(&NewTopicDefaults<'_>) -> T) -> T {
+    let (none, fixed) = (ConfigOverrides::new(), BTreeMap::new());
+    check(&NewTopicDefaults {
         partitions: 2,
         replication_factor: 1,
-        sources: Sources {
+        sources: BrokerConfigSources {
             dynamic_broker: &none,
             dynamic_default: &none,
             fixed: &fixed,

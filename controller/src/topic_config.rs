@@ -6,11 +6,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::config_key::{Check, ConfigKey, ConfigType, ConfigValue, InvalidConfig, UpdateMode};
+use crate::config_key::{
+    ConfigKey, ConfigType, ConfigUpdateMode, ConfigValidator, ConfigValue, InvalidConfig,
+};
 
 /// Converts the value of a broker key to the unit of a topic key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Convert {
+pub enum ConfigUnitConversion {
     /// No conversion.
     Same,
     /// Hours to milliseconds; negative numbers become -1 (no limit).
@@ -21,7 +23,7 @@ pub enum Convert {
     Milliseconds,
 }
 
-impl Convert {
+impl ConfigUnitConversion {
     /// Converts a broker key's value. Text that is not a number is returned unchanged, and rejected
     /// when it is parsed.
     pub fn apply(self, text: &str) -> String {
@@ -41,47 +43,47 @@ impl Convert {
 
 /// A broker key that sets the default of a topic key.
 #[derive(Clone, Copy, Debug)]
-pub struct Synonym {
+pub struct BrokerKeySynonym {
     /// The name of the broker key.
     pub name: &'static str,
     /// The conversion to the topic key's unit.
-    pub convert: Convert,
+    pub convert: ConfigUnitConversion,
 }
 
 /// A topic key with its broker keys.
 #[derive(Clone, Copy, Debug)]
-pub struct TopicKey {
+pub struct TopicConfigKey {
     /// The topic key.
     pub key: ConfigKey,
     /// Broker keys in order of precedence.
-    pub synonyms: &'static [Synonym],
+    pub synonyms: &'static [BrokerKeySynonym],
 }
 
-const fn same(name: &'static str) -> Synonym {
-    Synonym {
+const fn same(name: &'static str) -> BrokerKeySynonym {
+    BrokerKeySynonym {
         name,
-        convert: Convert::Same,
+        convert: ConfigUnitConversion::Same,
     }
 }
 
-const fn hours(name: &'static str) -> Synonym {
-    Synonym {
+const fn hours(name: &'static str) -> BrokerKeySynonym {
+    BrokerKeySynonym {
         name,
-        convert: Convert::Hours,
+        convert: ConfigUnitConversion::Hours,
     }
 }
 
-const fn minutes(name: &'static str) -> Synonym {
-    Synonym {
+const fn minutes(name: &'static str) -> BrokerKeySynonym {
+    BrokerKeySynonym {
         name,
-        convert: Convert::Minutes,
+        convert: ConfigUnitConversion::Minutes,
     }
 }
 
-const fn milliseconds(name: &'static str) -> Synonym {
-    Synonym {
+const fn milliseconds(name: &'static str) -> BrokerKeySynonym {
+    BrokerKeySynonym {
         name,
-        convert: Convert::Milliseconds,
+        convert: ConfigUnitConversion::Milliseconds,
     }
 }
 
@@ -89,12 +91,12 @@ const fn row(
     name: &'static str,
     kind: ConfigType,
     default: &'static str,
-    check: Check,
-    synonyms: &'static [Synonym],
+    check: ConfigValidator,
+    synonyms: &'static [BrokerKeySynonym],
     doc: &'static str,
-) -> TopicKey {
-    let update = UpdateMode::ClusterWide;
-    TopicKey {
+) -> TopicConfigKey {
+    let update = ConfigUpdateMode::ClusterWide;
+    TopicConfigKey {
         key: ConfigKey {
             name,
             kind,
@@ -107,15 +109,15 @@ const fn row(
     }
 }
 
-use Check::{Any, AtLeast, Between, BetweenOr, ListOf, OneOf, ThrottledReplicas};
 use ConfigType::{Boolean, Double, Int, List, Long, String as Text};
+use ConfigValidator::{Any, AtLeast, Between, BetweenOr, ListOf, OneOf, ThrottledReplicas};
 
 const FOREVER_MS: &str = "9223372036854775807";
 const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
 
 /// All keys, sorted by name.
 #[rustfmt::skip]
-pub const TOPIC_KEYS: &[TopicKey] = &[
+pub const TOPIC_KEYS: &[TopicConfigKey] = &[
     row("cleanup.policy", List, "delete", ListOf(&["compact", "delete"]), &[same("log.cleanup.policy")],
         "What happens to old segments: `delete` deletes them by age and size, `compact` keeps the newest record of each key. Both may be given."),
     row("compression.gzip.level", Int, "-1", BetweenOr(1, 9, -1), &[same("compression.gzip.level")],
@@ -150,7 +152,7 @@ pub const TOPIC_KEYS: &[TopicKey] = &[
         "Size of the largest batch, as it is stored."),
     row("message.downconversion.enable", Boolean, "true", Any, &[same("log.message.downconversion.enable")],
         "Whether batches are converted for consumers that need an older format; `false` answers them UNSUPPORTED_VERSION."),
-    row("message.format.version", Text, "3.0-IV1", Check::MetadataVersion, &[same("log.message.format.version")],
+    row("message.format.version", Text, "3.0-IV1", ConfigValidator::MetadataVersion, &[same("log.message.format.version")],
         "Accepted without effect: batches are stored in format v2. Kept so that existing files still load."),
     row("message.timestamp.after.max.ms", Long, FOREVER_MS, AtLeast(0), &[same("log.message.timestamp.after.max.ms")],
         "Time by which a record's timestamp may be ahead of the node's clock, with CreateTime."),
@@ -191,7 +193,7 @@ pub const TOPIC_KEYS: &[TopicKey] = &[
 ];
 
 /// The row of a key; `None` if the key is unknown.
-pub fn topic_key(name: &str) -> Option<&'static TopicKey> {
+pub fn topic_key(name: &str) -> Option<&'static TopicConfigKey> {
     let at = TOPIC_KEYS
         .binary_search_by(|row| row.key.name.cmp(name))
         .ok()?;
@@ -202,7 +204,7 @@ pub fn topic_key(name: &str) -> Option<&'static TopicKey> {
 /// value of a key without an override.
 pub fn validate(
     overrides: &BTreeMap<String, String>,
-    configured: impl Fn(&TopicKey) -> ConfigValue,
+    configured: impl Fn(&TopicConfigKey) -> ConfigValue,
 ) -> Result<(), InvalidConfig> {
     for (name, text) in overrides {
         let Some(row) = topic_key(name) else {
@@ -305,10 +307,10 @@ mod tests {
 
     #[test]
     fn synonyms_convert_units() {
-        assert_eq!(Convert::Hours.apply("168"), "604800000");
-        assert_eq!(Convert::Minutes.apply("2"), "120000");
-        assert_eq!(Convert::Same.apply("x "), "x");
-        assert_eq!(Convert::Hours.apply("-1"), "-1");
-        assert_eq!(Convert::Milliseconds.apply("-5"), "-1");
+        assert_eq!(ConfigUnitConversion::Hours.apply("168"), "604800000");
+        assert_eq!(ConfigUnitConversion::Minutes.apply("2"), "120000");
+        assert_eq!(ConfigUnitConversion::Same.apply("x "), "x");
+        assert_eq!(ConfigUnitConversion::Hours.apply("-1"), "-1");
+        assert_eq!(ConfigUnitConversion::Milliseconds.apply("-5"), "-1");
     }
 }

@@ -2,18 +2,18 @@
 //! one result for each item of the request.
 
 pub mod create;
+pub mod create_partitions;
 pub mod delete;
-pub mod grow;
 pub mod internal;
 #[cfg(test)]
 mod tests;
-mod with_zookeeper;
+mod zk_assignment;
 
 use protocol::ids::{BrokerId, Uuid};
 
-use crate::decision::Refusal;
-use crate::image::Image;
-use crate::record::{PartitionRecord, Record};
+use crate::decision::ApiError;
+use crate::image::MetadataImage;
+use crate::record::{MetadataRecord, PartitionRecord};
 use protocol::error::ErrorCode;
 
 /// The maximum number of records of a request; larger requests are rejected.
@@ -21,7 +21,7 @@ pub const RECORDS_PER_REQUEST_MAX: usize = 10_000;
 
 /// Whether a request is executed or only validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mode {
+pub enum ExecutionMode {
     /// Execute the request.
     Commit,
     /// Only return the result that the request would have.
@@ -30,12 +30,12 @@ pub enum Mode {
 
 /// The record of a new partition.
 fn new_partition(
-    image: &Image,
+    image: &MetadataImage,
     topic: Uuid,
     index: i32,
     replicas: &[BrokerId],
     isr: &[BrokerId],
-) -> Record {
+) -> MetadataRecord {
     let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
     let directory = |id: &BrokerId| {
         image
@@ -44,7 +44,7 @@ fn new_partition(
                 broker.default_directory()
             })
     };
-    Record::Partition(PartitionRecord {
+    MetadataRecord::Partition(PartitionRecord {
         partition_id: index,
         topic_id: topic,
         replicas: raw(replicas),
@@ -58,38 +58,38 @@ fn new_partition(
 }
 
 /// The replicas that are in sync from the start: those on active brokers.
-fn active(image: &Image, replicas: &[BrokerId]) -> Vec<BrokerId> {
+fn active(image: &MetadataImage, replicas: &[BrokerId]) -> Vec<BrokerId> {
     let is_active = |id: &&BrokerId| image.broker(**id).is_some_and(|broker| broker.is_active());
     replicas.iter().filter(is_active).copied().collect()
 }
 
 /// Validates the replicas that a client chose.
 pub(crate) fn check_assignment(
-    image: &Image,
+    image: &MetadataImage,
     replicas: &[BrokerId],
     replication_factor: Option<usize>,
-) -> Result<(), Refusal> {
-    let refuse = |text: String| {
-        Err(Refusal::new(
+) -> Result<(), ApiError> {
+    let reject = |text: String| {
+        Err(ApiError::new(
             ErrorCode::InvalidReplicaAssignment,
             format!("The manual partition assignment includes {text}"),
         ))
     };
     if replicas.is_empty() {
-        return refuse("an empty replica list.".into());
+        return reject("an empty replica list.".into());
     }
     let mut sorted = replicas.to_vec();
     sorted.sort_unstable();
     for (at, id) in sorted.iter().enumerate() {
         if image.broker(*id).is_none() {
-            return refuse(format!("broker {id}, but no such broker is registered."));
+            return reject(format!("broker {id}, but no such broker is registered."));
         }
         if at > 0 && sorted[at - 1] == *id {
-            return refuse(format!("the broker {id} more than once."));
+            return reject(format!("the broker {id} more than once."));
         }
     }
     match replication_factor {
-        Some(expected) if expected != replicas.len() => refuse(format!(
+        Some(expected) if expected != replicas.len() => reject(format!(
             "a partition with {} replica(s), but this is not consistent with previous \
              partitions, which have {expected} replica(s).",
             replicas.len()
@@ -98,8 +98,8 @@ pub(crate) fn check_assignment(
     }
 }
 
-fn all_fenced(replication_factor: i16) -> Refusal {
-    Refusal::new(
+fn all_fenced(replication_factor: i16) -> ApiError {
+    ApiError::new(
         ErrorCode::InvalidReplicationFactor,
         format!(
             "Unable to replicate the partition {replication_factor} time(s): \
@@ -109,8 +109,8 @@ fn all_fenced(replication_factor: i16) -> Refusal {
 }
 
 /// The error of a request with too many records.
-pub fn too_large() -> Refusal {
-    Refusal::new(
+pub fn too_large() -> ApiError {
+    ApiError::new(
         ErrorCode::PolicyViolation,
         "Unable to perform excessively large batch operation.",
     )

@@ -1,5 +1,5 @@
 //! The znodes of a Kafka 3.9 cluster with ZooKeeper: their paths ([`Znode`]) and contents
-//! ([`Content`]), read and written as Kafka 3.9.1 does.
+//! ([`ZnodeContent`]), read and written as Kafka 3.9.1 does.
 //!
 //! - Unknown fields are ignored, and lost when the znode is written again. Unknown versions are
 //!   accepted where Kafka accepts them.
@@ -7,20 +7,22 @@
 //!   of a hash table; here they keep the order in which they were read or added.
 //! - A text that is not JSON is an error. Kafka reads some of these znodes as if they were empty.
 //!
-//! [`setting_records`] and its siblings turn contents into records for an image, and [`Writes`] turns
+//! [`setting_records`] and its siblings turn contents into records for an image, and [`ZkMetadataWrites`] turns
 //! decisions into contents.
 //!
 //! ACLs (`/kafka-acl*`), delegation tokens (`/delegation_token`) and the state of a migration to KRaft
 //! (`/migration`) have no type here, and must be kept as they are.
 
+mod active_controller;
 mod admin;
 mod adoptable_logs;
+mod broker_registration;
 mod change_count;
 mod client_settings;
-mod cluster;
+mod cluster_and_producer_ids;
 mod config_entity;
 mod content;
-mod election;
+mod entity_settings;
 mod finalized_features;
 mod image_records;
 mod log_conditions;
@@ -28,34 +30,34 @@ mod log_report;
 mod notifications;
 mod partition_state;
 pub mod recovery;
-mod registration;
-mod settings;
 #[cfg(test)]
 mod tests;
 mod topic_assignment;
 mod writes;
 mod znode;
 
-pub use admin::{PartitionReassignment, PreferredElections, Reassignments};
+pub use active_controller::{ActiveController, ControllerEpoch};
+pub use admin::{AdminPreferredElections, AdminReassignments, PartitionReassignment};
 pub use adoptable_logs::AdoptableLogs;
-pub use change_count::ChangeCount;
+pub(crate) use broker_registration::SECURITY_PROTOCOLS;
+pub use broker_registration::ZkBrokerRegistration;
+pub use change_count::MetadataChangeCount;
 pub use client_settings::{credential, credential_text, quota_text, quotas};
-pub use cluster::{ClusterId, ProducerIdBlock};
-pub use config_entity::{ConfigEntity, EntityGroup};
-pub use content::{Content, InvalidContent, InvalidZnode, read};
-pub use election::{ActiveController, ControllerEpoch};
+pub use cluster_and_producer_ids::{ClusterId, ProducerIdBlock};
+pub use config_entity::{ConfigEntity, ConfigEntityGroup};
+pub use content::{InvalidZnode, InvalidZnodeContent, ZnodeContent, read};
+pub use entity_settings::EntitySettings;
 pub use finalized_features::{FeatureStatus, FeaturesFormat, FinalizedFeatures};
 pub use image_records::{
     broker_record, entities_with_settings, of_client, producer_ids_record, setting_records,
     topic_records,
 };
 pub use log_conditions::{LogCondition, LogConditions};
-pub use log_report::{LogReport, ReportedLog};
-pub use notifications::{ConfigChange, IsrChange, LogDirFailure};
+pub use log_report::{RecoveryLogReport, ReportedLog};
+pub use notifications::{
+    ConfigChangeNotification, IsrChangeNotification, LogDirFailureNotification,
+};
 pub use partition_state::PartitionState;
-pub use registration::Registration;
-pub(crate) use registration::SECURITY_PROTOCOLS;
-pub use settings::Settings;
 pub use topic_assignment::{ReplicaAssignment, TopicAssignment};
-pub use writes::{SettingChanges, Writes};
-pub use znode::{Notifications, Znode};
+pub use writes::{SettingChanges, ZkMetadataWrites};
+pub use znode::{NotificationKind, Znode};

@@ -11,28 +11,28 @@
 mod alarm;
 mod commit;
 mod context;
+mod delete_and_expire;
 mod describe;
-mod extension;
 mod fetch_offsets;
+mod heartbeat_and_leave;
 mod join;
 mod large_commit;
-mod liveness;
+pub mod log_events;
 mod member;
 mod membership;
 mod offsets;
-mod per_partition;
+mod partition_map;
+mod pending_write;
 mod rebalance;
 mod record;
-mod removal;
 mod replay;
-pub mod report;
 pub mod request;
+mod retention_extension;
 mod settings;
 mod state;
 mod sync;
 #[cfg(test)]
 mod tests;
-mod write;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -41,45 +41,48 @@ use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, ProducerId};
 
-use crate::machine::{Action, BatchOrigin, Machine, Producer, ReplayError, Token, WriteId};
-use crate::time::{ElapsedMs, Now};
-use alarm::{Alarm, Alarms};
-use context::{Context, Timer, Writes};
+use crate::state_machine::{
+    CoordinatorAction, CoordinatorReplayError, CoordinatorRequestId, CoordinatorStateMachine,
+    CoordinatorWriteId, ReplayedBatchInfo, TxnBatchProducer,
+};
+use crate::time::{CoordinatorTime, ElapsedMs};
+use alarm::{GroupAlarm, GroupAlarmQueue};
+use context::{GroupEventContext, GroupTimerKey, InFlightGroupWrites};
 use large_commit::LargeCommits;
-use membership::Group;
+use membership::ConsumerGroup;
+use pending_write::PendingGroupWrite;
 use rebalance::{on_join_alarm, on_sync_alarm};
-use request::{Reply, Request};
-pub use settings::Settings;
-use write::Write;
+use request::{GroupRequest, GroupResponse};
+pub use settings::GroupCoordinatorSettings;
 
 /// The state of the coordinator.
-pub struct Groups {
-    settings: Settings,
-    groups: BTreeMap<Rc<str>, Group>,
+pub struct GroupCoordinator {
+    settings: GroupCoordinatorSettings,
+    groups: BTreeMap<Rc<str>, ConsumerGroup>,
     /// For each producer, the groups in which it has offsets in an open transaction.
     transactions: BTreeMap<ProducerId, BTreeSet<Rc<str>>>,
-    writes: Writes,
-    alarms: Alarms<Timer>,
+    writes: InFlightGroupWrites,
+    alarms: GroupAlarmQueue<GroupTimerKey>,
     large_commits: LargeCommits,
     /// The next check for expired offsets.
-    retention: Alarm,
+    retention: GroupAlarm,
     /// Where a check in progress continues.
-    retention_at: Option<removal::RetentionCursor>,
+    retention_at: Option<delete_and_expire::OffsetRetentionCursor>,
 }
 
-type Actions = Vec<Action<Groups>>;
+type GroupActions = Vec<CoordinatorAction<GroupCoordinator>>;
 
-impl Groups {
+impl GroupCoordinator {
     /// A coordinator without groups.
-    pub fn new(settings: Settings) -> Self {
+    pub fn new(settings: GroupCoordinatorSettings) -> Self {
         Self {
             settings,
             groups: BTreeMap::new(),
             transactions: BTreeMap::new(),
-            writes: Writes::default(),
-            alarms: Alarms::default(),
+            writes: InFlightGroupWrites::default(),
+            alarms: GroupAlarmQueue::default(),
             large_commits: LargeCommits::default(),
-            retention: Alarm::default(),
+            retention: GroupAlarm::default(),
             retention_at: None,
         }
     }
@@ -87,10 +90,13 @@ impl Groups {
     /// Splits the coordinator into its groups and the context of one event.
     fn with_context<'a>(
         &'a mut self,
-        now: Now,
-        out: &'a mut Actions,
-    ) -> (&'a mut BTreeMap<Rc<str>, Group>, Context<'a>) {
-        let context = Context {
+        now: CoordinatorTime,
+        out: &'a mut GroupActions,
+    ) -> (
+        &'a mut BTreeMap<Rc<str>, ConsumerGroup>,
+        GroupEventContext<'a>,
+    ) {
+        let context = GroupEventContext {
             now,
             settings: &self.settings,
             alarms: &mut self.alarms,
@@ -101,14 +107,24 @@ impl Groups {
         (&mut self.groups, context)
     }
 
-    fn on_timer(&mut self, due_at: ElapsedMs, now: Now, timer: Timer, out: &mut Actions) {
+    fn on_timer(
+        &mut self,
+        due_at: ElapsedMs,
+        now: CoordinatorTime,
+        timer: GroupTimerKey,
+        out: &mut GroupActions,
+    ) {
         match timer {
-            Timer::Session(id, member) => self.on_session_alarm(due_at, now, (id, member), out),
-            Timer::Pending(id, member) => self.on_pending_alarm(due_at, now, (id, member), out),
-            Timer::Join(id) => {
+            GroupTimerKey::Session(id, member) => {
+                self.on_session_alarm(due_at, now, (id, member), out)
+            }
+            GroupTimerKey::Pending(id, member) => {
+                self.on_pending_alarm(due_at, now, (id, member), out)
+            }
+            GroupTimerKey::Join(id) => {
                 let (groups, mut context) = self.with_context(now, out);
                 if let Some(group) = groups.get_mut(&id) {
-                    let timer = Timer::Join(id.clone());
+                    let timer = GroupTimerKey::Join(id.clone());
                     if context
                         .alarms
                         .is_due(&mut group.join_alarm, due_at, now.elapsed, timer)
@@ -117,10 +133,10 @@ impl Groups {
                     }
                 }
             }
-            Timer::Sync(id) => {
+            GroupTimerKey::Sync(id) => {
                 let (groups, mut context) = self.with_context(now, out);
                 if let Some(group) = groups.get_mut(&id) {
-                    let timer = Timer::Sync(id.clone());
+                    let timer = GroupTimerKey::Sync(id.clone());
                     if context
                         .alarms
                         .is_due(&mut group.sync_alarm, due_at, now.elapsed, timer)
@@ -129,97 +145,120 @@ impl Groups {
                     }
                 }
             }
-            Timer::Retention => {
+            GroupTimerKey::Retention => {
                 let alarm = &mut self.retention;
                 if self
                     .alarms
-                    .is_due(alarm, due_at, now.elapsed, Timer::Retention)
+                    .is_due(alarm, due_at, now.elapsed, GroupTimerKey::Retention)
                 {
                     self.remove_expired(now, out);
                 }
             }
-            Timer::LargeCommit => self.on_large_commit_alarm(due_at, now, out),
+            GroupTimerKey::LargeCommit => self.on_large_commit_alarm(due_at, now, out),
         }
     }
 }
 
 /// A group and its id.
 fn entry<'a>(
-    groups: &'a mut BTreeMap<Rc<str>, Group>,
+    groups: &'a mut BTreeMap<Rc<str>, ConsumerGroup>,
     id: &str,
-) -> Option<(Rc<str>, &'a mut Group)> {
+) -> Option<(Rc<str>, &'a mut ConsumerGroup)> {
     let id = groups.get_key_value(id)?.0.clone();
     let group = groups.get_mut(&id)?;
     Some((id, group))
 }
 
-impl Machine for Groups {
-    type Request = Request;
-    type Reply = Reply;
-    type Effect = report::Report;
+impl CoordinatorStateMachine for GroupCoordinator {
+    type Request = GroupRequest;
+    type Response = GroupResponse;
+    type Effect = log_events::GroupLogEvent;
 
     fn replay(
         &mut self,
-        origin: &BatchOrigin,
+        origin: &ReplayedBatchInfo,
         offset: Offset,
         key: &[u8],
         value: Option<&[u8]>,
-    ) -> Result<(), ReplayError> {
+    ) -> Result<(), CoordinatorReplayError> {
         self.replay_record(origin, offset, key, value)
     }
 
-    fn replay_marker(&mut self, producer: Producer, result: TransactionResult, _offset: Offset) {
+    fn replay_marker(
+        &mut self,
+        producer: TxnBatchProducer,
+        result: TransactionResult,
+        _offset: Offset,
+    ) {
         self.end_transaction(producer.id, result);
     }
 
-    fn on_loaded(&mut self, now: Now, out: &mut Actions) {
+    fn on_loaded(&mut self, now: CoordinatorTime, out: &mut GroupActions) {
         self.begin(now, out);
     }
 
-    fn on_request(&mut self, now: Now, token: Token, request: Request, out: &mut Actions) {
-        let reply = match request {
-            Request::Join(join) => return self.join(now, token, *join, out),
-            Request::Sync(request) => return self.sync(now, token, *request, out),
-            Request::Leave(request) => return self.leave(now, token, *request, out),
-            Request::Commit(commit) => return self.commit(now, token, *commit, out),
-            Request::TxnCommit(request) => {
+    fn on_request(
+        &mut self,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
+        request: GroupRequest,
+        out: &mut GroupActions,
+    ) {
+        let response = match request {
+            GroupRequest::Join(join) => return self.join(now, token, *join, out),
+            GroupRequest::Sync(request) => return self.sync(now, token, *request, out),
+            GroupRequest::Leave(request) => return self.leave(now, token, *request, out),
+            GroupRequest::Commit(commit) => return self.commit(now, token, *commit, out),
+            GroupRequest::TxnCommit(request) => {
                 return self.commit_in_transaction(now, token, &request, out);
             }
-            Request::Delete(id) => return self.delete(now, token, &id, out),
-            Request::DeleteOffsets(request) => {
+            GroupRequest::Delete(id) => return self.delete(now, token, &id, out),
+            GroupRequest::DeleteOffsets(request) => {
                 return self.delete_offsets(now, token, &request, out);
             }
-            Request::Heartbeat(request) => Reply::Heartbeat(self.heartbeat(now, &request, out)),
-            Request::Fetch(request) => Reply::Fetch(self.fetch_offsets(&request)),
-            Request::List(filter, after) => Reply::List(self.list(&filter, after.as_deref())),
-            Request::Describe(id) => Reply::Describe(self.describe(&id)),
-            Request::TopicsDeleted(topics) => {
+            GroupRequest::Heartbeat(request) => {
+                GroupResponse::Heartbeat(self.heartbeat(now, &request, out))
+            }
+            GroupRequest::Fetch(request) => GroupResponse::Fetch(self.fetch_offsets(&request)),
+            GroupRequest::List(filter, after) => {
+                GroupResponse::List(self.list(&filter, after.as_deref()))
+            }
+            GroupRequest::Describe(id) => GroupResponse::Describe(self.describe(&id)),
+            GroupRequest::TopicsDeleted(topics) => {
                 self.topics_deleted(now, &topics, out);
-                Reply::TopicsDeleted
+                GroupResponse::TopicsDeleted
             }
         };
-        out.push(Action::Reply(token, reply));
+        out.push(CoordinatorAction::Response(token, response));
     }
 
     fn on_appended(
         &mut self,
-        now: Now,
-        write: WriteId,
+        now: CoordinatorTime,
+        write: CoordinatorWriteId,
         result: Result<Offset, ErrorCode>,
-        out: &mut Actions,
+        out: &mut GroupActions,
     ) {
         let done = result.map(|_| ());
         match self.writes.finish(write) {
-            Write::Commit(commit) => self.finish_commit(now, write, commit, result, out),
-            Write::Assignment(assignment) => self.finish_assignment(now, assignment, done, out),
-            Write::EmptyGeneration => {}
-            Write::StaticMember(change) => self.finish_static_member(now, *change, done, out),
-            Write::Removal(removal) => self.finish_removal(now, removal, result, out),
-            Write::Extension(extension) => self.finish_extension(write, extension, result),
+            PendingGroupWrite::Commit(commit) => {
+                self.finish_commit(now, write, commit, result, out)
+            }
+            PendingGroupWrite::Assignment(assignment) => {
+                self.finish_assignment(now, assignment, done, out)
+            }
+            PendingGroupWrite::EmptyGeneration => {}
+            PendingGroupWrite::StaticMember(change) => {
+                self.finish_static_member(now, *change, done, out)
+            }
+            PendingGroupWrite::Removal(removal) => self.finish_removal(now, removal, result, out),
+            PendingGroupWrite::Extension(extension) => {
+                self.finish_extension(write, extension, result)
+            }
         }
     }
 
-    fn on_time(&mut self, now: Now, out: &mut Actions) {
+    fn on_time(&mut self, now: CoordinatorTime, out: &mut GroupActions) {
         while let Some((due_at, timer)) = self.alarms.pop(now.elapsed) {
             self.on_timer(due_at, now, timer, out);
         }
@@ -229,18 +268,18 @@ impl Machine for Groups {
         self.alarms.next()
     }
 
-    fn on_unload(&mut self, out: &mut Actions) {
+    fn on_unload(&mut self, out: &mut GroupActions) {
         assert!(self.writes.is_empty(), "no append is in flight");
-        self.refuse_large_commits(out);
-        let (groups, mut context) = self.with_context(Now::default(), out);
+        self.reject_large_commits(out);
+        let (groups, mut context) = self.with_context(CoordinatorTime::default(), out);
         for group in groups.values_mut() {
             for member in group.member_ids() {
                 if let Some(token) = group.set_join_request(&member, None) {
-                    context.refuse_join(token, &member, ErrorCode::NotCoordinator);
+                    context.reject_join(token, &member, ErrorCode::NotCoordinator);
                 }
                 let state = group.member_mut(&member).expect("an existing member");
                 if let Some(token) = state.syncing.take() {
-                    context.refuse_sync(token, ErrorCode::NotCoordinator);
+                    context.reject_sync(token, ErrorCode::NotCoordinator);
                 }
             }
         }

@@ -29,18 +29,18 @@ impl Sub for ElapsedMs {
 
 /// The time of an event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Now {
+pub struct CoordinatorTime {
     /// Wall-clock time, which is recorded.
     pub wall: TimestampMs,
     /// Monotonic time, for deadlines.
     pub elapsed: ElapsedMs,
 }
 
-impl Now {
+impl CoordinatorTime {
     /// A timestamp of this moment, to record and to compare with later times.
     #[must_use]
-    pub fn stamp(self) -> Stamp {
-        Stamp {
+    pub fn stamp(self) -> PastEventTime {
+        PastEventTime {
             wall: self.wall,
             elapsed: Some(self.elapsed),
         }
@@ -48,7 +48,7 @@ impl Now {
 }
 
 #[cfg(test)]
-impl std::ops::AddAssign<i64> for Now {
+impl std::ops::AddAssign<i64> for CoordinatorTime {
     /// Advances both clocks.
     fn add_assign(&mut self, ms: i64) {
         self.wall += ms;
@@ -58,7 +58,7 @@ impl std::ops::AddAssign<i64> for Now {
 
 /// The time of a past event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Stamp {
+pub struct PastEventTime {
     /// Wall-clock time, as recorded.
     pub wall: TimestampMs,
     /// `None` if read from the log.
@@ -67,7 +67,7 @@ pub struct Stamp {
 
 /// Whether a duration has passed since an event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Passed {
+pub enum ElapsedVerdict {
     /// The duration has not passed.
     No,
     /// It has passed by the wall clock, which may be or have been wrong.
@@ -76,11 +76,11 @@ pub enum Passed {
     Yes,
 }
 
-impl Stamp {
+impl PastEventTime {
     /// A time read from the log or set by a client.
     #[must_use]
-    pub fn recorded(wall: TimestampMs) -> Stamp {
-        Stamp {
+    pub fn recorded(wall: TimestampMs) -> PastEventTime {
+        PastEventTime {
             wall,
             elapsed: None,
         }
@@ -88,15 +88,15 @@ impl Stamp {
 
     /// Whether `ms` milliseconds have passed since this time.
     #[must_use]
-    pub fn passed(self, ms: i64, now: Now) -> Passed {
+    pub fn passed(self, ms: i64, now: CoordinatorTime) -> ElapsedVerdict {
         if now.elapsed - self.elapsed.unwrap_or_default() >= ms {
-            return Passed::Yes;
+            return ElapsedVerdict::Yes;
         }
         // A client may have set any time.
         let by_wall_clock = now.wall.0.saturating_sub(self.wall.0) >= ms;
         match self.elapsed.is_none() && by_wall_clock {
-            true => Passed::ByWallClock,
-            false => Passed::No,
+            true => ElapsedVerdict::ByWallClock,
+            false => ElapsedVerdict::No,
         }
     }
 }
@@ -105,8 +105,8 @@ impl Stamp {
 mod tests {
     use super::*;
 
-    fn at(wall: i64, elapsed: i64) -> Now {
-        Now {
+    fn at(wall: i64, elapsed: i64) -> CoordinatorTime {
+        CoordinatorTime {
             wall: TimestampMs(wall),
             elapsed: ElapsedMs(elapsed),
         }
@@ -115,13 +115,21 @@ mod tests {
     #[test]
     fn setting_the_wall_clock_affects_only_recorded_times() {
         let here = at(1_000, 10).stamp();
-        let read = Stamp::recorded(TimestampMs(1_000));
+        let read = PastEventTime::recorded(TimestampMs(1_000));
         for (now, of_here, of_read) in [
-            (at(1_099, 109), Passed::No, Passed::Yes),
-            (at(1_100, 50), Passed::No, Passed::ByWallClock),
-            (at(9_000, 50), Passed::No, Passed::ByWallClock),
-            (at(-9_000, 99), Passed::No, Passed::No),
-            (at(-9_000, 110), Passed::Yes, Passed::Yes),
+            (at(1_099, 109), ElapsedVerdict::No, ElapsedVerdict::Yes),
+            (
+                at(1_100, 50),
+                ElapsedVerdict::No,
+                ElapsedVerdict::ByWallClock,
+            ),
+            (
+                at(9_000, 50),
+                ElapsedVerdict::No,
+                ElapsedVerdict::ByWallClock,
+            ),
+            (at(-9_000, 99), ElapsedVerdict::No, ElapsedVerdict::No),
+            (at(-9_000, 110), ElapsedVerdict::Yes, ElapsedVerdict::Yes),
         ] {
             assert_eq!(here.passed(100, now), of_here, "{now:?}");
             assert_eq!(read.passed(100, now), of_read, "{now:?}");

@@ -1,7 +1,7 @@
 //! Transactions: the transactional ids of one partition of `__transaction_state` (KIP-98, KIP-360,
 //! KIP-447, KIP-664, KIP-890 part 1).
 //!
-//! Every change of a transactional id's [`State`] is recorded first. InitProducerId assigns a
+//! Every change of a transactional id's [`TransactionState`] is recorded first. InitProducerId assigns a
 //! producer id and epoch, fences the previous producer of the transactional id and aborts its open
 //! transaction. Then partitions are added to the transaction. Its end is decided (`PrepareCommit`,
 //! `PrepareAbort`), every partition gets a marker, and the end is recorded (`Complete…`). A
@@ -18,10 +18,10 @@
 //! | `timers` | timeouts, expired ids, retries |
 //! | `report` | lists and descriptions for tools |
 
+mod describe;
 mod markers;
 mod metadata;
 mod record;
-mod report;
 mod requests;
 mod state;
 mod timers;
@@ -30,9 +30,9 @@ mod transactional_ids;
 #[cfg(test)]
 mod tests;
 
-pub use report::ListFilter;
-pub use state::State;
-pub use transactional_ids::Coordinator;
+pub use describe::ListTransactionsFilter;
+pub use state::TransactionState;
+pub use transactional_ids::TransactionCoordinator;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -42,12 +42,12 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, PartitionIndex};
 use protocol::messages::{describe_transactions, list_transactions};
 
-use crate::machine::{Producer, Token};
-use crate::page::Page;
+use crate::page::ListingPage;
+use crate::state_machine::{CoordinatorRequestId, TxnBatchProducer};
 
 /// A partition of any topic, by the topic's name.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct TopicPartition {
+pub struct TxnTopicPartition {
     /// The topic's name.
     pub topic: Arc<str>,
     /// The partition's index.
@@ -56,7 +56,7 @@ pub struct TopicPartition {
 
 /// The configuration of a transaction coordinator.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Settings {
+pub struct TxnCoordinatorSettings {
     /// The leader epoch of the partition of `__transaction_state`, which is part of each marker.
     pub coordinator_epoch: LeaderEpoch,
     /// `transaction.max.timeout.ms`.
@@ -73,127 +73,127 @@ pub struct Settings {
 
 /// Requests to a transaction coordinator.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Request {
-    /// Assigns a producer id and epoch to a transactional id. Returns [`Reply::Producer`].
+pub enum TxnRequest {
+    /// Assigns a producer id and epoch to a transactional id. Returns [`TxnResponse::Producer`].
     InitProducerId {
         /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
         /// Timeout of its transactions, in milliseconds.
         timeout_ms: i32,
         /// The producer's current id and epoch, if it continues after an error (KIP-360).
-        expected: Option<Producer>,
+        expected: Option<TxnBatchProducer>,
     },
-    /// Adds partitions to the transaction. Returns [`Reply::Done`].
+    /// Adds partitions to the transaction. Returns [`TxnResponse::Done`].
     AddPartitions {
         /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
         /// The requesting producer.
-        producer: Producer,
+        producer: TxnBatchProducer,
         /// The partitions to add.
-        partitions: BTreeSet<TopicPartition>,
+        partitions: BTreeSet<TxnTopicPartition>,
     },
     /// Checks whether partitions are part of the transaction (KIP-890). Returns
-    /// [`Reply::Verified`].
+    /// [`TxnResponse::Verified`].
     VerifyPartitions {
         /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
         /// The producer that writes to them.
-        producer: Producer,
+        producer: TxnBatchProducer,
         /// The partitions that the producer is about to write to.
-        partitions: BTreeSet<TopicPartition>,
+        partitions: BTreeSet<TxnTopicPartition>,
     },
-    /// Ends the transaction. Returns [`Reply::Done`] once the decision is recorded; markers
+    /// Ends the transaction. Returns [`TxnResponse::Done`] once the decision is recorded; markers
     /// are written afterwards.
     EndTransaction {
         /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
         /// The requesting producer.
-        producer: Producer,
+        producer: TxnBatchProducer,
         /// Commit or abort.
         result: TransactionResult,
     },
-    /// Describes a transactional id. Returns [`Reply::Described`].
+    /// Describes a transactional id. Returns [`TxnResponse::Described`].
     Describe(Arc<str>),
     /// One page of transactional ids, ordered by id, starting after this one. Returns
-    /// [`Reply::Listed`].
-    List(ListFilter, Option<String>),
+    /// [`TxnResponse::Listed`].
+    List(ListTransactionsFilter, Option<String>),
 }
 
-impl Request {
+impl TxnRequest {
     /// The error for requests that are invalid in any state, also while the partition is being
     /// loaded.
     #[must_use]
-    pub fn refusal(&self, timeout_ms_max: i32) -> Option<ErrorCode> {
+    pub fn rejection(&self, timeout_ms_max: i32) -> Option<ErrorCode> {
         let (id, timeout_ms) = match self {
-            Request::InitProducerId {
+            TxnRequest::InitProducerId {
                 transactional_id,
                 timeout_ms,
                 ..
             } => (transactional_id, Some(*timeout_ms)),
-            Request::AddPartitions {
+            TxnRequest::AddPartitions {
                 transactional_id, ..
             }
-            | Request::VerifyPartitions {
+            | TxnRequest::VerifyPartitions {
                 transactional_id, ..
             }
-            | Request::EndTransaction {
+            | TxnRequest::EndTransaction {
                 transactional_id, ..
             }
-            | Request::Describe(transactional_id) => (transactional_id, None),
-            Request::List(..) => return None,
+            | TxnRequest::Describe(transactional_id) => (transactional_id, None),
+            TxnRequest::List(..) => return None,
         };
         if id.is_empty() {
             return Some(ErrorCode::InvalidRequest);
         }
-        let refused = timeout_ms.is_some_and(|ms| ms <= 0 || ms > timeout_ms_max);
-        refused.then_some(ErrorCode::InvalidTransactionTimeout)
+        let rejected = timeout_ms.is_some_and(|ms| ms <= 0 || ms > timeout_ms_max);
+        rejected.then_some(ErrorCode::InvalidTransactionTimeout)
     }
 }
 
 /// Responses of a transaction coordinator.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Reply {
+pub enum TxnResponse {
     /// The request was rejected.
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
     /// The assigned producer id and epoch.
-    Producer(Producer),
+    Producer(TxnBatchProducer),
     /// The change is recorded.
     Done,
     /// Each partition of the request, with NONE or TRANSACTION_ABORTABLE.
-    Verified(Vec<(TopicPartition, ErrorCode)>),
+    Verified(Vec<(TxnTopicPartition, ErrorCode)>),
     /// The description of the id.
     Described(describe_transactions::TransactionState<'static>),
     /// One page of the matching ids.
-    Listed(Page<list_transactions::TransactionState<'static>>),
+    Listed(ListingPage<list_transactions::TransactionState<'static>>),
 }
 
 /// Actions of a transaction coordinator other than appends.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Effect {
-    /// Allocate a new producer id. The result is passed to [`Coordinator::on_producer_id`] with the
+pub enum TxnCoordinatorEffect {
+    /// Allocate a new producer id. The result is passed to [`TransactionCoordinator::on_producer_id`] with the
     /// token.
-    ProducerId(Token),
-    /// Write markers. The results are passed to [`Coordinator::on_markers`].
-    WriteMarkers(Markers),
+    ProducerId(CoordinatorRequestId),
+    /// Write markers. The results are passed to [`TransactionCoordinator::on_markers`].
+    WriteMarkers(TxnMarkers),
     /// Log that the transaction of this id has exceeded its timeout, and is being aborted.
     TimedOut(Arc<str>),
 }
 
 /// Identifies one attempt to write markers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct MarkersId(pub u64);
+pub struct TxnMarkersId(pub u64);
 
 /// The markers of one transaction: one for each partition, written with acks=all.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Markers {
-    /// Passed to [`Coordinator::on_markers`].
-    pub id: MarkersId,
+pub struct TxnMarkers {
+    /// Passed to [`TransactionCoordinator::on_markers`].
+    pub id: TxnMarkersId,
     /// The producer of the transaction.
-    pub producer: Producer,
+    pub producer: TxnBatchProducer,
     /// Commit or abort.
     pub result: TransactionResult,
     /// The coordinator epoch in the markers.
     pub coordinator_epoch: LeaderEpoch,
     /// The partitions to write to.
-    pub partitions: Vec<TopicPartition>,
+    pub partitions: Vec<TxnTopicPartition>,
 }

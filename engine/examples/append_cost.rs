@@ -6,10 +6,10 @@
 //! [batches a write] [rounds]`
 
 use bytes::Bytes;
-use engine::append::{Append, Origin};
-use engine::config::{LogConfig, Validation};
+use engine::append::{AppendOrigin, AppendRequest};
+use engine::config::{BatchValidation, LogConfig};
 use engine::directory::LogDirectory;
-use engine::{Done, TopicPartition};
+use engine::{CompletedAppend, TopicPartition};
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord, PATCHED_LEN};
 use protocol::ids::{LeaderEpoch, PartitionIndex, TimestampMs, Uuid};
 use std::fs::File;
@@ -24,7 +24,7 @@ struct Load {
     directory: PathBuf,
     batch: Bytes,
     batches_a_write: usize,
-    validation: Validation,
+    validation: BatchValidation,
 }
 
 fn main() -> Result<()> {
@@ -46,8 +46,8 @@ fn main() -> Result<()> {
         batches_a_write,
         validation,
     };
-    let (checked, unchecked) = (load(Validation::Relaxed), load(Validation::None));
-    let mut runtime = ring::Runtime::new(ring::Options::default()).expect("io_uring");
+    let (checked, unchecked) = (load(BatchValidation::Relaxed), load(BatchValidation::None));
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).expect("io_uring");
     let mut costs: [Vec<f64>; 4] = Default::default();
     for round in 0..=rounds {
         let measured = [
@@ -110,7 +110,7 @@ impl Load {
         for _ in 0..self.writes() {
             let mut pieces = Vec::with_capacity(self.batches_a_write * 2);
             for _ in 0..self.batches_a_write {
-                if self.validation != Validation::None {
+                if self.validation != BatchValidation::None {
                     assert_ne!(protocol::checksum::crc32c(&self.batch[21..]), 1);
                 }
                 pieces.push(IoSlice::new(&self.batch[..PATCHED_LEN]));
@@ -127,12 +127,12 @@ impl Load {
         let root = self.directory.join("append_cost");
         let mut log = new_log(&root, self.validation);
         let before = cpu_seconds();
-        let mut done: Vec<Done> = Vec::new();
+        let mut done: Vec<CompletedAppend> = Vec::new();
         for _ in 0..self.writes() {
             for token in 0..self.batches_a_write as u64 {
                 let batches = self.batch.clone();
-                let (leader_epoch, origin) = (LeaderEpoch(0), Origin::Client);
-                log.enqueue(Append {
+                let (leader_epoch, origin) = (LeaderEpoch(0), AppendOrigin::Client);
+                log.enqueue(AppendRequest {
                     token,
                     batches,
                     leader_epoch,
@@ -151,7 +151,7 @@ impl Load {
     }
 }
 
-fn new_log(root: &Path, validation: Validation) -> engine::log::Log {
+fn new_log(root: &Path, validation: BatchValidation) -> engine::log::Log {
     let directory = LogDirectory::open(root).expect("a directory");
     let config = LogConfig {
         validation,

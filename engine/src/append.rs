@@ -9,27 +9,27 @@
 //! results. `flush` makes the result durable, `preallocate` allocates space ahead, and `blocking` does
 //! all steps at once.
 
-pub(crate) mod assign;
+pub(crate) mod assign_offsets;
 pub(crate) mod blocking;
 pub(crate) mod enqueue;
 pub(crate) mod finish;
 pub(crate) mod flush;
-pub(crate) mod pieces;
-pub(crate) mod prepare;
+pub(crate) mod preallocate;
 pub(crate) mod record_check;
-pub(crate) mod reserve;
 pub(crate) mod roll;
 pub(crate) mod up_conversion;
+pub(crate) mod validate_records;
 pub(crate) mod write;
+pub(crate) mod write_buffers;
 
 use crate::producers::verification::VerificationGuard;
 use bytes::Bytes;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
 
-/// Who wrote the batches of an [`Append`], and so what they may contain.
+/// Who wrote the batches of an [`AppendRequest`], and so what they may contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
+pub enum AppendOrigin {
     /// A client's produce request: one batch, offsets from 0, no control records; a batch of a
     /// transaction only if that transaction has already written to this log.
     Client,
@@ -53,7 +53,7 @@ pub enum Origin {
     Raft,
 }
 
-impl Origin {
+impl AppendOrigin {
     /// Whether a coordinator of this broker wrote them.
     pub(crate) fn is_coordinator(self) -> bool {
         matches!(self, Self::Coordinator | Self::GuardedCoordinator(_))
@@ -67,7 +67,7 @@ impl Origin {
 
 /// Batches for the end of one log.
 #[derive(Clone, Debug)]
-pub struct Append {
+pub struct AppendRequest {
     /// Returned with the result, so that the caller can match the two.
     pub token: u64,
     /// Whole batches of format 2, one after another, as they are to be stored; from a client also a
@@ -75,15 +75,15 @@ pub struct Append {
     /// held until the write has ended and never changed.
     pub batches: Bytes,
     /// The epoch of the leader that appends; stamped onto each batch unless the origin is
-    /// [`Origin::Leader`].
+    /// [`AppendOrigin::Leader`].
     pub leader_epoch: LeaderEpoch,
     /// Who wrote them.
-    pub origin: Origin,
+    pub origin: AppendOrigin,
 }
 
 /// Where the records of a completed append are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Appended {
+pub struct LogAppendInfo {
     /// Offset of the first record.
     pub first_offset: Offset,
     /// Offset of the last record.

@@ -2,20 +2,20 @@
 //!
 //! Blocking: shutdown code and `ring::offload`.
 
-use crate::append::flush::FlushTo;
-use crate::append::roll::IndexEnds;
-use crate::directory::partition_name::{DirectoryKind, TopicPartition};
+use crate::append::flush::FlushTarget;
+use crate::append::roll::FinalIndexEntries;
+use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::directory::{checkpoint, partition_files};
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
 use crate::log::Log;
-use crate::segment::removal::Removal;
+use crate::segment::removal::DelayedFileRemoval;
 use protocol::ids::Offset;
 use std::io;
 
 /// The checkpoint entries of a closed log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Closed {
+pub struct ClosedLogCheckpoint {
     /// The key of the entries in the directory's checkpoint files.
     pub topic_partition: TopicPartition,
     /// Everything below is durable: the log's end.
@@ -33,7 +33,7 @@ impl Log {
     ///
     /// # Panics
     /// If a write or a flush is in flight.
-    pub fn close(mut self) -> io::Result<Closed> {
+    pub fn close(mut self) -> io::Result<ClosedLogCheckpoint> {
         assert!(
             !self.write_in_flight() && !self.flush_in_flight(),
             "a write or flush of this log is in flight"
@@ -46,15 +46,15 @@ impl Log {
             checkpoint::write_epochs(&path, self.epochs.entries())?;
             self.flush.new_names = true;
         }
-        IndexEnds::of(&self.segments.active).store_blocking(&self.directory)?;
+        FinalIndexEntries::of(&self.segments.active).store_blocking(&self.directory)?;
         self.snapshots
             .take(&self.directory, self.log_end, &self.producers)?;
-        if let Some(flush) = self.start_flush(FlushTo::LogEnd) {
+        if let Some(flush) = self.start_flush(FlushTarget::LogEnd) {
             let flushed = flush.run_blocking();
             self.finish_flush(flushed)
                 .map_err(|error| io::Error::other(error.to_string()))?;
         }
-        Ok(Closed {
+        Ok(ClosedLogCheckpoint {
             topic_partition: self.topic_partition.clone(),
             recovery_point: self.recovery_point,
             log_start_offset: self.log_start,
@@ -64,14 +64,14 @@ impl Log {
 
     /// Deletes the log: renames its directory at once and returns a removal that deletes the files.
     /// Readers keep the files they have open.
-    pub fn delete(self) -> io::Result<Removal> {
+    pub fn delete(self) -> io::Result<DelayedFileRemoval> {
         let parent = self
             .directory
             .parent()
             .expect("a partition's directory has a parent");
         let name = self
             .topic_partition
-            .directory_name_as(DirectoryKind::Deleted, crate::random::unique());
+            .directory_name_as(PartitionDirectoryKind::Deleted, crate::random::unique());
         let renamed = parent.join(name);
         disk::rename(&self.directory, &renamed)?;
         if let Err(error) = sync_directory(parent) {
@@ -80,7 +80,7 @@ impl Log {
             tracing::warn!(directory = %renamed.display(), %error, "cannot sync the parent directory; the deletion may be undone by a power loss");
         }
         tracing::info!(partition = %self.topic_partition, directory = %renamed.display(), "deleted a log");
-        Ok(Removal::of_directory(
+        Ok(DelayedFileRemoval::of_directory(
             renamed,
             self.config.file_delete_delay_ms,
         ))

@@ -12,11 +12,11 @@
 //! files. Invariant: after a crash at any moment, the next start finds either the old segments or
 //! their replacement.
 
-mod dirty;
-mod group;
+mod dirty_range;
+mod filter_records;
+mod group_segments;
 mod key_map;
 mod old_format;
-mod retain;
 mod rewrite;
 mod run;
 mod swap;
@@ -31,10 +31,10 @@ use std::io;
 #[cfg(test)]
 pub(crate) use key_map::SLOT_BYTES as KEY_BYTES;
 
-pub use dirty::{Cleanable, DirtyCheck};
-pub use run::{Cleaned, CleanedGroup, Compaction, Limits, Step};
-pub use swap::{Swap, Swapped};
-pub use throttle::{StopSignal, Throttle};
+pub use dirty_range::{CleanableRange, DirtyRangeCheck};
+pub use run::{CleanedSegmentGroup, Compaction, CompactionLimits, CompactionStats, CompactionStep};
+pub use swap::{CompletedSegmentSwap, SegmentSwap};
+pub use throttle::{CompactionStopSignal, CompactionThrottler};
 
 /// The consequence of a failed compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +73,7 @@ impl Log {
     }
 
     /// Records a finished compaction.
-    pub fn finish_compaction(&mut self, cleaned: &Cleaned) {
+    pub fn finish_compaction(&mut self, cleaned: &CompactionStats) {
         self.compaction.cleaned_to = Some(cleaned.end.min(self.log_end));
         tracing::info!(
             partition = %self.topic_partition, end = %cleaned.end, keys = cleaned.keys,

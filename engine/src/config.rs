@@ -3,11 +3,11 @@
 //! Does not know the names of configuration keys or the source of a value. Defaults are those of
 //! Kafka 3.9. A log holds an `Arc<LogConfig>`, which is replaced as a whole.
 
-use protocol::compression::Encoding;
+use protocol::compression::CodecAndLevel;
 
 /// Which timestamps a topic's records carry (`message.timestamp.type`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TimestampType {
+pub enum MessageTimestampType {
     /// The time set by the producer.
     CreateTime,
     /// The time at which the leader appended the batch.
@@ -16,7 +16,7 @@ pub enum TimestampType {
 
 /// How much of a client's batch is checked before it is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Validation {
+pub enum BatchValidation {
     /// Only what is needed to find the batches' bounds: lengths and format version. The CRC is
     /// not computed.
     None,
@@ -33,12 +33,12 @@ pub enum StoredCompression {
     Producer,
     /// With this codec and level (`compression.gzip.level`, `compression.zstd.level`); other
     /// batches are compressed again.
-    Always(Encoding),
+    Always(CodecAndLevel),
 }
 
 /// How old data is removed (`cleanup.policy`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Cleanup {
+pub struct CleanupPolicy {
     /// Old segments are deleted by age and size.
     pub delete: bool,
     /// Only the last record of each key is kept. Records without a key are rejected.
@@ -62,7 +62,7 @@ pub struct LogConfig {
     /// `max.message.bytes`: the largest batch a client may append.
     pub batch_bytes_max: u32,
     /// `cleanup.policy`.
-    pub cleanup: Cleanup,
+    pub cleanup: CleanupPolicy,
     /// `retention.ms`: segments whose records are all older are deleted; `None` means no limit.
     pub retention_ms_max: Option<i64>,
     /// `retention.bytes`: the oldest segments are deleted as long as the rest is at least this
@@ -79,13 +79,13 @@ pub struct LogConfig {
     /// compaction that would remove them.
     pub delete_retention_ms: i64,
     /// `message.timestamp.type`.
-    pub timestamp_type: TimestampType,
+    pub timestamp_type: MessageTimestampType,
     /// `message.timestamp.before.max.ms`: how far a client's timestamp may be in the past.
     pub timestamp_before_ms_max: i64,
     /// `message.timestamp.after.max.ms`: how far a client's timestamp may be in the future.
     pub timestamp_after_ms_max: i64,
     /// How much of a client's batch is checked.
-    pub validation: Validation,
+    pub validation: BatchValidation,
     /// `compression.type` and the levels.
     pub compression: StoredCompression,
     /// `flush.messages`: a flush is due after this many records.
@@ -112,7 +112,7 @@ impl Default for LogConfig {
             index_bytes_max: 10 << 20,
             index_interval_bytes: 4096,
             batch_bytes_max: (1 << 20) + 12,
-            cleanup: Cleanup {
+            cleanup: CleanupPolicy {
                 delete: true,
                 compact: false,
             },
@@ -122,10 +122,10 @@ impl Default for LogConfig {
             compaction_lag_ms_min: 0,
             compaction_lag_ms_max: i64::MAX,
             delete_retention_ms: DAY_MS,
-            timestamp_type: TimestampType::CreateTime,
+            timestamp_type: MessageTimestampType::CreateTime,
             timestamp_before_ms_max: i64::MAX,
             timestamp_after_ms_max: i64::MAX,
-            validation: Validation::Relaxed,
+            validation: BatchValidation::Relaxed,
             compression: StoredCompression::Producer,
             flush_records: i64::MAX,
             flush_interval_ms: i64::MAX,

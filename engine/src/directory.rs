@@ -9,28 +9,28 @@ pub(crate) mod contents;
 pub(crate) mod health;
 pub(crate) mod lock;
 pub(crate) mod meta_properties;
+mod modification_times;
 pub(crate) mod partition_files;
 pub(crate) mod partition_name;
 pub(crate) mod replica_checkpoint;
+pub(crate) mod scan_partitions;
 mod shutdown_marker;
 pub(crate) mod space;
 pub(crate) mod stray;
-pub(crate) mod survey;
-mod written_before;
 pub(crate) mod zookeeper_checkpoint;
 
 use crate::config::LogConfig;
 use crate::directory::health::DirectoryHealth;
-use crate::directory::lock::{DirectoryLock, LockError};
+use crate::directory::lock::{DirectoryLock, DirectoryLockError};
 use crate::directory::meta_properties::MetaProperties;
-use crate::directory::partition_name::{DirectoryKind, TopicPartition};
+use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::log::Log;
-use crate::open::error::OpenError;
-use crate::open::load::LoadFrom;
-use crate::open::progress::Progress;
-use crate::segment::removal::Removal;
+use crate::open::error::LogOpenError;
+use crate::open::load::LogLoadParams;
+use crate::open::progress::LogLoadProgress;
+use crate::segment::removal::DelayedFileRemoval;
 use protocol::ids::{BrokerEpoch, Offset, TimestampMs, Uuid};
 use std::collections::HashMap;
 use std::io;
@@ -57,14 +57,14 @@ pub struct LogDirectory {
     clean_epoch: Option<BrokerEpoch>,
     clean: bool,
     /// Read when the first log is opened, which also removes the marker.
-    opened: OnceLock<Checkpoints>,
+    opened: OnceLock<DirectoryCheckpoints>,
     health: Arc<DirectoryHealth>,
     _lock: DirectoryLock,
 }
 
 /// The checkpoints as found at start-up.
 #[derive(Debug, Default)]
-struct Checkpoints {
+struct DirectoryCheckpoints {
     recovery_points: HashMap<TopicPartition, Offset>,
     log_starts: HashMap<TopicPartition, Offset>,
     high_watermarks: HashMap<TopicPartition, Offset>,
@@ -88,7 +88,7 @@ pub struct PartitionCheckpoint {
 
 /// Why a log directory cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum DirectoryError {
+pub enum LogDirectoryError {
     /// Another process uses it.
     #[error("{}: in use by {}; one process at a time may use a log directory", path.display(), holder(*.pid))]
     InUse {
@@ -109,7 +109,7 @@ pub enum DirectoryError {
 
 /// Options for loading logs.
 #[derive(Clone, Copy)]
-pub struct LoadOptions<'a> {
+pub struct LogLoadOptions<'a> {
     /// `num.recovery.threads.per.data.dir`.
     pub threads: usize,
     /// The wall-clock time at which loading began.
@@ -120,11 +120,11 @@ pub struct LoadOptions<'a> {
 
 /// The result of loading a log directory.
 #[derive(Debug, Default)]
-pub struct Loaded {
+pub struct DirectoryLoadResult {
     /// The logs, sorted by partition.
     pub logs: Vec<Log>,
     /// Directories whose log could not be opened, and why.
-    pub failed: Vec<(PathBuf, OpenError)>,
+    pub failed: Vec<(PathBuf, LogOpenError)>,
 }
 
 fn holder(pid: Option<i32>) -> String {
@@ -135,19 +135,19 @@ fn holder(pid: Option<i32>) -> String {
 
 impl LogDirectory {
     /// Creates the directory if it does not exist, and locks it.
-    pub fn open(path: impl Into<PathBuf>) -> Result<Self, DirectoryError> {
+    pub fn open(path: impl Into<PathBuf>) -> Result<Self, LogDirectoryError> {
         let path = path.into();
-        let io = |source| DirectoryError::Io {
+        let io = |source| LogDirectoryError::Io {
             path: path.clone(),
             source,
         };
         disk::make_directories(&path).map_err(io)?;
         let lock = DirectoryLock::take(&path).map_err(|error| match error {
-            LockError::Held(pid) => DirectoryError::InUse {
+            DirectoryLockError::Held(pid) => LogDirectoryError::InUse {
                 path: path.clone(),
                 pid,
             },
-            LockError::Io(source) => io(source),
+            DirectoryLockError::Io(source) => io(source),
         })?;
         let identity = MetaProperties::read(&path).map_err(io)?;
         let (clean, clean_epoch) = shutdown_marker::read(&path.join(CLEAN_SHUTDOWN)).map_err(io)?;
@@ -204,7 +204,7 @@ impl LogDirectory {
 
     /// Loads every log but the metadata log, several in parallel. Removes logs marked as deleted;
     /// leaves directories alone that are not partitions.
-    pub fn load_logs(&self, options: &LoadOptions<'_>) -> io::Result<Loaded> {
+    pub fn load_logs(&self, options: &LogLoadOptions<'_>) -> io::Result<DirectoryLoadResult> {
         self.begin_use()?;
         let (mut partitions, mut broken_links) = (Vec::new(), Vec::new());
         for entry in disk::list(&self.path)? {
@@ -216,16 +216,16 @@ impl LogDirectory {
             let name = entry.file_name();
             match name.to_str().and_then(TopicPartition::from_directory_name) {
                 Some((tp, _)) if &*tp.topic == METADATA_TOPIC => {}
-                Some((_, DirectoryKind::Current)) if !is_directory => {
+                Some((_, PartitionDirectoryKind::Current)) if !is_directory => {
                     let error = io::Error::new(io::ErrorKind::NotFound, "a broken symbolic link");
-                    broken_links.push((entry.path(), OpenError::at(&entry.path())(error)));
+                    broken_links.push((entry.path(), LogOpenError::at(&entry.path())(error)));
                 }
-                Some((tp, DirectoryKind::Current)) => partitions.push(tp),
-                Some((_, DirectoryKind::Deleted)) => {
-                    Removal::of_directory(entry.path(), 0).run_blocking();
+                Some((tp, PartitionDirectoryKind::Current)) => partitions.push(tp),
+                Some((_, PartitionDirectoryKind::Deleted)) => {
+                    DelayedFileRemoval::of_directory(entry.path(), 0).run_blocking();
                 }
-                Some((_, DirectoryKind::Future)) => {} // See `future_log`.
-                Some((_, DirectoryKind::Stray)) => {
+                Some((_, PartitionDirectoryKind::Future)) => {} // See `future_log`.
+                Some((_, PartitionDirectoryKind::Stray)) => {
                     tracing::warn!(path = %entry.path().display(), "ignoring a stray log");
                 }
                 None => {
@@ -245,10 +245,14 @@ impl LogDirectory {
         Ok(loaded)
     }
 
-    fn load_all(&self, partitions: &[TopicPartition], options: &LoadOptions<'_>) -> Loaded {
+    fn load_all(
+        &self,
+        partitions: &[TopicPartition],
+        options: &LogLoadOptions<'_>,
+    ) -> DirectoryLoadResult {
         let next = AtomicUsize::new(0);
-        let progress = Progress::of(partitions.len());
-        let loaded = Mutex::new(Loaded::default());
+        let progress = LogLoadProgress::of(partitions.len());
+        let loaded = Mutex::new(DirectoryLoadResult::default());
         let work = || {
             while let Some(tp) = partitions.get(next.fetch_add(1, Ordering::Relaxed)) {
                 let config = (options.config)(&tp.topic);
@@ -280,9 +284,9 @@ impl LogDirectory {
         topic_partition: &TopicPartition,
         config: Arc<LogConfig>,
         now: TimestampMs,
-    ) -> Result<Option<Log>, OpenError> {
+    ) -> Result<Option<Log>, LogOpenError> {
         let path = self.directory_of(topic_partition);
-        if !disk::is_directory(&path).map_err(OpenError::at(&path))? {
+        if !disk::is_directory(&path).map_err(LogOpenError::at(&path))? {
             return Ok(None);
         }
         self.load_log_at(path, topic_partition, config, now)
@@ -296,7 +300,7 @@ impl LogDirectory {
         topic_id: Uuid,
         config: Arc<LogConfig>,
         now: TimestampMs,
-    ) -> Result<Log, OpenError> {
+    ) -> Result<Log, LogOpenError> {
         let path = self.directory_of(topic_partition);
         self.create_log_at(path, topic_partition, topic_id, config, now)
     }
@@ -308,13 +312,13 @@ impl LogDirectory {
         topic_id: Uuid,
         config: Arc<LogConfig>,
         now: TimestampMs,
-    ) -> Result<Log, OpenError> {
-        self.begin_use().map_err(OpenError::at(&self.path))?;
+    ) -> Result<Log, LogOpenError> {
+        self.begin_use().map_err(LogOpenError::at(&self.path))?;
         match disk::make_directory(&path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                return Err(OpenError::Exists { path });
+                return Err(LogOpenError::Exists { path });
             }
-            created => created.map_err(OpenError::at(&path))?,
+            created => created.map_err(LogOpenError::at(&path))?,
         }
         let begun = self.create_files(&path, topic_partition, topic_id, config, now);
         if begun.is_err() {
@@ -331,11 +335,11 @@ impl LogDirectory {
         topic_id: Uuid,
         config: Arc<LogConfig>,
         now: TimestampMs,
-    ) -> Result<Log, OpenError> {
+    ) -> Result<Log, LogOpenError> {
         if !topic_id.is_zero() {
-            partition_files::write_topic_id(path, topic_id).map_err(OpenError::at(path))?;
+            partition_files::write_topic_id(path, topic_id).map_err(LogOpenError::at(path))?;
         }
-        Log::load(LoadFrom {
+        Log::load(LogLoadParams {
             directory: path.to_owned(),
             topic_partition: topic_partition.clone(),
             config,
@@ -354,15 +358,15 @@ impl LogDirectory {
         topic_partition: &TopicPartition,
         config: Arc<LogConfig>,
         now: TimestampMs,
-    ) -> Result<Log, OpenError> {
-        let checkpoints = self.begin_use().map_err(OpenError::at(&self.path))?;
+    ) -> Result<Log, LogOpenError> {
+        let checkpoints = self.begin_use().map_err(LogOpenError::at(&self.path))?;
         let of = |map: &HashMap<TopicPartition, Offset>| {
             map.get(topic_partition).copied().unwrap_or(Offset::ZERO)
         };
         let may_have_gaps = config.cleanup.compact
             || checkpoints.cleaned.contains_key(topic_partition)
             || checkpoints.in_doubt;
-        let mut log = Log::load(LoadFrom {
+        let mut log = Log::load(LogLoadParams {
             directory: path,
             topic_partition: topic_partition.clone(),
             config,
@@ -379,13 +383,13 @@ impl LogDirectory {
 
     /// The checkpoints at the time when the first log was opened or created. From then on the
     /// directory does not count as cleanly closed, even after a power loss.
-    fn begin_use(&self) -> io::Result<&Checkpoints> {
+    fn begin_use(&self) -> io::Result<&DirectoryCheckpoints> {
         if let Some(known) = self.opened.get() {
             return Ok(known);
         }
         let recovery_points = self.read_checkpoint(RECOVERY_POINTS)?;
         let cleaned = self.read_checkpoint(CLEANED)?;
-        let checkpoints = Checkpoints {
+        let checkpoints = DirectoryCheckpoints {
             in_doubt: recovery_points.is_none() || cleaned.is_none(),
             recovery_points: recovery_points.unwrap_or_default(),
             log_starts: self.read_checkpoint(LOG_STARTS)?.unwrap_or_default(),

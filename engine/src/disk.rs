@@ -17,9 +17,9 @@ pub(crate) mod fault;
 
 use crate::disk::error::{DiskError, path_of};
 use bytes::Bytes;
-use ring::FileMap;
-use ring::buffer::Buffer;
-use ring::file::Allocate;
+use ring::MappedFile;
+use ring::buffer::PooledBuffer;
+use ring::file::FallocateMode;
 use std::fs::{DirEntry, File, Metadata, OpenOptions};
 use std::io;
 use std::os::fd::AsFd;
@@ -37,7 +37,7 @@ pub(crate) use crate::disk::fault::offload;
 #[cfg(not(test))]
 pub(crate) fn offload<T: Send + 'static>(
     disk: ring::Disk,
-    work: ring::Work,
+    work: ring::DiskCallKind,
     call: impl FnOnce() -> T + Send + 'static,
 ) -> impl Future<Output = T> {
     disk.offload(work, call)
@@ -104,10 +104,10 @@ pub(crate) fn read_exact_at(file: impl AsFd, into: &mut [u8], position: u64) -> 
 
 /// Maps the first `bytes` of a file into memory.
 #[track_caller]
-pub(crate) fn map(file: &File, bytes: usize) -> io::Result<FileMap> {
+pub(crate) fn map(file: &File, bytes: usize) -> io::Result<MappedFile> {
     #[cfg(test)]
     fault::before(Location::caller()).map_err(DiskError::of("map", file))?;
-    FileMap::new(file, bytes).map_err(DiskError::of("map", file))
+    MappedFile::new(file, bytes).map_err(DiskError::of("map", file))
 }
 
 /// Reads from the page cache without blocking. `None` if the data is not cached.
@@ -132,10 +132,10 @@ pub(crate) fn try_read_at(
 #[track_caller]
 pub(crate) fn read_in_ring(
     file: &ring::file::File,
-    buffer: Buffer,
+    buffer: PooledBuffer,
     len: usize,
     position: u64,
-) -> impl Future<Output = io::Result<Buffer>> {
+) -> impl Future<Output = io::Result<PooledBuffer>> {
     #[cfg(test)]
     let injected = fault::before(Location::caller());
     async move {
@@ -301,7 +301,7 @@ pub(crate) fn reserve_in_ring(
     async move {
         #[cfg(test)]
         injected.map_err(DiskError::of("reserve blocks for", file))?;
-        file.fallocate(Allocate::KeepSize, position, bytes)
+        file.fallocate(FallocateMode::KeepSize, position, bytes)
             .await
             .map_err(DiskError::of("reserve blocks for", file))
     }

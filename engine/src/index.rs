@@ -2,7 +2,7 @@
 
 pub(crate) mod active;
 pub(crate) mod entry;
-pub(crate) mod map;
+pub(crate) mod indexing_rule;
+pub(crate) mod mapped;
 pub(crate) mod repair;
-pub(crate) mod rule;
 pub(crate) mod transactions;

@@ -8,7 +8,7 @@ use protocol::ids::{LeaderEpoch, Offset};
 
 /// The end of an epoch's records, as returned by OffsetForLeaderEpoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EpochEnd {
+pub struct LeaderEpochEnd {
     /// The largest known epoch that is not above the requested one; the requested one itself if its
     /// records and all earlier ones were deleted.
     pub leader_epoch: LeaderEpoch,
@@ -18,11 +18,11 @@ pub struct EpochEnd {
 
 /// The epochs of one log, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct LeaderEpochs {
+pub(crate) struct LeaderEpochCache {
     starts: Vec<EpochStart>,
 }
 
-impl LeaderEpochs {
+impl LeaderEpochCache {
     /// Loads a checkpoint's entries one by one, so that wrongly ordered ones are dropped.
     pub(crate) fn from_checkpoint(entries: &[EpochStart]) -> Self {
         let mut epochs = Self::default();
@@ -114,12 +114,12 @@ impl LeaderEpochs {
     ///
     /// With epochs 2 from offset 10 and 5 from offset 30: 1 ends at 10 (returned as 1), 2, 3 and 4
     /// end at 30 (returned as 2), 5 ends at the log's end, and 6 is unknown.
-    pub(crate) fn end_of(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<EpochEnd> {
+    pub(crate) fn end_of(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<LeaderEpochEnd> {
         if epoch.0 < 0 {
             return None;
         }
         if self.latest() == Some(epoch) {
-            return Some(EpochEnd {
+            return Some(LeaderEpochEnd {
                 leader_epoch: epoch,
                 end_offset: log_end,
             });
@@ -129,7 +129,7 @@ impl LeaderEpochs {
         let leader_epoch = after
             .checked_sub(1)
             .map_or(epoch, |at| self.starts[at].epoch);
-        Some(EpochEnd {
+        Some(LeaderEpochEnd {
             leader_epoch,
             end_offset,
         })
@@ -141,15 +141,15 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn epochs(entries: &[(i32, i64)]) -> LeaderEpochs {
-        let mut epochs = LeaderEpochs::default();
+    fn epochs(entries: &[(i32, i64)]) -> LeaderEpochCache {
+        let mut epochs = LeaderEpochCache::default();
         for &(epoch, start) in entries {
             epochs.assign(LeaderEpoch(epoch), Offset(start));
         }
         epochs
     }
 
-    fn pairs(epochs: &LeaderEpochs) -> Vec<(i32, i64)> {
+    fn pairs(epochs: &LeaderEpochCache) -> Vec<(i32, i64)> {
         epochs
             .entries()
             .iter()
@@ -157,7 +157,7 @@ mod tests {
             .collect()
     }
 
-    fn end(epochs: &LeaderEpochs, epoch: i32) -> Option<(i32, i64)> {
+    fn end(epochs: &LeaderEpochCache, epoch: i32) -> Option<(i32, i64)> {
         let end = epochs.end_of(LeaderEpoch(epoch), Offset(100))?;
         Some((end.leader_epoch.0, end.end_offset.0))
     }
@@ -171,7 +171,7 @@ mod tests {
         assert_eq!(end(&known, 4), Some((2, 30)));
         assert_eq!(end(&known, 5), Some((5, 100)));
         assert_eq!(end(&known, 6), None);
-        assert_eq!(end(&LeaderEpochs::default(), 0), None);
+        assert_eq!(end(&LeaderEpochCache::default(), 0), None);
         assert_eq!(known.epoch_of(Offset(9)), None);
         assert_eq!(known.epoch_of(Offset(29)), Some(LeaderEpoch(2)));
         assert_eq!(known.epoch_of(Offset(30)), Some(LeaderEpoch(5)));
@@ -219,7 +219,7 @@ mod tests {
                 w[0].epoch < w[1].epoch && w[0].start_offset < w[1].start_offset
             };
             prop_assert!(known.entries().windows(2).all(rising), "{:?}", known);
-            prop_assert_eq!(&LeaderEpochs::from_checkpoint(known.entries()), &known);
+            prop_assert_eq!(&LeaderEpochCache::from_checkpoint(known.entries()), &known);
         }
     }
 }

@@ -8,20 +8,20 @@
 //! Invariants: `log_start <= recovery_point <= log_end`; the active segment contains the end of the
 //! log; base offsets of segments increase; at most one write and one flush are in flight.
 
-use crate::append::assign::InFlight;
-use crate::append::enqueue::{AppendQueue, Checked, Queued};
-use crate::append::{Append, AppendError};
+use crate::append::assign_offsets::InFlightWrite;
+use crate::append::enqueue::{AppendCheckOutcome, AppendQueue, QueuedAppend};
+use crate::append::{AppendError, AppendRequest};
 use crate::compact::CompactionState;
 use crate::config::LogConfig;
 use crate::directory::checkpoint::EpochStart;
 use crate::directory::health::DirectoryHealth;
 use crate::directory::partition_files;
 use crate::directory::partition_name::TopicPartition;
-use crate::leader_epochs::{EpochEnd, LeaderEpochs};
-use crate::producers::table::ProducerTable;
+use crate::leader_epochs::{LeaderEpochCache, LeaderEpochEnd};
+use crate::producers::table::ProducerStateTable;
 use crate::read::cursors::ReadCursors;
 use crate::segment::active::ActiveSegment;
-use crate::segment::removal::Removal;
+use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs, Uuid};
 use std::collections::BTreeSet;
@@ -37,40 +37,40 @@ pub struct Log {
     pub(crate) topic_id: Option<Uuid>,
     pub(crate) directory: Arc<Path>,
     pub(crate) config: Arc<LogConfig>,
-    pub(crate) segments: Segments,
+    pub(crate) segments: LogSegments,
     pub(crate) log_start: Offset,
     pub(crate) log_end: Offset,
     pub(crate) recovery_point: Offset,
-    pub(crate) epochs: LeaderEpochs,
+    pub(crate) epochs: LeaderEpochCache,
     /// The epochs have changed since the checkpoint was written.
     pub(crate) epochs_dirty: bool,
-    pub(crate) producers: ProducerTable,
-    pub(crate) snapshots: Snapshots,
+    pub(crate) producers: ProducerStateTable,
+    pub(crate) snapshots: ProducerSnapshots,
     pub(crate) queue: AppendQueue,
-    pub(crate) in_flight: Option<InFlight>,
+    pub(crate) in_flight: Option<InFlightWrite>,
     /// The last write's buffers, for reuse.
-    pub(crate) spare: InFlight,
+    pub(crate) spare: InFlightWrite,
     pub(crate) flush: FlushState,
     pub(crate) read_cursors: Arc<ReadCursors>,
     pub(crate) compaction: CompactionState,
     /// A timestamp in the future that prevents retention was logged.
     pub(crate) future_reported: Arc<AtomicBool>,
     /// Files that recovery removed from the log.
-    pub(crate) removed_files: Option<Removal>,
+    pub(crate) removed_files: Option<DelayedFileRemoval>,
     /// Shared by all logs of the directory: when it fails, all of them are offline.
     pub(crate) health: Arc<DirectoryHealth>,
 }
 
 /// The files with batches, oldest first.
 #[derive(Debug)]
-pub(crate) struct Segments {
+pub(crate) struct LogSegments {
     pub(crate) sealed: Arc<Vec<Arc<SealedSegment>>>,
     pub(crate) active: ActiveSegment,
 }
 
 /// The producer snapshots on disk.
 #[derive(Debug, Default)]
-pub(crate) struct Snapshots {
+pub(crate) struct ProducerSnapshots {
     pub(crate) offsets: BTreeSet<Offset>,
     /// No further snapshot is needed up to this offset.
     pub(crate) covered: Offset,
@@ -90,22 +90,22 @@ pub(crate) struct FlushState {
 impl Log {
     /// Checks an append and queues it for the next write. May take long if records must be checked
     /// or encoded again.
-    pub fn enqueue(&mut self, append: Append) -> Result<(), AppendError> {
+    pub fn enqueue(&mut self, append: AppendRequest) -> Result<(), AppendError> {
         let append = match self.check(append)? {
-            Checked::Ready(append) => append,
-            Checked::Unprepared(preparation) => preparation.run(None)?,
+            AppendCheckOutcome::Ready(append) => append,
+            AppendCheckOutcome::Unprepared(preparation) => preparation.run(None)?,
         };
         self.enqueue_checked(append)
     }
 
     /// The first half of [`Log::enqueue`], which never takes long.
-    pub fn check(&self, append: Append) -> Result<Checked, AppendError> {
+    pub fn check(&self, append: AppendRequest) -> Result<AppendCheckOutcome, AppendError> {
         self.require_online()?;
-        Queued::check(append, &self.config)
+        QueuedAppend::check(append, &self.config)
     }
 
     /// The second half of [`Log::enqueue`].
-    pub fn enqueue_checked(&mut self, append: Queued) -> Result<(), AppendError> {
+    pub fn enqueue_checked(&mut self, append: QueuedAppend) -> Result<(), AppendError> {
         self.require_online()?;
         self.queue.push(append, self.config.queued_bytes_max)
     }
@@ -119,7 +119,7 @@ impl Log {
 
     /// Returns the files that recovery removed from the log, to be deleted after a delay. If this
     /// is not done, they stay until the next start.
-    pub fn take_removed_files(&mut self) -> Option<Removal> {
+    pub fn take_removed_files(&mut self) -> Option<DelayedFileRemoval> {
         self.removed_files.take()
     }
 
@@ -255,7 +255,7 @@ impl Log {
     }
 
     /// Where a leader epoch ends (KIP-101, KIP-279); `None` if this log does not know.
-    pub fn offset_for_leader_epoch(&self, epoch: LeaderEpoch) -> Option<EpochEnd> {
+    pub fn offset_for_leader_epoch(&self, epoch: LeaderEpoch) -> Option<LeaderEpochEnd> {
         self.epochs.end_of(epoch, self.log_end)
     }
 
@@ -321,7 +321,7 @@ impl Log {
     }
 }
 
-impl Segments {
+impl LogSegments {
     pub(crate) fn first_base(&self) -> Offset {
         self.sealed
             .first()

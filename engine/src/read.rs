@@ -1,34 +1,34 @@
 //! Reads: find the slice of a segment's file for an offset.
 //!
 //! Reads near the end of the log, or where an earlier read ended, are served from memory
-//! ([`Read::Ready`]). Otherwise the read becomes a plan that owns what it needs: the segment's
+//! ([`LogRead::Ready`]). Otherwise the read becomes a plan that owns what it needs: the segment's
 //! index returns a position before the batch, and a walk over headers finds the batch. The walk
 //! does not block while the pages are cached, and uses the ring otherwise. A read never returns
 //! more than one segment or records beyond the upper bound.
 
 pub(crate) mod batch_walk;
 pub(crate) mod cursors;
-pub(crate) mod hot_tail;
 pub(crate) mod log_slice;
 pub(crate) mod offset_lookup;
+pub(crate) mod recent_batches;
 mod search;
 pub(crate) mod segment_offsets;
 
 use crate::disk;
-use crate::index::entry::{Floor, floor, relative_to_search};
-use crate::index::map::IndexMap;
+use crate::index::entry::{IndexFloor, floor, relative_to_search};
+use crate::index::mapped::MappedIndex;
 use crate::index::repair;
 use crate::log::Log;
-use crate::read::batch_walk::{Located, Walk};
+use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation};
 use crate::read::cursors::{ReadCursor, ReadCursors};
 use crate::read::log_slice::LogSlice;
-use crate::read::search::{SearchResult, find, find_from};
-use crate::segment::active::Start;
+use crate::read::search::{BatchSearchResult, find, find_from};
+use crate::segment::active::SegmentSearchStart;
 use crate::segment::sealed::SealedSegment;
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, Position};
 use ring::file::File;
-use ring::{Disk, Work};
+use ring::{Disk, DiskCallKind};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -39,7 +39,7 @@ const REACH_MAX: u32 = u32::MAX >> 1;
 
 /// The range to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReadFrom {
+pub struct LogReadRange {
     /// The first requested record. The slice begins with the batch that contains it.
     pub offset: Offset,
     /// Later records are not returned: the high watermark, the last stable offset or the log's end.
@@ -52,7 +52,7 @@ pub struct ReadFrom {
 
 /// Why a read is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ReadError {
+pub enum LogReadError {
     /// The offset is not in the log.
     #[error("offset {offset} is not within the log, [{log_start}, {log_end}]")]
     OffsetOutOfRange {
@@ -65,7 +65,7 @@ pub enum ReadError {
     },
 }
 
-impl ReadError {
+impl LogReadError {
     /// The Kafka error code returned to clients.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
@@ -77,43 +77,43 @@ impl ReadError {
 
 /// A read of a valid range: its slice is known already, or must be searched for in the file.
 #[derive(Debug)]
-pub enum Read {
+pub enum LogRead {
     /// The slice was located without file access.
     Ready(LogSlice),
     /// Needs the file.
-    Pending(Box<PendingRead>),
+    Pending(Box<PendingLogRead>),
 }
 
 /// A read that searches the file.
 #[derive(Debug)]
-pub struct PendingRead {
-    from: ReadFrom,
+pub struct PendingLogRead {
+    from: LogReadRange,
     log_end: Offset,
     sealed: Arc<Vec<Arc<SealedSegment>>>,
     /// Index of the first segment to search; the number of sealed segments means the active one.
     at: usize,
-    active: ActiveView,
+    active: ActiveSegmentReadView,
     cursors: Arc<ReadCursors>,
 }
 
 /// The active segment as it was when the read was accepted.
 #[derive(Debug)]
-struct ActiveView {
+struct ActiveSegmentReadView {
     base_offset: Offset,
     file: File,
     end: Position,
     offset_index: PathBuf,
-    index_in_file: Arc<IndexMap>,
+    index_in_file: Arc<MappedIndex>,
     index_damaged: Arc<AtomicBool>,
-    start: Start,
+    start: SegmentSearchStart,
     /// Where to start looking for the upper bound.
-    bound: Start,
+    bound: SegmentSearchStart,
     /// A batch begins here, at most `bytes_max` after `start`.
     boundary: Option<Position>,
 }
 
 /// One segment during a read.
-struct SegmentView {
+struct SegmentReadView {
     base: Offset,
     /// Base offset of the next segment, or the log's end.
     next_base: Offset,
@@ -124,31 +124,31 @@ struct SegmentView {
 
 impl Log {
     /// Plans a read, or serves it from memory.
-    pub fn read(&self, from: ReadFrom) -> Result<Read, ReadError> {
+    pub fn read(&self, from: LogReadRange) -> Result<LogRead, LogReadError> {
         let (offset, log_start, log_end) = (from.offset, self.log_start, self.log_end);
         if offset < log_start || offset > log_end {
-            return Err(ReadError::OffsetOutOfRange {
+            return Err(LogReadError::OffsetOutOfRange {
                 offset,
                 log_start,
                 log_end,
             });
         }
-        let from = ReadFrom {
+        let from = LogReadRange {
             upper_bound: from.upper_bound.min(log_end),
             ..from
         };
         if offset >= from.upper_bound {
-            return Ok(Read::Ready(LogSlice::empty(
+            return Ok(LogRead::Ready(LogSlice::empty(
                 self.segments.active.file.clone(),
             )));
         }
         if let Some(slice) = self.read_tail(&from).or_else(|| self.continue_read(&from)) {
-            return Ok(Read::Ready(slice));
+            return Ok(LogRead::Ready(slice));
         }
-        Ok(Read::Pending(Box::new(self.plan_read(from))))
+        Ok(LogRead::Pending(Box::new(self.plan_read(from))))
     }
 
-    fn read_tail(&self, from: &ReadFrom) -> Option<LogSlice> {
+    fn read_tail(&self, from: &LogReadRange) -> Option<LogSlice> {
         let active = &self.segments.active;
         let first = active.tail.batch_with(from.offset)?;
         let limit = match active.tail.batch_with(from.upper_bound) {
@@ -173,7 +173,7 @@ impl Log {
     }
 
     /// Continues where an earlier read ended, if the upper bound is not in this segment.
-    fn continue_read(&self, from: &ReadFrom) -> Option<LogSlice> {
+    fn continue_read(&self, from: &LogReadRange) -> Option<LogSlice> {
         let ReadCursor {
             segment: base,
             batch: first,
@@ -186,14 +186,14 @@ impl Log {
         }
         let reach = first.position + from.bytes_max.min(REACH_MAX);
         let view = match self.segments.sealed.get(at) {
-            Some(segment) => SegmentView {
+            Some(segment) => SegmentReadView {
                 base: segment.base_offset,
                 next_base,
                 file: segment.open_file()?,
                 end: segment.end,
                 boundary: segment.boundary_before(reach),
             },
-            None => SegmentView {
+            None => SegmentReadView {
                 base: self.segments.active.base_offset,
                 next_base,
                 file: self.segments.active.file.clone(),
@@ -208,21 +208,21 @@ impl Log {
         Some(slice_from(from, view, &first, limit, &self.read_cursors))
     }
 
-    fn plan_read(&self, from: ReadFrom) -> PendingRead {
+    fn plan_read(&self, from: LogReadRange) -> PendingLogRead {
         let active = &self.segments.active;
         let start = active.start_of(from.offset);
         let boundary = match start {
-            Start::At(floor) => {
+            SegmentSearchStart::At(floor) => {
                 active.boundary_before(floor.position + from.bytes_max.min(REACH_MAX))
             }
-            Start::InFile => None,
+            SegmentSearchStart::InFile => None,
         };
-        PendingRead {
+        PendingLogRead {
             from,
             log_end: self.log_end,
             sealed: self.segments.sealed.clone(),
             at: self.segments.floor(from.offset),
-            active: ActiveView {
+            active: ActiveSegmentReadView {
                 base_offset: active.base_offset,
                 file: active.file.clone(),
                 end: active.end,
@@ -238,16 +238,16 @@ impl Log {
     }
 
     fn path_of_active_index(&self) -> PathBuf {
-        use crate::segment::file_name::{Kind, path};
+        use crate::segment::file_name::{SegmentFileKind, path};
         path(
             &self.directory,
             self.segments.active.base_offset,
-            Kind::OffsetIndex,
+            SegmentFileKind::OffsetIndex,
         )
     }
 }
 
-impl Read {
+impl LogRead {
     /// Searches the segment's file for the first batch and returns the slice that starts there.
     pub async fn run(self) -> io::Result<LogSlice> {
         match self {
@@ -257,7 +257,7 @@ impl Read {
     }
 }
 
-impl PendingRead {
+impl PendingLogRead {
     /// Searches the file.
     pub async fn run(self) -> io::Result<LogSlice> {
         let from = &self.from;
@@ -277,10 +277,10 @@ impl PendingRead {
         self.active.file.disk()
     }
 
-    async fn view(&self, at: usize) -> io::Result<SegmentView> {
+    async fn view(&self, at: usize) -> io::Result<SegmentReadView> {
         let Some(segment) = self.sealed.get(at) else {
             let active = &self.active;
-            return Ok(SegmentView {
+            return Ok(SegmentReadView {
                 base: active.base_offset,
                 next_base: self.log_end,
                 file: active.file.clone(),
@@ -289,7 +289,7 @@ impl PendingRead {
             });
         };
         let next = self.sealed.get(at + 1);
-        Ok(SegmentView {
+        Ok(SegmentReadView {
             base: segment.base_offset,
             next_base: next.map_or(self.active.base_offset, |next| next.base_offset),
             file: segment.file(self.disk()).await?,
@@ -303,30 +303,30 @@ impl PendingRead {
     async fn find_in(
         &self,
         at: usize,
-        view: &SegmentView,
+        view: &SegmentReadView,
         offset: Offset,
-    ) -> io::Result<Option<Located>> {
+    ) -> io::Result<Option<BatchLocation>> {
         let floor = self.floor(at, offset).await?;
         match find_from(&floor, view, offset).await? {
-            SearchResult::Batch(batch) => return Ok(batch),
-            SearchResult::IndexMismatch => {}
+            BatchSearchResult::Batch(batch) => return Ok(batch),
+            BatchSearchResult::IndexMismatch => {}
         }
         let repaired = match self.sealed.get(at) {
             Some(segment) => {
                 let segment = segment.clone();
                 let repair = move || segment.floor_after_repair_blocking(offset, &floor);
-                disk::offload(self.disk(), Work::Lookup, repair).await?
+                disk::offload(self.disk(), DiskCallKind::Lookup, repair).await?
             }
             None => {
                 repair::mark_damaged(&self.active.index_damaged, &self.active.offset_index);
-                Floor::BEGINNING
+                IndexFloor::BEGINNING
             }
         };
-        let walk = Walk::new(repaired.position, view.end);
+        let walk = BatchHeaderWalk::new(repaired.position, view.end);
         find(&view.file, walk, |b| b.last_offset >= offset).await
     }
 
-    async fn floor(&self, at: usize, offset: Offset) -> io::Result<Floor> {
+    async fn floor(&self, at: usize, offset: Offset) -> io::Result<IndexFloor> {
         match self.sealed.get(at) {
             Some(segment) => segment.floor(offset, self.disk()).await,
             None if offset == self.from.offset => self.resolve(&self.active.start, offset).await,
@@ -335,23 +335,28 @@ impl PendingRead {
     }
 
     /// Sets the batch boundary before the end of the slice, now that the first batch is known.
-    fn with_boundary(&self, at: usize, view: SegmentView, first: &Located) -> SegmentView {
+    fn with_boundary(
+        &self,
+        at: usize,
+        view: SegmentReadView,
+        first: &BatchLocation,
+    ) -> SegmentReadView {
         let reach = first.position + self.from.bytes_max.min(REACH_MAX);
         match self.sealed.get(at) {
-            Some(segment) => SegmentView {
+            Some(segment) => SegmentReadView {
                 boundary: segment.boundary_before(reach),
                 ..view
             },
             None => {
                 let known = self.active.index_in_file.boundary_before(reach);
                 let boundary = view.boundary.max(known);
-                SegmentView { boundary, ..view }
+                SegmentReadView { boundary, ..view }
             }
         }
     }
 
     /// The position up to which the segment may be read.
-    async fn limit(&self, at: usize, view: &SegmentView) -> io::Result<Position> {
+    async fn limit(&self, at: usize, view: &SegmentReadView) -> io::Result<Position> {
         let bound = self.from.upper_bound;
         if bound >= view.next_base {
             return Ok(view.end);
@@ -361,30 +366,33 @@ impl PendingRead {
     }
 
     /// Where a look-up in the active segment starts.
-    async fn resolve(&self, start: &Start, offset: Offset) -> io::Result<Floor> {
-        if let Start::At(floor) = start {
+    async fn resolve(&self, start: &SegmentSearchStart, offset: Offset) -> io::Result<IndexFloor> {
+        if let SegmentSearchStart::At(floor) = start {
             return Ok(*floor);
         }
         let index = &self.active.index_in_file;
         if index.loaded_entries().is_none() {
             let (index, path) = (index.clone(), self.active.offset_index.clone());
-            disk::offload(self.disk(), Work::Lookup, move || map_index(&index, &path)).await?;
+            disk::offload(self.disk(), DiskCallKind::Lookup, move || {
+                map_index(&index, &path)
+            })
+            .await?;
         }
         let target = relative_to_search(offset, self.active.base_offset);
         let known = index
             .entries()
             .map(|entries| entries.read(|e| floor(e, target)));
         // Without the index the walk starts at the beginning of the segment.
-        Ok(known.and_then(Result::ok).unwrap_or(Floor::BEGINNING))
+        Ok(known.and_then(Result::ok).unwrap_or(IndexFloor::BEGINNING))
     }
 }
 
 /// Maps the part of the active segment's index that is not in memory. If the file is damaged, or
 /// missing because the log was moved to another directory, the walk starts at the beginning of the
 /// segment, which is slower.
-fn map_index(index: &IndexMap, path: &Path) -> io::Result<()> {
+fn map_index(index: &MappedIndex, path: &Path) -> io::Result<()> {
     index.load();
-    let mapped = match index.map::<crate::index::entry::OffsetEntry>(path) {
+    let mapped = match index.map::<crate::index::entry::OffsetIndexEntry>(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         mapped => mapped?,
     };
@@ -397,9 +405,9 @@ fn map_index(index: &IndexMap, path: &Path) -> io::Result<()> {
 
 /// Returns the slice that begins with `first`, and stores its end as a cursor.
 fn slice_from(
-    from: &ReadFrom,
-    view: SegmentView,
-    first: &Located,
+    from: &LogReadRange,
+    view: SegmentReadView,
+    first: &BatchLocation,
     limit: Position,
     cursors: &ReadCursors,
 ) -> LogSlice {
@@ -424,7 +432,7 @@ fn slice_from(
 }
 
 /// Number of bytes to return, starting with a batch.
-fn wanted_bytes(from: &ReadFrom, first_bytes: u32, available_bytes: u32) -> u32 {
+fn wanted_bytes(from: &LogReadRange, first_bytes: u32, available_bytes: u32) -> u32 {
     let least = if from.min_one_batch { first_bytes } else { 0 };
     from.bytes_max.max(least).min(available_bytes)
 }

@@ -10,8 +10,8 @@
 use crate::config::LogConfig;
 use crate::directory::partition_name::TopicPartition;
 use crate::log::Log;
-use crate::segment::file_name::Kind;
-use crate::segment::removal::Removal;
+use crate::segment::file_name::SegmentFileKind;
+use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::{SealedSegment, modified};
 use crate::segment::{file_name, removal};
 use protocol::ids::{Offset, TimestampMs};
@@ -24,7 +24,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 #[derive(Debug)]
 pub struct RetentionCheck {
     sealed: Arc<Vec<Arc<SealedSegment>>>,
-    active: ActiveView,
+    active: ActiveSegmentRetentionView,
     log_start: Offset,
     log_end: Offset,
     high_watermark: Offset,
@@ -37,7 +37,7 @@ pub struct RetentionCheck {
 const FUTURE_MS_MIN: i64 = 3_600_000;
 
 #[derive(Debug)]
-struct ActiveView {
+struct ActiveSegmentRetentionView {
     base_offset: Offset,
     bytes: u64,
     /// Negative if the records have no timestamps.
@@ -47,7 +47,7 @@ struct ActiveView {
 
 /// The segments to delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Expired {
+pub struct ExpiredRange {
     /// All segments that end at or before this offset.
     before: Offset,
     with_active: bool,
@@ -64,7 +64,7 @@ pub struct ExpiredSegments {
     delay_ms: i64,
 }
 
-impl Expired {
+impl ExpiredRange {
     /// Whether the active segment has expired: it must be closed before it can be deleted.
     #[must_use]
     pub fn takes_active(&self) -> bool {
@@ -81,11 +81,11 @@ impl Log {
         let active = &self.segments.active;
         Some(RetentionCheck {
             sealed: self.segments.sealed.clone(),
-            active: ActiveView {
+            active: ActiveSegmentRetentionView {
                 base_offset: active.base_offset,
                 bytes: u64::from(active.end.0),
                 max_timestamp: active.rule.max_timestamp().0,
-                path: file_name::path(&self.directory, active.base_offset, Kind::Log),
+                path: file_name::path(&self.directory, active.base_offset, SegmentFileKind::Log),
             },
             log_start: self.log_start,
             log_end: self.log_end,
@@ -107,7 +107,7 @@ impl Log {
 
     /// Removes the segments from the log and increases its start offset; `None` if there are none.
     /// The active segment stays.
-    pub fn drop_expired(&mut self, expired: Expired) -> Option<ExpiredSegments> {
+    pub fn drop_expired(&mut self, expired: ExpiredRange) -> Option<ExpiredSegments> {
         let before = expired.before.min(self.segments.active.base_offset);
         let count = (0..self.segments.sealed.len())
             .take_while(|at| {
@@ -144,7 +144,7 @@ impl Log {
 
 impl RetentionCheck {
     /// Runs the check; `None` if no segment has expired.
-    pub fn run_blocking(&self, now: TimestampMs) -> io::Result<Option<Expired>> {
+    pub fn run_blocking(&self, now: TimestampMs) -> io::Result<Option<ExpiredRange>> {
         let mut count = self.while_deletable(0, |at| Ok(self.is_below_start(at)))?;
         if self.config.cleanup.delete {
             count = self.exceeding_size(count)?;
@@ -153,7 +153,7 @@ impl RetentionCheck {
         if count == 0 {
             return Ok(None);
         }
-        Ok(Some(Expired {
+        Ok(Some(ExpiredRange {
             before: self.end_of(count - 1),
             with_active: count > self.sealed.len(),
         }))
@@ -253,7 +253,7 @@ impl RetentionCheck {
 impl ExpiredSegments {
     /// Renames the files, so that the next start ignores them. They can be removed when no reader
     /// uses them any more.
-    pub fn run_blocking(self) -> io::Result<Removal> {
+    pub fn run_blocking(self) -> io::Result<DelayedFileRemoval> {
         let mut renamed = Vec::new();
         for segment in &self.segments {
             renamed.extend(removal::mark_sealed_deleted(&self.directory, segment)?);
@@ -262,6 +262,6 @@ impl ExpiredSegments {
             renamed.extend(removal::mark_snapshot_deleted(&self.directory, *at)?);
         }
         tracing::debug!(partition = %self.partition, files = renamed.len(), "renamed expired segments to .deleted");
-        Ok(Removal::of_files(renamed, self.delay_ms))
+        Ok(DelayedFileRemoval::of_files(renamed, self.delay_ms))
     }
 }

@@ -9,9 +9,8 @@ mod damage;
 mod directory;
 mod edited_files;
 mod faults;
-mod log_end;
 mod model;
-mod moving;
+mod move_log;
 mod old_formats;
 mod on_disk_format;
 mod power_loss;
@@ -22,19 +21,20 @@ mod recovery;
 mod retention;
 mod scenarios;
 mod truncate;
+mod unreplicated_tail;
 mod world;
 mod zeroes_ahead;
 
-use crate::append::{Append, AppendError, Appended, Origin};
+use crate::append::{AppendError, AppendOrigin, AppendRequest, LogAppendInfo};
 use crate::config::LogConfig;
 use crate::directory::partition_name::TopicPartition;
-use crate::index::entry::{Entry, OffsetEntry, TimeEntry};
+use crate::index::entry::{IndexEntry, OffsetIndexEntry, TimeIndexEntry};
 use crate::log::Log;
-use crate::open::load::LoadFrom;
-use crate::read::ReadFrom;
-use crate::segment::file_name::{FileName, Kind, Stage};
+use crate::open::load::LogLoadParams;
+use crate::read::LogReadRange;
+use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
 use bytes::Bytes;
-use protocol::batch::{BatchBuilder, BatchOptions, Batches, NewRecord};
+use protocol::batch::{BatchBuilder, BatchIter, BatchOptions, NewRecord};
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
@@ -50,7 +50,9 @@ thread_local! {
 pub(crate) fn run<F: Future>(future: F) -> F::Output {
     RUNTIME.with_borrow_mut(|runtime| {
         runtime
-            .get_or_insert_with(|| ring::Runtime::new(ring::Options::default()).expect("io_uring"))
+            .get_or_insert_with(|| {
+                ring::Runtime::new(ring::RuntimeOptions::default()).expect("io_uring")
+            })
             .block_on(future)
     })
 }
@@ -88,16 +90,16 @@ impl TestLog {
         self.try_open_from(left, log_start).unwrap()
     }
 
-    pub(crate) fn try_open(&self, left: Shutdown) -> Result<Log, crate::OpenError> {
+    pub(crate) fn try_open(&self, left: Shutdown) -> Result<Log, crate::LogOpenError> {
         self.try_open_from(left, Offset::ZERO)
     }
 
-    fn try_open_from(&self, left: Shutdown, log_start: Offset) -> Result<Log, crate::OpenError> {
+    fn try_open_from(&self, left: Shutdown, log_start: Offset) -> Result<Log, crate::LogOpenError> {
         let (clean, recovery_point) = match left {
             Shutdown::Closed => (true, Offset::ZERO),
             Shutdown::Crashed { recovery_point } => (false, recovery_point),
         };
-        Log::load(LoadFrom {
+        Log::load(LogLoadParams {
             directory: self.directory.clone(),
             topic_partition: TopicPartition::new("t", PartitionIndex(0)),
             config: self.config.clone(),
@@ -110,16 +112,16 @@ impl TestLog {
         })
     }
 
-    pub(crate) fn path(&self, base: i64, kind: Kind) -> PathBuf {
+    pub(crate) fn path(&self, base: i64, kind: SegmentFileKind) -> PathBuf {
         crate::segment::file_name::path(&self.directory, Offset(base), kind)
     }
 
     /// Base offsets of the segments on disk.
     pub(crate) fn bases(&self) -> Vec<i64> {
-        let files = crate::open::leftovers::list(&self.directory).unwrap();
+        let files = crate::open::leftover_files::list(&self.directory).unwrap();
         let logs = files
             .iter()
-            .filter(|f| f.kind == Kind::Log && f.stage == Stage::Current);
+            .filter(|f| f.kind == SegmentFileKind::Log && f.stage == SegmentFileStage::Current);
         let mut bases: Vec<i64> = logs.map(|f| f.base_offset.0).collect();
         bases.sort_unstable();
         bases
@@ -166,46 +168,46 @@ pub(crate) fn idempotent(producer: i64, epoch: i16, sequence: i32, records: usiz
     batch_with(records, NOW.0, options)
 }
 
-pub(crate) fn of_client(batches: Bytes) -> Append {
-    Append {
+pub(crate) fn of_client(batches: Bytes) -> AppendRequest {
+    AppendRequest {
         token: 1,
         batches,
         leader_epoch: LeaderEpoch(0),
-        origin: Origin::Client,
+        origin: AppendOrigin::Client,
     }
 }
 
 /// Queues appends, writes until the queue is empty, and returns the results in order.
 pub(crate) fn append_all(
     log: &mut Log,
-    appends: impl IntoIterator<Item = Append>,
-) -> Vec<Result<Appended, AppendError>> {
+    appends: impl IntoIterator<Item = AppendRequest>,
+) -> Vec<Result<LogAppendInfo, AppendError>> {
     let mut results = Vec::new();
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     for (token, append) in appends.into_iter().enumerate() {
-        if let Err(error) = log.enqueue(Append {
+        if let Err(error) = log.enqueue(AppendRequest {
             token: token as u64,
             ..append
         }) {
-            refused.push((token as u64, Err(error)));
+            rejected.push((token as u64, Err(error)));
         }
     }
     while let Some(write) = log.start_write(NOW) {
         let written = run(write.run());
         log.finish_write(written, &mut results);
     }
-    results.extend(refused);
+    results.extend(rejected);
     results.sort_by_key(|(token, _)| *token);
     results.into_iter().map(|(_, result)| result).collect()
 }
 
-pub(crate) fn append(log: &mut Log, batches: Bytes) -> Result<Appended, AppendError> {
+pub(crate) fn append(log: &mut Log, batches: Bytes) -> Result<LogAppendInfo, AppendError> {
     append_all(log, [of_client(batches)]).pop().unwrap()
 }
 
 /// Reads up to the log's end.
 pub(crate) fn read_bytes(log: &Log, offset: Offset, bytes_max: u32) -> Vec<u8> {
-    let from = ReadFrom {
+    let from = LogReadRange {
         offset,
         upper_bound: log.log_end_offset(),
         bytes_max,
@@ -214,7 +216,7 @@ pub(crate) fn read_bytes(log: &Log, offset: Offset, bytes_max: u32) -> Vec<u8> {
     read(log, from)
 }
 
-pub(crate) fn read(log: &Log, from: ReadFrom) -> Vec<u8> {
+pub(crate) fn read(log: &Log, from: LogReadRange) -> Vec<u8> {
     let slice = run(log.read(from).unwrap().run()).unwrap();
     run(slice.bytes()).unwrap().to_vec()
 }
@@ -226,7 +228,7 @@ pub(crate) fn offsets(log: &Log) -> Vec<(i64, i64)> {
     while next < log.log_end_offset() {
         let bytes = read_bytes(log, next, 1500);
         let before = next;
-        for batch in Batches::new(&bytes).map_while(Result::ok) {
+        for batch in BatchIter::new(&bytes).map_while(Result::ok) {
             batch.validate_relaxed().unwrap();
             found.push((batch.header.base_offset.0, batch.header.last_offset().0));
             next = batch.header.next_offset();
@@ -241,13 +243,13 @@ pub(crate) fn offsets(log: &Log) -> Vec<(i64, i64)> {
 /// Checks every index entry against the batches, like `kafka-dump-log --verify-index-only`, and
 /// that the files of sealed segments have no other content.
 pub(crate) fn verify_indexes(directory: &Path) {
-    for FileName {
+    for SegmentFileName {
         base_offset,
         kind,
         stage,
-    } in crate::open::leftovers::list(directory).unwrap()
+    } in crate::open::leftover_files::list(directory).unwrap()
     {
-        if kind != Kind::Log || stage != Stage::Current {
+        if kind != SegmentFileKind::Log || stage != SegmentFileStage::Current {
             continue;
         }
         let read = |kind| {
@@ -259,21 +261,21 @@ pub(crate) fn verify_indexes(directory: &Path) {
             .unwrap()
         };
         let (log, offsets, times) = (
-            read(Kind::Log),
-            read(Kind::OffsetIndex),
-            read(Kind::TimeIndex),
+            read(SegmentFileKind::Log),
+            read(SegmentFileKind::OffsetIndex),
+            read(SegmentFileKind::TimeIndex),
         );
         let mut batches = Vec::new();
         let mut position = 0;
-        for batch in Batches::new(&log) {
+        for batch in BatchIter::new(&log) {
             let batch = batch.unwrap();
             batches.push((position, batch.header));
             position += batch.bytes.len() as u32;
         }
-        assert_eq!(offsets.len() % OffsetEntry::BYTES, 0);
+        assert_eq!(offsets.len() % OffsetIndexEntry::BYTES, 0);
         for entry in offsets
-            .chunks_exact(OffsetEntry::BYTES)
-            .map(OffsetEntry::decode)
+            .chunks_exact(OffsetIndexEntry::BYTES)
+            .map(OffsetIndexEntry::decode)
         {
             let (_, header) = batches
                 .iter()
@@ -284,8 +286,11 @@ pub(crate) fn verify_indexes(directory: &Path) {
                 base_offset + i64::from(entry.relative_offset)
             );
         }
-        assert_eq!(times.len() % TimeEntry::BYTES, 0);
-        for entry in times.chunks_exact(TimeEntry::BYTES).map(TimeEntry::decode) {
+        assert_eq!(times.len() % TimeIndexEntry::BYTES, 0);
+        for entry in times
+            .chunks_exact(TimeIndexEntry::BYTES)
+            .map(TimeIndexEntry::decode)
+        {
             let offset = base_offset + i64::from(entry.relative_offset);
             let (_, header) = batches
                 .iter()
@@ -296,9 +301,9 @@ pub(crate) fn verify_indexes(directory: &Path) {
         let max = batches.iter().map(|(_, h)| h.max_timestamp).max();
         // Records may have no timestamp.
         let max = max.filter(|max| *max >= TimestampMs(0));
-        let last = times.len().checked_sub(TimeEntry::BYTES);
+        let last = times.len().checked_sub(TimeIndexEntry::BYTES);
         assert_eq!(
-            last.map(|at| TimeEntry::decode(&times[at..]).timestamp),
+            last.map(|at| TimeIndexEntry::decode(&times[at..]).timestamp),
             max
         );
     }

@@ -6,22 +6,23 @@
 //! the old ones may be mapped. If a step fails, the log goes offline.
 
 use crate::append::roll;
-use crate::append::roll::IndexEnds;
+use crate::append::roll::FinalIndexEntries;
 use crate::directory::{checkpoint, partition_files};
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::entry::{
-    Entry, Floor, OffsetEntry, TimeEntry, count_while, floor, relative, relative_to_search,
+    IndexEntry, IndexFloor, OffsetIndexEntry, TimeIndexEntry, count_while, floor, relative,
+    relative_to_search,
 };
-use crate::index::repair::Batches;
+use crate::index::repair::SegmentBatchReader;
 use crate::index::transactions;
 use crate::log::Log;
 use crate::open::load::open_active;
-use crate::producers::load::Replay;
-use crate::read::batch_walk::{Walk, find_blocking};
-use crate::segment::active::{ActiveSegment, Start};
-use crate::segment::file_name::Kind;
-use crate::segment::removal::Removal;
+use crate::producers::load::ProducerStateReplay;
+use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use crate::segment::active::{ActiveSegment, SegmentSearchStart};
+use crate::segment::file_name::SegmentFileKind;
+use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::{file_name, removal};
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
@@ -35,7 +36,11 @@ impl Log {
     ///
     /// # Panics
     /// If a write or a flush is in flight.
-    pub fn truncate_to(&mut self, target: Offset, now: TimestampMs) -> io::Result<Vec<Removal>> {
+    pub fn truncate_to(
+        &mut self,
+        target: Offset,
+        now: TimestampMs,
+    ) -> io::Result<Vec<DelayedFileRemoval>> {
         self.check_idle()?;
         if target >= self.log_end {
             // Epochs without records may have been started at the log's end.
@@ -61,7 +66,7 @@ impl Log {
         &mut self,
         start: Offset,
         now: TimestampMs,
-    ) -> io::Result<Vec<Removal>> {
+    ) -> io::Result<Vec<DelayedFileRemoval>> {
         self.check_idle()?;
         tracing::info!(partition = %self.topic_partition, from = %self.log_end, to = %start, "removing all records of a log");
         let restarted = self.restart_at(start, now);
@@ -90,7 +95,7 @@ impl Log {
 
     fn replace_empty_segment(&mut self, now: TimestampMs) -> io::Result<()> {
         let base = self.segments.active.base_offset;
-        let file = roll::make_segment(&self.directory, base)?;
+        let file = roll::create_segment(&self.directory, base)?;
         self.segments.active = ActiveSegment::new(base, File::from_std(file), now, &self.config);
         self.flush.new_names = true;
         Ok(())
@@ -111,9 +116,13 @@ impl Log {
         done.inspect_err(|error| self.go_offline(&format!("truncation failed: {error}")))
     }
 
-    fn truncate_within(&mut self, target: Offset, now: TimestampMs) -> io::Result<Vec<Removal>> {
+    fn truncate_within(
+        &mut self,
+        target: Offset,
+        now: TimestampMs,
+    ) -> io::Result<Vec<DelayedFileRemoval>> {
         let active = &self.segments.active;
-        IndexEnds::of(active).store_blocking(&self.directory)?;
+        FinalIndexEntries::of(active).store_blocking(&self.directory)?;
         let at = self.segments.floor(target);
         let (base, end) = match self.segments.sealed.get(at) {
             Some(segment) => {
@@ -153,7 +162,11 @@ impl Log {
         Ok(self.removal_of(removed))
     }
 
-    fn restart_at(&mut self, start: Offset, now: TimestampMs) -> io::Result<Vec<Removal>> {
+    fn restart_at(
+        &mut self,
+        start: Offset,
+        now: TimestampMs,
+    ) -> io::Result<Vec<DelayedFileRemoval>> {
         let mut removed = Vec::new();
         for segment in self.segments.sealed.iter() {
             removed.extend(removal::mark_sealed_deleted(&self.directory, segment)?);
@@ -164,7 +177,7 @@ impl Log {
         )?);
         self.snapshots.remove_where(&self.directory, |_| true)?;
         self.snapshots.covered = Offset::ZERO;
-        let file = roll::make_segment(&self.directory, start)?;
+        let file = roll::create_segment(&self.directory, start)?;
         self.segments.active = ActiveSegment::new(start, File::from_std(file), now, &self.config);
         self.segments.sealed = Arc::default();
         self.read_cursors = Arc::default();
@@ -180,45 +193,51 @@ impl Log {
         Ok(self.removal_of(removed))
     }
 
-    fn removal_of(&self, files: Vec<PathBuf>) -> Vec<Removal> {
+    fn removal_of(&self, files: Vec<PathBuf>) -> Vec<DelayedFileRemoval> {
         if files.is_empty() {
             return Vec::new();
         }
-        vec![Removal::of_files(files, self.config.file_delete_delay_ms)]
+        vec![DelayedFileRemoval::of_files(
+            files,
+            self.config.file_delete_delay_ms,
+        )]
     }
 
     /// Truncates a segment's files before the batch that contains `target`.
     fn truncate_segment(&self, base: Offset, end: Position, target: Offset) -> io::Result<()> {
         let path = |kind| file_name::path(&self.directory, base, kind);
-        let offsets = disk::read(&path(Kind::OffsetIndex))?;
-        let times = disk::read(&path(Kind::TimeIndex))?;
+        let offsets = disk::read(&path(SegmentFileKind::OffsetIndex))?;
+        let times = disk::read(&path(SegmentFileKind::TimeIndex))?;
         let bound = relative_to_search(target, base);
-        let log = disk::open(OpenOptions::new().read(true).write(true), &path(Kind::Log))?;
+        let log = disk::open(
+            OpenOptions::new().read(true).write(true),
+            &path(SegmentFileKind::Log),
+        )?;
         let mut start = floor(&offsets, bound);
-        let batches = Batches {
+        let batches = SegmentBatchReader {
             file: &log,
             base_offset: base,
             end,
         };
         if !batches.confirms(&start)? {
             tracing::warn!(
-                index = %path(Kind::OffsetIndex).display(),
+                index = %path(SegmentFileKind::OffsetIndex).display(),
                 "an index is damaged: an entry does not match its batch"
             );
-            start = Floor::BEGINNING;
+            start = IndexFloor::BEGINNING;
         }
-        let walk = Walk::new(start.position, end);
+        let walk = BatchHeaderWalk::new(start.position, end);
         let first_gone = find_blocking(&log, walk, |b| b.last_offset >= target)?;
         let end = first_gone.map_or(end, |batch| batch.position);
         disk::set_length(&log, u64::from(end.0))?;
         disk::sync_data(&log)?;
-        let kept = count_while::<OffsetEntry>(&offsets, |e| e.relative_offset < bound);
-        let offsets = &offsets[..kept * OffsetEntry::BYTES];
-        atomic_file::replace_derived(&path(Kind::OffsetIndex), offsets)?;
-        let kept = count_while::<TimeEntry>(&times, |e| e.relative_offset < bound);
-        let times = &times[..kept * TimeEntry::BYTES];
-        atomic_file::replace_derived(&path(Kind::TimeIndex), times)?;
-        transactions::truncate(&path(Kind::TxnIndex), target).map(drop)
+        let kept = count_while::<OffsetIndexEntry>(&offsets, |e| e.relative_offset < bound);
+        let offsets = &offsets[..kept * OffsetIndexEntry::BYTES];
+        atomic_file::replace_derived(&path(SegmentFileKind::OffsetIndex), offsets)?;
+        let kept = count_while::<TimeIndexEntry>(&times, |e| e.relative_offset < bound);
+        let times = &times[..kept * TimeIndexEntry::BYTES];
+        atomic_file::replace_derived(&path(SegmentFileKind::TimeIndex), times)?;
+        transactions::truncate(&path(SegmentFileKind::TxnIndex), target).map(drop)
     }
 
     fn reopen(&self, base: Offset, now: TimestampMs) -> io::Result<ActiveSegment> {
@@ -243,7 +262,7 @@ impl Log {
         let sealed = self.segments.sealed.iter().map(|s| (s.base_offset, s.end));
         let active = (self.segments.active.base_offset, self.segments.active.end);
         let segments: Vec<_> = sealed.chain([active]).collect();
-        let replay = Replay {
+        let replay = ProducerStateReplay {
             directory: &self.directory,
             segments: &segments,
             log_start: start,
@@ -269,15 +288,19 @@ impl Log {
 fn add_later_timestamps(active: &mut ActiveSegment) -> io::Result<()> {
     let (_, indexed) = active.rule.max_timestamp();
     let start = match active.start_of(indexed) {
-        Start::At(floor) => floor.position,
-        Start::InFile => Position::ZERO,
+        SegmentSearchStart::At(floor) => floor.position,
+        SegmentSearchStart::InFile => Position::ZERO,
     };
     let (rule, base) = (&mut active.rule, active.base_offset);
-    find_blocking(&active.file, Walk::new(start, active.end), |batch| {
-        if relative(batch.last_offset, base).is_some() {
-            rule.add_timestamp(batch.max_timestamp, batch.last_offset);
-        }
-        false
-    })?;
+    find_blocking(
+        &active.file,
+        BatchHeaderWalk::new(start, active.end),
+        |batch| {
+            if relative(batch.last_offset, base).is_some() {
+                rule.add_timestamp(batch.max_timestamp, batch.last_offset);
+            }
+            false
+        },
+    )?;
     Ok(())
 }

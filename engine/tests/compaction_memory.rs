@@ -5,8 +5,11 @@ mod append;
 
 use bytes::Bytes;
 use engine::TopicPartition;
-use engine::compact::{Cleanable, Cleaned, Limits, Step, StopSignal, Throttle};
-use engine::config::{Cleanup, LogConfig};
+use engine::compact::{
+    CleanableRange, CompactionLimits, CompactionStats, CompactionStep, CompactionStopSignal,
+    CompactionThrottler,
+};
+use engine::config::{CleanupPolicy, LogConfig};
 use engine::directory::LogDirectory;
 use engine::log::Log;
 use protocol::batch::{BatchBuilder, BatchOptions, Compression, NewRecord};
@@ -31,20 +34,20 @@ const OTHER_BYTES_MAX: usize = 768 << 10;
 /// A record's key, with offset and value of its newest record.
 type Newest = BTreeMap<Vec<u8>, (i64, Vec<u8>)>;
 
-fn limits() -> Limits {
-    Limits {
+fn limits() -> CompactionLimits {
+    CompactionLimits {
         key_map_bytes: KEY_MAP_BYTES,
         load_factor: 0.9,
         io_buffer_bytes: IO_BUFFER_BYTES,
-        throttle: Arc::new(Throttle::new(f64::MAX)),
-        stop_signal: Arc::new(StopSignal::default()),
+        throttle: Arc::new(CompactionThrottler::new(f64::MAX)),
+        stop_signal: Arc::new(CompactionStopSignal::default()),
     }
 }
 
 fn config() -> LogConfig {
     LogConfig {
         segment_bytes_max: 500_000,
-        cleanup: Cleanup {
+        cleanup: CleanupPolicy {
             delete: false,
             compact: true,
         },
@@ -102,26 +105,26 @@ fn fill(runtime: &mut ring::Runtime, log: &mut Log) -> Newest {
     expected
 }
 
-fn dirty(log: &Log) -> Option<Cleanable> {
+fn dirty(log: &Log) -> Option<CleanableRange> {
     let check = log.check_dirty(log.log_end_offset()).unwrap();
     let cleanable = check.run_blocking(NOW).unwrap()?;
     (cleanable.first_dirty < cleanable.first_uncleanable).then_some(cleanable)
 }
 
 /// Runs one pass. Returns its result and the maximum memory that it used.
-fn compact(log: &mut Log, cleanable: Cleanable) -> (Cleaned, u64) {
+fn compact(log: &mut Log, cleanable: CleanableRange) -> (CompactionStats, u64) {
     let mut cleaned = None;
     let measured = allocation_counter::measure(|| {
         let compaction = log.start_compaction(cleanable, limits(), NOW);
         let mut compaction = compaction.unwrap();
         cleaned = loop {
             match compaction.step_blocking().unwrap() {
-                Step::Group(group) => {
+                CompactionStep::Group(group) => {
                     let (swapped, removal) = log.start_swap(group).unwrap().run_blocking().unwrap();
                     log.finish_swap(swapped);
                     removal.run_blocking();
                 }
-                Step::Finished(cleaned) => break Some(cleaned),
+                CompactionStep::Finished(cleaned) => break Some(cleaned),
             }
         };
     });
@@ -133,7 +136,7 @@ fn compact(log: &mut Log, cleanable: Cleanable) -> (Cleaned, u64) {
 #[test]
 fn more_keys_take_more_passes_but_no_more_memory() {
     let place = tempfile::tempdir().unwrap();
-    let mut runtime = ring::Runtime::new(ring::Options::default()).unwrap();
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     let mut log = LogDirectory::open(place.path())
         .unwrap()
         .create_log(

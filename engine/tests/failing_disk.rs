@@ -5,7 +5,7 @@ mod mounted;
 
 use engine::config::LogConfig;
 use engine::directory::LogDirectory;
-use engine::{ReadFrom, TopicPartition};
+use engine::{LogReadRange, TopicPartition};
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::ids::{Offset, PartitionIndex, Uuid};
 use std::fs::File;
@@ -27,7 +27,7 @@ fn read_failures_are_errors() {
 
 fn inside(place: &Path) {
     const RECORDS: i64 = 200;
-    let mut runtime = ring::Runtime::new(ring::Options::default()).expect("io_uring");
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).expect("io_uring");
     let directory = LogDirectory::open(place.join("ext4/data")).unwrap();
     let config = Arc::new(LogConfig {
         segment_bytes_max: 50_000,
@@ -58,7 +58,7 @@ fn inside(place: &Path) {
         .current_dir(place)
         .status();
     assert!(emptied.unwrap().success());
-    let from = ReadFrom {
+    let from = LogReadRange {
         offset: Offset(RECORDS / 4),
         upper_bound: Offset(RECORDS),
         bytes_max: 1000,

@@ -4,12 +4,12 @@
 mod mounted;
 
 use bytes::Bytes;
-use engine::append::{Append, AppendError, Origin};
+use engine::append::{AppendError, AppendOrigin, AppendRequest};
 use engine::config::LogConfig;
 use engine::directory::LogDirectory;
 use engine::log::Log;
-use engine::{ReadFrom, TopicPartition};
-use protocol::batch::{BatchBuilder, BatchOptions, Batches, NewRecord};
+use engine::{LogReadRange, TopicPartition};
+use protocol::batch::{BatchBuilder, BatchIter, BatchOptions, NewRecord};
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, TimestampMs, Uuid};
 use std::path::Path;
 use std::process::Command;
@@ -42,10 +42,10 @@ fn batch() -> Bytes {
 fn append(
     log: &mut Log,
     runtime: &mut ring::Runtime,
-) -> Vec<Result<engine::append::Appended, AppendError>> {
+) -> Vec<Result<engine::append::LogAppendInfo, AppendError>> {
     for token in 0..3 {
-        let (leader_epoch, origin) = (LeaderEpoch(0), Origin::Client);
-        log.enqueue(Append {
+        let (leader_epoch, origin) = (LeaderEpoch(0), AppendOrigin::Client);
+        log.enqueue(AppendRequest {
             token,
             batches: batch(),
             leader_epoch,
@@ -65,7 +65,7 @@ fn check(log: &Log, runtime: &mut ring::Runtime, acknowledged: i64) {
     let mut next = Offset(0);
     while next < log.log_end_offset() {
         let upper_bound = log.log_end_offset();
-        let from = ReadFrom {
+        let from = LogReadRange {
             offset: next,
             upper_bound,
             bytes_max: 1 << 20,
@@ -73,7 +73,7 @@ fn check(log: &Log, runtime: &mut ring::Runtime, acknowledged: i64) {
         };
         let slice = runtime.block_on(log.read(from).unwrap().run()).unwrap();
         let bytes = runtime.block_on(slice.bytes()).unwrap();
-        for batch in Batches::new(&bytes).map_while(Result::ok) {
+        for batch in BatchIter::new(&bytes).map_while(Result::ok) {
             batch.validate_relaxed().unwrap();
             assert_eq!(batch.header.base_offset, next);
             next = batch.header.next_offset();
@@ -82,7 +82,7 @@ fn check(log: &Log, runtime: &mut ring::Runtime, acknowledged: i64) {
 }
 
 fn inside(mounted: &Path) {
-    let mut runtime = ring::Runtime::new(ring::Options::default()).expect("io_uring");
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).expect("io_uring");
     let root = mounted.join("data");
     let directory = LogDirectory::open(&root).unwrap();
     let config = LogConfig {
@@ -98,12 +98,12 @@ fn inside(mounted: &Path) {
         .unwrap();
     let mut acknowledged = 0;
     for round in 0..3 {
-        let mut refused = 0;
-        while refused < 5 {
+        let mut rejected = 0;
+        while rejected < 5 {
             for result in append(&mut log, &mut runtime) {
                 match result {
                     Ok(_) => acknowledged += RECORDS_A_BATCH,
-                    Err(AppendError::WriteFailed(_)) => refused += 1,
+                    Err(AppendError::WriteFailed(_)) => rejected += 1,
                     Err(other) => panic!("{other:?}"),
                 }
             }

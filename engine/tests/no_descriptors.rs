@@ -5,7 +5,7 @@ mod append;
 mod small_segments;
 
 use engine::directory::LogDirectory;
-use engine::{ReadFrom, TopicPartition};
+use engine::{LogReadRange, TopicPartition};
 use protocol::ids::{Offset, PartitionIndex, Uuid};
 use std::fs::File;
 
@@ -22,14 +22,14 @@ fn readers_files_are_closed_for_writers() {
     let mut log = directory
         .create_log(&partition, Uuid([1; 16]), config(), NOW)
         .unwrap();
-    let mut runtime = ring::Runtime::new(ring::Options::default()).unwrap();
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     for _ in 0..SEGMENTS {
         append_record(&mut runtime, &mut log);
     }
     flush(&mut runtime, &mut log);
     // Opens the segments for readers.
     for offset in 0..SEGMENTS - 1 {
-        let read = log.read(ReadFrom {
+        let read = log.read(LogReadRange {
             offset: Offset(offset),
             upper_bound: Offset(SEGMENTS),
             bytes_max: 1,

@@ -7,7 +7,7 @@ mod small_segments;
 
 use engine::directory::LogDirectory;
 use engine::log::Log;
-use engine::{FlushTo, TopicPartition};
+use engine::{FlushTarget, TopicPartition};
 use protocol::ids::{Offset, PartitionIndex, Uuid};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -35,7 +35,7 @@ fn open_files_of_unflushed_segments_are_limited() {
     engine::set_open_segments_max(OPEN_MAX);
     let root = tempfile::tempdir().unwrap();
     let directory = LogDirectory::open(root.path()).unwrap();
-    let mut runtime = ring::Runtime::new(ring::Options::default()).unwrap();
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     let mut logs: Vec<Log> = (0..PARTITIONS)
         .map(|n| {
             let partition = TopicPartition::new("t", PartitionIndex(n as i32));
@@ -46,9 +46,11 @@ fn open_files_of_unflushed_segments_are_limited() {
         .collect();
     // Blocks the low-priority thread, like a long flush of other logs.
     let (release, held) = mpsc::channel::<()>();
-    let others = directory.disk().offload(ring::Work::LowPriority, move || {
-        held.recv_timeout(APPENDS_WITHIN)
-    });
+    let others = directory
+        .disk()
+        .offload(ring::DiskCallKind::LowPriority, move || {
+            held.recv_timeout(APPENDS_WITHIN)
+        });
     for _ in 0..SEGMENTS {
         for log in &mut logs {
             append_record(&mut runtime, log);
@@ -63,7 +65,7 @@ fn open_files_of_unflushed_segments_are_limited() {
     assert!(open > PARTITIONS, "unflushed segments stay open");
     for log in &mut logs {
         assert_eq!(log.segment_count(), SEGMENTS);
-        assert_eq!(log.flush_due(), Some(FlushTo::ActiveSegment));
+        assert_eq!(log.flush_due(), Some(FlushTarget::ActiveSegment));
         flush(&mut runtime, log);
         assert_eq!(log.recovery_point(), Offset(SEGMENTS as i64 - 1));
     }

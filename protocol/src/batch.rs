@@ -17,14 +17,14 @@ mod view;
 
 pub use builder::{BatchBuilder, BatchOptions, NewRecord, encode_batch};
 pub use header::{
-    ATTRIBUTES_AT, Attributes, BASE_OFFSET_AT, BASE_SEQUENCE_AT, BASE_TIMESTAMP_AT, BATCH_OVERHEAD,
-    BatchHeader, CRC_AT, CRC_COVERS_FROM, Compression, LAST_OFFSET_DELTA_AT, LEADER_EPOCH_AT,
-    LENGTH_AT, LOG_OVERHEAD, MAGIC_AT, MAX_TIMESTAMP_AT, PATCHED_LEN, PRODUCER_EPOCH_AT,
-    PRODUCER_ID_AT, RECORDS_AT, RECORDS_COUNT_AT, TimestampType,
+    ATTRIBUTES_AT, BASE_OFFSET_AT, BASE_SEQUENCE_AT, BASE_TIMESTAMP_AT, BATCH_OVERHEAD,
+    BatchAttributes, BatchHeader, CRC_AT, CRC_COVERS_FROM, Compression, LAST_OFFSET_DELTA_AT,
+    LEADER_EPOCH_AT, LENGTH_AT, LOG_OVERHEAD, MAGIC_AT, MAX_TIMESTAMP_AT, PATCHED_LEN,
+    PRODUCER_EPOCH_AT, PRODUCER_ID_AT, RECORDS_AT, RECORDS_COUNT_AT, TimestampType,
 };
-pub use record::{Headers, RecordIter, RecordView};
+pub use record::{RecordHeaders, RecordIter, RecordView};
 pub use sequence::{last_sequence, next_sequence, sequence_after, sequence_distance};
-pub use view::{BatchView, Batches};
+pub use view::{BatchIter, BatchView};
 
 use crate::compression::DecompressError;
 

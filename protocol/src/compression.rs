@@ -8,7 +8,7 @@ mod lz4;
 mod snappy;
 
 pub use crate::batch::Compression;
-pub(crate) use lz4::HeaderChecksum;
+pub(crate) use lz4::Lz4HeaderChecksum;
 
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
@@ -53,7 +53,7 @@ pub fn decompress(
         }
         Compression::Gzip => gunzip(input, limit, out),
         Compression::Snappy => snappy::decompress(input, limit, out),
-        Compression::Lz4 => lz4::decompress(input, HeaderChecksum::Checked, limit, out),
+        Compression::Lz4 => lz4::decompress(input, Lz4HeaderChecksum::Checked, limit, out),
         Compression::Zstd => unzstd(input, limit, out),
     }
 }
@@ -69,7 +69,7 @@ pub(crate) fn decompress_magic_0(
         return decompress(compression, input, limit, out);
     }
     out.clear();
-    lz4::decompress(input, HeaderChecksum::Ignored, limit, out)
+    lz4::decompress(input, Lz4HeaderChecksum::Ignored, limit, out)
 }
 
 /// Replaces the header checksum of an LZ4 frame with the wrong one that clients of magic 0 expect.
@@ -79,7 +79,7 @@ pub(crate) fn break_lz4_header_checksum(frame: &mut [u8]) {
 
 /// A codec and its level.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Encoding {
+pub struct CodecAndLevel {
     /// The codec.
     pub compression: Compression,
     /// 1 to 9 for gzip, 1 to 17 for LZ4, -131072 to 22 for Zstandard. `None` and levels out of
@@ -87,7 +87,7 @@ pub struct Encoding {
     pub level: Option<i32>,
 }
 
-impl From<Compression> for Encoding {
+impl From<Compression> for CodecAndLevel {
     fn from(compression: Compression) -> Self {
         Self {
             compression,
@@ -101,8 +101,8 @@ impl From<Compression> for Encoding {
 /// # Panics
 ///
 /// If memory runs out, or Zstandard cannot be initialized.
-pub fn compress(encoding: impl Into<Encoding>, input: &[u8], out: &mut Vec<u8>) {
-    let Encoding { compression, level } = encoding.into();
+pub fn compress(encoding: impl Into<CodecAndLevel>, input: &[u8], out: &mut Vec<u8>) {
+    let CodecAndLevel { compression, level } = encoding.into();
     match compression {
         Compression::None => out.extend_from_slice(input),
         Compression::Gzip => {

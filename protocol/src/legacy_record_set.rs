@@ -9,10 +9,10 @@
 mod builder;
 mod down_conversion;
 
-pub use builder::{LegacyBuilder, LegacyMagic};
+pub use builder::{LegacyMagic, LegacyRecordSetBuilder};
 pub use down_conversion::{DownConversionError, down_convert, too_large_message};
 
-use crate::batch::{Attributes, Compression, TimestampType};
+use crate::batch::{BatchAttributes, Compression, TimestampType};
 use crate::checksum;
 use crate::compression::{self, DecompressError};
 use crate::ids::{Offset, TimestampMs};
@@ -44,7 +44,7 @@ pub struct LegacyRecord<'a> {
 
 /// An error in a record set of magic 0 or 1.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum LegacyError {
+pub enum LegacyRecordError {
     /// The set ends before its last entry does; this is a torn write at the end of a log.
     #[error("the record set ends within an entry")]
     Truncated,
@@ -84,10 +84,10 @@ pub fn read(
     set: &[u8],
     limit: usize,
     each: &mut dyn FnMut(LegacyRecord<'_>),
-) -> Result<(), LegacyError> {
+) -> Result<(), LegacyRecordError> {
     let mut left = limit;
     let mut content = Vec::new();
-    for entry in Entries::new(set) {
+    for entry in LegacyEntryIter::new(set) {
         let entry = entry?;
         match entry.compression()? {
             Compression::None => each(entry.record(entry.offset)),
@@ -96,9 +96,9 @@ pub fn read(
                     .open(compression, left, &mut content)
                     .map_err(|error| match error {
                         DecompressError::Damaged => {
-                            LegacyError::Damaged("a wrapper cannot be decompressed")
+                            LegacyRecordError::Damaged("a wrapper cannot be decompressed")
                         }
-                        DecompressError::TooLarge { .. } => LegacyError::TooLarge { limit },
+                        DecompressError::TooLarge { .. } => LegacyRecordError::TooLarge { limit },
                     })?;
                 left -= content.len();
                 read_inner(&entry, &content, each)?;
@@ -111,38 +111,38 @@ pub fn read(
 /// Reads the records in a wrapper. In magic 1 their offsets are relative, and the wrapper has the
 /// offset of the last one.
 fn read_inner(
-    wrapper: &Entry<'_>,
+    wrapper: &LegacyEntry<'_>,
     content: &[u8],
     each: &mut dyn FnMut(LegacyRecord<'_>),
-) -> Result<(), LegacyError> {
+) -> Result<(), LegacyRecordError> {
     let mut last = None;
-    for entry in Entries::new(content) {
+    for entry in LegacyEntryIter::new(content) {
         let entry = entry?;
         if entry.magic != wrapper.magic {
-            return Err(LegacyError::Damaged(
+            return Err(LegacyRecordError::Damaged(
                 "a wrapper contains messages of another format",
             ));
         }
         if entry.compression()? != Compression::None {
-            return Err(LegacyError::Damaged("a wrapper contains a wrapper"));
+            return Err(LegacyRecordError::Damaged("a wrapper contains a wrapper"));
         }
         last = Some(entry.offset);
     }
     let Some(last) = last else {
-        return Err(LegacyError::Damaged("a wrapper is empty"));
+        return Err(LegacyRecordError::Damaged("a wrapper is empty"));
     };
     // Some clients set a wrapper's offset to 0.
     let base = match wrapper.offset {
         _ if wrapper.magic == 0 => 0,
         Offset(0) => 0,
         offset if offset < last => {
-            return Err(LegacyError::Damaged(
+            return Err(LegacyRecordError::Damaged(
                 "a wrapper's offset is below those in it",
             ));
         }
         offset => offset.0.wrapping_sub(last.0),
     };
-    for entry in Entries::new(content) {
+    for entry in LegacyEntryIter::new(content) {
         let entry = entry?;
         let mut record = entry.record(Offset(entry.offset.0.wrapping_add(base)));
         if wrapper.timestamp_type() == TimestampType::LogAppendTime {
@@ -156,13 +156,13 @@ fn read_inner(
 
 /// An entry of a set: a record, or a wrapper of records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Entry<'a> {
+pub struct LegacyEntry<'a> {
     /// The offset; a wrapper has that of its last record.
     pub offset: Offset,
     /// 0 or 1.
     pub magic: i8,
     /// Compression and timestamp type; the other bits are not used.
-    pub attributes: Attributes,
+    pub attributes: BatchAttributes,
     /// The timestamp in magic 1; a wrapper has the largest one of its records.
     pub timestamp: Option<TimestampMs>,
     /// `None` is a null key, which differs from an empty one.
@@ -171,11 +171,11 @@ pub struct Entry<'a> {
     pub value: Option<&'a [u8]>,
 }
 
-impl<'a> Entry<'a> {
+impl<'a> LegacyEntry<'a> {
     /// The compression type; a compressed entry is a wrapper.
-    pub fn compression(&self) -> Result<Compression, LegacyError> {
+    pub fn compression(&self) -> Result<Compression, LegacyRecordError> {
         match self.attributes.compression() {
-            Ok(Compression::Zstd) | Err(_) => Err(LegacyError::Damaged(
+            Ok(Compression::Zstd) | Err(_) => Err(LegacyRecordError::Damaged(
                 "its compression type does not exist in its format",
             )),
             Ok(compression) => Ok(compression),
@@ -219,15 +219,15 @@ impl<'a> Entry<'a> {
 }
 
 /// An iterator over the entries of a set, which checks CRCs but does not decompress wrappers. It
-/// ends after an error; [`Entries::position`] is then the start of the damaged entry.
+/// ends after an error; [`LegacyEntryIter::position`] is then the start of the damaged entry.
 #[derive(Clone, Debug)]
-pub struct Entries<'a> {
+pub struct LegacyEntryIter<'a> {
     set: &'a [u8],
     position: usize,
     failed: bool,
 }
 
-impl<'a> Entries<'a> {
+impl<'a> LegacyEntryIter<'a> {
     /// Creates an iterator over the entries of `set`.
     #[must_use]
     pub const fn new(set: &'a [u8]) -> Self {
@@ -244,19 +244,19 @@ impl<'a> Entries<'a> {
         self.position
     }
 
-    fn read(&mut self) -> Result<Entry<'a>, LegacyError> {
+    fn read(&mut self) -> Result<LegacyEntry<'a>, LegacyRecordError> {
         let mut decoder = Decoder::new(&self.set[self.position..]);
         let offset = Offset(decoder.i64());
         let size = decoder.i32();
         if decoder.status().is_err() {
-            return Err(LegacyError::Truncated);
+            return Err(LegacyRecordError::Truncated);
         }
         if size < MESSAGE_BYTES_MIN as i32 {
-            return Err(LegacyError::Damaged("its size is too small"));
+            return Err(LegacyRecordError::Damaged("its size is too small"));
         }
         let message = decoder.take(size as usize);
         if decoder.status().is_err() {
-            return Err(LegacyError::Truncated);
+            return Err(LegacyRecordError::Truncated);
         }
         let entry = parse(offset, message)?;
         self.position += ENTRY_OVERHEAD + message.len();
@@ -264,24 +264,24 @@ impl<'a> Entries<'a> {
     }
 }
 
-fn parse(offset: Offset, message: &[u8]) -> Result<Entry<'_>, LegacyError> {
+fn parse(offset: Offset, message: &[u8]) -> Result<LegacyEntry<'_>, LegacyRecordError> {
     let mut decoder = Decoder::new(message);
     let stored = decoder.u32();
     let covered = decoder.rest();
     let magic = decoder.i8();
     if magic != 0 && magic != 1 {
-        return Err(LegacyError::OtherMagic(magic));
+        return Err(LegacyRecordError::OtherMagic(magic));
     }
     let computed = checksum::crc32(covered);
     if stored != computed {
-        return Err(LegacyError::Crc { stored, computed });
+        return Err(LegacyRecordError::Crc { stored, computed });
     }
-    let attributes = Attributes(i16::from(decoder.i8()));
+    let attributes = BatchAttributes(i16::from(decoder.i8()));
     let timestamp = (magic == 1).then(|| TimestampMs(decoder.i64()));
     let key = read_bytes(&mut decoder)?;
     let value = read_bytes(&mut decoder)?;
     match decoder.expect_end() {
-        Ok(()) => Ok(Entry {
+        Ok(()) => Ok(LegacyEntry {
             offset,
             magic,
             attributes,
@@ -289,22 +289,24 @@ fn parse(offset: Offset, message: &[u8]) -> Result<Entry<'_>, LegacyError> {
             key,
             value,
         }),
-        Err(_) => Err(LegacyError::Damaged("its size does not match its fields")),
+        Err(_) => Err(LegacyRecordError::Damaged(
+            "its size does not match its fields",
+        )),
     }
 }
 
-fn read_bytes<'a>(decoder: &mut Decoder<'a>) -> Result<Option<&'a [u8]>, LegacyError> {
+fn read_bytes<'a>(decoder: &mut Decoder<'a>) -> Result<Option<&'a [u8]>, LegacyRecordError> {
     match decoder.i32() {
         -1 => Ok(None),
         len => match usize::try_from(len) {
             Ok(len) => Ok(Some(decoder.take(len))),
-            Err(_) => Err(LegacyError::Damaged("a length is negative")),
+            Err(_) => Err(LegacyRecordError::Damaged("a length is negative")),
         },
     }
 }
 
-impl<'a> Iterator for Entries<'a> {
-    type Item = Result<Entry<'a>, LegacyError>;
+impl<'a> Iterator for LegacyEntryIter<'a> {
+    type Item = Result<LegacyEntry<'a>, LegacyRecordError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.failed || self.position == self.set.len() {

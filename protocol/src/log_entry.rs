@@ -2,7 +2,8 @@
 //! For code that copies a log without looking at its records.
 
 use crate::batch::{
-    Attributes, BatchError, BatchHeader, BatchView, Compression, LENGTH_AT, LOG_OVERHEAD, MAGIC_AT,
+    BatchAttributes, BatchError, BatchHeader, BatchView, Compression, LENGTH_AT, LOG_OVERHEAD,
+    MAGIC_AT,
 };
 use crate::checksum;
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
@@ -21,12 +22,12 @@ pub enum LogEntry<'a> {
     /// A batch of format 2.
     Batch(BatchView<'a>),
     /// A message of format 0 or 1, which may be a compressed wrapper of others.
-    Message(MessageView<'a>),
+    Message(LegacyMessageView<'a>),
 }
 
 /// A message of format 0 or 1 with its offset and size.
 #[derive(Clone, Copy, Debug)]
-pub struct MessageView<'a> {
+pub struct LegacyMessageView<'a> {
     bytes: &'a [u8],
 }
 
@@ -34,7 +35,9 @@ impl<'a> LogEntry<'a> {
     /// The entry at the start of `bytes`.
     pub fn first_of(bytes: &'a [u8]) -> Result<Self, BatchError> {
         match BatchView::first_of(bytes) {
-            Err(BatchError::OtherMagic(0 | 1)) => MessageView::first_of(bytes).map(Self::Message),
+            Err(BatchError::OtherMagic(0 | 1)) => {
+                LegacyMessageView::first_of(bytes).map(Self::Message)
+            }
             batch => batch.map(Self::Batch),
         }
     }
@@ -61,7 +64,7 @@ impl<'a> LogEntry<'a> {
         }
     }
 
-    /// The header of a batch, or [`MessageView::header`].
+    /// The header of a batch, or [`LegacyMessageView::header`].
     #[must_use]
     pub fn header(&self) -> BatchHeader {
         match self {
@@ -91,7 +94,7 @@ impl<'a> LogEntry<'a> {
     }
 }
 
-impl<'a> MessageView<'a> {
+impl<'a> LegacyMessageView<'a> {
     /// `bytes` reach beyond the magic byte.
     fn first_of(bytes: &'a [u8]) -> Result<Self, BatchError> {
         let length = i32::from_be_bytes(field(bytes, LENGTH_AT));
@@ -127,7 +130,7 @@ impl<'a> MessageView<'a> {
             length: (self.bytes.len() - LOG_OVERHEAD) as i32,
             leader_epoch: LeaderEpoch::NONE,
             crc: u32::from_be_bytes(field(self.bytes, MESSAGE_CRC_AT)),
-            attributes: Attributes(i16::from(attributes)),
+            attributes: BatchAttributes(i16::from(attributes)),
             last_offset_delta: 0,
             base_timestamp: timestamp,
             max_timestamp: timestamp,
@@ -157,10 +160,10 @@ fn field<const BYTES: usize>(bytes: &[u8], at: usize) -> [u8; BYTES] {
 mod tests {
     use super::*;
     use crate::batch::{BatchBuilder, BatchOptions, NewRecord};
-    use crate::legacy_record_set::{LegacyBuilder, LegacyMagic};
+    use crate::legacy_record_set::{LegacyMagic, LegacyRecordSetBuilder};
 
     fn messages(magic: LegacyMagic, compression: Compression, offsets: &[i64]) -> Vec<u8> {
-        let mut builder = LegacyBuilder::new(magic, compression, None);
+        let mut builder = LegacyRecordSetBuilder::new(magic, compression, None);
         for offset in offsets {
             builder.append(Offset(*offset), TimestampMs(100 + offset), None, None);
         }

@@ -15,8 +15,8 @@ pub(crate) mod owned;
 mod varint;
 
 pub use decode::{Decoder, Tags};
-pub use elements::{Elements, Iter};
-pub use encode::{Encoded, Encoder, OpenTag, OpenTags, Splice};
+pub use elements::{ElementIter, Elements};
+pub use encode::{EncodedFrame, Encoder, FrameSplice, OpenTag, OpenTags};
 pub use varint::{unsigned_varint_len, varint_len, varlong_len};
 
 use std::borrow::Cow;
@@ -121,7 +121,7 @@ pub enum Records<'a> {
     /// The batches are in memory. Decoding returns this variant.
     Bytes(Cow<'a, [u8]>),
     /// The batches have `len` bytes, which are not in memory. The encoder writes their length and
-    /// reserves their position: see [`Splice`].
+    /// reserves their position: see [`FrameSplice`].
     External {
         /// Identifies the bytes for the sender of the frame.
         token: u64,

@@ -3,7 +3,7 @@
 //! each array of each message.
 
 use protocol::api::{API_TABLE, AnyRequest, AnyResponse, ApiKey};
-use protocol::batch::{BatchBuilder, BatchOptions, Batches, Compression, NewRecord};
+use protocol::batch::{BatchBuilder, BatchIter, BatchOptions, Compression, NewRecord};
 use protocol::legacy_record_set;
 use protocol::messages::header::RequestHeader;
 use protocol::messages::metadata::MetadataRequest;
@@ -145,7 +145,7 @@ fn claimed_record_counts_allocate_nothing() {
     let crc = protocol::checksum::crc32c(&bytes[21..]);
     bytes[17..21].copy_from_slice(&crc.to_be_bytes());
     let ((), peak) = peak_of(|| {
-        let batch = Batches::new(&bytes).next().unwrap().unwrap();
+        let batch = BatchIter::new(&bytes).next().unwrap().unwrap();
         assert!(batch.validate_relaxed().is_err());
         assert!(batch.records().unwrap().any(|record| record.is_err()));
     });
@@ -165,7 +165,7 @@ fn claimed_header_counts_allocate_nothing() {
     let length = (bytes.len() - 12) as u32;
     bytes[8..12].copy_from_slice(&length.to_be_bytes());
     let ((), peak) = peak_of(|| {
-        let batch = Batches::new(&bytes).next().unwrap().unwrap();
+        let batch = BatchIter::new(&bytes).next().unwrap().unwrap();
         let mut records = batch.records().unwrap();
         assert!(records.next().unwrap().is_err());
         assert!(records.next().is_none());
@@ -189,7 +189,7 @@ fn decompression_stays_within_the_limit() {
             ..NewRecord::default()
         });
         let bytes = builder.finish();
-        let batch = Batches::new(&bytes).next().unwrap().unwrap();
+        let batch = BatchIter::new(&bytes).next().unwrap().unwrap();
         let mut scratch = Vec::new();
         let (result, peak) = peak_of(|| batch.validate_strict(&mut scratch, LIMIT));
         if compression == Compression::None {
@@ -207,18 +207,18 @@ fn decompression_stays_within_the_limit() {
 
 #[test]
 fn legacy_wrappers_stay_within_the_limit() {
-    use legacy_record_set::{LegacyBuilder, LegacyMagic};
+    use legacy_record_set::{LegacyMagic, LegacyRecordSetBuilder};
     use protocol::ids::{Offset, TimestampMs};
     const LIMIT: usize = 1 << 20;
     let zeros = vec![0; 16 << 20];
     for compression in [Compression::Gzip, Compression::Snappy, Compression::Lz4] {
-        let mut builder = LegacyBuilder::new(LegacyMagic::V1, compression, None);
+        let mut builder = LegacyRecordSetBuilder::new(LegacyMagic::V1, compression, None);
         builder.append(Offset(0), TimestampMs(0), None, Some(&zeros));
         let set = builder.finish();
         let (result, peak) = peak_of(|| legacy_record_set::read(&set, LIMIT, &mut |_| {}));
         assert_eq!(
             result,
-            Err(legacy_record_set::LegacyError::TooLarge { limit: LIMIT })
+            Err(legacy_record_set::LegacyRecordError::TooLarge { limit: LIMIT })
         );
         assert!(
             peak <= 2 * LIMIT + (1 << 20),

@@ -5,10 +5,10 @@ use proptest::collection::vec;
 use proptest::option::of;
 use proptest::prelude::*;
 use protocol::batch::{
-    BatchBuilder, BatchOptions, BatchView, Batches, CRC_AT, Compression, NewRecord,
+    BatchBuilder, BatchIter, BatchOptions, BatchView, CRC_AT, Compression, NewRecord,
 };
 use protocol::ids::{Offset, TimestampMs};
-use protocol::legacy_record_set::{self, LegacyBuilder, LegacyMagic};
+use protocol::legacy_record_set::{self, LegacyMagic, LegacyRecordSetBuilder};
 
 const LIMIT: usize = 1 << 20;
 
@@ -138,7 +138,7 @@ proptest! {
 
     #[test]
     fn random_bytes_do_not_panic(bytes in vec(any::<u8>(), 0..300)) {
-        for batch in Batches::new(&bytes).flatten() {
+        for batch in BatchIter::new(&bytes).flatten() {
             let _ = batch.validate_strict(&mut Vec::new(), LIMIT);
         }
         let _ = legacy_record_set::read(&bytes, LIMIT, &mut |_| {});
@@ -148,7 +148,7 @@ proptest! {
     fn legacy_sets_round_trip(records in records(), compression in 0..4u8, is_v1 in any::<bool>()) {
         let compression = Compression::from_id(compression).unwrap();
         let magic = if is_v1 { LegacyMagic::V1 } else { LegacyMagic::V0 };
-        let mut builder = LegacyBuilder::new(magic, compression, None);
+        let mut builder = LegacyRecordSetBuilder::new(magic, compression, None);
         for record in &records {
             builder.append(
                 Offset(record.offset),

@@ -11,16 +11,16 @@ pub const TOPIC_DELETED: LeaderEpoch = LeaderEpoch(-2);
 
 /// This broker's replica of a partition, as far as control requests depend on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Replica {
+pub struct LocalReplica {
     /// The id by which the broker knows the topic, if it has one.
     pub topic_id: Option<Uuid>,
     /// The partition's log.
-    pub log: ReplicaLog,
+    pub log: ReplicaLogState,
 }
 
 /// The state of a replica's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReplicaLog {
+pub enum ReplicaLogState {
     /// No log exists yet.
     Missing,
     /// The log cannot be used.
@@ -31,7 +31,7 @@ pub enum ReplicaLog {
 
 /// The state that LeaderAndIsr assigns to a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Assignment {
+pub struct RoleAssignment {
     /// The topic's id, if the controller uses ids.
     pub topic_id: Option<Uuid>,
     /// The epoch of the leader.
@@ -44,20 +44,23 @@ pub struct Assignment {
 
 /// What LeaderAndIsr changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Change {
+pub enum LeaderAndIsrEffect {
     /// The replica takes the assigned role. Its log is created if it is missing.
     Role,
     /// The replica keeps its role.
     None,
 }
 
-impl Replica {
+impl LocalReplica {
     /// What an assignment changes, or the error with which it is rejected.
-    pub fn on_assignment(&self, assignment: &Assignment) -> Result<Change, ErrorCode> {
+    pub fn on_assignment(
+        &self,
+        assignment: &RoleAssignment,
+    ) -> Result<LeaderAndIsrEffect, ErrorCode> {
         let epoch = match self.log {
-            ReplicaLog::Offline => return Err(ErrorCode::KafkaStorageError),
-            ReplicaLog::Missing => LeaderEpoch::NONE,
-            ReplicaLog::Online(epoch) => epoch,
+            ReplicaLogState::Offline => return Err(ErrorCode::KafkaStorageError),
+            ReplicaLogState::Missing => LeaderEpoch::NONE,
+            ReplicaLogState::Online(epoch) => epoch,
         };
         let ids = (self.topic_id, assignment.topic_id);
         if let (Some(own), Some(assigned)) = ids
@@ -67,14 +70,14 @@ impl Replica {
         }
         if assignment.epoch > epoch {
             return match assignment.is_replica {
-                true => Ok(Change::Role),
+                true => Ok(LeaderAndIsrEffect::Role),
                 false => Err(ErrorCode::UnknownTopicOrPartition),
             };
         }
         match ids {
             // The controller was downgraded to a version without topic ids.
             (Some(_), None) if assignment.epoch == epoch && !assignment.is_leader => {
-                Ok(Change::None)
+                Ok(LeaderAndIsrEffect::None)
             }
             _ => Err(ErrorCode::StaleControllerEpoch),
         }
@@ -83,14 +86,14 @@ impl Replica {
     /// Checks whether StopReplica with this epoch is applied, or returns the error with which it is rejected.
     pub fn on_stop(&self, epoch: LeaderEpoch) -> Result<(), ErrorCode> {
         match self.log {
-            ReplicaLog::Offline => Err(ErrorCode::KafkaStorageError),
-            ReplicaLog::Online(_) if cfg!(feature = "bug-late-stop") => Ok(()),
-            ReplicaLog::Online(own)
+            ReplicaLogState::Offline => Err(ErrorCode::KafkaStorageError),
+            ReplicaLogState::Online(_) if cfg!(feature = "bug-late-stop") => Ok(()),
+            ReplicaLogState::Online(own)
                 if epoch < own && epoch != TOPIC_DELETED && epoch != LeaderEpoch::NONE =>
             {
                 Err(ErrorCode::FencedLeaderEpoch)
             }
-            ReplicaLog::Online(_) | ReplicaLog::Missing => Ok(()),
+            ReplicaLogState::Online(_) | ReplicaLogState::Missing => Ok(()),
         }
     }
 }
@@ -101,13 +104,13 @@ mod tests {
 
     const OWN: Option<Uuid> = Some(Uuid([1; 16]));
     const OTHER: Option<Uuid> = Some(Uuid([2; 16]));
-    const ONLINE: ReplicaLog = ReplicaLog::Online(LeaderEpoch(5));
+    const ONLINE: ReplicaLogState = ReplicaLogState::Online(LeaderEpoch(5));
 
     #[test]
     fn each_assignment_has_its_answer() {
-        use ReplicaLog::{Missing, Offline};
-        let role = Ok(Change::Role);
-        let unchanged = Ok(Change::None);
+        use ReplicaLogState::{Missing, Offline};
+        let role = Ok(LeaderAndIsrEffect::Role);
+        let unchanged = Ok(LeaderAndIsrEffect::None);
         let stale = Err(ErrorCode::StaleControllerEpoch);
         let elsewhere = Err(ErrorCode::UnknownTopicOrPartition);
         let broken = Err(ErrorCode::KafkaStorageError);
@@ -124,11 +127,11 @@ mod tests {
             (ONLINE, None, None, [stale, stale, role]),
             (ONLINE, OWN, None, [stale, unchanged, role]),
         ];
-        for (log, topic_id, assigned, answers) in cases {
-            let replica = Replica { topic_id, log };
-            for (epoch, expected) in [4, 5, 6].into_iter().zip(answers) {
+        for (log, topic_id, assigned, responses) in cases {
+            let replica = LocalReplica { topic_id, log };
+            for (epoch, expected) in [4, 5, 6].into_iter().zip(responses) {
                 for is_replica in [true, false] {
-                    let assignment = Assignment {
+                    let assignment = RoleAssignment {
                         topic_id: assigned,
                         epoch: LeaderEpoch(epoch),
                         is_replica,
@@ -138,8 +141,8 @@ mod tests {
                         true => elsewhere,
                         false => expected,
                     };
-                    let answer = replica.on_assignment(&assignment);
-                    assert_eq!(answer, expected, "{replica:?} {assignment:?}");
+                    let response = replica.on_assignment(&assignment);
+                    assert_eq!(response, expected, "{replica:?} {assignment:?}");
                 }
             }
         }
@@ -147,18 +150,18 @@ mod tests {
 
     #[test]
     fn a_leader_refuses_its_own_epoch_without_topic_ids() {
-        let replica = Replica {
+        let replica = LocalReplica {
             topic_id: OWN,
             log: ONLINE,
         };
-        let assignment = Assignment {
+        let assignment = RoleAssignment {
             topic_id: None,
             epoch: LeaderEpoch(5),
             is_replica: true,
             is_leader: true,
         };
-        let answer = replica.on_assignment(&assignment);
-        assert_eq!(answer, Err(ErrorCode::StaleControllerEpoch));
+        let response = replica.on_assignment(&assignment);
+        assert_eq!(response, Err(ErrorCode::StaleControllerEpoch));
     }
 
     #[test]
@@ -175,10 +178,10 @@ mod tests {
             let broken = Err(ErrorCode::KafkaStorageError);
             for (log, expected) in [
                 (ONLINE, online),
-                (ReplicaLog::Missing, Ok(())),
-                (ReplicaLog::Offline, broken),
+                (ReplicaLogState::Missing, Ok(())),
+                (ReplicaLogState::Offline, broken),
             ] {
-                let replica = Replica { topic_id: OWN, log };
+                let replica = LocalReplica { topic_id: OWN, log };
                 assert_eq!(
                     replica.on_stop(LeaderEpoch(epoch)),
                     expected,

@@ -12,7 +12,7 @@ use protocol::error::ErrorCode;
 const INITIAL_EPOCH: i32 = 0;
 
 /// The follower's side of an incremental fetch session. `K` identifies a partition, and `S` hashes it.
-pub struct Session<K, S = RandomState> {
+pub struct FetchSessionHandler<K, S = RandomState> {
     id: i32,
     epoch: i32,
     wanted: HashSet<K, S>,
@@ -24,7 +24,7 @@ pub struct Session<K, S = RandomState> {
 
 /// The session's fields in a fetch request.
 #[derive(Debug, PartialEq, Eq)]
-pub struct SessionRequest<K> {
+pub struct FetchSessionRequest<K> {
     /// The session's id, 0 for none.
     pub id: i32,
     /// The number of the request in the session, from 0.
@@ -35,9 +35,9 @@ pub struct SessionRequest<K> {
     pub forgotten: Vec<K>,
 }
 
-impl<K, S: Default> Default for Session<K, S> {
+impl<K, S: Default> Default for FetchSessionHandler<K, S> {
     fn default() -> Self {
-        Session {
+        FetchSessionHandler {
             id: 0,
             epoch: INITIAL_EPOCH,
             wanted: HashSet::default(),
@@ -47,7 +47,7 @@ impl<K, S: Default> Default for Session<K, S> {
     }
 }
 
-impl<K: Copy + Eq + Hash, S: BuildHasher> Session<K, S> {
+impl<K: Copy + Eq + Hash, S: BuildHasher> FetchSessionHandler<K, S> {
     /// The partition is to be fetched, from a new position.
     pub fn fetch(&mut self, key: K) {
         self.unwanted.remove(&key);
@@ -56,7 +56,7 @@ impl<K: Copy + Eq + Hash, S: BuildHasher> Session<K, S> {
     }
 
     /// The partition is not to be fetched for now. The others still are (KIP-461).
-    pub fn leave_out(&mut self, key: K) {
+    pub fn exclude(&mut self, key: K) {
         self.changed.remove(&key);
         if self.wanted.remove(&key) {
             self.unwanted.insert(key);
@@ -69,13 +69,13 @@ impl<K: Copy + Eq + Hash, S: BuildHasher> Session<K, S> {
     }
 
     /// The next request, which must be sent.
-    pub fn next_request(&mut self) -> SessionRequest<K> {
+    pub fn next_request(&mut self) -> FetchSessionRequest<K> {
         let (changed, unwanted) = (self.changed.drain(), self.unwanted.drain());
         let (named, forgotten) = match self.epoch {
             INITIAL_EPOCH => (self.wanted.iter().copied().collect(), Vec::new()),
             _ => (changed.collect(), unwanted.collect()),
         };
-        SessionRequest {
+        FetchSessionRequest {
             id: self.id,
             epoch: self.epoch,
             named,
@@ -84,7 +84,7 @@ impl<K: Copy + Eq + Hash, S: BuildHasher> Session<K, S> {
     }
 
     /// The leader responded. Its session has this id; 0 if it created none, or closed it.
-    pub fn on_answer(&mut self, id: i32) {
+    pub fn on_response(&mut self, id: i32) {
         self.epoch = match id {
             0 => INITIAL_EPOCH,
             _ if self.epoch == i32::MAX => 1,
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     /// The next request as its session id, its epoch, and the named and the forgotten partitions.
-    fn next(session: &mut Session<i32>) -> (i32, i32, Vec<i32>, Vec<i32>) {
+    fn next(session: &mut FetchSessionHandler<i32>) -> (i32, i32, Vec<i32>, Vec<i32>) {
         let mut request = session.next_request();
         request.named.sort_unstable();
         request.forgotten.sort_unstable();
@@ -116,40 +116,40 @@ mod tests {
 
     #[test]
     fn a_session_names_changes_only() {
-        let mut session = Session::default();
+        let mut session = FetchSessionHandler::default();
         assert!(session.is_empty());
         (0..3).for_each(|partition| session.fetch(partition));
         assert_eq!(next(&mut session), (0, 0, vec![0, 1, 2], vec![]));
-        session.on_answer(9);
+        session.on_response(9);
         assert_eq!(next(&mut session), (9, 1, vec![], vec![]));
-        session.on_answer(9);
+        session.on_response(9);
         // 0 has a new position, 1 is written when the next request is sent, 2 before.
         session.fetch(0);
-        session.leave_out(1);
-        session.leave_out(2);
+        session.exclude(1);
+        session.exclude(2);
         session.fetch(2);
         assert_eq!(next(&mut session), (9, 2, vec![0, 2], vec![1]));
-        session.on_answer(9);
+        session.on_response(9);
         session.fetch(1);
         assert_eq!(next(&mut session), (9, 3, vec![1], vec![]));
     }
 
     #[test]
     fn a_lost_session_begins_again_with_all_partitions() {
-        let mut session = Session::default();
+        let mut session = FetchSessionHandler::default();
         session.fetch(0);
         session.fetch(1);
         session.next_request();
-        session.on_answer(9);
-        session.leave_out(1);
+        session.on_response(9);
+        session.exclude(1);
         session.on_failure(None);
         assert_eq!(next(&mut session), (9, 0, vec![0], vec![]));
-        session.on_answer(10);
+        session.on_response(10);
         session.on_failure(Some(ErrorCode::InvalidFetchSessionEpoch));
         assert_eq!(next(&mut session), (10, 0, vec![0], vec![]));
         session.on_failure(Some(ErrorCode::FetchSessionIdNotFound));
         assert_eq!(next(&mut session), (0, 0, vec![0], vec![]));
-        session.on_answer(0);
+        session.on_response(0);
         let without_session = next(&mut session);
         assert_eq!(without_session, (0, 0, vec![0], vec![]));
     }

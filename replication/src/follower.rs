@@ -31,32 +31,32 @@ pub struct FetchPosition {
 
 /// A leader's result for one partition of a fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FetchAnswer {
+pub enum LeaderFetchResult {
     /// Records, or none yet.
     Records,
     /// The follower's log differs from the leader's, which has this end of the follower's last epoch.
     Diverging(EpochEnd),
     /// The leader rejected the fetch.
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
 }
 
 /// What a follower does after a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NextStep {
+pub enum FollowerAction {
     /// Append the complete batches before the first one of an epoch above `epoch_max`, then report
-    /// [`Follower::on_fetched`]. A leader that steps down while it responds may send records of its successor
+    /// [`FollowerState::on_fetched`]. A leader that steps down while it responds may send records of its successor
     /// (KAFKA-18723).
     Append {
         /// The epoch in which the follower fetched.
         epoch_max: LeaderEpoch,
     },
-    /// Truncate the log to this offset, report [`Follower::on_truncated`], and fetch.
+    /// Truncate the log to this offset, report [`FollowerState::on_truncated`], and fetch.
     Truncate(Offset),
-    /// Remove all records, begin the log at this offset, report [`Follower::on_truncated`], and fetch.
+    /// Remove all records, begin the log at this offset, report [`FollowerState::on_truncated`], and fetch.
     BeginAt(Offset),
-    /// Request the leader's log start and end offsets, for [`Follower::on_leader_range`].
-    AskRange,
-    /// Fetch, or first request the leader's range if [`Follower::must_truncate`].
+    /// Request the leader's log start and end offsets, for [`FollowerState::on_leader_range`].
+    RequestRange,
+    /// Fetch, or first request the leader's range if [`FollowerState::must_truncate`].
     Fetch,
     /// Fetch after a pause (`replica.fetch.backoff.ms`).
     Pause,
@@ -66,7 +66,7 @@ pub enum NextStep {
 
 /// The follower's view of one partition. Lives on the shard that owns the partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Follower {
+pub struct FollowerState {
     epoch: LeaderEpoch,
     leader: Option<BrokerId>,
     high_watermark: Offset,
@@ -78,15 +78,15 @@ pub struct Follower {
     has_leader_epochs: bool,
 }
 
-impl Follower {
+impl FollowerState {
     /// Starts following `leader`, if there is one, in `epoch`. `high_watermark` is the last known one.
     pub fn new(
         epoch: LeaderEpoch,
         leader: Option<BrokerId>,
         high_watermark: Offset,
         log_end: Offset,
-    ) -> Follower {
-        Follower {
+    ) -> FollowerState {
+        FollowerState {
             epoch,
             leader,
             high_watermark: high_watermark.min(log_end),
@@ -110,12 +110,12 @@ impl Follower {
         self.commit(self.high_watermark.clamp(log.start, log.end))
     }
 
-    /// The leader rejected a fetch from `asked` as out of range, and has the records of `leaders`. If those
+    /// The leader rejected a fetch from `requested` as out of range, and has the records of `leaders`. If those
     /// include the offset, it has rejected the epoch: a leader that keeps epochs knows all up to its own.
-    pub fn on_out_of_range(&mut self, asked: &FetchPosition, leaders: &Range<Offset>) {
-        let is_in_range = (leaders.start..=leaders.end).contains(&asked.start);
-        let is_known = (LeaderEpoch(0)..=self.epoch).contains(&asked.last_epoch);
-        if asked.leader_epoch == self.epoch && is_in_range && is_known {
+    pub fn on_out_of_range(&mut self, requested: &FetchPosition, leaders: &Range<Offset>) {
+        let is_in_range = (leaders.start..=leaders.end).contains(&requested.start);
+        let is_known = (LeaderEpoch(0)..=self.epoch).contains(&requested.last_epoch);
+        if requested.leader_epoch == self.epoch && is_in_range && is_known {
             self.has_leader_epochs = false;
         }
     }
@@ -145,62 +145,66 @@ impl Follower {
     }
 
     /// Whether a fetch from `present` would claim records that may not be the leader's. The next step is then
-    /// [`NextStep::AskRange`].
+    /// [`FollowerAction::RequestRange`].
     pub fn must_truncate(&self, present: &FetchPosition) -> bool {
         let has_uncommitted = present.start > self.high_watermark.max(present.log_start);
         !self.has_fetched && present.last_epoch == LeaderEpoch::NONE && has_uncommitted
     }
 
-    /// What to do with the response to a fetch from `asked`, if the next fetch would be from `present`. `own`
+    /// What to do with the response to a fetch from `requested`, if the next fetch would be from `present`. `own`
     /// returns the log's last epoch up to the given one.
     pub fn after_fetch(
         &self,
-        asked: &FetchPosition,
-        answer: FetchAnswer,
+        requested: &FetchPosition,
+        response: LeaderFetchResult,
         present: &FetchPosition,
         own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
-    ) -> NextStep {
-        if asked != present && !cfg!(feature = "bug-stale-answer") {
-            return NextStep::Fetch; // The response is about an earlier state.
+    ) -> FollowerAction {
+        if requested != present && !cfg!(feature = "bug-stale-answer") {
+            return FollowerAction::Fetch; // The response is about an earlier state.
         }
-        match answer {
-            FetchAnswer::Records if cfg!(feature = "bug-newer-batches") => NextStep::Append {
-                epoch_max: LeaderEpoch(i32::MAX),
+        match response {
+            LeaderFetchResult::Records if cfg!(feature = "bug-newer-batches") => {
+                FollowerAction::Append {
+                    epoch_max: LeaderEpoch(i32::MAX),
+                }
+            }
+            LeaderFetchResult::Records => FollowerAction::Append {
+                epoch_max: requested.leader_epoch,
             },
-            FetchAnswer::Records => NextStep::Append {
-                epoch_max: asked.leader_epoch,
-            },
-            FetchAnswer::Diverging(leaders) => {
+            LeaderFetchResult::Diverging(leaders) => {
                 let end = truncation(leaders, own, self.high_watermark, present.start);
                 // What was deleted was committed.
-                NextStep::Truncate(end.max(present.log_start))
+                FollowerAction::Truncate(end.max(present.log_start))
             }
-            FetchAnswer::Refused(ErrorCode::OffsetOutOfRange) => NextStep::AskRange,
-            FetchAnswer::Refused(ErrorCode::FencedLeaderEpoch) => NextStep::AwaitEpoch,
-            FetchAnswer::Refused(_) => NextStep::Pause,
+            LeaderFetchResult::Rejected(ErrorCode::OffsetOutOfRange) => {
+                FollowerAction::RequestRange
+            }
+            LeaderFetchResult::Rejected(ErrorCode::FencedLeaderEpoch) => FollowerAction::AwaitEpoch,
+            LeaderFetchResult::Rejected(_) => FollowerAction::Pause,
         }
     }
 
-    /// What to do if the fetch from `asked` was out of the leader's range, which is `leaders`. `present` is from
+    /// What to do if the fetch from `requested` was out of the leader's range, which is `leaders`. `present` is from
     /// where the next fetch would be.
     pub fn on_leader_range(
         &self,
-        asked: &FetchPosition,
+        requested: &FetchPosition,
         leaders: Range<Offset>,
         present: &FetchPosition,
-    ) -> NextStep {
+    ) -> FollowerAction {
         let log_end = present.start;
-        if asked != present {
+        if requested != present {
             // The leader may have counted records since then that are beyond this range.
-            NextStep::Fetch
+            FollowerAction::Fetch
         } else if self.must_truncate(present) {
-            NextStep::Truncate(self.high_watermark.max(present.log_start))
+            FollowerAction::Truncate(self.high_watermark.max(present.log_start))
         } else if leaders.end < log_end {
-            NextStep::Truncate(leaders.end)
+            FollowerAction::Truncate(leaders.end)
         } else if leaders.start > log_end {
-            NextStep::BeginAt(leaders.start)
+            FollowerAction::BeginAt(leaders.start)
         } else {
-            NextStep::Fetch
+            FollowerAction::Fetch
         }
     }
 
@@ -233,8 +237,8 @@ mod tests {
     const START: Offset = Offset(3);
     const END: Offset = Offset(10);
 
-    fn follower(epoch: i32) -> Follower {
-        Follower::new(LeaderEpoch(epoch), Some(BrokerId(1)), Offset(7), END)
+    fn follower(epoch: i32) -> FollowerState {
+        FollowerState::new(LeaderEpoch(epoch), Some(BrokerId(1)), Offset(7), END)
     }
 
     #[test]
@@ -258,7 +262,7 @@ mod tests {
     #[test]
     fn each_answer_has_a_next_step() {
         let follower = follower(2);
-        let asked = follower.position(START..END, LeaderEpoch(1));
+        let requested = follower.position(START..END, LeaderEpoch(1));
         let leaders = EpochEnd {
             epoch: LeaderEpoch(1),
             end: Offset(8),
@@ -268,30 +272,48 @@ mod tests {
             end: Offset(2),
         };
         let epoch_max = LeaderEpoch(2);
-        let refused = FetchAnswer::Refused;
+        let rejected = LeaderFetchResult::Rejected;
         let cases = [
-            (FetchAnswer::Records, NextStep::Append { epoch_max }),
             (
-                FetchAnswer::Diverging(leaders),
-                NextStep::Truncate(Offset(8)),
+                LeaderFetchResult::Records,
+                FollowerAction::Append { epoch_max },
             ),
-            (FetchAnswer::Diverging(deleted), NextStep::Truncate(START)),
-            (refused(ErrorCode::OffsetOutOfRange), NextStep::AskRange),
-            (refused(ErrorCode::FencedLeaderEpoch), NextStep::AwaitEpoch),
-            (refused(ErrorCode::UnknownLeaderEpoch), NextStep::Pause),
-            (refused(ErrorCode::NotLeaderOrFollower), NextStep::Pause),
+            (
+                LeaderFetchResult::Diverging(leaders),
+                FollowerAction::Truncate(Offset(8)),
+            ),
+            (
+                LeaderFetchResult::Diverging(deleted),
+                FollowerAction::Truncate(START),
+            ),
+            (
+                rejected(ErrorCode::OffsetOutOfRange),
+                FollowerAction::RequestRange,
+            ),
+            (
+                rejected(ErrorCode::FencedLeaderEpoch),
+                FollowerAction::AwaitEpoch,
+            ),
+            (
+                rejected(ErrorCode::UnknownLeaderEpoch),
+                FollowerAction::Pause,
+            ),
+            (
+                rejected(ErrorCode::NotLeaderOrFollower),
+                FollowerAction::Pause,
+            ),
         ];
         let later = [
             follower.position(START..Offset(9), LeaderEpoch(1)),
             follower.position(START..END, LeaderEpoch(0)),
             self::follower(3).position(START..END, LeaderEpoch(1)),
         ];
-        for (answer, expected) in cases {
-            let next = follower.after_fetch(&asked, answer, &asked, |_| None);
-            assert_eq!(next, expected, "{answer:?}");
+        for (response, expected) in cases {
+            let next = follower.after_fetch(&requested, response, &requested, |_| None);
+            assert_eq!(next, expected, "{response:?}");
             for present in later {
-                let next = follower.after_fetch(&asked, answer, &present, |_| None);
-                assert_eq!(next, NextStep::Fetch, "{answer:?} {present:?}");
+                let next = follower.after_fetch(&requested, response, &present, |_| None);
+                assert_eq!(next, FollowerAction::Fetch, "{response:?} {present:?}");
             }
         }
     }
@@ -306,32 +328,32 @@ mod tests {
     #[test]
     fn a_fetch_out_of_range_continues_in_the_leaders_log() {
         let cases = [
-            (0..9, NextStep::Truncate(Offset(9))),
-            (4..10, NextStep::Fetch),
-            (10..20, NextStep::Fetch),
-            (11..20, NextStep::BeginAt(Offset(11))),
+            (0..9, FollowerAction::Truncate(Offset(9))),
+            (4..10, FollowerAction::Fetch),
+            (10..20, FollowerAction::Fetch),
+            (11..20, FollowerAction::BeginAt(Offset(11))),
         ];
         let follower = follower(2);
-        let asked = follower.position(START..END, LeaderEpoch(1));
+        let requested = follower.position(START..END, LeaderEpoch(1));
         let later = follower.position(START..Offset(12), LeaderEpoch(2));
         for (leaders, expected) in cases {
             let range = Offset(leaders.start)..Offset(leaders.end);
-            let next = follower.on_leader_range(&asked, range.clone(), &asked);
+            let next = follower.on_leader_range(&requested, range.clone(), &requested);
             assert_eq!(next, expected, "{leaders:?}");
-            let next = follower.on_leader_range(&asked, range, &later);
-            assert_eq!(next, NextStep::Fetch, "{leaders:?}");
+            let next = follower.on_leader_range(&requested, range, &later);
+            assert_eq!(next, FollowerAction::Fetch, "{leaders:?}");
         }
     }
 
     #[test]
     fn a_log_without_epochs_is_truncated_to_the_high_watermark_once() {
         let mut follower = follower(2);
-        let position = |follower: &Follower, log| follower.position(log, LeaderEpoch::NONE);
+        let position = |follower: &FollowerState, log| follower.position(log, LeaderEpoch::NONE);
         let whole = position(&follower, START..END);
         assert!(follower.must_truncate(&whole));
         assert!(!follower.must_truncate(&follower.position(START..END, LeaderEpoch(1))));
         let step = follower.on_leader_range(&whole, START..Offset(20), &whole);
-        assert_eq!(step, NextStep::Truncate(Offset(7)));
+        assert_eq!(step, FollowerAction::Truncate(Offset(7)));
         follower.on_truncated(START..Offset(7));
         assert!(!follower.must_truncate(&position(&follower, START..Offset(7))));
         follower.on_fetched(Offset(8), START..END);
@@ -350,8 +372,8 @@ mod tests {
         ];
         for (last_epoch, leaders, expected) in cases {
             let mut follower = follower(2);
-            let asked = follower.position(START..END, LeaderEpoch(last_epoch));
-            follower.on_out_of_range(&asked, &(Offset(leaders.start)..Offset(leaders.end)));
+            let requested = follower.position(START..END, LeaderEpoch(last_epoch));
+            follower.on_out_of_range(&requested, &(Offset(leaders.start)..Offset(leaders.end)));
             let next = follower.position(START..END, LeaderEpoch(last_epoch));
             assert_eq!(next.last_epoch, LeaderEpoch(expected), "{leaders:?}");
             assert_eq!(follower.must_truncate(&next), expected == -1);

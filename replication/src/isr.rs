@@ -36,7 +36,7 @@ pub struct CommittedIsr {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Proposal {
+enum IsrProposalState {
     None,
     /// The controller has not responded yet.
     Sent(IsrChange),
@@ -53,18 +53,18 @@ enum Proposal {
 
 /// The committed in-sync replicas of a partition, and the proposed change to them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Isr {
+pub(crate) struct IsrState {
     committed: Vec<BrokerId>,
     partition_epoch: PartitionEpoch,
-    proposal: Proposal,
+    proposal: IsrProposalState,
 }
 
-impl Isr {
-    pub(crate) fn new(committed: &[BrokerId], partition_epoch: PartitionEpoch) -> Isr {
-        Isr {
+impl IsrState {
+    pub(crate) fn new(committed: &[BrokerId], partition_epoch: PartitionEpoch) -> IsrState {
+        IsrState {
             committed: committed.to_vec(),
             partition_epoch,
-            proposal: Proposal::None,
+            proposal: IsrProposalState::None,
         }
     }
 
@@ -79,7 +79,7 @@ impl Isr {
             return false;
         }
         if partition_epoch > self.partition_epoch {
-            self.proposal = Proposal::None;
+            self.proposal = IsrProposalState::None;
         }
         self.partition_epoch = partition_epoch;
         self.committed = isr.to_vec();
@@ -88,10 +88,10 @@ impl Isr {
 
     /// Repeats a conflicting change if no newer state has arrived since the check before.
     pub(crate) fn on_check(&mut self) {
-        if let Proposal::Conflicting { change, is_late } = &mut self.proposal {
+        if let IsrProposalState::Conflicting { change, is_late } = &mut self.proposal {
             if *is_late {
                 change.needs_notification = true;
-                self.proposal = Proposal::Sent(change.clone());
+                self.proposal = IsrProposalState::Sent(change.clone());
             } else {
                 *is_late = true;
             }
@@ -105,7 +105,7 @@ impl Isr {
             self.committed
                 .retain(|it| isr.iter().any(|(id, _)| id == it));
         }
-        self.proposal = Proposal::Sent(IsrChange {
+        self.proposal = IsrProposalState::Sent(IsrChange {
             leader_epoch,
             partition_epoch: self.partition_epoch,
             isr,
@@ -114,35 +114,35 @@ impl Isr {
     }
 
     /// The controller responded to `change`.
-    pub(crate) fn on_answer(
+    pub(crate) fn on_response(
         &mut self,
         change: &IsrChange,
-        answer: Result<CommittedIsr, ErrorCode>,
+        response: Result<CommittedIsr, ErrorCode>,
     ) {
-        if self.unanswered() != Some(change) {
+        if self.in_flight() != Some(change) {
             return; // A newer state of the partition came first.
         }
-        match answer {
+        match response {
             Ok(committed) => {
                 // The partition epoch is the same if the controller had these replicas already.
                 if committed.leader_epoch == change.leader_epoch
                     && self.on_published(&committed.isr, committed.partition_epoch)
                 {
-                    self.proposal = Proposal::None;
+                    self.proposal = IsrProposalState::None;
                 }
             }
             // It was not applied, unless it is a repeated one and the controller has not read the state yet.
             Err(ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica)
                 if !change.needs_notification =>
             {
-                self.proposal = Proposal::None;
+                self.proposal = IsrProposalState::None;
             }
             Err(
                 ErrorCode::InvalidUpdateVersion
                 | ErrorCode::OperationNotAttempted
                 | ErrorCode::IneligibleReplica,
             ) => {
-                self.proposal = Proposal::Conflicting {
+                self.proposal = IsrProposalState::Conflicting {
                     change: change.clone(),
                     is_late: false,
                 }
@@ -153,22 +153,24 @@ impl Isr {
                 | ErrorCode::InvalidRequest
                 | ErrorCode::FencedLeaderEpoch
                 | ErrorCode::NewLeaderElected,
-            ) => self.proposal = Proposal::Outdated(change.clone()),
+            ) => self.proposal = IsrProposalState::Outdated(change.clone()),
             // Nothing was decided: the same change is sent again.
             Err(_) => {}
         }
     }
 
     /// The proposal that has no response yet.
-    pub(crate) fn unanswered(&self) -> Option<&IsrChange> {
+    pub(crate) fn in_flight(&self) -> Option<&IsrChange> {
         match &self.proposal {
-            Proposal::Sent(change) => Some(change),
-            Proposal::None | Proposal::Outdated(_) | Proposal::Conflicting { .. } => None,
+            IsrProposalState::Sent(change) => Some(change),
+            IsrProposalState::None
+            | IsrProposalState::Outdated(_)
+            | IsrProposalState::Conflicting { .. } => None,
         }
     }
 
     pub(crate) fn may_propose(&self) -> bool {
-        self.proposal == Proposal::None
+        self.proposal == IsrProposalState::None
     }
 
     /// The replicas that the controller has committed, in its order.
@@ -190,10 +192,10 @@ impl Isr {
 
     fn proposed(&self) -> impl Iterator<Item = BrokerId> {
         let isr = match &self.proposal {
-            Proposal::Sent(change)
-            | Proposal::Outdated(change)
-            | Proposal::Conflicting { change, .. } => change.isr.as_slice(),
-            Proposal::None => &[],
+            IsrProposalState::Sent(change)
+            | IsrProposalState::Outdated(change)
+            | IsrProposalState::Conflicting { change, .. } => change.isr.as_slice(),
+            IsrProposalState::None => &[],
         };
         isr.iter().map(|(broker, _)| *broker)
     }
@@ -208,11 +210,11 @@ mod tests {
     const JOINING: BrokerId = BrokerId(2);
 
     /// Brokers 0 and 1 are in sync, and broker 2 is proposed.
-    fn joining() -> (Isr, IsrChange) {
-        let mut isr = Isr::new(&ISR, PartitionEpoch(5));
+    fn joining() -> (IsrState, IsrChange) {
+        let mut isr = IsrState::new(&ISR, PartitionEpoch(5));
         let members = [ISR[0], ISR[1], JOINING].map(|broker| (broker, BrokerEpoch(7)));
         isr.propose(EPOCH, members.to_vec());
-        let change = isr.unanswered().expect("a proposal").clone();
+        let change = isr.in_flight().expect("a proposal").clone();
         (isr, change)
     }
 
@@ -238,15 +240,15 @@ mod tests {
             (Err(ErrorCode::FencedLeaderEpoch), [false, true, false]),
             (Err(ErrorCode::NotController), [true, true, false]),
         ];
-        for (answer, expected) in cases {
+        for (response, expected) in cases {
             let (mut isr, change) = joining();
-            isr.on_answer(&change, answer.clone());
+            isr.on_response(&change, response.clone());
             let found = [
-                isr.unanswered().is_some(),
+                isr.in_flight().is_some(),
                 isr.may_contain(JOINING),
                 isr.may_propose(),
             ];
-            assert_eq!(found, expected, "{answer:?}");
+            assert_eq!(found, expected, "{response:?}");
         }
     }
 
@@ -257,14 +259,14 @@ mod tests {
         assert!(isr.on_published(&ISR, PartitionEpoch(5)));
         assert_eq!(isr.len_max(), 3);
         assert!(isr.on_published(&ISR[..1], PartitionEpoch(7)));
-        isr.on_answer(&change, committed(3, 6));
+        isr.on_response(&change, committed(3, 6));
         assert_eq!((isr.committed(), isr.len_max()), (&ISR[..1], 1));
     }
     #[test]
     fn a_conflicting_change_is_repeated_until_there_is_a_newer_state() {
         let (mut isr, change) = joining();
         isr.on_check();
-        assert_eq!(isr.unanswered(), Some(&change));
+        assert_eq!(isr.in_flight(), Some(&change));
         let repeated = IsrChange {
             needs_notification: true,
             ..change.clone()
@@ -274,24 +276,24 @@ mod tests {
             ErrorCode::InvalidUpdateVersion,
             ErrorCode::IneligibleReplica,
         ] {
-            isr.on_answer(&sent, Err(error));
+            isr.on_response(&sent, Err(error));
             isr.on_check();
-            assert_eq!(isr.unanswered(), None);
+            assert_eq!(isr.in_flight(), None);
             isr.on_check();
-            assert_eq!(isr.unanswered(), Some(&repeated));
+            assert_eq!(isr.in_flight(), Some(&repeated));
             assert!(isr.may_contain(JOINING));
             sent = repeated.clone();
         }
-        isr.on_answer(&repeated, committed(3, 6));
+        isr.on_response(&repeated, committed(3, 6));
         assert_eq!(isr.committed().len(), 3);
     }
 
     #[test]
     fn a_leader_that_is_fenced_waits_for_its_new_role() {
         let (mut isr, change) = joining();
-        isr.on_answer(&change, Err(ErrorCode::FencedLeaderEpoch));
+        isr.on_response(&change, Err(ErrorCode::FencedLeaderEpoch));
         isr.on_check();
         isr.on_check();
-        assert_eq!(isr.unanswered(), None);
+        assert_eq!(isr.in_flight(), None);
     }
 }

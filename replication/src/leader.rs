@@ -1,7 +1,7 @@
 //! The state of a partition's leader: epoch, in-sync replicas, and their progress.
 //!
 //! Must not know: files, sockets, clocks. The caller reports appends, followers' fetches and the controller's
-//! updates, and sends [`Leader::isr_change`] to the controller until there is a response. Invariant:
+//! updates, and sends [`LeaderState::isr_change`] to the controller until there is a response. Invariant:
 //! `high_watermark <= log end of every in-sync replica`.
 
 use std::time::{Duration, Instant};
@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 
+use crate::follower_progress::{FollowerFetch, FollowerProgress};
 use crate::high_watermark::high_watermark;
-use crate::isr::{CommittedIsr, Isr, IsrChange};
-use crate::progress::{FollowerFetch, Progress};
+use crate::isr::{CommittedIsr, IsrChange, IsrState};
 
 /// The replicas of a partition, as the controller published them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Replicas<'a> {
+pub struct PublishedReplicas<'a> {
     /// The assigned brokers, including the leader.
     pub assigned: &'a [BrokerId],
     /// Those in sync, including the leader.
@@ -26,13 +26,13 @@ pub struct Replicas<'a> {
 
 /// The state with which a leader begins its epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Election<'a> {
+pub struct LeaderEpochStart<'a> {
     /// The new leader epoch.
     pub epoch: LeaderEpoch,
     /// This broker, the new leader.
     pub me: BrokerId,
     /// The partition's replicas.
-    pub replicas: Replicas<'a>,
+    pub replicas: PublishedReplicas<'a>,
     /// The last known high watermark, from the checkpoint.
     pub high_watermark: Offset,
     /// The end of the leader's log.
@@ -45,7 +45,7 @@ pub struct Election<'a> {
 
 /// The leader's view of one partition. Lives on the shard that owns the partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Leader {
+pub struct LeaderState {
     me: BrokerId,
     epoch: LeaderEpoch,
     /// The end of the log when the epoch began.
@@ -55,20 +55,20 @@ pub struct Leader {
     min_insync_replicas: usize,
     /// No other replica can join the in-sync ones.
     is_alone: bool,
-    isr: Isr,
-    followers: Vec<Progress>,
+    isr: IsrState,
+    followers: Vec<FollowerProgress>,
 }
 
-impl Leader {
+impl LeaderState {
     /// Starts leading.
-    pub fn new(election: &Election<'_>) -> Leader {
-        let Replicas {
+    pub fn new(election: &LeaderEpochStart<'_>) -> LeaderState {
+        let PublishedReplicas {
             assigned,
             isr,
             partition_epoch,
         } = election.replicas;
         let followers = assigned.iter().filter(|broker| **broker != election.me);
-        let mut leader = Leader {
+        let mut leader = LeaderState {
             me: election.me,
             epoch: election.epoch,
             epoch_start: election.log_end,
@@ -76,11 +76,11 @@ impl Leader {
             high_watermark: election.high_watermark.min(election.log_end),
             min_insync_replicas: election.min_insync_replicas,
             is_alone: false,
-            isr: Isr::new(isr, partition_epoch),
+            isr: IsrState::new(isr, partition_epoch),
             followers: followers
                 .map(|broker| {
                     let caught_up = isr.contains(broker).then_some(election.now);
-                    Progress::new(*broker, caught_up)
+                    FollowerProgress::new(*broker, caught_up)
                 })
                 .collect(),
         };
@@ -150,7 +150,10 @@ impl Leader {
         self.isr.on_check();
         // At the end of a reassignment brokers without a replica may still be in sync (KAFKA-9672).
         let is_in_time = |broker: &&BrokerId| {
-            **broker == self.me || self.follower(**broker).is_some_and(Progress::is_caught_up)
+            **broker == self.me
+                || self
+                    .follower(**broker)
+                    .is_some_and(FollowerProgress::is_caught_up)
         };
         let isr = self.isr.committed();
         let in_time: Vec<_> = isr.iter().filter(is_in_time).copied().collect();
@@ -161,18 +164,18 @@ impl Leader {
     }
 
     /// The controller responded to `change`. Returns the new high watermark if it changed.
-    pub fn on_isr_answer(
+    pub fn on_isr_response(
         &mut self,
         change: &IsrChange,
-        answer: Result<CommittedIsr, ErrorCode>,
+        response: Result<CommittedIsr, ErrorCode>,
     ) -> Option<Offset> {
-        self.isr.on_answer(change, answer);
+        self.isr.on_response(change, response);
         self.advance()
     }
 
     /// The controller published the partition's replicas again, in the same leader epoch. Returns the new
     /// high watermark if it changed: without a slow replica it may increase.
-    pub fn on_replicas_change(&mut self, replicas: Replicas<'_>) -> Option<Offset> {
+    pub fn on_replicas_change(&mut self, replicas: PublishedReplicas<'_>) -> Option<Offset> {
         if !self
             .isr
             .on_published(replicas.isr, replicas.partition_epoch)
@@ -184,7 +187,10 @@ impl Leader {
         self.followers = followers
             .map(|broker| {
                 let at = known.iter().position(|known| known.broker == *broker);
-                at.map_or_else(|| Progress::new(*broker, None), |at| known.swap_remove(at))
+                at.map_or_else(
+                    || FollowerProgress::new(*broker, None),
+                    |at| known.swap_remove(at),
+                )
             })
             .collect();
         self.advance()
@@ -242,7 +248,7 @@ impl Leader {
     /// The change of the in-sync replicas to which the controller has not responded yet. It must not be sent
     /// to an earlier controller than before, which may reject what was accepted.
     pub fn isr_change(&self) -> Option<&IsrChange> {
-        self.isr.unanswered()
+        self.isr.in_flight()
     }
 
     /// Rejects a write with acks=all, before it is appended, while too few replicas are in sync.
@@ -255,7 +261,7 @@ impl Leader {
 
     /// The outcome of a write with acks=all whose last record is before `end`; none while it is not
     /// committed. The high watermark stops below `min.insync.replicas`, so NOT_ENOUGH_REPLICAS_AFTER_APPEND is
-    /// for records that were committed before, such as a repeated batch, and after [`Leader::lead_alone`].
+    /// for records that were committed before, such as a repeated batch, and after [`LeaderState::lead_alone`].
     pub fn outcome(&self, end: Offset) -> Option<Result<(), ErrorCode>> {
         let is_committed = self.high_watermark >= end || cfg!(feature = "bug-early-ack");
         is_committed.then(|| match self.has_min_insync(self.isr.len_max()) {
@@ -318,7 +324,7 @@ impl Leader {
         starts.fold(log_start, Offset::min)
     }
 
-    fn follower(&self, broker: BrokerId) -> Option<&Progress> {
+    fn follower(&self, broker: BrokerId) -> Option<&FollowerProgress> {
         self.followers.iter().find(|known| known.broker == broker)
     }
 
@@ -331,7 +337,7 @@ impl Leader {
             let follower = self.follower(broker);
             (
                 broker,
-                follower.map_or(BrokerEpoch::NONE, Progress::broker_epoch),
+                follower.map_or(BrokerEpoch::NONE, FollowerProgress::broker_epoch),
             )
         };
         let isr = isr.into_iter().map(with_epoch).collect();
@@ -350,7 +356,7 @@ impl Leader {
             return None;
         }
         // A replica that is about to join would never reach a high watermark that does not wait for it.
-        let holds_back = |follower: &&Progress| {
+        let holds_back = |follower: &&FollowerProgress| {
             self.isr.may_contain(follower.broker) || follower.is_caught_up() && follower.is_alive()
         };
         let followers = self.followers.iter().filter(holds_back);
@@ -379,14 +385,14 @@ mod tests {
 
     /// A leader whose followers are alive, at a time that tests advance.
     struct Partition {
-        leader: Leader,
+        leader: LeaderState,
         now: Instant,
     }
 
     impl Partition {
         fn new(isr: &[BrokerId], min_insync_replicas: usize, committed: i64, end: i64) -> Self {
             let now = Instant::now();
-            let mut leader = Leader::new(&Election {
+            let mut leader = LeaderState::new(&LeaderEpochStart {
                 epoch: LeaderEpoch(3),
                 me: ME,
                 replicas: replicas(isr, 0),
@@ -438,17 +444,17 @@ mod tests {
                 partition_epoch: PartitionEpoch(change.partition_epoch.0 + 1),
                 isr: change.isr.iter().map(|(broker, _)| *broker).collect(),
             };
-            self.leader.on_isr_answer(&change, Ok(committed))
+            self.leader.on_isr_response(&change, Ok(committed))
         }
 
-        fn refuse(&mut self, error: ErrorCode) -> Option<Offset> {
+        fn reject(&mut self, error: ErrorCode) -> Option<Offset> {
             let change = self.leader.isr_change().expect("a proposal").clone();
-            self.leader.on_isr_answer(&change, Err(error))
+            self.leader.on_isr_response(&change, Err(error))
         }
     }
 
-    fn replicas(isr: &[BrokerId], partition_epoch: i32) -> Replicas<'_> {
-        Replicas {
+    fn replicas(isr: &[BrokerId], partition_epoch: i32) -> PublishedReplicas<'_> {
+        PublishedReplicas {
             assigned: &ALL,
             isr,
             partition_epoch: PartitionEpoch(partition_epoch),
@@ -457,10 +463,10 @@ mod tests {
 
     #[test]
     fn a_single_replica_commits_every_append() {
-        let mut leader = Leader::new(&Election {
+        let mut leader = LeaderState::new(&LeaderEpochStart {
             epoch: LeaderEpoch(0),
             me: ME,
-            replicas: Replicas {
+            replicas: PublishedReplicas {
                 assigned: &[ME],
                 isr: &[ME],
                 partition_epoch: PartitionEpoch(0),
@@ -510,7 +516,7 @@ mod tests {
         partition.fetch(SECOND, 5);
         assert_eq!(partition.proposed(), Some(ALL.to_vec()));
         assert_eq!(partition.fetch(FIRST, 9), Some(Offset(5)));
-        assert_eq!(partition.refuse(ErrorCode::InvalidUpdateVersion), None);
+        assert_eq!(partition.reject(ErrorCode::InvalidUpdateVersion), None);
         assert_eq!(partition.proposed(), None);
         let published = partition
             .leader
@@ -533,7 +539,7 @@ mod tests {
         partition.fetch(FIRST, 5);
         partition.leader.on_brokers_change(|_| None);
         assert_eq!(partition.leader.on_append(Offset(6)), None);
-        let moved = partition.refuse(ErrorCode::IneligibleReplica);
+        let moved = partition.reject(ErrorCode::IneligibleReplica);
         assert_eq!(moved, Some(Offset(6)));
         partition.fetch(FIRST, 6);
         assert_eq!(partition.proposed(), None, "it is not alive");
@@ -555,20 +561,20 @@ mod tests {
     #[test]
     fn too_few_in_sync_replicas_stop_the_high_watermark_and_refuse_writes() {
         let mut partition = Partition::new(&[ME], 2, 5, 5);
-        let refused = Err(ErrorCode::NotEnoughReplicas);
-        assert_eq!(partition.leader.require_in_sync(), refused);
+        let rejected = Err(ErrorCode::NotEnoughReplicas);
+        assert_eq!(partition.leader.require_in_sync(), rejected);
         assert_eq!(partition.leader.on_append(Offset(6)), None);
         assert_eq!(partition.leader.outcome(Offset(6)), None);
-        let refused = Err(ErrorCode::NotEnoughReplicasAfterAppend);
-        assert_eq!(partition.leader.outcome(Offset(5)), Some(refused));
+        let rejected = Err(ErrorCode::NotEnoughReplicasAfterAppend);
+        assert_eq!(partition.leader.outcome(Offset(5)), Some(rejected));
 
         partition.fetch(FIRST, 6);
         assert_eq!(partition.leader.high_watermark(), Offset(5));
         assert_eq!(partition.accept(), Some(Offset(6)));
         assert_eq!(partition.leader.outcome(Offset(6)), Some(Ok(())));
         assert_eq!(partition.leader.require(9), None);
-        let refused = Err(ErrorCode::NotEnoughReplicas);
-        assert_eq!(partition.leader.require_in_sync(), refused);
+        let rejected = Err(ErrorCode::NotEnoughReplicas);
+        assert_eq!(partition.leader.require_in_sync(), rejected);
         partition.fetch(SECOND, 6);
         partition.accept();
         assert_eq!(partition.leader.require_in_sync(), Ok(()), "all are");
@@ -580,8 +586,8 @@ mod tests {
         assert_eq!(partition.leader.high_watermark(), Offset(2));
         assert_eq!(partition.leader.lead_alone(), Some(Offset(5)));
         assert_eq!(partition.leader.on_append(Offset(6)), Some(Offset(6)));
-        let refused = Err(ErrorCode::NotEnoughReplicas);
-        assert_eq!(partition.leader.require_in_sync(), refused);
+        let rejected = Err(ErrorCode::NotEnoughReplicas);
+        assert_eq!(partition.leader.require_in_sync(), rejected);
     }
 
     #[test]

@@ -1,47 +1,47 @@
 //! Replication decisions of one partition: which replicas are in sync, and what is committed.
 //!
-//! Pure: no clock, no thread, no socket, no file. The server applies the decisions. It keeps a [`Role`] for
+//! Pure: no clock, no thread, no socket, no file. The server applies the decisions. It keeps a [`ReplicaRole`] for
 //! each partition, replaces it when `control_request` says so, and reports events to it:
 //!
-//! | What happened to a leader | Method of [`Leader`] |
+//! | What happened to a leader | Method of [`LeaderState`] |
 //! |---|---|
 //! | its log grew | `on_append` |
-//! | a follower fetched, and passed `Role::check_epoch`, `check_follower` and [`diverging_end`] | `on_follower_fetch` |
+//! | a follower fetched, and passed `ReplicaRole::check_epoch`, `check_follower` and [`diverging_end`] | `on_follower_fetch` |
 //! | half of `replica.lag.time.max.ms` has passed | `on_lag_check` |
-//! | the controller responded | `on_isr_answer` |
+//! | the controller responded | `on_isr_response` |
 //! | brokers were registered or have left | `on_brokers_change` |
 //!
 //! Each returns the new high watermark if it changed. After each there may be an `isr_change` to send to the
 //! controller. Writes with acks=all call `require_in_sync` first and wait for their `outcome`.
 //!
-//! | What happened to a follower | Method of [`Follower`] |
+//! | What happened to a follower | Method of [`FollowerState`] |
 //! |---|---|
 //! | the last response is processed | `position`: what to fetch next |
-//! | the leader responded | `after_fetch`, and `on_leader_range` if that requires it: the [`NextStep`] |
+//! | the leader responded | `after_fetch`, and `on_leader_range` if that requires it: the [`FollowerAction`] |
 //! | the response's records are appended | `on_fetched` |
 //! | the log was truncated | `on_truncated` |
 //!
-//! [`duty`] lists the work that begins and ends with a role, [`fetch_session`] tracks which partitions a
+//! [`role_transition`] lists the work that begins and ends with a role, [`fetch_session`] tracks which partitions a
 //! fetch names, and [`throttle`] limits the rate of replication.
 
 pub mod control_request;
-pub mod duty;
+pub mod fetch_linger;
 pub mod fetch_session;
 pub mod follower;
-pub mod gathering;
+pub mod follower_progress;
 pub mod high_watermark;
 pub mod isr;
 pub mod leader;
-pub mod progress;
 pub mod role;
+pub mod role_transition;
 pub mod throttle;
 pub mod truncation;
 
-pub use follower::{FetchAnswer, FetchPosition, Follower, NextStep};
+pub use follower::{FetchPosition, FollowerAction, FollowerState, LeaderFetchResult};
+pub use follower_progress::FollowerFetch;
 pub use isr::{CommittedIsr, IsrChange};
-pub use leader::{Election, Leader, Replicas};
-pub use progress::FollowerFetch;
-pub use role::Role;
+pub use leader::{LeaderEpochStart, LeaderState, PublishedReplicas};
+pub use role::ReplicaRole;
 pub use truncation::{EpochEnd, diverging_end};
 
 /// Whether one of the `bug-` features is enabled. They exist to test the tests.

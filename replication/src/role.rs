@@ -7,16 +7,16 @@ use std::ops::Range;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 
-use crate::follower::Follower;
-use crate::leader::Leader;
+use crate::follower::FollowerState;
+use crate::leader::LeaderState;
 
 /// A broker's role for one partition, with the state of that role.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Role {
+pub enum ReplicaRole {
     /// The broker serves clients and followers.
-    Leading(Leader),
+    Leading(LeaderState),
     /// The broker replicates the leader's log.
-    Following(Follower),
+    Following(FollowerState),
     /// The broker no longer hosts the partition.
     Retired {
         /// The last leader epoch.
@@ -26,21 +26,23 @@ pub enum Role {
     },
 }
 
-impl Role {
+impl ReplicaRole {
     /// Whether `next` may come after this role. A role is taken once for each leader epoch, so that a
     /// late or repeated message changes nothing.
-    pub fn may_become(&self, next: &Role) -> bool {
+    pub fn may_become(&self, next: &ReplicaRole) -> bool {
         let is_newer = next.epoch() > self.epoch();
         match (self, next) {
-            (Role::Leading(_), Role::Leading(_)) => is_newer,
+            (ReplicaRole::Leading(_), ReplicaRole::Leading(_)) => is_newer,
             // A leader may step down before there is another one.
-            (Role::Leading(_), Role::Following(next)) => {
+            (ReplicaRole::Leading(_), ReplicaRole::Following(next)) => {
                 is_newer || next.leader().is_none() && next.epoch() == self.epoch()
             }
-            (Role::Following(_), Role::Leading(_)) => is_newer,
-            (Role::Following(_), Role::Following(_)) => is_newer,
-            (Role::Leading(_) | Role::Following(_), Role::Retired { .. }) => true,
-            (Role::Retired { .. }, _) => false,
+            (ReplicaRole::Following(_), ReplicaRole::Leading(_)) => is_newer,
+            (ReplicaRole::Following(_), ReplicaRole::Following(_)) => is_newer,
+            (ReplicaRole::Leading(_) | ReplicaRole::Following(_), ReplicaRole::Retired { .. }) => {
+                true
+            }
+            (ReplicaRole::Retired { .. }, _) => false,
         }
     }
 
@@ -48,7 +50,7 @@ impl Role {
     ///
     /// # Panics
     /// If it may not come after this one.
-    pub fn become_next(&mut self, next: Role) {
+    pub fn become_next(&mut self, next: ReplicaRole) {
         assert!(self.may_become(&next), "{next:?} after {self:?}");
         *self = next;
     }
@@ -57,41 +59,41 @@ impl Role {
     /// is the end of its log.
     pub fn step_down(&mut self, log_end: Offset) {
         let (epoch, high_watermark) = (self.epoch(), self.high_watermark());
-        let next = Follower::new(epoch, None, high_watermark, log_end);
-        self.become_next(Role::Following(next));
+        let next = FollowerState::new(epoch, None, high_watermark, log_end);
+        self.become_next(ReplicaRole::Following(next));
     }
 
     /// Records were removed, and the log has those of `log` now. Keeps the high watermark within them: a
     /// follower's may have decreased since old segments were chosen for deletion.
     pub fn on_records_removed(&mut self, log: Range<Offset>) {
         match self {
-            Role::Leading(leader) => leader.on_log_start(log.start),
-            Role::Following(follower) => _ = follower.on_truncated(log),
-            Role::Retired { .. } => {}
+            ReplicaRole::Leading(leader) => leader.on_log_start(log.start),
+            ReplicaRole::Following(follower) => _ = follower.on_truncated(log),
+            ReplicaRole::Retired { .. } => {}
         }
     }
 
     /// Ends the role, since the broker no longer hosts the partition.
     pub fn retire(&mut self) {
-        self.become_next(Role::Retired {
+        self.become_next(ReplicaRole::Retired {
             epoch: self.epoch(),
             high_watermark: self.high_watermark(),
         });
     }
 
     /// The leader's state, if the broker leads.
-    pub fn leader(&self) -> Option<&Leader> {
+    pub fn leader(&self) -> Option<&LeaderState> {
         match self {
-            Role::Leading(leader) => Some(leader),
-            Role::Following(_) | Role::Retired { .. } => None,
+            ReplicaRole::Leading(leader) => Some(leader),
+            ReplicaRole::Following(_) | ReplicaRole::Retired { .. } => None,
         }
     }
 
     /// The leader's state, if the broker leads, to change it.
-    pub fn leader_mut(&mut self) -> Option<&mut Leader> {
+    pub fn leader_mut(&mut self) -> Option<&mut LeaderState> {
         match self {
-            Role::Leading(leader) => Some(leader),
-            Role::Following(_) | Role::Retired { .. } => None,
+            ReplicaRole::Leading(leader) => Some(leader),
+            ReplicaRole::Following(_) | ReplicaRole::Retired { .. } => None,
         }
     }
 
@@ -111,18 +113,18 @@ impl Role {
     /// The leader epoch in which the role was taken.
     pub fn epoch(&self) -> LeaderEpoch {
         match self {
-            Role::Leading(leader) => leader.epoch(),
-            Role::Following(follower) => follower.epoch(),
-            Role::Retired { epoch, .. } => *epoch,
+            ReplicaRole::Leading(leader) => leader.epoch(),
+            ReplicaRole::Following(follower) => follower.epoch(),
+            ReplicaRole::Retired { epoch, .. } => *epoch,
         }
     }
 
     /// Records below this offset are committed, as far as the broker knows.
     pub fn high_watermark(&self) -> Offset {
         match self {
-            Role::Leading(leader) => leader.high_watermark(),
-            Role::Following(follower) => follower.high_watermark(),
-            Role::Retired { high_watermark, .. } => *high_watermark,
+            ReplicaRole::Leading(leader) => leader.high_watermark(),
+            ReplicaRole::Following(follower) => follower.high_watermark(),
+            ReplicaRole::Retired { high_watermark, .. } => *high_watermark,
         }
     }
 }
@@ -134,14 +136,14 @@ mod tests {
     use protocol::ids::{BrokerId, PartitionEpoch};
 
     use super::*;
-    use crate::leader::{Election, Replicas};
+    use crate::leader::{LeaderEpochStart, PublishedReplicas};
 
-    fn roles(epoch: i32) -> [Role; 3] {
+    fn roles(epoch: i32) -> [ReplicaRole; 3] {
         let (epoch, me, end) = (LeaderEpoch(epoch), BrokerId(0), Offset(5));
-        let election = Election {
+        let election = LeaderEpochStart {
             epoch,
             me,
-            replicas: Replicas {
+            replicas: PublishedReplicas {
                 assigned: &[me],
                 isr: &[me],
                 partition_epoch: PartitionEpoch(0),
@@ -152,9 +154,9 @@ mod tests {
             now: Instant::now(),
         };
         [
-            Role::Leading(Leader::new(&election)),
-            Role::Following(Follower::new(epoch, Some(BrokerId(1)), end, end)),
-            Role::Retired {
+            ReplicaRole::Leading(LeaderState::new(&election)),
+            ReplicaRole::Following(FollowerState::new(epoch, Some(BrokerId(1)), end, end)),
+            ReplicaRole::Retired {
                 epoch,
                 high_watermark: end,
             },
@@ -191,7 +193,12 @@ mod tests {
 
     #[test]
     fn the_high_watermark_is_not_below_the_log_start() {
-        let mut role = Role::Following(Follower::new(LeaderEpoch(3), None, Offset(2), Offset(9)));
+        let mut role = ReplicaRole::Following(FollowerState::new(
+            LeaderEpoch(3),
+            None,
+            Offset(2),
+            Offset(9),
+        ));
         role.on_records_removed(Offset(1)..Offset(9));
         assert_eq!(role.high_watermark(), Offset(2));
         role.on_records_removed(Offset(4)..Offset(9));

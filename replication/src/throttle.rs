@@ -17,22 +17,22 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The bytes of throttled partitions that were replicated in the last seconds.
 #[derive(Debug, Default)]
-pub struct Throttle {
-    windows: VecDeque<Window>,
+pub struct ReplicationThrottle {
+    windows: VecDeque<ThrottleWindow>,
 }
 
 #[derive(Debug)]
-struct Window {
+struct ThrottleWindow {
     begin: Instant,
     bytes: u64,
 }
 
-impl Throttle {
+impl ReplicationThrottle {
     /// Records that `bytes` of throttled partitions were replicated.
     pub fn record(&mut self, bytes: u64, now: Instant) {
         match self.windows.back_mut() {
             Some(last) if now < last.begin + WINDOW => last.bytes += bytes,
-            _ => self.windows.push_back(Window { begin: now, bytes }),
+            _ => self.windows.push_back(ThrottleWindow { begin: now, bytes }),
         }
         if self.windows.len() > WINDOWS {
             self.windows.pop_front();
@@ -41,7 +41,7 @@ impl Throttle {
 
     /// How long replication must pause if `rate_max` bytes a second are allowed. Zero if it may continue.
     pub fn pause(&mut self, rate_max: u64, now: Instant) -> Duration {
-        let is_over = |window: &mut Window| window.begin + WINDOW * WINDOWS as u32 <= now;
+        let is_over = |window: &mut ThrottleWindow| window.begin + WINDOW * WINDOWS as u32 <= now;
         while self.windows.pop_front_if(is_over).is_some() {}
         let Some(first) = self.windows.front() else {
             return Duration::ZERO;
@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     fn copying_pauses_until_the_average_is_below_the_limit() {
-        let (mut throttle, begin) = (Throttle::default(), Instant::now());
+        let (mut throttle, begin) = (ReplicationThrottle::default(), Instant::now());
         let after = |ms| begin + Duration::from_millis(ms);
         assert_eq!(throttle.pause(RATE, begin), Duration::ZERO);
         throttle.record(600, begin);
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn only_the_last_seconds_count() {
-        let (mut throttle, begin) = (Throttle::default(), Instant::now());
+        let (mut throttle, begin) = (ReplicationThrottle::default(), Instant::now());
         throttle.record(1_000_000, begin);
         assert_eq!(throttle.pause(RATE, begin + 10 * WINDOW), PAUSE_MAX);
         assert_eq!(throttle.pause(0, begin + 10 * WINDOW), PAUSE_MAX);

@@ -1,14 +1,14 @@
 //! Pooled buffers for received data. Their memory is reused, and its amount is limited per thread.
 //!
 //! A new page costs a page fault and zeroing, about as much as copying into it twice, so memory is
-//! kept and reused. A [`Buffer`] is uniquely owned and grows only as bytes arrive.
-//! [`Buffer::freeze`] turns it into shared [`Bytes`]; when the last clone is dropped, on any
+//! kept and reused. A [`PooledBuffer`] is uniquely owned and grows only as bytes arrive.
+//! [`PooledBuffer::freeze`] turns it into shared [`Bytes`]; when the last clone is dropped, on any
 //! thread, the memory returns to the pool it came from.
 //!
 //! Invariants:
 //! - `start <= filled <= capacity`; all memory up to the capacity is initialised.
 //! - A pool keeps at most its limit of unused bytes. Bytes in use are counted, but not rejected: the
-//!   server checks [`pool`] and stops reading from sockets while it is over its limit. A [`Charge`]
+//!   server checks [`pool`] and stops reading from sockets while it is over its limit. A [`MemoryCharge`]
 //!   counts other memory held for a request.
 //! - In debug builds, returned memory is overwritten with [`POISON`], so that tests detect late
 //!   accesses by the kernel or a slice.
@@ -21,8 +21,8 @@ mod pool;
 #[cfg(test)]
 mod tests;
 
-use pool::Block;
-pub use pool::{Charge, POISON, Pool, pool};
+use pool::BufferBlock;
+pub use pool::{BufferPool, MemoryCharge, POISON, pool};
 
 /// The sizes of pooled blocks. A buffer grows from one to the next, at most four-fold, so that an
 /// incomplete frame uses at most a small multiple of the bytes received.
@@ -42,9 +42,9 @@ const CLASS_BYTES: [usize; 8] = [
 /// Dereferences to the bytes that are filled and not consumed. The size of a pointer, since it is
 /// moved often, through futures and the slab of operations.
 #[derive(Default)]
-pub struct Buffer(Option<Box<Block>>);
+pub struct PooledBuffer(Option<Box<BufferBlock>>);
 
-impl Buffer {
+impl PooledBuffer {
     /// An empty buffer without memory; the first use allocates some.
     pub fn new() -> Self {
         Self::default()
@@ -157,7 +157,7 @@ impl Buffer {
         if self.is_empty() {
             Bytes::new()
         } else {
-            Bytes::from_owner(Frozen(self))
+            Bytes::from_owner(FrozenBuffer(self))
         }
     }
 
@@ -188,7 +188,7 @@ impl Buffer {
     }
 }
 
-impl Deref for Buffer {
+impl Deref for PooledBuffer {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
@@ -199,7 +199,7 @@ impl Deref for Buffer {
     }
 }
 
-impl DerefMut for Buffer {
+impl DerefMut for PooledBuffer {
     fn deref_mut(&mut self) -> &mut [u8] {
         match &mut self.0 {
             Some(block) => &mut block.memory.bytes_mut()[block.start..block.filled],
@@ -208,13 +208,13 @@ impl DerefMut for Buffer {
     }
 }
 
-impl std::fmt::Debug for Buffer {
+impl std::fmt::Debug for PooledBuffer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Buffer({} of {} bytes)", self.len(), self.capacity())
     }
 }
 
-impl Drop for Buffer {
+impl Drop for PooledBuffer {
     fn drop(&mut self) {
         if let Some(block) = self.0.take() {
             pool::give_back(block);
@@ -222,9 +222,9 @@ impl Drop for Buffer {
     }
 }
 
-struct Frozen(Buffer);
+struct FrozenBuffer(PooledBuffer);
 
-impl AsRef<[u8]> for Frozen {
+impl AsRef<[u8]> for FrozenBuffer {
     fn as_ref(&self) -> &[u8] {
         &self.0
     }

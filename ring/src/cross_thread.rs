@@ -12,13 +12,13 @@
 //! until it is reported.
 
 use crate::descriptor::owned_or_errno;
-use crate::probe::SetupError;
 use crate::task::{RUNTIMES_MAX, TaskId};
+use crate::uring_setup::UringSetupError;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::sync::atomic::{AtomicBool, AtomicPtr, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
-pub(crate) struct Doorbell {
+pub(crate) struct RuntimeNotifier {
     pub(crate) runtime: u16,
     eventfd: OwnedFd,
     sleeping: AtomicBool,
@@ -26,44 +26,44 @@ pub(crate) struct Doorbell {
     woken: Mutex<Vec<TaskId>>,
 }
 
-static DOORBELLS: [AtomicPtr<Doorbell>; RUNTIMES_MAX] =
+static NOTIFIERS: [AtomicPtr<RuntimeNotifier>; RUNTIMES_MAX] =
     [const { AtomicPtr::new(std::ptr::null_mut()) }; RUNTIMES_MAX];
 static CREATED: AtomicUsize = AtomicUsize::new(0);
-static UNUSED: Mutex<Vec<&'static Doorbell>> = Mutex::new(Vec::new());
+static UNUSED: Mutex<Vec<&'static RuntimeNotifier>> = Mutex::new(Vec::new());
 
 /// Wakes a task of another thread.
 pub(crate) fn wake(id: TaskId) {
-    let doorbell = DOORBELLS[usize::from(id.runtime())].load(Ordering::Acquire);
-    assert!(!doorbell.is_null(), "{id:?} names an unknown runtime");
+    let notifier = NOTIFIERS[usize::from(id.runtime())].load(Ordering::Acquire);
+    assert!(!notifier.is_null(), "{id:?} names an unknown runtime");
     // SAFETY: the pointer was leaked from a Box in `acquire` and is never freed.
-    unsafe { &*doorbell }.ring(id);
+    unsafe { &*notifier }.notify(id);
 }
 
-impl Doorbell {
+impl RuntimeNotifier {
     /// A notifier for a new runtime: a reused one, or a new one.
-    pub(crate) fn acquire() -> Result<&'static Self, SetupError> {
+    pub(crate) fn acquire() -> Result<&'static Self, UringSetupError> {
         let unused = UNUSED.lock().expect("lock poisoned").pop();
-        if let Some(doorbell) = unused {
-            doorbell.woken().clear();
-            return Ok(doorbell);
+        if let Some(notifier) = unused {
+            notifier.woken().clear();
+            return Ok(notifier);
         }
         // SAFETY: eventfd takes no pointers.
-        let made = unsafe { libc::eventfd(0, libc::EFD_CLOEXEC) };
-        let eventfd = owned_or_errno(made).map_err(|error| SetupError::Limit { error })?;
+        let fd = unsafe { libc::eventfd(0, libc::EFD_CLOEXEC) };
+        let eventfd = owned_or_errno(fd).map_err(|error| UringSetupError::Limit { error })?;
         let number = CREATED.fetch_add(1, Ordering::Relaxed);
         assert!(
             number < RUNTIMES_MAX,
             "more than {RUNTIMES_MAX} runtimes at once"
         );
-        let doorbell: &'static Self = Box::leak(Box::new(Self {
+        let notifier: &'static Self = Box::leak(Box::new(Self {
             runtime: number as u16,
             eventfd,
             sleeping: AtomicBool::new(false),
             pending: AtomicBool::new(false),
             woken: Mutex::default(),
         }));
-        DOORBELLS[number].store(std::ptr::from_ref(doorbell).cast_mut(), Ordering::Release);
-        Ok(doorbell)
+        NOTIFIERS[number].store(std::ptr::from_ref(notifier).cast_mut(), Ordering::Release);
+        Ok(notifier)
     }
 
     /// Makes the notifier of an ended runtime available to the next one.
@@ -76,7 +76,7 @@ impl Doorbell {
         self.eventfd.as_raw_fd()
     }
 
-    fn ring(&self, id: TaskId) {
+    fn notify(&self, id: TaskId) {
         self.woken().push(id);
         self.pending.store(true, Ordering::SeqCst);
         if self.sleeping.load(Ordering::SeqCst) && self.sleeping.swap(false, Ordering::SeqCst) {

@@ -2,7 +2,7 @@
 //!
 //! A queued operation names its descriptor by number. If the number were closed and reused before
 //! the kernel starts the operation, it would affect another file. Therefore every operation in
-//! flight holds a `Descriptor`.
+//! flight holds a `SharedFd`.
 
 use crate::disk::Disk;
 use std::io;
@@ -10,27 +10,27 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::sync::{Arc, Weak};
 
 #[derive(Clone, Debug)]
-pub(crate) struct Descriptor(Arc<Owner>);
+pub(crate) struct SharedFd(Arc<FdOwner>);
 
 /// Closes the descriptor when it is dropped.
 #[derive(Debug)]
-pub(crate) struct Owner {
+pub(crate) struct FdOwner {
     /// `None` only while this is dropped.
     fd: Option<OwnedFd>,
     disk: Option<Disk>,
 }
 
-impl Descriptor {
+impl SharedFd {
     /// A descriptor whose calls never wait for a disk.
     pub(crate) fn new(fd: OwnedFd) -> Self {
         let (fd, disk) = (Some(fd), None);
-        Self(Arc::new(Owner { fd, disk }))
+        Self(Arc::new(FdOwner { fd, disk }))
     }
 
     /// The descriptor of a file.
     pub(crate) fn on_disk(fd: OwnedFd, disk: Disk) -> Self {
         let (fd, disk) = (Some(fd), Some(disk));
-        Self(Arc::new(Owner { fd, disk }))
+        Self(Arc::new(FdOwner { fd, disk }))
     }
 
     pub(crate) fn raw(&self) -> RawFd {
@@ -42,12 +42,12 @@ impl Descriptor {
     }
 
     /// A reference that does not keep the descriptor open.
-    pub(crate) fn downgrade(&self) -> Weak<Owner> {
+    pub(crate) fn downgrade(&self) -> Weak<FdOwner> {
         Arc::downgrade(&self.0)
     }
 
     /// Whether `name` refers to this descriptor, not to an earlier one with the same number.
-    pub(crate) fn is(&self, name: &Weak<Owner>) -> bool {
+    pub(crate) fn is(&self, name: &Weak<FdOwner>) -> bool {
         std::ptr::eq(Arc::as_ptr(&self.0), name.as_ptr())
     }
 
@@ -56,7 +56,7 @@ impl Descriptor {
     }
 }
 
-impl Drop for Owner {
+impl Drop for FdOwner {
     fn drop(&mut self) {
         if let Some(disk) = self.disk {
             disk.release(self.fd.take());

@@ -4,7 +4,7 @@
 //! Must not know log directories; those on one file system share a [`Disk`]. Shared by all threads.
 
 use crate::executor::with_core_if_any;
-use crate::offload::Helpers;
+use crate::offload::HelperThreads;
 use std::cell::Cell;
 use std::fmt;
 use std::os::unix::fs::MetadataExt;
@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 /// The kinds of blocking calls. Each has its own threads, since a frozen file system blocks changes
 /// but not reads, and syncs take much longer than either.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Work {
+pub enum DiskCallKind {
     /// Creating, renaming and truncating files. In order.
     Change,
     /// Calls that include a sync and that requests may wait for. In order.
@@ -35,7 +35,7 @@ pub enum Work {
     Release,
 }
 
-/// Name and maximum number of the threads for each [`Work`], in the order of its variants.
+/// Name and maximum number of the threads for each [`DiskCallKind`], in the order of its variants.
 const THREADS: [(&str, usize); 8] = [
     ("file-changes", 1),
     ("slow-calls", 1),
@@ -47,18 +47,18 @@ const THREADS: [(&str, usize); 8] = [
     ("file-closes", 4),
 ];
 
-/// The bits of `State::writes` that count writes. The others have milliseconds for 34 years.
+/// The bits of `DiskState::writes` that count writes. The others have milliseconds for 34 years.
 const COUNT_BITS: u32 = 24;
 const COUNT_MASK: u64 = (1 << COUNT_BITS) - 1;
 
 /// One mounted file system.
 #[derive(Clone, Copy)]
-pub struct Disk(&'static State);
+pub struct Disk(&'static DiskState);
 
-struct State {
+struct DiskState {
     /// `st_dev` of its files.
     device: u64,
-    helpers: [Helpers; THREADS.len()],
+    helpers: [HelperThreads; THREADS.len()],
     created: Instant,
     /// The number of pending writes, and the time of their last progress since `created`. One word,
     /// so that no thread sees a new write together with the time of an old one.
@@ -67,7 +67,7 @@ struct State {
 
 /// A write that counts for [`Disk::stalled_for`] until it is dropped.
 #[derive(Debug)]
-pub struct PendingWrite(Disk);
+pub struct PendingDiskWrite(Disk);
 
 /// All disks that were used. They are few, and never freed.
 static DISKS: Mutex<Vec<Disk>> = Mutex::new(Vec::new());
@@ -90,9 +90,9 @@ impl Disk {
         if let Some(known) = disks.iter().find(|disk| disk.0.device == device) {
             return *known;
         }
-        let disk = Self(Box::leak(Box::new(State {
+        let disk = Self(Box::leak(Box::new(DiskState {
             device,
-            helpers: THREADS.map(|(name, threads_max)| Helpers::new(name, threads_max)),
+            helpers: THREADS.map(|(name, threads_max)| HelperThreads::new(name, threads_max)),
             created: Instant::now(),
             writes: AtomicU64::new(0),
         })));
@@ -103,7 +103,7 @@ impl Disk {
     /// Like [`offload`](crate::offload), on this disk's threads for `work`.
     pub fn offload<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
         self,
-        work: Work,
+        work: DiskCallKind,
         call: F,
     ) -> impl Future<Output = T> + use<T, F> {
         self.0.helpers[work as usize].run(move || {
@@ -113,7 +113,7 @@ impl Disk {
     }
 
     /// Like [`Disk::offload`], for a call without a result that does not panic.
-    pub(crate) fn start(self, work: Work, call: impl FnOnce() + Send + 'static) {
+    pub(crate) fn start(self, work: DiskCallKind, call: impl FnOnce() + Send + 'static) {
         self.0.helpers[work as usize].start(Box::new(move || {
             SERVED.set(Some(self.0.device));
             call();
@@ -126,17 +126,17 @@ impl Disk {
     pub(crate) fn release(self, resource: impl Send + 'static) {
         let serves_another = SERVED.get().is_some_and(|device| device != self.0.device);
         if serves_another || with_core_if_any(|_| ()).is_some() {
-            self.start(Work::Release, move || drop(resource));
+            self.start(DiskCallKind::Release, move || drop(resource));
         }
     }
 
     /// Counts a write that begins at `now`, with all its steps.
-    pub fn begin_write(self, now: Instant) -> PendingWrite {
+    pub fn begin_write(self, now: Instant) -> PendingDiskWrite {
         self.change_writes(|count, progress_ms| match count {
             0 => (1, self.milliseconds(now)),
             _ => (count + 1, progress_ms),
         });
-        PendingWrite(self)
+        PendingDiskWrite(self)
     }
 
     /// How long writes have been pending without any of them ending, on all threads together.
@@ -162,7 +162,7 @@ impl Disk {
     }
 }
 
-impl Drop for PendingWrite {
+impl Drop for PendingDiskWrite {
     fn drop(&mut self) {
         let now = with_core_if_any(|core| core.now.get()).unwrap_or_else(Instant::now);
         let now_ms = self.0.milliseconds(now);
@@ -189,7 +189,7 @@ impl fmt::Debug for Disk {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Options, Runtime};
+    use crate::{Runtime, RuntimeOptions};
     use std::sync::mpsc;
 
     /// A disk that no file is on.
@@ -201,13 +201,16 @@ mod tests {
     fn a_blocked_call_delays_neither_other_disks_nor_other_work() {
         let (stalled, healthy) = (unused(0), unused(1));
         let (resume, resumed) = mpsc::channel();
-        Runtime::new(Options::default()).unwrap().block_on(async {
-            let blocked = stalled.offload(Work::Change, move || resumed.recv().unwrap());
-            assert_eq!(healthy.offload(Work::Change, || 1).await, 1);
-            assert_eq!(stalled.offload(Work::Lookup, || 2).await, 2);
-            resume.send(3).unwrap();
-            assert_eq!(blocked.await, 3);
-        });
+        Runtime::new(RuntimeOptions::default())
+            .unwrap()
+            .block_on(async {
+                let blocked =
+                    stalled.offload(DiskCallKind::Change, move || resumed.recv().unwrap());
+                assert_eq!(healthy.offload(DiskCallKind::Change, || 1).await, 1);
+                assert_eq!(stalled.offload(DiskCallKind::Lookup, || 2).await, 2);
+                resume.send(3).unwrap();
+                assert_eq!(blocked.await, 3);
+            });
     }
 
     #[test]
@@ -221,16 +224,18 @@ mod tests {
         }
         let (own, other) = (unused(2), unused(3));
         let (sender, threads) = mpsc::channel();
-        Runtime::new(Options::default()).unwrap().block_on(async {
-            own.release(Reporter(sender.clone()));
-            assert_eq!(threads.recv().unwrap().unwrap(), "file-closes");
-            for (helper_of, expected) in [(other, "file-closes"), (own, "file-changes")] {
-                let reporter = Reporter(sender.clone());
-                let release = move || own.release(reporter);
-                helper_of.offload(Work::Change, release).await;
-                assert_eq!(threads.recv().unwrap().unwrap(), expected);
-            }
-        });
+        Runtime::new(RuntimeOptions::default())
+            .unwrap()
+            .block_on(async {
+                own.release(Reporter(sender.clone()));
+                assert_eq!(threads.recv().unwrap().unwrap(), "file-closes");
+                for (helper_of, expected) in [(other, "file-closes"), (own, "file-changes")] {
+                    let reporter = Reporter(sender.clone());
+                    let release = move || own.release(reporter);
+                    helper_of.offload(DiskCallKind::Change, release).await;
+                    assert_eq!(threads.recv().unwrap().unwrap(), expected);
+                }
+            });
     }
 
     #[test]

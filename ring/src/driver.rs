@@ -3,15 +3,17 @@
 //! Must not know tasks beyond their wakers. Owned by its thread's runtime. Uses an io_uring if
 //! available (`uring`), otherwise epoll and helper threads (`epoll`); no other module knows which.
 
-mod call;
 mod epoll;
+mod syscall;
 mod uring;
 
-use crate::descriptor::Descriptor;
+use crate::descriptor::SharedFd;
 use crate::executor::with_core;
-use crate::in_flight::{Answered, Completion, Held, InFlight, Key, discard};
-use crate::probe::{SetupError, TaskWork};
-use epoll::Epoll;
+use crate::in_flight::{
+    CompletionAction, InFlightOperations, IoCompletion, OperationKey, OperationResources, discard,
+};
+use crate::uring_setup::{UringSetupError, UringTaskWorkMode};
+use epoll::EpollDriver;
 use std::cell::RefCell;
 use std::future::Future;
 use std::marker::PhantomData;
@@ -19,146 +21,150 @@ use std::os::fd::RawFd;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
-use uring::Uring;
+use uring::UringDriver;
 
-pub(crate) use call::Call;
+pub(crate) use syscall::Syscall;
 
 /// How long the end of a runtime waits until the kernel has released all buffers.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
 
-pub(crate) struct Driver {
-    in_flight: InFlight,
-    kernel: Kernel,
+pub(crate) struct IoDriver {
+    in_flight: InFlightOperations,
+    kernel: DriverBackend,
 }
 
 /// The interface in use.
 #[expect(clippy::large_enum_variant, reason = "one exists per thread")]
-enum Kernel {
-    Uring(Uring),
-    Epoll(Epoll),
+enum DriverBackend {
+    Uring(UringDriver),
+    Epoll(EpollDriver),
 }
 
 /// How long to wait in the kernel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wait {
+pub(crate) enum PollTimeout {
     No,
     Until(Instant),
     Forever,
 }
 
-impl Driver {
+impl IoDriver {
     /// A driver that uses an io_uring with room for `entries` of them a turn.
-    pub(crate) fn uring(entries: u32, best: TaskWork, doorbell: RawFd) -> Result<Self, SetupError> {
-        let uring = Uring::new(entries, best, doorbell)?;
-        Ok(Self::on(Kernel::Uring(uring)))
+    pub(crate) fn uring(
+        entries: u32,
+        best: UringTaskWorkMode,
+        notifier: RawFd,
+    ) -> Result<Self, UringSetupError> {
+        let uring = UringDriver::new(entries, best, notifier)?;
+        Ok(Self::on(DriverBackend::Uring(uring)))
     }
 
     /// A driver that uses epoll and helper threads.
-    pub(crate) fn epoll(doorbell: RawFd) -> Result<Self, SetupError> {
-        Ok(Self::on(Kernel::Epoll(Epoll::new(doorbell)?)))
+    pub(crate) fn epoll(notifier: RawFd) -> Result<Self, UringSetupError> {
+        Ok(Self::on(DriverBackend::Epoll(EpollDriver::new(notifier)?)))
     }
 
-    fn on(kernel: Kernel) -> Self {
+    fn on(kernel: DriverBackend) -> Self {
         Self {
-            in_flight: InFlight::default(),
+            in_flight: InFlightOperations::default(),
             kernel,
         }
     }
 
-    fn submit(&mut self, call: Call, held: Held) -> Key {
+    fn submit(&mut self, call: Syscall, held: OperationResources) -> OperationKey {
         let key = self.in_flight.insert(held);
         let descriptor = self.in_flight.descriptor(key);
         match &mut self.kernel {
-            Kernel::Uring(uring) => uring.submit(key, descriptor, call),
-            Kernel::Epoll(epoll) => epoll.submit(key, descriptor, call),
+            DriverBackend::Uring(uring) => uring.submit(key, descriptor, call),
+            DriverBackend::Epoll(epoll) => epoll.submit(key, descriptor, call),
         }
         key
     }
 
     /// Requests cancellation. The operation still gets a result.
-    fn cancel(&mut self, key: Key) {
+    fn cancel(&mut self, key: OperationKey) {
         match &mut self.kernel {
-            Kernel::Uring(uring) => uring.cancel(key, self.in_flight.descriptor(key)),
-            Kernel::Epoll(epoll) => epoll.cancel(key, self.in_flight.descriptor(key)),
+            DriverBackend::Uring(uring) => uring.cancel(key, self.in_flight.descriptor(key)),
+            DriverBackend::Epoll(epoll) => epoll.cancel(key, self.in_flight.descriptor(key)),
         }
     }
 
     /// Number of available results.
-    fn answers(&mut self) -> usize {
+    fn completions(&mut self) -> usize {
         match &mut self.kernel {
-            Kernel::Uring(uring) => uring.answers(),
-            Kernel::Epoll(epoll) => epoll.answers(),
+            DriverBackend::Uring(uring) => uring.completions(),
+            DriverBackend::Epoll(epoll) => epoll.completions(),
         }
     }
 
-    fn take_answer(&mut self) -> Answered {
-        let answer = match &mut self.kernel {
-            Kernel::Uring(uring) => uring.next_answer(),
-            Kernel::Epoll(epoll) => epoll.next_answer(),
+    fn take_completion(&mut self) -> CompletionAction {
+        let outcome = match &mut self.kernel {
+            DriverBackend::Uring(uring) => uring.next_completion(),
+            DriverBackend::Epoll(epoll) => epoll.next_completion(),
         };
-        answer.map_or(Answered::Nothing, |(key, result)| {
+        outcome.map_or(CompletionAction::Nothing, |(key, result)| {
             self.in_flight.complete(key, result)
         })
     }
 }
 
 /// One pass through the kernel: submit calls, wait, collect results, wake their tasks.
-pub(crate) fn turn(driver: &RefCell<Driver>, wait: Wait) {
+pub(crate) fn turn(driver: &RefCell<IoDriver>, wait: PollTimeout) {
     match &mut driver.borrow_mut().kernel {
-        Kernel::Uring(uring) => uring.enter(wait),
-        Kernel::Epoll(epoll) => epoll.enter(wait),
+        DriverBackend::Uring(uring) => uring.enter(wait),
+        DriverBackend::Epoll(epoll) => epoll.enter(wait),
     }
     reap(driver);
 }
 
 /// Collects the available results.
-fn reap(driver: &RefCell<Driver>) {
+fn reap(driver: &RefCell<IoDriver>) {
     // Limits the loop to the results available now, since new ones may arrive all the time.
-    let ready = driver.borrow_mut().answers();
+    let ready = driver.borrow_mut().completions();
     for _ in 0..ready {
-        let answered = driver.borrow_mut().take_answer();
+        let action = driver.borrow_mut().take_completion();
         // Wakers and destructors run foreign code, so the driver must not be borrowed here.
-        match answered {
-            Answered::Wake(waker) => waker.wake(),
-            Answered::Release(completion) => discard(completion),
-            Answered::Nothing => {}
+        match action {
+            CompletionAction::Wake(waker) => waker.wake(),
+            CompletionAction::Release(completion) => discard(completion),
+            CompletionAction::Nothing => {}
         }
     }
 }
 
 /// Cancels all operations and waits until the kernel has released their memory. If that takes too
 /// long, the memory is leaked.
-pub(crate) fn drain(driver: &RefCell<Driver>) {
+pub(crate) fn drain(driver: &RefCell<IoDriver>) {
     let deadline = Instant::now() + DRAIN_TIME_MAX;
     {
         let mut driver = driver.borrow_mut();
         for key in driver.in_flight.keys_at_kernel() {
             driver.cancel(key);
         }
-        if let Kernel::Uring(uring) = &mut driver.kernel {
-            uring.cancel_doorbell();
+        if let DriverBackend::Uring(uring) = &mut driver.kernel {
+            uring.cancel_notifier();
         }
     }
     loop {
         {
             let mut driver = driver.borrow_mut();
             let is_rung = match &driver.kernel {
-                Kernel::Uring(uring) => uring.has_doorbell(),
-                Kernel::Epoll(_) => false,
+                DriverBackend::Uring(uring) => uring.has_notifier(),
+                DriverBackend::Epoll(_) => false,
             };
             if driver.in_flight.at_kernel() == 0 && !is_rung {
                 return;
             }
             if Instant::now() >= deadline {
                 std::mem::forget(std::mem::take(&mut driver.in_flight));
-                if let Kernel::Uring(uring) = &mut driver.kernel {
-                    uring.leave_doorbell();
+                if let DriverBackend::Uring(uring) = &mut driver.kernel {
+                    uring.release_notifier();
                 }
                 return;
             }
             match &mut driver.kernel {
-                Kernel::Uring(uring) => uring.enter_at_end(deadline),
-                Kernel::Epoll(epoll) => epoll.enter(Wait::Until(deadline)),
+                DriverBackend::Uring(uring) => uring.enter_at_end(deadline),
+                DriverBackend::Epoll(epoll) => epoll.enter(PollTimeout::Until(deadline)),
             }
         }
         reap(driver);
@@ -169,20 +175,20 @@ pub(crate) fn drain(driver: &RefCell<Driver>) {
 ///
 /// Dropping it requests the operation's cancellation. The memory that the kernel may access stays
 /// in the slab until the kernel reports its completion.
-pub(crate) struct Operation {
-    key: Option<Key>,
+pub(crate) struct IoOperation {
+    key: Option<OperationKey>,
     /// The slab belongs to this thread.
     _local: PhantomData<*const ()>,
 }
 
-impl Operation {
+impl IoOperation {
     /// Starts `call` on the descriptor in `held`. The result is available at the end of the turn at
     /// the earliest.
     ///
     /// # Safety
     /// All memory that the call refers to must be owned by `held`, on the heap, and must not move
     /// when `held` does.
-    pub(crate) unsafe fn start(call: Call, held: Held) -> Self {
+    pub(crate) unsafe fn start(call: Syscall, held: OperationResources) -> Self {
         let key = with_core(|core| core.driver.borrow_mut().submit(call, held));
         Self {
             key: Some(key),
@@ -191,16 +197,16 @@ impl Operation {
     }
 
     /// Starts a call that uses no memory.
-    pub(crate) fn on_descriptor(call: Call, descriptor: Descriptor) -> Self {
+    pub(crate) fn on_descriptor(call: Syscall, descriptor: SharedFd) -> Self {
         // SAFETY: the callers' calls point to no memory.
-        unsafe { Self::start(call, Held::Descriptor(descriptor)) }
+        unsafe { Self::start(call, OperationResources::Descriptor(descriptor)) }
     }
 }
 
-impl Future for Operation {
-    type Output = Completion;
+impl Future for IoOperation {
+    type Output = IoCompletion;
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Completion> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<IoCompletion> {
         let key = self.key.expect("polled after completion");
         let taken = with_core(|core| core.driver.borrow_mut().in_flight.take(key, cx.waker()));
         match taken {
@@ -213,7 +219,7 @@ impl Future for Operation {
     }
 }
 
-impl Drop for Operation {
+impl Drop for IoOperation {
     fn drop(&mut self) {
         let Some(key) = self.key else { return };
         let done = crate::executor::with_core_if_any(|core| {

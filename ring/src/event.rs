@@ -1,4 +1,4 @@
-//! Signals between tasks of one thread: [`Event`] reports that something happened, [`oneshot`]
+//! Signals between tasks of one thread: [`LocalNotify`] reports that something happened, [`oneshot`]
 //! transfers one value.
 //!
 //! Both are local to their thread; between threads, use a mailbox.
@@ -15,21 +15,21 @@ use std::task::{Context, Poll, Waker};
 /// one. So a task that checks its condition and then waits misses nothing, and must check again
 /// after each wait.
 #[derive(Debug, Default)]
-pub struct Event {
+pub struct LocalNotify {
     /// Number of notifications, so that a wait can detect a later one.
     count: Cell<u64>,
     remembered: Cell<bool>,
-    waiting: RefCell<Vec<Waiting>>,
+    waiting: RefCell<Vec<NotifyWaiter>>,
     next_number: Cell<u64>,
 }
 
 #[derive(Debug)]
-struct Waiting {
+struct NotifyWaiter {
     number: u64,
     waker: Waker,
 }
 
-impl Event {
+impl LocalNotify {
     /// An event without a notification.
     pub fn new() -> Self {
         Self::default()
@@ -52,23 +52,23 @@ impl Event {
     }
 
     /// Waits for the next notification.
-    pub fn wait(&self) -> Wait<'_> {
-        Wait {
+    pub fn wait(&self) -> NotifyFuture<'_> {
+        NotifyFuture {
             event: self,
             registered: None,
         }
     }
 }
 
-/// The future of [`Event::wait`].
+/// The future of [`LocalNotify::wait`].
 #[derive(Debug)]
-pub struct Wait<'a> {
-    event: &'a Event,
+pub struct NotifyFuture<'a> {
+    event: &'a LocalNotify,
     /// The number in the list, and the count of notifications at that time.
     registered: Option<(u64, u64)>,
 }
 
-impl Future for Wait<'_> {
+impl Future for NotifyFuture<'_> {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
@@ -79,7 +79,7 @@ impl Future for Wait<'_> {
             }
             let number = event.next_number.get();
             event.next_number.set(number + 1);
-            event.waiting.borrow_mut().push(Waiting {
+            event.waiting.borrow_mut().push(NotifyWaiter {
                 number,
                 waker: cx.waker().clone(),
             });
@@ -98,7 +98,7 @@ impl Future for Wait<'_> {
     }
 }
 
-impl Drop for Wait<'_> {
+impl Drop for NotifyFuture<'_> {
     fn drop(&mut self) {
         if let Some((number, _)) = self.registered {
             self.event
@@ -112,23 +112,23 @@ impl Drop for Wait<'_> {
 /// A channel for a single value between two tasks. Dropping the [`OneshotSender`] without sending
 /// ends the receiver's wait with `None`.
 pub fn oneshot<T>() -> (OneshotSender<T>, OneshotReceiver<T>) {
-    let shared = Rc::new(Shared {
+    let shared = Rc::new(OneshotState {
         value: Cell::new(None),
         waker: Cell::new(None),
     });
     (OneshotSender(shared.clone()), OneshotReceiver(shared))
 }
 
-struct Shared<T> {
+struct OneshotState<T> {
     value: Cell<Option<T>>,
     waker: Cell<Option<Waker>>,
 }
 
 /// The sending end of [`oneshot`].
-pub struct OneshotSender<T>(Rc<Shared<T>>);
+pub struct OneshotSender<T>(Rc<OneshotState<T>>);
 
 /// The receiving end of [`oneshot`]: a future of the value.
-pub struct OneshotReceiver<T>(Rc<Shared<T>>);
+pub struct OneshotReceiver<T>(Rc<OneshotState<T>>);
 
 impl<T> OneshotSender<T> {
     /// Sends the value.
@@ -165,21 +165,21 @@ impl<T> Future for OneshotReceiver<T> {
 
 /// Waits for two futures and returns the output of the one that is finished first; the other is
 /// dropped. If both are finished, the first argument wins.
-pub async fn first_of<A: Future, B: Future>(a: A, b: B) -> First<A::Output, B::Output> {
+pub async fn first_of<A: Future, B: Future>(a: A, b: B) -> FirstFinished<A::Output, B::Output> {
     let mut a = std::pin::pin!(a);
     let mut b = std::pin::pin!(b);
     poll_fn(|cx| {
         if let Poll::Ready(output) = a.as_mut().poll(cx) {
-            return Poll::Ready(First::A(output));
+            return Poll::Ready(FirstFinished::A(output));
         }
-        b.as_mut().poll(cx).map(First::B)
+        b.as_mut().poll(cx).map(FirstFinished::B)
     })
     .await
 }
 
 /// Which future of [`first_of`] finished first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum First<A, B> {
+pub enum FirstFinished<A, B> {
     /// Output of the first future.
     A(A),
     /// Output of the second future.

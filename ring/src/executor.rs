@@ -3,12 +3,12 @@
 //! Must not know files or sockets. Everything here belongs to the thread that created the runtime;
 //! other threads only use the notifier (see `cross_thread`).
 
-use crate::cross_thread::Doorbell;
-use crate::driver::{self, Driver, Wait};
-use crate::interface::Interface;
-use crate::probe::{SetupError, TaskWork};
-use crate::task::{TaskId, Tasks};
-use crate::timer::Timers;
+use crate::cross_thread::RuntimeNotifier;
+use crate::driver::{self, IoDriver, PollTimeout};
+use crate::io_interface::IoInterface;
+use crate::task::{TaskId, TaskSlab};
+use crate::timer::TimerQueue;
+use crate::uring_setup::{UringSetupError, UringTaskWorkMode};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
@@ -18,9 +18,9 @@ use std::time::{Duration, Instant};
 
 /// Options of a runtime.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct RuntimeOptions {
     /// The kernel interface to use.
-    pub interface: Interface,
+    pub interface: IoInterface,
     /// Size of the ring's submission queue; a full queue is submitted early.
     pub entries: u32,
     /// Limit for this thread's buffers: see [`buffer::pool`](crate::buffer::pool).
@@ -32,10 +32,10 @@ pub struct Options {
     pub turn_time_max: Duration,
 }
 
-impl Default for Options {
+impl Default for RuntimeOptions {
     fn default() -> Self {
         Self {
-            interface: Interface::default(),
+            interface: IoInterface::default(),
             entries: 256,
             buffer_bytes_max: 256 << 20,
             buffer_bytes_cached_max: 64 << 20,
@@ -48,13 +48,13 @@ impl Default for Options {
 const POLLS_PER_LOOK_AT_CLOCK: u32 = 16;
 
 /// The runtime's state, which futures access with [`with_core`].
-pub(crate) struct Core {
-    pub(crate) driver: RefCell<Driver>,
-    pub(crate) timers: RefCell<Timers>,
+pub(crate) struct RuntimeState {
+    pub(crate) driver: RefCell<IoDriver>,
+    pub(crate) timers: RefCell<TimerQueue>,
     /// The start time of this turn.
     pub(crate) now: Cell<Instant>,
-    doorbell: &'static Doorbell,
-    tasks: RefCell<Tasks>,
+    notifier: &'static RuntimeNotifier,
+    tasks: RefCell<TaskSlab>,
     ready: RefCell<VecDeque<u32>>,
     main_ready: Cell<bool>,
     end_of_turn: RefCell<Vec<Waker>>,
@@ -62,41 +62,41 @@ pub(crate) struct Core {
 
 thread_local! {
     /// The runtime that is running on this thread; null outside of it.
-    static CURRENT: Cell<*const Core> = const { Cell::new(std::ptr::null()) };
+    static CURRENT: Cell<*const RuntimeState> = const { Cell::new(std::ptr::null()) };
 }
 
 /// One thread's runtime. Created on the thread that runs it.
 pub struct Runtime {
-    core: Box<Core>,
+    core: Box<RuntimeState>,
     turn_time_max: Duration,
 }
 
 impl Runtime {
     /// Creates a runtime for the calling thread.
-    pub fn new(options: Options) -> Result<Self, SetupError> {
-        Self::in_mode(options, TaskWork::Cooperative)
+    pub fn new(options: RuntimeOptions) -> Result<Self, UringSetupError> {
+        Self::in_mode(options, UringTaskWorkMode::Cooperative)
     }
 
-    fn in_mode(options: Options, best: TaskWork) -> Result<Self, SetupError> {
-        let doorbell = Doorbell::acquire()?;
+    fn in_mode(options: RuntimeOptions, best: UringTaskWorkMode) -> Result<Self, UringSetupError> {
+        let notifier = RuntimeNotifier::acquire()?;
         let driver = match options.interface {
-            Interface::IoUring => Driver::uring(options.entries, best, doorbell.eventfd()),
-            Interface::Epoll => Driver::epoll(doorbell.eventfd()),
+            IoInterface::IoUring => IoDriver::uring(options.entries, best, notifier.eventfd()),
+            IoInterface::Epoll => IoDriver::epoll(notifier.eventfd()),
         };
         let driver = match driver {
             Ok(driver) => driver,
             Err(error) => {
-                doorbell.release();
+                notifier.release();
                 return Err(error);
             }
         };
         crate::buffer::pool().limit_to(options.buffer_bytes_max, options.buffer_bytes_cached_max);
         Ok(Self {
-            core: Box::new(Core {
+            core: Box::new(RuntimeState {
                 driver: RefCell::new(driver),
                 timers: RefCell::default(),
                 now: Cell::new(Instant::now()),
-                doorbell,
+                notifier,
                 tasks: RefCell::default(),
                 ready: RefCell::default(),
                 main_ready: Cell::new(false),
@@ -117,8 +117,8 @@ impl Runtime {
             "a runtime is already running on this thread"
         );
         let core = &*self.core;
-        let _entered = Entered::new(core);
-        let waker = TaskId::main(core.doorbell.runtime).waker();
+        let _entered = RuntimeEnterGuard::new(core);
+        let waker = TaskId::main(core.notifier.runtime).waker();
         let mut cx = Context::from_waker(&waker);
         let mut future = pin!(future);
         core.now.set(Instant::now());
@@ -142,7 +142,7 @@ impl Runtime {
 impl Drop for Runtime {
     fn drop(&mut self) {
         let core = &*self.core;
-        let _entered = Entered::new(core);
+        let _entered = RuntimeEnterGuard::new(core);
         // A task's drop may spawn or wake: repeat until no task is left.
         loop {
             let tasks = core.tasks.borrow_mut().take_all();
@@ -152,7 +152,7 @@ impl Drop for Runtime {
             drop(tasks);
         }
         driver::drain(&core.driver);
-        core.doorbell.release();
+        core.notifier.release();
     }
 }
 
@@ -194,7 +194,7 @@ pub async fn yield_to_end_of_turn() {
     .await
 }
 
-impl Core {
+impl RuntimeState {
     /// Polls ready tasks in order, including those that become ready meanwhile, until none is left
     /// or the time limit is reached.
     fn run_ready(&self, time_max: Duration) {
@@ -205,7 +205,7 @@ impl Core {
             let Some(slot) = self.ready.borrow_mut().pop_front() else {
                 return;
             };
-            let taken = self.tasks.borrow_mut().take(self.doorbell.runtime, slot);
+            let taken = self.tasks.borrow_mut().take(self.notifier.runtime, slot);
             let Some((id, mut future)) = taken else {
                 continue;
             };
@@ -237,16 +237,16 @@ impl Core {
         let busy = !self.ready.borrow().is_empty()
             || self.main_ready.get()
             || !self.end_of_turn.borrow().is_empty();
-        let wait = if busy || !self.doorbell.may_sleep() {
-            Wait::No
+        let wait = if busy || !self.notifier.may_sleep() {
+            PollTimeout::No
         } else {
             self.timers
                 .borrow()
                 .next_deadline()
-                .map_or(Wait::Forever, Wait::Until)
+                .map_or(PollTimeout::Forever, PollTimeout::Until)
         };
         driver::turn(&self.driver, wait);
-        self.doorbell.awake();
+        self.notifier.awake();
         self.now.set(Instant::now());
         self.fire_timers();
         self.wake_from_outside();
@@ -254,7 +254,7 @@ impl Core {
 
     fn wake_from_outside(&self) {
         let mut woken = Vec::new();
-        self.doorbell.take_woken(&mut woken);
+        self.notifier.take_woken(&mut woken);
         woken.into_iter().for_each(|id| self.wake(id));
     }
 
@@ -276,7 +276,7 @@ impl Core {
 /// Wakes the task if it belongs to the runtime of this thread.
 pub(crate) fn wake_if_local(id: TaskId) -> bool {
     with_core_if_any(|core| {
-        let local = core.doorbell.runtime == id.runtime();
+        let local = core.notifier.runtime == id.runtime();
         if local {
             core.wake(id);
         }
@@ -287,31 +287,31 @@ pub(crate) fn wake_if_local(id: TaskId) -> bool {
 
 /// # Panics
 /// Outside of a runtime.
-pub(crate) fn with_core<T>(f: impl FnOnce(&Core) -> T) -> T {
+pub(crate) fn with_core<T>(f: impl FnOnce(&RuntimeState) -> T) -> T {
     with_core_if_any(f).expect("this needs a runtime: call it inside ring::Runtime::block_on")
 }
 
-pub(crate) fn with_core_if_any<T>(f: impl FnOnce(&Core) -> T) -> Option<T> {
+pub(crate) fn with_core_if_any<T>(f: impl FnOnce(&RuntimeState) -> T) -> Option<T> {
     let core = CURRENT.get();
-    // SAFETY: either null, or set by an `Entered` that is alive: its owner borrows the core, and
+    // SAFETY: either null, or set by an `RuntimeEnterGuard` that is alive: its owner borrows the core, and
     // it resets the pointer when dropped.
     unsafe { core.as_ref() }.map(f)
 }
 
 /// Sets this thread's current runtime until dropped.
-struct Entered {
-    before: *const Core,
+struct RuntimeEnterGuard {
+    before: *const RuntimeState,
 }
 
-impl Entered {
-    fn new(core: &Core) -> Self {
+impl RuntimeEnterGuard {
+    fn new(core: &RuntimeState) -> Self {
         Self {
             before: CURRENT.replace(core),
         }
     }
 }
 
-impl Drop for Entered {
+impl Drop for RuntimeEnterGuard {
     fn drop(&mut self) {
         CURRENT.set(self.before);
     }
@@ -320,22 +320,22 @@ impl Drop for Entered {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::buffer::Buffer;
-    use crate::net::{Listener, ReusePort, connect};
+    use crate::buffer::PooledBuffer;
+    use crate::net::{ReusePort, TcpListener, connect};
     use crate::timer::{sleep, timeout};
 
     /// The second mode is for kernels before 5.19.
     #[test]
     fn every_mode_of_the_ring_works() {
-        for mode in TaskWork::BEST_FIRST {
-            let options = Options {
-                interface: Interface::IoUring,
-                ..Options::default()
+        for mode in UringTaskWorkMode::BEST_FIRST {
+            let options = RuntimeOptions {
+                interface: IoInterface::IoUring,
+                ..RuntimeOptions::default()
             };
             let mut runtime = Runtime::in_mode(options, mode).expect("a ring");
             runtime.block_on(async {
                 let address = "127.0.0.1:0".parse().expect("an address");
-                let listener = Listener::bind(address, ReusePort::No, 1).expect("a port");
+                let listener = TcpListener::bind(address, ReusePort::No, 1).expect("a port");
                 let address = listener.local_addr().expect("a port");
                 spawn(async move {
                     let (stream, _) = listener.accept().await.expect("a client");
@@ -348,7 +348,7 @@ mod tests {
                     sleep(Duration::from_secs(60)).await;
                 });
                 let client = connect(address).await.expect("a server");
-                let (received, buffer) = client.recv(Buffer::new()).await;
+                let (received, buffer) = client.recv(PooledBuffer::new()).await;
                 assert_eq!(
                     (received.expect("received"), &buffer[..]),
                     (5, &b"hello"[..])

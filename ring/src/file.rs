@@ -5,20 +5,20 @@
 //! runtime, and has no position. The caller should have at most one write in flight per file: more
 //! gain nothing, since the kernel locks the inode, and occupy workers.
 
-use crate::buffer::Buffer;
-use crate::descriptor::Descriptor;
-use crate::disk::{Disk, Work};
-use crate::driver::{Call, Operation};
+use crate::buffer::PooledBuffer;
+use crate::descriptor::SharedFd;
+use crate::disk::{Disk, DiskCallKind};
+use crate::driver::{IoOperation, Syscall};
 use crate::file_system;
-use crate::in_flight::Held;
-use crate::residency;
+use crate::in_flight::OperationResources;
+use crate::page_cache;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub use crate::file_system::{WritePath, prefer_inline_writes};
+pub use crate::file_system::{FileWritePath, prefer_inline_writes};
 
 /// Bytes per read in [`File::load_into_cache`], and number of concurrent reads.
 const LOAD_BYTES: u64 = 256 << 10;
@@ -27,8 +27,8 @@ const LOADS_MAX: usize = 4;
 /// An open file whose reads, writes and syncs run on the calling thread's ring.
 #[derive(Clone, Debug)]
 pub struct File {
-    pub(crate) descriptor: Descriptor,
-    pub(crate) write_path: WritePath,
+    pub(crate) descriptor: SharedFd,
+    pub(crate) write_path: FileWritePath,
     reads_lock: bool,
     /// The page cache never contains the file's pages, not even after a read.
     never_cached: Arc<AtomicBool>,
@@ -36,7 +36,7 @@ pub struct File {
 
 /// What [`File::fallocate`] does with the file's length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Allocate {
+pub enum FallocateMode {
     /// The range becomes part of the file, filled with zeroes.
     Extend,
     /// The length does not change; blocks are reserved for later writes.
@@ -47,7 +47,7 @@ impl File {
     /// Converts a file of the standard library. Blocking, like opening it.
     pub fn from_std(file: std::fs::File) -> Self {
         let disk = Disk::of_device(file.metadata().map_or(0, |found| found.dev()));
-        let descriptor = Descriptor::on_disk(file.into(), disk);
+        let descriptor = SharedFd::on_disk(file.into(), disk);
         keep_access_time(&descriptor);
         let access = file_system::of(&descriptor);
         Self {
@@ -64,19 +64,23 @@ impl File {
     }
 
     /// Overrides the write path chosen for the file system.
-    pub fn with_write_path(mut self, write_path: WritePath) -> Self {
+    pub fn with_write_path(mut self, write_path: FileWritePath) -> Self {
         self.write_path = write_path;
         self
     }
 
     /// How this file is written.
-    pub fn write_path(&self) -> WritePath {
+    pub fn write_path(&self) -> FileWritePath {
         self.write_path
     }
 
     /// Reads once into the spare capacity of `buffer`, and returns the number of appended bytes: 0
     /// at the end of the file.
-    pub async fn read_at(&self, buffer: Buffer, position: u64) -> (io::Result<usize>, Buffer) {
+    pub async fn read_at(
+        &self,
+        buffer: PooledBuffer,
+        position: u64,
+    ) -> (io::Result<usize>, PooledBuffer) {
         let len = buffer.spare_bytes();
         self.read_some(buffer, len, position).await
     }
@@ -85,10 +89,10 @@ impl File {
     /// file ends before.
     pub async fn read_exact_at(
         &self,
-        mut buffer: Buffer,
+        mut buffer: PooledBuffer,
         len: usize,
         position: u64,
-    ) -> (io::Result<()>, Buffer) {
+    ) -> (io::Result<()>, PooledBuffer) {
         buffer.reserve(len);
         let mut done = 0;
         while done < len {
@@ -107,13 +111,13 @@ impl File {
 
     async fn read_some(
         &self,
-        buffer: Buffer,
+        buffer: PooledBuffer,
         len: usize,
         position: u64,
-    ) -> (io::Result<usize>, Buffer) {
+    ) -> (io::Result<usize>, PooledBuffer) {
         let done = self.start_read(buffer, len, position).await;
         let read = done.result();
-        let Held::Buffer(_, mut buffer) = done.held else {
+        let OperationResources::Buffer(_, mut buffer) = done.held else {
             unreachable!("a read holds a buffer")
         };
         let read = read.map(|bytes| {
@@ -123,31 +127,31 @@ impl File {
         (read, buffer)
     }
 
-    fn start_read(&self, mut buffer: Buffer, len: usize, position: u64) -> Operation {
+    fn start_read(&self, mut buffer: PooledBuffer, len: usize, position: u64) -> IoOperation {
         let (into, spare) = buffer.spare_pointer();
-        let read = Call::Read {
+        let read = Syscall::Read {
             into,
             len: spare.min(u32::try_from(len).unwrap_or(u32::MAX)),
             position,
         };
-        let held = Held::Buffer(self.descriptor.clone(), buffer);
+        let held = OperationResources::Buffer(self.descriptor.clone(), buffer);
         // SAFETY: the spare capacity is on the heap behind the buffer that is held.
-        unsafe { Operation::start(read, held) }
+        unsafe { IoOperation::start(read, held) }
     }
 
     /// Reads from the page cache without blocking. `None` if the data is not cached, and perhaps if
     /// the file ends before.
     pub fn try_read_at(&self, into: &mut [u8], position: u64) -> io::Result<Option<usize>> {
-        if !residency::has_pages(&self.descriptor, position, into.len() as u64) {
+        if !page_cache::has_pages(&self.descriptor, position, into.len() as u64) {
             return Ok(None);
         }
-        residency::read_without_waiting(&self.descriptor, into, position)
+        page_cache::read_without_waiting(&self.descriptor, into, position)
     }
 
     /// Whether all of the range is in the page cache, so that `sendfile` or a read of it does not
     /// wait for the disk.
     pub fn is_cached(&self, position: u64, len: u64) -> bool {
-        residency::is_cached(&self.descriptor, position, len)
+        page_cache::is_cached(&self.descriptor, position, len)
     }
 
     /// Loads the range into the page cache without blocking the thread. Returns false if the file
@@ -168,7 +172,7 @@ impl File {
     /// Waits until no write holds the lock that reads need on XFS. A write keeps it while it waits for
     /// the disk, and `sendfile` would block the thread as long.
     pub(crate) async fn wait_for_read_lock(&self, position: u64) -> io::Result<()> {
-        while self.reads_lock && residency::would_wait(&self.descriptor, position) {
+        while self.reads_lock && page_cache::would_wait(&self.descriptor, position) {
             self.load_into_cache(position, 1).await?;
         }
         Ok(())
@@ -182,7 +186,7 @@ impl File {
             let mut reads = Vec::with_capacity(LOADS_MAX);
             while at < end && reads.len() < LOADS_MAX {
                 let bytes = LOAD_BYTES.min(end - at);
-                let buffer = Buffer::with_capacity(bytes as usize);
+                let buffer = PooledBuffer::with_capacity(bytes as usize);
                 reads.push(self.start_read(buffer, bytes as usize, at));
                 at += bytes;
             }
@@ -195,34 +199,34 @@ impl File {
 
     /// Makes the contents durable, and the metadata needed to read them.
     pub async fn fdatasync(&self) -> io::Result<()> {
-        self.run(Call::SyncData).await
+        self.run(Syscall::SyncData).await
     }
 
     /// Makes contents and metadata durable.
     pub async fn fsync(&self) -> io::Result<()> {
-        self.run(Call::Sync).await
+        self.run(Syscall::Sync).await
     }
 
     /// Reserves blocks for the range.
-    pub async fn fallocate(&self, mode: Allocate, offset: u64, len: u64) -> io::Result<()> {
+    pub async fn fallocate(&self, mode: FallocateMode, offset: u64, len: u64) -> io::Result<()> {
         let mode = match mode {
-            Allocate::Extend => 0,
-            Allocate::KeepSize => libc::FALLOC_FL_KEEP_SIZE,
+            FallocateMode::Extend => 0,
+            FallocateMode::KeepSize => libc::FALLOC_FL_KEEP_SIZE,
         };
-        self.run(Call::Allocate { mode, offset, len }).await
+        self.run(Syscall::Allocate { mode, offset, len }).await
     }
 
     /// Starts the writeback of the range, so that dirty pages do not accumulate. Does not make it
     /// durable.
     pub async fn sync_range(&self, offset: u64, len: u32) -> io::Result<()> {
-        self.run(Call::WriteBack { offset, len }).await
+        self.run(Syscall::WriteBack { offset, len }).await
     }
 
     /// Sets the length.
     pub async fn truncate(&self, len: u64) -> io::Result<()> {
         let descriptor = self.descriptor.clone();
         self.disk()
-            .offload(Work::Write, move || {
+            .offload(DiskCallKind::Write, move || {
                 let len = position_for_call(len)?;
                 // SAFETY: ftruncate takes no pointers, and the descriptor is held.
                 let rc = unsafe { libc::ftruncate(descriptor.raw(), len) };
@@ -258,8 +262,8 @@ impl File {
         Ok(self.descriptor.owned().try_clone()?.into())
     }
 
-    async fn run(&self, call: Call) -> io::Result<()> {
-        Operation::on_descriptor(call, self.descriptor.clone())
+    async fn run(&self, call: Syscall) -> io::Result<()> {
+        IoOperation::on_descriptor(call, self.descriptor.clone())
             .await
             .result()
             .map(drop)
@@ -274,7 +278,7 @@ impl AsFd for File {
 
 /// Otherwise the first `sendfile` after each write changes the inode, and may wait for the journal.
 /// Only the file's owner may set this.
-fn keep_access_time(descriptor: &Descriptor) {
+fn keep_access_time(descriptor: &SharedFd) {
     // SAFETY: these commands take no pointers, and the descriptor is open.
     unsafe {
         let flags = libc::fcntl(descriptor.raw(), libc::F_GETFL);

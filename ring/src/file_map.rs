@@ -2,13 +2,13 @@
 //!
 //! If a page cannot be loaded (failing disk, truncated file), the kernel sends SIGBUS to the thread
 //! that accesses it. The signal handler replaces the map by zeroes and lets the thread continue,
-//! and [`FileMap::read`] then returns an error instead of the result. A SIGBUS anywhere else ends
+//! and [`MappedFile::read`] then returns an error instead of the result. A SIGBUS anywhere else ends
 //! the process as usual.
 //!
-//! Invariant: the bytes of a map are only accessed in [`FileMap::read`].
+//! Invariant: the bytes of a map are only accessed in [`MappedFile::read`].
 
 use crate::disk::Disk;
-use crate::residency::page_bytes;
+use crate::page_cache::page_bytes;
 use std::cell::Cell;
 use std::fs::File;
 use std::hint::black_box;
@@ -24,7 +24,7 @@ const PAGE_BYTES_MIN: usize = 4096;
 
 /// The beginning of a file, mapped for reading. The file may be closed.
 #[derive(Debug)]
-pub struct FileMap {
+pub struct MappedFile {
     start: NonNull<u8>,
     len: usize,
     disk: Disk,
@@ -34,15 +34,15 @@ pub struct FileMap {
 
 thread_local! {
     /// The map that this thread reads.
-    static READING: Cell<*const FileMap> = const { Cell::new(ptr::null()) };
+    static READING: Cell<*const MappedFile> = const { Cell::new(ptr::null()) };
 }
 
 // SAFETY: the map is only read, and belongs to no thread.
-unsafe impl Send for FileMap {}
+unsafe impl Send for MappedFile {}
 // SAFETY: as above; the handler replaces the pages for all threads, and they all see `broken`.
-unsafe impl Sync for FileMap {}
+unsafe impl Sync for MappedFile {}
 
-impl FileMap {
+impl MappedFile {
     /// Maps the first `len` bytes of a file and reads them ahead, which may wait for the disk.
     pub fn new(file: &File, len: usize) -> io::Result<Self> {
         static HANDLER: Once = Once::new();
@@ -75,7 +75,7 @@ impl FileMap {
         })
     }
 
-    /// Whether all pages are in memory, so that [`FileMap::read`] does not wait for the disk.
+    /// Whether all pages are in memory, so that [`MappedFile::read`] does not wait for the disk.
     pub fn is_loaded(&self) -> bool {
         let mut pages = [0; 1024];
         let page_bytes = page_bytes() as usize;
@@ -95,15 +95,15 @@ impl FileMap {
         })
     }
 
-    /// Returns the result of `look`, which gets the bytes. An error if some of them could not be
-    /// read; `look` then saw zeroes. Blocks while evicted pages are loaded.
-    pub fn read<T>(&self, look: impl FnOnce(&[u8]) -> T) -> io::Result<T> {
+    /// Returns the result of `inspect`, which gets the bytes. An error if some of them could not be
+    /// read; `inspect` then saw zeroes. Blocks while evicted pages are loaded.
+    pub fn read<T>(&self, inspect: impl FnOnce(&[u8]) -> T) -> io::Result<T> {
         let outer = READING.replace(self);
         // The handler runs on this thread, and must see the value set before the first access.
         compiler_fence(Ordering::SeqCst);
         // SAFETY: the mapping has `len` bytes and lives as long as `self`. Its file is not written
         // to below `len`; where it is all the same, entries are wrong, and any bytes are valid.
-        let found = look(unsafe { std::slice::from_raw_parts(self.start.as_ptr(), self.len) });
+        let found = inspect(unsafe { std::slice::from_raw_parts(self.start.as_ptr(), self.len) });
         compiler_fence(Ordering::SeqCst);
         READING.set(outer);
         match self.is_broken() {
@@ -118,20 +118,20 @@ impl FileMap {
     }
 }
 
-impl Drop for FileMap {
+impl Drop for MappedFile {
     fn drop(&mut self) {
         let (start, len) = (self.start.as_ptr().expose_provenance(), self.len);
-        self.disk.release(Unused { start, len });
+        self.disk.release(UnusedMapping { start, len });
     }
 }
 
-/// The mapping of a dropped [`FileMap`].
-struct Unused {
+/// The mapping of a dropped [`MappedFile`].
+struct UnusedMapping {
     start: usize,
     len: usize,
 }
 
-impl Drop for Unused {
+impl Drop for UnusedMapping {
     fn drop(&mut self) {
         // SAFETY: a mapping of ours that nothing borrows any more.
         unsafe { libc::munmap(ptr::with_exposed_provenance_mut(self.start), self.len) };
@@ -188,7 +188,7 @@ mod tests {
         let mut file = tempfile::tempfile_in(env!("CARGO_MANIFEST_DIR")).unwrap();
         io::Write::write_all(&mut file, &vec![7; BYTES]).unwrap();
         file.sync_all().unwrap();
-        let map = FileMap::new(&file, BYTES).unwrap();
+        let map = MappedFile::new(&file, BYTES).unwrap();
         assert!(map.is_loaded());
         // SAFETY: the pages of a read-only mapping are loaded again when they are read.
         unsafe {
@@ -206,7 +206,7 @@ mod tests {
         let files = [(); 2].map(|()| tempfile::tempfile().unwrap());
         let [map, other] = files.each_ref().map(|file| {
             file.set_len(BYTES as u64).unwrap();
-            FileMap::new(file, BYTES).unwrap()
+            MappedFile::new(file, BYTES).unwrap()
         });
         let last = |bytes: &[u8]| bytes[BYTES - 1];
         assert_eq!(map.read(last).unwrap(), 0);

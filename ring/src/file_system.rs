@@ -2,12 +2,12 @@
 //!
 //! `docs/benchmarks.md` ("io_uring and epoll") says how to repeat the figures.
 
-use crate::descriptor::Descriptor;
+use crate::descriptor::SharedFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// How a buffered write is issued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WritePath {
+pub enum FileWritePath {
     /// An operation of the ring. Never blocks the thread: a worker of the kernel makes the write.
     Ring,
     /// `pwritev(2)` on the thread, without a kernel worker. The thread waits if the disk stalls. While the page cache is throttled, the
@@ -15,16 +15,16 @@ pub enum WritePath {
     Inline,
 }
 
-struct Row {
+struct FileSystemProfile {
     magic: i64,
-    inline: Inline,
+    inline: InlineWritePolicy,
     /// Whether reads of cached pages wait for the lock that a write holds.
     reads_lock: bool,
 }
 
 /// When a file system is written on the calling thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Inline {
+enum InlineWritePolicy {
     /// Its writes never wait for a disk.
     Always,
     /// After [`prefer_inline_writes`]: that is cheaper, but may block. RWF_NOWAIT is no remedy: ext4
@@ -41,36 +41,36 @@ pub fn prefer_inline_writes() {
     PREFERS_INLINE.store(true, Ordering::Relaxed);
 }
 
-const TABLE: [Row; 3] = [
+const TABLE: [FileSystemProfile; 3] = [
     // ext4. 128 KiB appends at 50 MB/s over 6 files, inline against ring: 0.71 and 0.73 s/GB, p99.9 0.18
     // and 0.64 ms; 16 KiB: 1.8 and 2.6 s/GB.
-    Row {
+    FileSystemProfile {
         magic: 0xEF53,
-        inline: Inline::OnRequest,
+        inline: InlineWritePolicy::OnRequest,
         reads_lock: false,
     },
     // XFS. The same: 0.51 and 0.76 s/GB, p99.9 0.11 and 0.35 ms; 16 KiB: 1.6 and 2.4 s/GB.
-    Row {
+    FileSystemProfile {
         magic: 0x5846_5342,
-        inline: Inline::OnRequest,
+        inline: InlineWritePolicy::OnRequest,
         reads_lock: true,
     },
     // tmpfs. In memory, so writes do not block.
-    Row {
+    FileSystemProfile {
         magic: 0x0102_1994,
-        inline: Inline::Always,
+        inline: InlineWritePolicy::Always,
         reads_lock: false,
     },
 ];
 
 /// Not measured, so use the path that never blocks.
-const UNKNOWN: Row = Row {
+const UNKNOWN: FileSystemProfile = FileSystemProfile {
     magic: 0,
-    inline: Inline::Never,
+    inline: InlineWritePolicy::Never,
     reads_lock: false,
 };
 
-fn row(magic: i64) -> &'static Row {
+fn row(magic: i64) -> &'static FileSystemProfile {
     TABLE
         .iter()
         .find(|row| row.magic == magic)
@@ -79,13 +79,13 @@ fn row(magic: i64) -> &'static Row {
 
 /// How a file of one file system is accessed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Access {
-    pub(crate) write_path: WritePath,
+pub(crate) struct FileAccessPolicy {
+    pub(crate) write_path: FileWritePath,
     pub(crate) reads_lock: bool,
 }
 
 /// The access to the file system that contains `descriptor`.
-pub(crate) fn of(descriptor: &Descriptor) -> Access {
+pub(crate) fn of(descriptor: &SharedFd) -> FileAccessPolicy {
     // SAFETY: statfs is plain data for which zeroes are valid.
     let mut stat: libc::statfs = unsafe { std::mem::zeroed() };
     // SAFETY: `stat` is valid for writes of its size, and the descriptor is open.
@@ -100,11 +100,13 @@ pub(crate) fn of(descriptor: &Descriptor) -> Access {
         &UNKNOWN
     };
     let write_path = match row.inline {
-        Inline::Always => WritePath::Inline,
-        Inline::OnRequest if PREFERS_INLINE.load(Ordering::Relaxed) => WritePath::Inline,
-        Inline::OnRequest | Inline::Never => WritePath::Ring,
+        InlineWritePolicy::Always => FileWritePath::Inline,
+        InlineWritePolicy::OnRequest if PREFERS_INLINE.load(Ordering::Relaxed) => {
+            FileWritePath::Inline
+        }
+        InlineWritePolicy::OnRequest | InlineWritePolicy::Never => FileWritePath::Ring,
     };
-    Access {
+    FileAccessPolicy {
         write_path,
         reads_lock: row.reads_lock,
     }
@@ -120,6 +122,6 @@ mod tests {
             assert!(TABLE[i + 1..].iter().all(|b| a.magic != b.magic));
             assert_eq!(row(a.magic).inline, a.inline);
         }
-        assert_eq!(row(0x6969).inline, Inline::Never);
+        assert_eq!(row(0x6969).inline, InlineWritePolicy::Never);
     }
 }

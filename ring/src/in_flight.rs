@@ -4,32 +4,32 @@
 //! operation is completed *and* its future has taken the result or was dropped. Until then, all
 //! memory given to the kernel stays in the slot.
 
-use crate::buffer::Buffer;
-use crate::descriptor::Descriptor;
+use crate::buffer::PooledBuffer;
+use crate::descriptor::SharedFd;
 use bytes::{Buf, Bytes};
 use std::os::fd::FromRawFd;
 use std::task::Waker;
 
 /// The memory of an operation. Everything that the kernel accesses is on the heap, so that moving a
-/// `Held` does not move it.
-pub(crate) enum Held {
+/// `OperationResources` does not move it.
+pub(crate) enum OperationResources {
     /// Operations without memory: fsync, fallocate, poll.
-    Descriptor(Descriptor),
+    Descriptor(SharedFd),
     /// Receive and read.
-    Buffer(Descriptor, Buffer),
+    Buffer(SharedFd, PooledBuffer),
     /// Vectored send and write.
-    Gather(Descriptor, Box<Gather>),
+    Gather(SharedFd, Box<VectoredBuffers>),
     /// The peer's address, for a connect.
     Address(
-        Descriptor,
-        #[allow(dead_code, reason = "held, not read")] Box<Address>,
+        SharedFd,
+        #[allow(dead_code, reason = "held, not read")] Box<RawSocketAddress>,
     ),
     /// Accept, which returns a new descriptor.
-    Accept(Descriptor, Box<Address>),
+    Accept(SharedFd, Box<RawSocketAddress>),
 }
 
-impl Held {
-    fn descriptor(&self) -> &Descriptor {
+impl OperationResources {
+    fn descriptor(&self) -> &SharedFd {
         match self {
             Self::Descriptor(descriptor)
             | Self::Buffer(descriptor, _)
@@ -41,13 +41,13 @@ impl Held {
 }
 
 /// A socket address in the kernel's format.
-pub(crate) struct Address {
+pub(crate) struct RawSocketAddress {
     pub(crate) storage: libc::sockaddr_storage,
     pub(crate) len: libc::socklen_t,
 }
 
 /// Several buffers for one system call.
-pub(crate) struct Gather {
+pub(crate) struct VectoredBuffers {
     pieces: Vec<Bytes>,
     /// Index of the first piece that is not completely written.
     next: usize,
@@ -58,7 +58,7 @@ pub(crate) struct Gather {
 /// `IOV_MAX` of Linux: pieces in one system call.
 const VECTORS_MAX: usize = 1024;
 
-impl Gather {
+impl VectoredBuffers {
     pub(crate) fn new(pieces: Vec<Bytes>) -> Box<Self> {
         // SAFETY: a msghdr is plain data for which all zeroes means: no name, no vectors.
         let header = unsafe { std::mem::zeroed() };
@@ -116,12 +116,12 @@ impl Gather {
 
 /// Identifies one use of a slot. The kernel returns it as `user_data`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Key {
+pub(crate) struct OperationKey {
     slot: u32,
     generation: u32,
 }
 
-impl Key {
+impl OperationKey {
     pub(crate) fn user_data(self) -> u64 {
         u64::from(self.generation) << 32 | u64::from(self.slot)
     }
@@ -135,20 +135,20 @@ impl Key {
 }
 
 /// The result of an operation, with its memory.
-pub(crate) struct Completion {
+pub(crate) struct IoCompletion {
     /// Like the return value of the system call, but errors are negative errno.
     result: i32,
-    pub(crate) held: Held,
+    pub(crate) held: OperationResources,
 }
 
-impl Completion {
+impl IoCompletion {
     pub(crate) fn result(&self) -> std::io::Result<u32> {
         u32::try_from(self.result).map_err(|_| std::io::Error::from_raw_os_error(-self.result))
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Phase {
+enum OperationPhase {
     Free,
     /// In flight, with a waiting future.
     Waiting,
@@ -158,121 +158,132 @@ enum Phase {
     Abandoned,
 }
 
-struct Slot {
+struct OperationSlot {
     generation: u32,
-    phase: Phase,
+    phase: OperationPhase,
     /// Valid in phase `Done`.
     result: i32,
     /// Waker of the waiting task, set by its first poll.
     waker: Option<Waker>,
     /// Set unless the slot is free.
-    held: Option<Held>,
+    held: Option<OperationResources>,
 }
 
 /// The slab of operations.
 #[derive(Default)]
-pub(crate) struct InFlight {
-    slots: Vec<Slot>,
+pub(crate) struct InFlightOperations {
+    slots: Vec<OperationSlot>,
     free: Vec<u32>,
     at_kernel: usize,
 }
 
 /// What to do after a completion, once the slab is no longer borrowed.
-pub(crate) enum Answered {
+pub(crate) enum CompletionAction {
     Wake(Waker),
     /// The future was dropped: drop the completion too.
-    Release(Completion),
+    Release(IoCompletion),
     Nothing,
 }
 
-impl InFlight {
+impl InFlightOperations {
     /// Operations in flight.
     pub(crate) fn at_kernel(&self) -> usize {
         self.at_kernel
     }
 
-    pub(crate) fn insert(&mut self, held: Held) -> Key {
+    pub(crate) fn insert(&mut self, held: OperationResources) -> OperationKey {
         self.at_kernel += 1;
         if let Some(slot) = self.free.pop() {
             let place = &mut self.slots[slot as usize];
-            place.phase = Phase::Waiting;
+            place.phase = OperationPhase::Waiting;
             place.held = Some(held);
-            return Key {
+            return OperationKey {
                 slot,
                 generation: place.generation,
             };
         }
-        let (phase, held) = (Phase::Waiting, Some(held));
-        self.slots.push(Slot {
+        let (phase, held) = (OperationPhase::Waiting, Some(held));
+        self.slots.push(OperationSlot {
             generation: 0,
             phase,
             result: 0,
             waker: None,
             held,
         });
-        Key {
+        OperationKey {
             slot: (self.slots.len() - 1) as u32,
             generation: 0,
         }
     }
 
     /// Records the result of an operation.
-    pub(crate) fn complete(&mut self, key: Key, result: i32) -> Answered {
+    pub(crate) fn complete(&mut self, key: OperationKey, result: i32) -> CompletionAction {
         let place = self.place(key);
         match place.phase {
-            Phase::Waiting => {
-                place.phase = Phase::Done;
+            OperationPhase::Waiting => {
+                place.phase = OperationPhase::Done;
                 place.result = result;
                 let waker = place.waker.take();
                 self.at_kernel -= 1;
-                waker.map_or(Answered::Nothing, Answered::Wake)
+                waker.map_or(CompletionAction::Nothing, CompletionAction::Wake)
             }
-            Phase::Abandoned => {
+            OperationPhase::Abandoned => {
                 place.result = result;
                 self.at_kernel -= 1;
-                Answered::Release(self.release(key))
+                CompletionAction::Release(self.release(key))
             }
-            phase @ (Phase::Free | Phase::Done) => panic!("completion of {key:?}, {phase:?}"),
+            phase @ (OperationPhase::Free | OperationPhase::Done) => {
+                panic!("completion of {key:?}, {phase:?}")
+            }
         }
     }
 
     /// Takes the completion if available; otherwise stores `waker`.
-    pub(crate) fn take(&mut self, key: Key, waker: &Waker) -> Option<Completion> {
+    pub(crate) fn take(&mut self, key: OperationKey, waker: &Waker) -> Option<IoCompletion> {
         let place = self.place(key);
         match place.phase {
-            Phase::Waiting => {
+            OperationPhase::Waiting => {
                 match &mut place.waker {
                     Some(stored) => stored.clone_from(waker),
                     None => place.waker = Some(waker.clone()),
                 }
                 None
             }
-            Phase::Done => Some(self.release(key)),
-            phase @ (Phase::Free | Phase::Abandoned) => panic!("poll of {key:?}, {phase:?}"),
+            OperationPhase::Done => Some(self.release(key)),
+            phase @ (OperationPhase::Free | OperationPhase::Abandoned) => {
+                panic!("poll of {key:?}, {phase:?}")
+            }
         }
     }
 
     /// The future was dropped. Returns the completion if available; `None` means that the operation
     /// is still in flight and should be cancelled.
-    pub(crate) fn abandon(&mut self, key: Key) -> Option<Completion> {
+    pub(crate) fn abandon(&mut self, key: OperationKey) -> Option<IoCompletion> {
         let place = self.place(key);
         match place.phase {
-            Phase::Waiting => {
-                place.phase = Phase::Abandoned;
+            OperationPhase::Waiting => {
+                place.phase = OperationPhase::Abandoned;
                 place.waker = None;
                 None
             }
-            Phase::Done => Some(self.release(key)),
-            phase @ (Phase::Free | Phase::Abandoned) => panic!("drop of {key:?}, {phase:?}"),
+            OperationPhase::Done => Some(self.release(key)),
+            phase @ (OperationPhase::Free | OperationPhase::Abandoned) => {
+                panic!("drop of {key:?}, {phase:?}")
+            }
         }
     }
 
     /// The keys of all operations in flight.
-    pub(crate) fn keys_at_kernel(&self) -> Vec<Key> {
+    pub(crate) fn keys_at_kernel(&self) -> Vec<OperationKey> {
         let slots = self.slots.iter().enumerate();
         slots
-            .filter(|(_, slot)| matches!(slot.phase, Phase::Waiting | Phase::Abandoned))
-            .map(|(i, slot)| Key {
+            .filter(|(_, slot)| {
+                matches!(
+                    slot.phase,
+                    OperationPhase::Waiting | OperationPhase::Abandoned
+                )
+            })
+            .map(|(i, slot)| OperationKey {
                 slot: i as u32,
                 generation: slot.generation,
             })
@@ -280,32 +291,32 @@ impl InFlight {
     }
 
     /// The descriptor that an operation in flight is for.
-    pub(crate) fn descriptor(&self, key: Key) -> &Descriptor {
+    pub(crate) fn descriptor(&self, key: OperationKey) -> &SharedFd {
         let held = self.slots[key.slot as usize].held.as_ref();
         held.expect("a slot in use holds something").descriptor()
     }
 
-    fn place(&mut self, key: Key) -> &mut Slot {
+    fn place(&mut self, key: OperationKey) -> &mut OperationSlot {
         let place = &mut self.slots[key.slot as usize];
         assert_eq!(place.generation, key.generation, "{key:?} is outdated");
         place
     }
 
-    fn release(&mut self, key: Key) -> Completion {
+    fn release(&mut self, key: OperationKey) -> IoCompletion {
         let place = &mut self.slots[key.slot as usize];
-        place.phase = Phase::Free;
+        place.phase = OperationPhase::Free;
         place.generation = place.generation.wrapping_add(1);
         let held = place.held.take().expect("a slot in use holds something");
         let result = place.result;
         self.free.push(key.slot);
-        Completion { result, held }
+        IoCompletion { result, held }
     }
 }
 
 /// Drops the memory of an operation whose future was dropped, and closes the descriptor that it may
 /// have returned.
-pub(crate) fn discard(completion: Completion) {
-    if matches!(completion.held, Held::Accept(..)) && completion.result >= 0 {
+pub(crate) fn discard(completion: IoCompletion) {
+    if matches!(completion.held, OperationResources::Accept(..)) && completion.result >= 0 {
         // SAFETY: an accept returns a new descriptor, which only the dropped future could have
         // taken.
         drop(unsafe { std::os::fd::OwnedFd::from_raw_fd(completion.result) });

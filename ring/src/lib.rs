@@ -1,7 +1,7 @@
 //! One core's runtime: the only crate that makes system calls on the data path.
 //!
 //! A [`Runtime`] belongs to the thread that created it and owns one io_uring (or one epoll if
-//! io_uring is not available: see [`Interface`]), one queue of tasks, the timers and a pool of
+//! io_uring is not available: see [`IoInterface`]), one queue of tasks, the timers and a pool of
 //! buffers. It must not know Kafka, partitions or requests.
 //!
 //! One turn of the loop: run the ready tasks; then those that wait for the end of the turn
@@ -34,23 +34,25 @@ pub mod file_limit;
 mod file_map;
 mod file_system;
 mod in_flight;
-mod interface;
+mod io_interface;
 pub mod mailbox;
 pub mod net;
 mod offload;
+mod page_cache;
 mod priority;
-mod probe;
 pub mod rate_limiter;
-mod residency;
-mod send_pieces;
+mod send_chunks;
 pub mod signal;
 mod task;
 pub mod timer;
+mod uring_setup;
 mod write;
 
-pub use disk::{Disk, PendingWrite, Work};
-pub use executor::{Options, Runtime, spawn, yield_now, yield_to_end_of_turn};
-pub use file_map::FileMap;
-pub use interface::Interface;
-pub use offload::{COMPUTING_THREADS_MAX, ThreadPool, compute, offload, offload_concurrent};
-pub use probe::SetupError;
+pub use disk::{Disk, DiskCallKind, PendingDiskWrite};
+pub use executor::{Runtime, RuntimeOptions, spawn, yield_now, yield_to_end_of_turn};
+pub use file_map::MappedFile;
+pub use io_interface::IoInterface;
+pub use offload::{
+    BackgroundThreadPool, COMPUTING_THREADS_MAX, compute, offload, offload_concurrent,
+};
+pub use uring_setup::UringSetupError;

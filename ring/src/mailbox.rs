@@ -27,15 +27,15 @@ use std::task::{Poll, Waker};
 
 /// The queue is full, or its receiver was dropped. Contains the message.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Full<T>(pub T);
+pub struct MailboxFull<T>(pub T);
 
-impl<T> std::fmt::Debug for Full<T> {
+impl<T> std::fmt::Debug for MailboxFull<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Full")
     }
 }
 
-impl<T> std::fmt::Display for Full<T> {
+impl<T> std::fmt::Display for MailboxFull<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("the mailbox is full")
     }
@@ -43,11 +43,11 @@ impl<T> std::fmt::Display for Full<T> {
 
 /// A mailbox for `capacity` messages, rounded up to a power of two.
 pub fn channel<T: Send>(capacity: usize) -> (Sender<T>, Receiver<T>) {
-    let cells = (0..capacity.next_power_of_two().max(2)).map(|i| Cell {
+    let cells = (0..capacity.next_power_of_two().max(2)).map(|i| MailboxSlot {
         sequence: AtomicUsize::new(i),
         value: UnsafeCell::new(MaybeUninit::uninit()),
     });
-    let shared = Arc::new(Shared {
+    let shared = Arc::new(MailboxState {
         cells: cells.collect(),
         tail: CachePadded(AtomicUsize::new(0)),
         waiting: CachePadded(AtomicBool::new(false)),
@@ -67,13 +67,13 @@ pub fn channel<T: Send>(capacity: usize) -> (Sender<T>, Receiver<T>) {
 #[repr(align(128))]
 struct CachePadded<T>(T);
 
-struct Cell<T> {
+struct MailboxSlot<T> {
     sequence: AtomicUsize,
     value: UnsafeCell<MaybeUninit<T>>,
 }
 
-struct Shared<T> {
-    cells: Box<[Cell<T>]>,
+struct MailboxState<T> {
+    cells: Box<[MailboxSlot<T>]>,
     tail: CachePadded<AtomicUsize>,
     waiting: CachePadded<AtomicBool>,
     waker: Mutex<Option<Waker>>,
@@ -83,28 +83,28 @@ struct Shared<T> {
 
 // SAFETY: values move between threads through the cells (so T must be Send); each is accessed by
 // one thread at a time, as the sequence numbers say (see the head of this file).
-unsafe impl<T: Send> Send for Shared<T> {}
+unsafe impl<T: Send> Send for MailboxState<T> {}
 // SAFETY: as above.
-unsafe impl<T: Send> Sync for Shared<T> {}
+unsafe impl<T: Send> Sync for MailboxState<T> {}
 
 /// The sending end. Clones use the same mailbox.
 pub struct Sender<T> {
-    shared: Arc<Shared<T>>,
+    shared: Arc<MailboxState<T>>,
 }
 
 /// The receiving end, for one thread at a time.
 pub struct Receiver<T> {
-    shared: Arc<Shared<T>>,
+    shared: Arc<MailboxState<T>>,
     /// Position of the next message.
     head: usize,
 }
 
 impl<T: Send> Sender<T> {
     /// Puts `message` into the mailbox, and wakes the receiver if it waits.
-    pub fn try_send(&self, message: T) -> Result<(), Full<T>> {
+    pub fn try_send(&self, message: T) -> Result<(), MailboxFull<T>> {
         let shared = &*self.shared;
         if shared.receiver_gone.load(Ordering::Relaxed) {
-            return Err(Full(message));
+            return Err(MailboxFull(message));
         }
         let mask = shared.cells.len() - 1;
         let mut place = shared.tail.0.load(Ordering::Relaxed);
@@ -120,7 +120,7 @@ impl<T: Send> Sender<T> {
                         Err(now) => place = now,
                     }
                 }
-                ..0 => return Err(Full(message)),
+                ..0 => return Err(MailboxFull(message)),
                 1.. => place = shared.tail.0.load(Ordering::Relaxed),
             }
         };
@@ -134,7 +134,7 @@ impl<T: Send> Sender<T> {
     }
 }
 
-impl<T> Shared<T> {
+impl<T> MailboxState<T> {
     fn wake_receiver(&self) {
         fence(Ordering::SeqCst);
         if self.waiting.0.load(Ordering::Relaxed) && self.waiting.0.swap(false, Ordering::SeqCst) {
@@ -223,7 +223,7 @@ impl<T> Drop for Receiver<T> {
     }
 }
 
-impl<T> Drop for Shared<T> {
+impl<T> Drop for MailboxState<T> {
     fn drop(&mut self) {
         // A message sent while the receiver was dropped may still be in its cell.
         let capacity = self.cells.len();

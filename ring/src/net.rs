@@ -1,19 +1,19 @@
 //! Sockets: listening, connecting, receiving, sending.
 //!
 //! Must not know frames. Sockets are TCP. Receives are operations of the ring; sends are
-//! non-blocking system calls (see `send_chunks`). A [`Stream`] may move to another thread while it
+//! non-blocking system calls (see `send_chunks`). A [`TcpStream`] may move to another thread while it
 //! has no operation in flight.
 
-use crate::buffer::Buffer;
-use crate::descriptor::{Descriptor, owned_or_errno};
-use crate::driver::{Call, Operation};
-use crate::in_flight::{Address, Held};
+use crate::buffer::PooledBuffer;
+use crate::descriptor::{SharedFd, owned_or_errno};
+use crate::driver::{IoOperation, Syscall};
+use crate::in_flight::{OperationResources, RawSocketAddress};
 use crate::offload::offload_lookup;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6, ToSocketAddrs};
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 
-pub use crate::send_pieces::Piece;
+pub use crate::send_chunks::OutgoingChunk;
 
 /// Whether several listeners may share one address; the kernel then distributes connections among
 /// them.
@@ -27,11 +27,11 @@ pub enum ReusePort {
 
 /// A listening TCP socket.
 #[derive(Clone, Debug)]
-pub struct Listener {
-    descriptor: Descriptor,
+pub struct TcpListener {
+    descriptor: SharedFd,
 }
 
-impl Listener {
+impl TcpListener {
     /// Listens on `address` with a queue of up to `backlog` unaccepted connections. The IPv6
     /// wildcard address (`::`) includes IPv4.
     pub fn bind(address: SocketAddr, reuse_port: ReusePort, backlog: u32) -> io::Result<Self> {
@@ -43,7 +43,7 @@ impl Listener {
         if reuse_port == ReusePort::Yes {
             set_option(&descriptor, libc::SOL_SOCKET, libc::SO_REUSEPORT, 1)?;
         }
-        let name = Address::from(address);
+        let name = RawSocketAddress::from(address);
         // SAFETY: the name is valid for its length and only read during the call.
         check(unsafe { libc::bind(descriptor.raw(), name.pointer(), name.len) })?;
         let backlog = i32::try_from(backlog).unwrap_or(i32::MAX);
@@ -55,7 +55,7 @@ impl Listener {
     /// Converts a listener of the standard library, which must be in blocking mode (the default).
     pub fn from_std(listener: std::net::TcpListener) -> Self {
         Self {
-            descriptor: Descriptor::new(listener.into()),
+            descriptor: SharedFd::new(listener.into()),
         }
     }
 
@@ -75,22 +75,22 @@ impl Listener {
     ///
     /// Drop the future only together with the listener: until the kernel has cancelled the accept,
     /// it can consume the wake-up that another accept waits for.
-    pub async fn accept(&self) -> io::Result<(Stream, SocketAddr)> {
-        let mut peer = Box::new(Address::empty());
-        let accept = Call::Accept {
+    pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
+        let mut peer = Box::new(RawSocketAddress::empty());
+        let accept = Syscall::Accept {
             name: (&raw mut peer.storage).cast(),
             len: &raw mut peer.len,
         };
-        let held = Held::Accept(self.descriptor.clone(), peer);
+        let held = OperationResources::Accept(self.descriptor.clone(), peer);
         // SAFETY: name and length are on the heap behind the address that is held.
-        let accepted = unsafe { Operation::start(accept, held) }.await;
+        let accepted = unsafe { IoOperation::start(accept, held) }.await;
         let raw = accepted.result()?;
         // SAFETY: the kernel just created it, and nothing else owns it.
         let fd = unsafe { OwnedFd::from_raw_fd(raw as i32) };
-        let stream = Stream {
-            descriptor: Descriptor::new(fd),
+        let stream = TcpStream {
+            descriptor: SharedFd::new(fd),
         };
-        let Held::Accept(_, peer) = accepted.held else {
+        let OperationResources::Accept(_, peer) = accepted.held else {
             unreachable!("an accept")
         };
         let peer = peer.to_socket_addr()?;
@@ -103,8 +103,8 @@ impl Listener {
 
 /// A connected TCP socket. Clones are the same socket.
 #[derive(Clone, Debug)]
-pub struct Stream {
-    descriptor: Descriptor,
+pub struct TcpStream {
+    descriptor: SharedFd,
 }
 
 /// Returns the addresses of a host: a name, or an address as text. There is at least one.
@@ -125,35 +125,37 @@ pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 }
 
 /// Connects to `address`.
-pub async fn connect(address: SocketAddr) -> io::Result<Stream> {
+pub async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     let descriptor = new_socket(address)?;
-    let name = Box::new(Address::from(address));
-    let connect = Call::Connect {
+    let name = Box::new(RawSocketAddress::from(address));
+    let connect = Syscall::Connect {
         name: name.pointer(),
         len: name.len,
     };
-    let held = Held::Address(descriptor.clone(), name);
+    let held = OperationResources::Address(descriptor.clone(), name);
     // SAFETY: the name is on the heap behind the address that is held.
-    unsafe { Operation::start(connect, held) }.await.result()?;
-    Stream::from_descriptor(descriptor)
+    unsafe { IoOperation::start(connect, held) }
+        .await
+        .result()?;
+    TcpStream::from_descriptor(descriptor)
 }
 
-impl Stream {
+impl TcpStream {
     /// Converts a connected socket of the standard library.
     pub fn from_std(stream: std::net::TcpStream) -> io::Result<Self> {
-        Self::from_descriptor(Descriptor::new(stream.into()))
+        Self::from_descriptor(SharedFd::new(stream.into()))
     }
 
     /// Sets non-blocking mode, so that `sendfile` does not block. Operations of the ring still
     /// wait.
-    fn from_descriptor(descriptor: Descriptor) -> io::Result<Self> {
+    fn from_descriptor(descriptor: SharedFd) -> io::Result<Self> {
         let mut on: libc::c_int = 1;
         // SAFETY: FIONBIO reads an int through the pointer during the call.
         check(unsafe { libc::ioctl(descriptor.raw(), libc::FIONBIO, &mut on) })?;
         Ok(Self { descriptor })
     }
 
-    pub(crate) fn descriptor(&self) -> &Descriptor {
+    pub(crate) fn descriptor(&self) -> &SharedFd {
         &self.descriptor
     }
 
@@ -161,7 +163,10 @@ impl Stream {
     /// number of appended bytes: 0 when the peer has closed its side.
     ///
     /// Dropping the future can lose bytes, so do that only to close the connection.
-    pub fn recv(&self, buffer: Buffer) -> impl Future<Output = (io::Result<usize>, Buffer)> {
+    pub fn recv(
+        &self,
+        buffer: PooledBuffer,
+    ) -> impl Future<Output = (io::Result<usize>, PooledBuffer)> {
         self.recv_at_most(buffer, usize::MAX)
     }
 
@@ -169,19 +174,19 @@ impl Stream {
     /// socket.
     pub async fn recv_at_most(
         &self,
-        mut buffer: Buffer,
+        mut buffer: PooledBuffer,
         bytes_max: usize,
-    ) -> (io::Result<usize>, Buffer) {
+    ) -> (io::Result<usize>, PooledBuffer) {
         loop {
             buffer.make_room();
             let (into, spare) = buffer.spare_pointer();
             let len = spare.min(u32::try_from(bytes_max).unwrap_or(u32::MAX));
-            let receive = Call::Receive { into, len };
-            let held = Held::Buffer(self.descriptor().clone(), buffer);
+            let receive = Syscall::Receive { into, len };
+            let held = OperationResources::Buffer(self.descriptor().clone(), buffer);
             // SAFETY: the spare capacity is on the heap behind the buffer that is held.
-            let done = unsafe { Operation::start(receive, held) }.await;
+            let done = unsafe { IoOperation::start(receive, held) }.await;
             let received = done.result();
-            let Held::Buffer(_, returned) = done.held else {
+            let OperationResources::Buffer(_, returned) = done.held else {
                 unreachable!("a receive")
             };
             buffer = returned;
@@ -212,7 +217,7 @@ impl Stream {
 
     /// Waits until the socket is ready for `events` or has failed.
     pub(crate) async fn ready(&self, events: libc::c_short) -> io::Result<()> {
-        Operation::on_descriptor(Call::WaitReady { events }, self.descriptor().clone())
+        IoOperation::on_descriptor(Syscall::WaitReady { events }, self.descriptor().clone())
             .await
             .result()
             .map(drop)
@@ -254,13 +259,13 @@ impl Stream {
     }
 }
 
-impl AsFd for Stream {
+impl AsFd for TcpStream {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.descriptor().owned().as_fd()
     }
 }
 
-impl Address {
+impl RawSocketAddress {
     fn empty() -> Self {
         // SAFETY: sockaddr_storage is plain data for which zeroes mean an unspecified family.
         let storage: libc::sockaddr_storage = unsafe { std::mem::zeroed() };
@@ -294,7 +299,7 @@ impl Address {
     }
 }
 
-impl From<SocketAddr> for Address {
+impl From<SocketAddr> for RawSocketAddress {
     fn from(address: SocketAddr) -> Self {
         let mut name = Self::empty();
         match address {
@@ -332,19 +337,19 @@ impl From<SocketAddr> for Address {
     }
 }
 
-fn new_socket(address: SocketAddr) -> io::Result<Descriptor> {
+fn new_socket(address: SocketAddr) -> io::Result<SharedFd> {
     let family = if address.is_ipv4() {
         libc::AF_INET
     } else {
         libc::AF_INET6
     };
     // SAFETY: socket takes no pointers.
-    let made = unsafe { libc::socket(family, libc::SOCK_STREAM | libc::SOCK_CLOEXEC, 0) };
-    owned_or_errno(made).map(Descriptor::new)
+    let fd = unsafe { libc::socket(family, libc::SOCK_STREAM | libc::SOCK_CLOEXEC, 0) };
+    owned_or_errno(fd).map(SharedFd::new)
 }
 
 fn set_option(
-    descriptor: &Descriptor,
+    descriptor: &SharedFd,
     level: libc::c_int,
     option: libc::c_int,
     value: libc::c_int,
@@ -355,8 +360,8 @@ fn set_option(
     check(unsafe { libc::setsockopt(descriptor.raw(), level, option, value, len) })
 }
 
-fn local_name(descriptor: &Descriptor) -> io::Result<SocketAddr> {
-    let mut name = Address::empty();
+fn local_name(descriptor: &SharedFd) -> io::Result<SocketAddr> {
+    let mut name = RawSocketAddress::empty();
     // SAFETY: the storage is valid for writes of the length that is passed.
     check(unsafe {
         libc::getsockname(

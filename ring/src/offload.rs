@@ -5,7 +5,7 @@
 //! Calls for one file system use the threads of its [`Disk`](crate::Disk); the threads here are for
 //! calls that concern several or none. Lookups of host names, which wait for other machines, and
 //! computations have their own threads. A thread is started when a call finds none idle, and may run
-//! on any core. Long blocking background work uses its own [`ThreadPool`], which only gets CPU time
+//! on any core. Long blocking background work uses its own [`BackgroundThreadPool`], which only gets CPU time
 //! that other threads leave.
 
 use crate::affinity;
@@ -26,48 +26,50 @@ const CONCURRENT_THREADS: usize = 16;
 /// Maximum number of concurrent lookups of names. One may wait seconds for a server that is gone.
 const LOOKUP_THREADS: usize = 4;
 
-type Job = Box<dyn FnOnce() + Send>;
+type BlockingJob = Box<dyn FnOnce() + Send>;
 
-static BLOCKING: LazyLock<Helpers> = LazyLock::new(|| Helpers::new("blocking-calls", 1));
-static CONCURRENT: LazyLock<Helpers> =
-    LazyLock::new(|| Helpers::new("unordered-calls", CONCURRENT_THREADS));
-static LOOKUPS: LazyLock<Helpers> = LazyLock::new(|| Helpers::new("name-lookups", LOOKUP_THREADS));
-static COMPUTING: LazyLock<Helpers> = LazyLock::new(|| {
+static BLOCKING: LazyLock<HelperThreads> =
+    LazyLock::new(|| HelperThreads::new("blocking-calls", 1));
+static CONCURRENT: LazyLock<HelperThreads> =
+    LazyLock::new(|| HelperThreads::new("unordered-calls", CONCURRENT_THREADS));
+static LOOKUPS: LazyLock<HelperThreads> =
+    LazyLock::new(|| HelperThreads::new("name-lookups", LOOKUP_THREADS));
+static COMPUTING: LazyLock<HelperThreads> = LazyLock::new(|| {
     let threads = affinity::process_cores().map_or(1, |cores| cores.len() / 2);
-    Helpers::new("computing", threads.clamp(1, COMPUTING_THREADS_MAX))
+    HelperThreads::new("computing", threads.clamp(1, COMPUTING_THREADS_MAX))
 });
 
 /// Threads of the lowest priority for one kind of background work. They end when this is dropped
 /// and their calls are finished.
 #[derive(Debug)]
-pub struct ThreadPool {
-    helpers: Helpers,
+pub struct BackgroundThreadPool {
+    helpers: HelperThreads,
 }
 
 /// Threads that take calls from one queue. They end when this is dropped and the queue is empty.
-pub(crate) struct Helpers {
+pub(crate) struct HelperThreads {
     name: String,
     threads_max: usize,
     /// Called by each thread before its first job.
     prepare: fn(),
-    queue: Arc<Queue>,
+    queue: Arc<JobQueue>,
 }
 
 #[derive(Default)]
-struct Queue {
-    state: Mutex<QueueState>,
+struct JobQueue {
+    state: Mutex<JobQueueState>,
     changed: Condvar,
 }
 
 #[derive(Default)]
-struct QueueState {
-    jobs: VecDeque<Job>,
+struct JobQueueState {
+    jobs: VecDeque<BlockingJob>,
     threads: usize,
     idle_threads: usize,
     is_closed: bool,
 }
 
-struct Shared<T> {
+struct JobResultSlot<T> {
     outcome: Option<thread::Result<T>>,
     waker: Option<Waker>,
 }
@@ -105,14 +107,14 @@ pub fn compute<T: Send + 'static>(
     COMPUTING.run(call)
 }
 
-impl ThreadPool {
+impl BackgroundThreadPool {
     /// Starts `threads` threads.
     ///
     /// # Panics
     /// If a thread cannot be started.
     #[must_use]
     pub fn start(name: &str, threads: usize) -> Self {
-        let mut helpers = Helpers::new(name, threads);
+        let mut helpers = HelperThreads::new(name, threads);
         // If this fails, the thread keeps its normal priority.
         helpers.prepare = || drop(priority::set_idle_policy());
         helpers.queue.lock().threads = threads;
@@ -131,7 +133,7 @@ impl ThreadPool {
     }
 }
 
-impl Helpers {
+impl HelperThreads {
     pub(crate) fn new(name: &str, threads_max: usize) -> Self {
         Self {
             name: name.to_owned(),
@@ -146,7 +148,7 @@ impl Helpers {
         &self,
         call: F,
     ) -> impl Future<Output = T> + use<T, F> {
-        let shared = Arc::new(Mutex::new(Shared {
+        let shared = Arc::new(Mutex::new(JobResultSlot {
             outcome: None,
             waker: None,
         }));
@@ -182,7 +184,7 @@ impl Helpers {
     ///
     /// # Panics
     /// If there is no thread, and none can be started.
-    pub(crate) fn start(&self, job: Job) {
+    pub(crate) fn start(&self, job: BlockingJob) {
         let mut state = self.queue.lock();
         state.jobs.push_back(job);
         if state.jobs.len() > state.idle_threads && state.threads < self.threads_max {
@@ -214,22 +216,22 @@ impl Helpers {
     }
 }
 
-impl Drop for Helpers {
+impl Drop for HelperThreads {
     fn drop(&mut self) {
         self.queue.lock().is_closed = true;
         self.queue.changed.notify_all();
     }
 }
 
-impl std::fmt::Debug for Helpers {
+impl std::fmt::Debug for HelperThreads {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "up to {} threads {}", self.threads_max, self.name)
     }
 }
 
-impl Queue {
+impl JobQueue {
     /// Waits for a job; `None` if the thread is to end.
-    fn next(&self) -> Option<Job> {
+    fn next(&self) -> Option<BlockingJob> {
         let mut state = self.lock();
         state.idle_threads += 1;
         while state.jobs.is_empty() && !state.is_closed {
@@ -239,7 +241,7 @@ impl Queue {
         state.jobs.pop_front()
     }
 
-    fn lock(&self) -> MutexGuard<'_, QueueState> {
+    fn lock(&self) -> MutexGuard<'_, JobQueueState> {
         self.state.lock().expect("lock poisoned")
     }
 }

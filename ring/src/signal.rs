@@ -3,13 +3,13 @@
 //! A signalfd receives a signal only if every thread blocks it. Threads inherit the signal mask, so
 //! `main` must call [`block`] before it starts a second thread.
 
-use crate::descriptor::{Descriptor, owned_or_errno};
-use crate::driver::{Call, Operation};
+use crate::descriptor::{SharedFd, owned_or_errno};
+use crate::driver::{IoOperation, Syscall};
 use std::io;
 
 /// A request to end the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Signal {
+pub enum TerminationSignal {
     /// SIGINT: Ctrl-C in the terminal.
     Interrupt,
     /// SIGTERM: a request for an orderly shutdown.
@@ -37,13 +37,13 @@ pub fn ignore_file_size_limit() {
 }
 
 /// Waits for one of the signals that [`block`] must have blocked in all threads.
-pub async fn terminated() -> io::Result<Signal> {
+pub async fn terminated() -> io::Result<TerminationSignal> {
     let set = signals();
     // SAFETY: the set is valid for the call.
-    let made = unsafe { libc::signalfd(-1, &set, libc::SFD_CLOEXEC) };
-    let signals = Descriptor::new(owned_or_errno(made)?);
+    let fd = unsafe { libc::signalfd(-1, &set, libc::SFD_CLOEXEC) };
+    let signals = SharedFd::new(owned_or_errno(fd)?);
     let events = libc::POLLIN;
-    Operation::on_descriptor(Call::WaitReady { events }, signals.clone())
+    IoOperation::on_descriptor(Syscall::WaitReady { events }, signals.clone())
         .await
         .result()?;
     // SAFETY: signalfd_siginfo is plain data for which zeroes are valid.
@@ -54,9 +54,9 @@ pub async fn terminated() -> io::Result<Signal> {
         return Err(io::Error::last_os_error());
     }
     Ok(match i32::try_from(info.ssi_signo) {
-        Ok(libc::SIGINT) => Signal::Interrupt,
-        Ok(libc::SIGHUP) => Signal::HangUp,
-        _ => Signal::Terminate,
+        Ok(libc::SIGINT) => TerminationSignal::Interrupt,
+        Ok(libc::SIGHUP) => TerminationSignal::HangUp,
+        _ => TerminationSignal::Terminate,
     })
 }
 

@@ -79,12 +79,12 @@ pub(crate) type LocalFuture = Pin<Box<dyn Future<Output = ()>>>;
 
 /// The tasks of one runtime. Each is boxed once, when it is spawned.
 #[derive(Default)]
-pub(crate) struct Tasks {
-    slots: Vec<Slot>,
+pub(crate) struct TaskSlab {
+    slots: Vec<TaskSlot>,
     free: Vec<u32>,
 }
 
-struct Slot {
+struct TaskSlot {
     generation: u32,
     /// Whether the slot is in the run queue .
     queued: bool,
@@ -92,7 +92,7 @@ struct Slot {
     future: Option<LocalFuture>,
 }
 
-impl Tasks {
+impl TaskSlab {
     /// Adds a task that is ready, and returns its slot, which the caller adds to the run queue.
     pub(crate) fn insert(&mut self, future: LocalFuture) -> u32 {
         let slot = self.free.pop().unwrap_or_else(|| {
@@ -100,7 +100,7 @@ impl Tasks {
                 self.slots.len() < TASKS_MAX,
                 "more than {TASKS_MAX} tasks on one runtime"
             );
-            self.slots.push(Slot {
+            self.slots.push(TaskSlot {
                 generation: 0,
                 queued: false,
                 future: None,
@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn an_outdated_waker_does_not_wake_the_next_task() {
-        let mut tasks = Tasks::default();
+        let mut tasks = TaskSlab::default();
         let slot = tasks.insert(Box::pin(async {}));
         let (old, _) = tasks.take(1, slot).expect("spawned tasks are ready");
         tasks.remove(slot);

@@ -62,10 +62,10 @@ pub async fn timeout<F: Future>(duration: Duration, future: F) -> Result<F::Outp
 #[derive(Debug)]
 pub struct Sleep {
     deadline: Instant,
-    armed: Option<Entry>,
+    armed: Option<TimerKey>,
 }
 
-type Entry = (Instant, u64);
+type TimerKey = (Instant, u64);
 
 impl Sleep {
     /// The end of the sleep.
@@ -105,26 +105,26 @@ impl Drop for Sleep {
 
 /// The timers of one thread.
 #[derive(Default)]
-pub(crate) struct Timers {
-    by_deadline: BTreeMap<Entry, Waker>,
+pub(crate) struct TimerQueue {
+    by_deadline: BTreeMap<TimerKey, Waker>,
     next_number: u64,
 }
 
-impl Timers {
-    fn insert(&mut self, deadline: Instant, waker: Waker) -> Entry {
+impl TimerQueue {
+    fn insert(&mut self, deadline: Instant, waker: Waker) -> TimerKey {
         let entry = (deadline, self.next_number);
         self.next_number += 1;
         self.by_deadline.insert(entry, waker);
         entry
     }
 
-    fn set_waker(&mut self, entry: Entry, waker: &Waker) {
+    fn set_waker(&mut self, entry: TimerKey, waker: &Waker) {
         self.by_deadline
             .entry(entry)
             .and_modify(|old| old.clone_from(waker));
     }
 
-    fn remove(&mut self, entry: Entry) {
+    fn remove(&mut self, entry: TimerKey) {
         self.by_deadline.remove(&entry);
     }
 

@@ -5,10 +5,10 @@
 //! uses the ring for the duration [`RING_TIME`], and is blocked at most about once in that time;
 //! otherwise only the writer of that file waits.
 
-use crate::driver::{Call, Operation};
+use crate::driver::{IoOperation, Syscall};
 use crate::executor::yield_now;
-use crate::file::{File, WritePath, position_for_call};
-use crate::in_flight::{Gather, Held};
+use crate::file::{File, FileWritePath, position_for_call};
+use crate::in_flight::{OperationResources, VectoredBuffers};
 use bytes::Bytes;
 use std::cell::Cell;
 use std::io;
@@ -37,10 +37,10 @@ impl File {
         pieces: Vec<Bytes>,
         mut position: u64,
     ) -> io::Result<()> {
-        let mut gather = Gather::new(pieces);
+        let mut gather = VectoredBuffers::new(pieces);
         while !gather.is_done() {
             let written;
-            if self.write_path == WritePath::Inline && may_write_inline() {
+            if self.write_path == FileWritePath::Inline && may_write_inline() {
                 written = self.write_inline(&mut gather, position);
             } else {
                 (written, gather) = self.write_in_ring(gather, position).await;
@@ -65,26 +65,26 @@ impl File {
 
     async fn write_in_ring(
         &self,
-        mut gather: Box<Gather>,
+        mut gather: Box<VectoredBuffers>,
         position: u64,
-    ) -> (io::Result<usize>, Box<Gather>) {
+    ) -> (io::Result<usize>, Box<VectoredBuffers>) {
         let (vectors, count) = gather.prepare(BYTES_PER_CALL_MAX);
-        let write = Call::Write {
+        let write = Syscall::Write {
             vectors,
             count,
             position,
         };
-        let held = Held::Gather(self.descriptor.clone(), gather);
+        let held = OperationResources::Gather(self.descriptor.clone(), gather);
         // SAFETY: vectors and pieces are on the heap behind the gather that is held.
-        let done = unsafe { Operation::start(write, held) }.await;
+        let done = unsafe { IoOperation::start(write, held) }.await;
         let written = done.result().map(|bytes| bytes as usize);
-        let Held::Gather(_, gather) = done.held else {
+        let OperationResources::Gather(_, gather) = done.held else {
             unreachable!("a vectored write")
         };
         (written, gather)
     }
 
-    fn write_inline(&self, gather: &mut Gather, position: u64) -> io::Result<usize> {
+    fn write_inline(&self, gather: &mut VectoredBuffers, position: u64) -> io::Result<usize> {
         let (vectors, count) = gather.prepare(BYTES_PER_POLL);
         let (count, position) = (count as libc::c_int, position_for_call(position)?);
         let began = Instant::now();
@@ -113,14 +113,14 @@ fn may_write_inline() -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Options, Runtime};
+    use crate::{Runtime, RuntimeOptions};
 
     #[test]
     fn inline_writes_pause_after_a_stall() {
         let file = tempfile::tempfile().expect("a file");
         let written = File::from_std(file.try_clone().expect("the same"));
-        let written = written.with_write_path(WritePath::Inline);
-        Runtime::new(Options::default())
+        let written = written.with_write_path(FileWritePath::Inline);
+        Runtime::new(RuntimeOptions::default())
             .expect("a ring")
             .block_on(async {
                 let began = Instant::now();

@@ -5,11 +5,11 @@
 //! into one, the poison in the pool would be damaged.
 
 use bytes::Bytes;
-use ring::buffer::{Buffer, POISON, pool};
+use ring::buffer::{POISON, PooledBuffer, pool};
 use ring::event::oneshot;
-use ring::file::{File, WritePath};
-use ring::net::{self, Listener, Piece, ReusePort, Stream};
-use ring::{Options, Runtime, spawn, timer, yield_now};
+use ring::file::{File, FileWritePath};
+use ring::net::{self, OutgoingChunk, ReusePort, TcpListener, TcpStream};
+use ring::{Runtime, RuntimeOptions, spawn, timer, yield_now};
 use std::fs::OpenOptions;
 use std::future::{Future, poll_fn};
 use std::net::SocketAddr;
@@ -33,7 +33,7 @@ enum Kill {
     /// In the same turn: its operation is queued, but not submitted.
     Unsubmitted,
     /// When it is woken: its operation is completed.
-    Answered,
+    Responded,
     /// One turn later: its operation is submitted.
     Submitted,
 }
@@ -50,7 +50,7 @@ async fn killed_after(polls: usize, kill: Kill, future: impl Future<Output = ()>
         polled += 1;
         match future.as_mut().poll(cx) {
             Poll::Ready(()) => Poll::Ready(true),
-            Poll::Pending if polled == polls && kill != Kill::Answered => Poll::Ready(false),
+            Poll::Pending if polled == polls && kill != Kill::Responded => Poll::Ready(false),
             Poll::Pending => Poll::Pending,
         }
     })
@@ -63,8 +63,8 @@ async fn killed_after(polls: usize, kill: Kill, future: impl Future<Output = ()>
 
 /// Receives messages, appends them to the file, and sends each back twice: from memory and from the
 /// file.
-async fn serve(stream: Stream, file: File) {
-    let mut buffer = Buffer::new();
+async fn serve(stream: TcpStream, file: File) {
+    let mut buffer = PooledBuffer::new();
     let mut position = 0;
     loop {
         while buffer.len() < MESSAGE_BYTES {
@@ -78,21 +78,21 @@ async fn serve(stream: Stream, file: File) {
         let pieces = vec![message.slice(..100), message.slice(100..)];
         file.write_vectored_all_at(pieces, position).await.unwrap();
         let (read, from_file) = file
-            .read_exact_at(Buffer::new(), MESSAGE_BYTES / 2, position)
+            .read_exact_at(PooledBuffer::new(), MESSAGE_BYTES / 2, position)
             .await;
         read.unwrap();
         let len = (MESSAGE_BYTES / 2) as u32;
         let rest = position + u64::from(len);
-        let answer = vec![
-            Piece::Bytes(message),
-            Piece::Bytes(from_file.freeze()),
-            Piece::File {
+        let response = vec![
+            OutgoingChunk::Bytes(message),
+            OutgoingChunk::Bytes(from_file.freeze()),
+            OutgoingChunk::File {
                 file: file.clone(),
                 position: rest,
                 len,
             },
         ];
-        if stream.send_pieces(answer).await.is_err() {
+        if stream.send_pieces(response).await.is_err() {
             return;
         }
         position += MESSAGE_BYTES as u64;
@@ -117,7 +117,7 @@ async fn client(address: SocketAddr) {
     let expected: Vec<u8> = expected.collect();
     let mut at = 0;
     loop {
-        let (received, buffer) = stream.recv(Buffer::new()).await;
+        let (received, buffer) = stream.recv(PooledBuffer::new()).await;
         if !matches!(received, Ok(1..)) {
             break;
         }
@@ -135,7 +135,7 @@ async fn client(address: SocketAddr) {
 fn check_pool() {
     if cfg!(debug_assertions) {
         for class in [4 << 10, 16 << 10, 64 << 10, 256 << 10] {
-            let mut buffers: Vec<_> = (0..4).map(|_| Buffer::with_capacity(class)).collect();
+            let mut buffers: Vec<_> = (0..4).map(|_| PooledBuffer::with_capacity(class)).collect();
             for buffer in &mut buffers {
                 // Unused memory is zero.
                 let spare = buffer.spare_mut();
@@ -156,13 +156,14 @@ fn check_pool() {
 fn kill_after(polls: usize, kill: Kill) -> bool {
     let directory = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).unwrap();
     let path = directory.path().join("appended");
-    let mut runtime = Runtime::new(Options::default()).unwrap();
+    let mut runtime = Runtime::new(RuntimeOptions::default()).unwrap();
     let was_done = runtime.block_on(async {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
-        let file = File::from_std(options.open(&path).unwrap()).with_write_path(WritePath::Ring);
+        let file =
+            File::from_std(options.open(&path).unwrap()).with_write_path(FileWritePath::Ring);
         let local = "127.0.0.1:0".parse().unwrap();
-        let listener = Listener::bind(local, ReusePort::No, 4).unwrap();
+        let listener = TcpListener::bind(local, ReusePort::No, 4).unwrap();
         let (finished, client_finished) = oneshot();
         let address = listener.local_addr().unwrap();
         spawn(async move {
@@ -202,7 +203,7 @@ fn kill_after(polls: usize, kill: Kill) -> bool {
 
 #[test]
 fn the_kernel_never_uses_released_memory() {
-    for kill in [Kill::Unsubmitted, Kill::Submitted, Kill::Answered] {
+    for kill in [Kill::Unsubmitted, Kill::Submitted, Kill::Responded] {
         let mut polls = 0;
         while !kill_after(polls, kill) {
             polls += 1;
@@ -214,15 +215,15 @@ fn the_kernel_never_uses_released_memory() {
 
 #[test]
 fn an_ending_runtime_waits_for_its_buffers() {
-    let mut runtime = Runtime::new(Options::default()).unwrap();
+    let mut runtime = Runtime::new(RuntimeOptions::default()).unwrap();
     runtime.block_on(async {
         let local = "127.0.0.1:0".parse().unwrap();
-        let listener = Listener::bind(local, ReusePort::No, 4).unwrap();
+        let listener = TcpListener::bind(local, ReusePort::No, 4).unwrap();
         let client = net::connect(listener.local_addr().unwrap()).await.unwrap();
         let (server, _) = listener.accept().await.unwrap();
         for stream in [client, server] {
             spawn(async move {
-                drop(stream.recv(Buffer::with_capacity(1 << 20)).await);
+                drop(stream.recv(PooledBuffer::with_capacity(1 << 20)).await);
                 panic!("nothing is sent");
             });
         }

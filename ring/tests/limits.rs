@@ -1,11 +1,11 @@
 //! Full queues, full disks, closed peers: errors are returned unchanged, and no data is lost.
 
 use bytes::Bytes;
-use ring::buffer::Buffer;
-use ring::event::{Event, oneshot};
-use ring::file::{File, WritePath};
-use ring::net::{self, Listener, Piece, ReusePort, Stream};
-use ring::{Options, Runtime, spawn, timer};
+use ring::buffer::PooledBuffer;
+use ring::event::{LocalNotify, oneshot};
+use ring::file::{File, FileWritePath};
+use ring::net::{self, OutgoingChunk, ReusePort, TcpListener, TcpStream};
+use ring::{Runtime, RuntimeOptions, spawn, timer};
 use std::cell::Cell;
 use std::fs::OpenOptions;
 use std::future::Future;
@@ -14,15 +14,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 fn run<F: Future>(future: F) -> F::Output {
-    Runtime::new(Options::default()).unwrap().block_on(future)
+    Runtime::new(RuntimeOptions::default())
+        .unwrap()
+        .block_on(future)
 }
 
 fn local() -> std::net::SocketAddr {
     "127.0.0.1:0".parse().unwrap()
 }
 
-async fn pair() -> (Stream, Stream) {
-    let listener = Listener::bind(local(), ReusePort::No, 16).unwrap();
+async fn pair() -> (TcpStream, TcpStream) {
+    let listener = TcpListener::bind(local(), ReusePort::No, 16).unwrap();
     let client = net::connect(listener.local_addr().unwrap()).await.unwrap();
     (listener.accept().await.unwrap().0, client)
 }
@@ -34,18 +36,18 @@ fn more_operations_than_queue_entries() {
     let mut file = tempfile::tempfile().unwrap();
     io::Write::write_all(&mut file, &contents).unwrap();
     // Room for 4 submissions and 32 completions.
-    let mut runtime = Runtime::new(Options {
+    let mut runtime = Runtime::new(RuntimeOptions {
         entries: 4,
-        ..Options::default()
+        ..RuntimeOptions::default()
     })
     .unwrap();
     runtime.block_on(async {
         let file = File::from_std(file);
-        let (done, all) = (Rc::new(Event::new()), Rc::new(Cell::new(0)));
+        let (done, all) = (Rc::new(LocalNotify::new()), Rc::new(Cell::new(0)));
         for i in 0..TASKS {
             let (file, done, all) = (file.clone(), done.clone(), all.clone());
             spawn(async move {
-                let (read, buffer) = file.read_exact_at(Buffer::new(), 4, i * 4).await;
+                let (read, buffer) = file.read_exact_at(PooledBuffer::new(), 4, i * 4).await;
                 read.unwrap();
                 assert_eq!(buffer[..], (i as u32).to_le_bytes());
                 all.set(all.get() + 1);
@@ -64,7 +66,7 @@ fn a_full_disk_is_reported() {
         let mut options = OpenOptions::new();
         options.write(true);
         let full = File::from_std(options.open("/dev/full").unwrap());
-        for write_path in [WritePath::Ring, WritePath::Inline] {
+        for write_path in [FileWritePath::Ring, FileWritePath::Inline] {
             let file = full.clone().with_write_path(write_path);
             let pieces = vec![Bytes::from_static(b"more"), Bytes::from_static(b"data")];
             let error = file.write_vectored_all_at(pieces, 0).await.unwrap_err();
@@ -79,7 +81,7 @@ fn writing_to_a_read_only_file_fails() {
     run(async {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
         let read_only = File::from_std(OpenOptions::new().read(true).open(path).unwrap());
-        for write_path in [WritePath::Ring, WritePath::Inline] {
+        for write_path in [FileWritePath::Ring, FileWritePath::Inline] {
             let file = read_only.clone().with_write_path(write_path);
             let error = file
                 .write_vectored_all_at(vec![Bytes::from_static(b"x")], 0)
@@ -102,7 +104,7 @@ fn a_slice_beyond_the_end_of_a_file_is_an_error() {
         let mut file = tempfile::tempfile().unwrap();
         io::Write::write_all(&mut file, b"short").unwrap();
         let (server, _client) = pair().await;
-        let piece = Piece::File {
+        let piece = OutgoingChunk::File {
             file: File::from_std(file),
             position: 2,
             len: 10,
@@ -117,12 +119,12 @@ fn sending_to_a_closed_peer_is_an_error() {
     run(async {
         let file = tempfile::tempfile().unwrap();
         file.set_len(1 << 20).unwrap();
-        let slice = Piece::File {
+        let slice = OutgoingChunk::File {
             file: File::from_std(file),
             position: 0,
             len: 1 << 20,
         };
-        for piece in [Piece::Bytes(Bytes::from(vec![1; 1 << 20])), slice] {
+        for piece in [OutgoingChunk::Bytes(Bytes::from(vec![1; 1 << 20])), slice] {
             let (server, client) = pair().await;
             drop(client);
             let mut sent = Ok(());
@@ -155,7 +157,7 @@ fn a_slow_reader_does_not_block_the_thread() {
         spawn(async move {
             let half = sending.len() / 2;
             let pieces = vec![sending.slice(..half), sending.slice(half..)];
-            let pieces = pieces.into_iter().map(Piece::Bytes).collect();
+            let pieces = pieces.into_iter().map(OutgoingChunk::Bytes).collect();
             server.send_pieces(pieces).await.unwrap();
             sent.send(());
         });
@@ -163,7 +165,7 @@ fn a_slow_reader_does_not_block_the_thread() {
         timer::sleep(Duration::from_millis(2)).await;
         let mut at = 0;
         while at < data.len() {
-            let (received, buffer) = client.recv(Buffer::with_capacity(64 << 10)).await;
+            let (received, buffer) = client.recv(PooledBuffer::with_capacity(64 << 10)).await;
             assert_ne!(received.unwrap(), 0);
             assert_eq!(buffer[..], data[at..at + buffer.len()]);
             at += buffer.len();
@@ -178,21 +180,21 @@ fn shutdown_ends_a_receive_in_flight() {
         let (server, client) = pair().await;
         let (ended, end) = oneshot();
         let receiving = server.clone();
-        spawn(async move { ended.send(receiving.recv(Buffer::new()).await.0.unwrap()) });
+        spawn(async move { ended.send(receiving.recv(PooledBuffer::new()).await.0.unwrap()) });
         ring::yield_to_end_of_turn().await;
         server.shutdown();
         assert_eq!(end.await, Some(0));
-        assert_eq!(client.recv(Buffer::new()).await.0.unwrap(), 0);
+        assert_eq!(client.recv(PooledBuffer::new()).await.0.unwrap(), 0);
     });
 }
 
 #[test]
 fn an_abandoned_accept_closes_its_connection() {
     run(async {
-        let unused = Listener::bind(local(), ReusePort::No, 16).unwrap();
+        let unused = TcpListener::bind(local(), ReusePort::No, 16).unwrap();
         let accepting = timer::timeout(Duration::from_micros(200), unused.accept());
         assert!(accepting.await.is_err(), "nobody connects");
-        let listener = Listener::bind(local(), ReusePort::No, 16).unwrap();
+        let listener = TcpListener::bind(local(), ReusePort::No, 16).unwrap();
         // Dropped after the kernel has completed the accept, before the future is polled again.
         let mut accepting = Box::pin(listener.accept());
         std::future::poll_fn(|cx| {
@@ -204,7 +206,7 @@ fn an_abandoned_accept_closes_its_connection() {
         timer::sleep(Duration::from_micros(200)).await;
         drop(accepting);
         drop(listener);
-        let (received, _) = client.recv(Buffer::new()).await;
+        let (received, _) = client.recv(PooledBuffer::new()).await;
         assert!(
             matches!(received, Ok(0) | Err(_)),
             "the accepted socket was closed"
@@ -215,28 +217,28 @@ fn an_abandoned_accept_closes_its_connection() {
 #[test]
 fn connecting_without_a_listener_is_refused() {
     run(async {
-        let listener = Listener::bind(local(), ReusePort::No, 1).unwrap();
+        let listener = TcpListener::bind(local(), ReusePort::No, 1).unwrap();
         let address = listener.local_addr().unwrap();
         assert_eq!(
-            Listener::bind(address, ReusePort::No, 1)
+            TcpListener::bind(address, ReusePort::No, 1)
                 .unwrap_err()
                 .kind(),
             io::ErrorKind::AddrInUse
         );
         drop(listener);
-        let refused = net::connect(address).await.unwrap_err();
-        assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
+        let rejected = net::connect(address).await.unwrap_err();
+        assert_eq!(rejected.kind(), io::ErrorKind::ConnectionRefused);
     });
 }
 
 #[test]
 fn several_shards_listen_on_one_address() {
     run(async {
-        let first = Listener::bind(local(), ReusePort::Yes, 16).unwrap();
+        let first = TcpListener::bind(local(), ReusePort::Yes, 16).unwrap();
         let address = first.local_addr().unwrap();
-        let second = Listener::bind(address, ReusePort::Yes, 16).unwrap();
+        let second = TcpListener::bind(address, ReusePort::Yes, 16).unwrap();
         let accepted = Rc::new(Cell::new(0));
-        let all = Rc::new(Event::new());
+        let all = Rc::new(LocalNotify::new());
         for listener in [first, second] {
             let (accepted, all) = (accepted.clone(), all.clone());
             spawn(async move {

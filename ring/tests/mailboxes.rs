@@ -1,14 +1,14 @@
 //! Mailboxes between threads: no message is lost or duplicated, order is kept, and the capacity is
 //! respected.
 
-use ring::mailbox::{Full, Receiver, Sender, channel};
-use ring::{Options, Runtime};
+use ring::mailbox::{MailboxFull, Receiver, Sender, channel};
+use ring::{Runtime, RuntimeOptions};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 fn receive<T: Send>(mut receiver: Receiver<T>, mut each: impl FnMut(T)) {
-    Runtime::new(Options::default())
+    Runtime::new(RuntimeOptions::default())
         .unwrap()
         .block_on(async move {
             let mut batch = Vec::new();
@@ -20,7 +20,7 @@ fn receive<T: Send>(mut receiver: Receiver<T>, mut each: impl FnMut(T)) {
 
 /// Retries until the mailbox has room.
 fn send<T: Send>(sender: &Sender<T>, mut message: T) {
-    while let Err(Full(back)) = sender.try_send(message) {
+    while let Err(MailboxFull(back)) = sender.try_send(message) {
         message = back;
         thread::yield_now();
     }
@@ -54,19 +54,22 @@ fn two_million_messages_pass_a_small_mailbox() {
 #[test]
 fn messages_wake_a_sleeping_thread() {
     // Each side sleeps in the kernel before each message: a lost wake would hang.
-    let (ask, questions) = channel::<u32>(4);
-    let (answer, mut answers) = channel(4);
-    let answering = thread::spawn(move || receive(questions, |i| answer.try_send(i + 1).unwrap()));
-    Runtime::new(Options::default()).unwrap().block_on(async {
-        let mut got = Vec::new();
-        for i in 0..20_000 {
-            ask.try_send(i).unwrap();
-            assert_eq!(answers.recv_batch(&mut got).await, 1);
-            assert_eq!(got.pop(), Some(i + 1));
-        }
-    });
+    let (ask, shard_requests) = channel::<u32>(4);
+    let (response, mut responses) = channel(4);
+    let responding =
+        thread::spawn(move || receive(shard_requests, |i| response.try_send(i + 1).unwrap()));
+    Runtime::new(RuntimeOptions::default())
+        .unwrap()
+        .block_on(async {
+            let mut got = Vec::new();
+            for i in 0..20_000 {
+                ask.try_send(i).unwrap();
+                assert_eq!(responses.recv_batch(&mut got).await, 1);
+                assert_eq!(got.pop(), Some(i + 1));
+            }
+        });
     drop(ask);
-    answering.join().unwrap();
+    responding.join().unwrap();
 }
 
 #[test]
@@ -75,14 +78,18 @@ fn a_full_mailbox_returns_the_message() {
     for i in 0..4 {
         sender.try_send(i).unwrap();
     }
-    assert_eq!(sender.try_send(4), Err(Full(4)));
+    assert_eq!(sender.try_send(4), Err(MailboxFull(4)));
     let mut batch = Vec::new();
     assert_eq!(receiver.try_recv_batch(&mut batch), 4);
     assert_eq!(batch, [0, 1, 2, 3]);
     sender.try_send(4).unwrap();
     assert_eq!(receiver.try_recv_batch(&mut batch), 1);
     drop(receiver);
-    assert_eq!(sender.try_send(5), Err(Full(5)), "the receiver was dropped");
+    assert_eq!(
+        sender.try_send(5),
+        Err(MailboxFull(5)),
+        "the receiver was dropped"
+    );
 }
 
 #[test]

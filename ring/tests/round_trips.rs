@@ -1,26 +1,28 @@
 //! The runtime's operations on real sockets and files.
 
 use bytes::Bytes;
-use ring::buffer::Buffer;
-use ring::file::{Allocate, File, WritePath};
-use ring::net::{self, Listener, Piece, ReusePort, Stream};
-use ring::{Options, Runtime, spawn};
+use ring::buffer::PooledBuffer;
+use ring::file::{FallocateMode, File, FileWritePath};
+use ring::net::{self, OutgoingChunk, ReusePort, TcpListener, TcpStream};
+use ring::{Runtime, RuntimeOptions, spawn};
 use std::fs::OpenOptions;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
 fn run<F: Future>(future: F) -> F::Output {
-    Runtime::new(Options::default()).unwrap().block_on(future)
+    Runtime::new(RuntimeOptions::default())
+        .unwrap()
+        .block_on(future)
 }
 
-fn listen() -> (Listener, SocketAddr) {
-    let listener = Listener::bind("127.0.0.1:0".parse().unwrap(), ReusePort::No, 16).unwrap();
+fn listen() -> (TcpListener, SocketAddr) {
+    let listener = TcpListener::bind("127.0.0.1:0".parse().unwrap(), ReusePort::No, 16).unwrap();
     let address = listener.local_addr().unwrap();
     (listener, address)
 }
 
-async fn pair() -> (Stream, Stream) {
+async fn pair() -> (TcpStream, TcpStream) {
     let (listener, address) = listen();
     let client = net::connect(address).await.unwrap();
     let (server, peer) = listener.accept().await.unwrap();
@@ -28,10 +30,10 @@ async fn pair() -> (Stream, Stream) {
     (server, client)
 }
 
-async fn receive_all(stream: &Stream, len: usize) -> Vec<u8> {
+async fn receive_all(stream: &TcpStream, len: usize) -> Vec<u8> {
     let mut all = Vec::new();
     while all.len() < len {
-        let (received, buffer) = stream.recv(Buffer::new()).await;
+        let (received, buffer) = stream.recv(PooledBuffer::new()).await;
         assert_ne!(
             received.unwrap(),
             0,
@@ -74,7 +76,7 @@ fn echo_over_many_connections() {
                 let (stream, _) = listener.accept().await.unwrap();
                 spawn(async move {
                     loop {
-                        let (received, buffer) = stream.recv(Buffer::new()).await;
+                        let (received, buffer) = stream.recv(PooledBuffer::new()).await;
                         if received.unwrap() == 0 {
                             return;
                         }
@@ -83,7 +85,7 @@ fn echo_over_many_connections() {
                 });
             }
         });
-        let done = Rc::new(ring::event::Event::new());
+        let done = Rc::new(ring::event::LocalNotify::new());
         let count = Rc::new(std::cell::Cell::new(0));
         for c in 0..32u8 {
             let (done, count) = (done.clone(), count.clone());
@@ -113,22 +115,22 @@ fn pieces_of_bytes_and_files_arrive_in_order() {
         std::fs::write(&path, &contents).unwrap();
         let file = File::from_std(OpenOptions::new().read(true).open(&path).unwrap());
         let (server, client) = pair().await;
-        let slice = |position: usize, len: usize| Piece::File {
+        let slice = |position: usize, len: usize| OutgoingChunk::File {
             file: file.clone(),
             position: position as u64,
             len: len as u32,
         };
         let header = Bytes::from_static(b"header");
         let pieces = vec![
-            Piece::Bytes(header.clone()),
+            OutgoingChunk::Bytes(header.clone()),
             slice(100, 3 << 20),
-            Piece::Bytes(header.clone()),
-            Piece::Bytes(Bytes::new()),
-            Piece::Bytes(header.clone()),
+            OutgoingChunk::Bytes(header.clone()),
+            OutgoingChunk::Bytes(Bytes::new()),
+            OutgoingChunk::Bytes(header.clone()),
             slice(4 << 20, 1 << 20),
             slice(0, 0),
-            Piece::Bytes(header.clone()),
-            Piece::Bytes(Bytes::from(pattern(1 << 20, 3))),
+            OutgoingChunk::Bytes(header.clone()),
+            OutgoingChunk::Bytes(Bytes::from(pattern(1 << 20, 3))),
         ];
         let mut expected = Vec::new();
         expected.extend_from_slice(&header);
@@ -161,7 +163,7 @@ fn files_that_are_never_cached_can_be_sent() {
         for _ in 0..2 {
             let len = contents.len() as u32 - 1;
             let (file, position) = (file.clone(), 1);
-            let slice = Piece::File {
+            let slice = OutgoingChunk::File {
                 file,
                 position,
                 len,
@@ -185,7 +187,7 @@ fn drop_cache(path: &std::path::Path) {
 fn files_work_with_both_write_paths() {
     run(async {
         let directory = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).unwrap();
-        for write_path in [WritePath::Ring, WritePath::Inline] {
+        for write_path in [FileWritePath::Ring, FileWritePath::Inline] {
             let path = directory.path().join(format!("{write_path:?}"));
             let mut options = OpenOptions::new();
             options.read(true).write(true).create_new(true);
@@ -198,24 +200,28 @@ fn files_work_with_both_write_paths() {
             file.write_vectored_all_at(pieces, 10).await.unwrap();
             file.fdatasync().await.unwrap();
             assert_eq!(file.len().unwrap(), 10 + expected.len() as u64);
-            let (read, buffer) = file.read_exact_at(Buffer::new(), expected.len(), 10).await;
+            let (read, buffer) = file
+                .read_exact_at(PooledBuffer::new(), expected.len(), 10)
+                .await;
             read.unwrap();
             assert_eq!(&buffer[..], expected);
             let mut start = [0; 4];
             assert_eq!(file.try_read_at(&mut start, 10).unwrap(), Some(4));
             assert_eq!(start, expected[..4]);
             file.sync_range(0, 4096).await.unwrap();
-            file.fallocate(Allocate::KeepSize, 0, 1 << 20)
+            file.fallocate(FallocateMode::KeepSize, 0, 1 << 20)
                 .await
                 .unwrap();
             assert_eq!(file.len().unwrap(), 10 + expected.len() as u64);
-            file.fallocate(Allocate::Extend, 0, 1 << 20).await.unwrap();
+            file.fallocate(FallocateMode::Extend, 0, 1 << 20)
+                .await
+                .unwrap();
             assert_eq!(file.len().unwrap(), 1 << 20);
             file.truncate(7).await.unwrap();
             file.fsync().await.unwrap();
-            let (read, buffer) = file.read_at(Buffer::with_capacity(100), 0).await;
+            let (read, buffer) = file.read_at(PooledBuffer::with_capacity(100), 0).await;
             assert_eq!((read.unwrap(), &buffer[..]), (7, &[0; 7][..]));
-            let (read, _) = file.read_exact_at(Buffer::new(), 8, 0).await;
+            let (read, _) = file.read_exact_at(PooledBuffer::new(), 8, 0).await;
             assert_eq!(read.unwrap_err().kind(), std::io::ErrorKind::UnexpectedEof);
         }
     });

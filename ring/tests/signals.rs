@@ -1,13 +1,13 @@
 //! SIGTERM, SIGINT and SIGHUP as futures. Runs without the test harness, since the signals must be
 //! blocked before a second thread exists.
 
-use ring::signal::{Signal, block, reap_children, terminated};
-use ring::{Options, Runtime};
+use ring::signal::{TerminationSignal, block, reap_children, terminated};
+use ring::{Runtime, RuntimeOptions};
 
 fn an_ignored_hang_up_stays_ignored() {
     // SAFETY: to ignore a signal needs no handler.
     unsafe { libc::signal(libc::SIGHUP, libc::SIG_IGN) };
-    let mut runtime = Runtime::new(Options::default()).unwrap();
+    let mut runtime = Runtime::new(RuntimeOptions::default()).unwrap();
     let got = runtime.block_on(async {
         ring::spawn(async {
             for signal in [libc::SIGHUP, libc::SIGTERM] {
@@ -17,7 +17,7 @@ fn an_ignored_hang_up_stays_ignored() {
         });
         terminated().await.unwrap()
     });
-    assert_eq!(got, Signal::Terminate);
+    assert_eq!(got, TerminationSignal::Terminate);
 }
 
 fn ended_children_are_reaped() {
@@ -33,11 +33,11 @@ fn main() {
     unsafe { libc::signal(libc::SIGHUP, libc::SIG_DFL) };
     block().unwrap();
     std::thread::spawn(|| {
-        let mut runtime = Runtime::new(Options::default()).unwrap();
+        let mut runtime = Runtime::new(RuntimeOptions::default()).unwrap();
         for (number, signal) in [
-            (libc::SIGTERM, Signal::Terminate),
-            (libc::SIGINT, Signal::Interrupt),
-            (libc::SIGHUP, Signal::HangUp),
+            (libc::SIGTERM, TerminationSignal::Terminate),
+            (libc::SIGINT, TerminationSignal::Interrupt),
+            (libc::SIGHUP, TerminationSignal::HangUp),
         ] {
             let got = runtime.block_on(async {
                 ring::spawn(async move {

@@ -1,8 +1,8 @@
 //! Tasks, turns, wakes, timers, events, offloaded calls.
 
-use ring::event::{Event, First, first_of, oneshot};
+use ring::event::{FirstFinished, LocalNotify, first_of, oneshot};
 use ring::timer::{self, Elapsed};
-use ring::{Options, Runtime, spawn, yield_now, yield_to_end_of_turn};
+use ring::{Runtime, RuntimeOptions, spawn, yield_now, yield_to_end_of_turn};
 use std::cell::{Cell, RefCell};
 use std::future::{Future, poll_fn};
 use std::rc::Rc;
@@ -11,7 +11,9 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 fn run<F: Future>(future: F) -> F::Output {
-    Runtime::new(Options::default()).unwrap().block_on(future)
+    Runtime::new(RuntimeOptions::default())
+        .unwrap()
+        .block_on(future)
 }
 
 /// Runs `tasks` in the order in which they are spawned, and returns the values that they wrote.
@@ -121,8 +123,8 @@ fn wakers_work_on_any_thread_and_outlive_their_runtime() {
 #[test]
 fn tasks_continue_with_the_next_block_on() {
     let alive = Rc::new(());
-    let event = Rc::new(Event::new());
-    let mut runtime = Runtime::new(Options::default()).unwrap();
+    let event = Rc::new(LocalNotify::new());
+    let mut runtime = Runtime::new(RuntimeOptions::default()).unwrap();
     let progress = Rc::new(Cell::new(0));
     runtime.block_on(async {
         let (alive, event, progress) = (alive.clone(), event.clone(), progress.clone());
@@ -153,7 +155,7 @@ fn one_runtime_at_a_time() {
 fn sleeps_end_in_deadline_order() {
     let order = Rc::new(RefCell::new(Vec::new()));
     run(async {
-        let done = Rc::new(Event::new());
+        let done = Rc::new(LocalNotify::new());
         let start = timer::now();
         for i in [3, 1, 2, 0] {
             let (order, done) = (order.clone(), done.clone());
@@ -196,7 +198,7 @@ fn a_timeout_drops_its_future() {
 #[test]
 fn an_event_ends_all_waits_or_the_next_one() {
     run(async {
-        let event = Rc::new(Event::new());
+        let event = Rc::new(LocalNotify::new());
         event.notify();
         event.notify();
         event.wait().await;
@@ -240,8 +242,11 @@ fn a_oneshot_returns_its_value_or_none() {
 fn the_first_of_two_wins() {
     run(async {
         let never = std::future::pending::<u8>();
-        assert_eq!(first_of(never, async { 'b' }).await, First::B('b'));
-        assert_eq!(first_of(async { 'a' }, async { 'b' }).await, First::A('a'));
+        assert_eq!(first_of(never, async { 'b' }).await, FirstFinished::B('b'));
+        assert_eq!(
+            first_of(async { 'a' }, async { 'b' }).await,
+            FirstFinished::A('a')
+        );
     });
 }
 
@@ -265,8 +270,8 @@ fn urgent_calls_do_not_wait_for_low_priority_ones() {
     run(async {
         let (release, held) = mpsc::channel::<()>();
         let disk = ring::Disk::holding(".".as_ref());
-        let flushed = disk.offload(ring::Work::LowPriority, move || held.recv());
-        disk.offload(ring::Work::Slow, || ()).await;
+        let flushed = disk.offload(ring::DiskCallKind::LowPriority, move || held.recv());
+        disk.offload(ring::DiskCallKind::Slow, || ()).await;
         ring::offload(|| ()).await;
         release.send(()).expect("the call waits");
         flushed.await.expect("the call was released");

@@ -11,8 +11,7 @@
 //! later step rejects a value.
 
 pub mod connections;
-pub mod controlling;
-pub mod coordination;
+pub mod coordinators;
 pub mod describe;
 pub mod dynamic;
 mod file;
@@ -20,34 +19,35 @@ pub mod keys;
 pub mod listeners;
 pub mod load;
 pub mod metadata_log;
+mod misspelled_keys;
 pub mod replication;
 pub mod request_versions;
 pub mod secret;
-mod spelling;
-pub mod standalone;
-mod supported;
 pub mod throttled_replicas;
 pub mod topic_log;
+mod unsupported_features;
 mod warnings;
+pub mod zk_controller;
+pub mod zk_mode_hints;
 pub mod zookeeper;
 pub mod zookeeper_tls;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub use controller::config_values::Values;
-use controller::topics::internal::InternalTopics;
+pub use controller::config_values::ConfigValues;
+use controller::topics::internal::InternalTopicSettings;
 use protocol::ids::{BrokerId, Uuid};
 
 pub use connections::ConnectionSettings;
-pub use controlling::ControllerSettings;
-pub use coordination::{GroupSettings, TransactionSettings};
-pub use engine::config::Validation;
-pub use listeners::{Listener, SecurityProtocol};
+pub use coordinators::{GroupSettings, TransactionSettings};
+pub use engine::config::BatchValidation;
+pub use listeners::{ListenerEndpoint, SecurityProtocol};
 pub use load::ConfigError;
 pub use metadata_log::MetadataLogSettings;
 pub use replication::ReplicationSettings;
-pub use request_versions::RequestVersions;
+pub use request_versions::InterBrokerVersions;
+pub use zk_controller::ControllerSettings;
 pub use zookeeper::ZooKeeperSettings;
 pub use zookeeper_tls::ZooKeeperTls;
 
@@ -55,7 +55,7 @@ pub use zookeeper_tls::ZooKeeperTls;
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
     /// All keys that are set, for DescribeConfigs.
-    pub values: Values,
+    pub values: ConfigValues,
     /// Warnings for the operator, such as unknown keys.
     pub warnings: Vec<String>,
 
@@ -66,10 +66,10 @@ pub struct ServerConfig {
     /// `broker.rack`.
     pub rack: Option<String>,
     /// `listeners`: the addresses to bind. An empty host is all addresses.
-    pub listeners: Vec<Listener>,
+    pub listeners: Vec<ListenerEndpoint>,
     /// `advertised.listeners`, by default `listeners`. An empty host and port 0 are replaced when
     /// the listeners are bound (`advertised`).
-    pub advertised_listeners: Vec<Listener>,
+    pub advertised_listeners: Vec<ListenerEndpoint>,
     /// `log.dirs` or `log.dir`; at least one, without duplicates.
     pub log_dirs: Vec<PathBuf>,
     /// `metadata.log.dir`.
@@ -80,11 +80,11 @@ pub struct ServerConfig {
     /// `num.shards`; `None` is one for each core.
     pub num_shards: Option<usize>,
     /// `chiplog.io`; `None` chooses the best available interface.
-    pub kernel_interface: Option<ring::Interface>,
+    pub kernel_interface: Option<ring::IoInterface>,
     /// `chiplog.segment.writes=inline`: shards may wait for a disk when they append.
     pub inline_segment_writes: bool,
     /// `chiplog.validation`: how thoroughly batches of clients are checked.
-    pub validation: Validation,
+    pub validation: BatchValidation,
 
     /// `queued.max.request.bytes`; `None` derives it from the available memory.
     pub queued_max_request_bytes: Option<usize>,
@@ -116,7 +116,7 @@ pub struct ServerConfig {
     /// `delete.topic.enable`.
     pub delete_topic_enable: bool,
     /// The settings of the internal topics.
-    pub internal_topics: InternalTopics,
+    pub internal_topics: InternalTopicSettings,
 
     /// `num.replica.alter.log.dirs.threads`, or the number of `log_dirs`.
     pub num_replica_alter_log_dirs_threads: usize,

@@ -6,9 +6,9 @@
 //! Invariant: requests are started in the order in which they arrive.
 
 pub(crate) mod dispatch;
-mod home;
 pub(crate) mod registry;
-pub(crate) mod reply_queue;
+pub(crate) mod response_queue;
+mod shard_affinity;
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
@@ -16,33 +16,33 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use ring::event::{Event, oneshot};
-use ring::net::{Piece, Stream};
+use ring::event::{LocalNotify, oneshot};
+use ring::net::{OutgoingChunk, TcpStream};
 
-use crate::connection::dispatch::Admitted;
-use crate::connection::home::Home;
-use crate::connection::reply_queue::ReplyQueue;
-use crate::handle::Order;
+use crate::connection::dispatch::RequestGuards;
+use crate::connection::response_queue::ResponseQueue;
+use crate::connection::shard_affinity::ShardAffinity;
+use crate::handle::RequestOrdering;
 use crate::logging::repeated;
-use crate::request::Outcome;
+use crate::request::RequestOutcome;
 use crate::request::frame::FrameReader;
-use crate::shard::admission::HEAVY_BYTES;
+use crate::shard::memory_admission::LARGE_REQUEST_BYTES;
 use crate::shard::{Shard, ShardId};
 
 /// The maximum number of requests of a connection that have no response yet.
 const REQUESTS_IN_FLIGHT_MAX: usize = 64;
 
 /// A connection on the shard that serves it.
-pub struct Connection {
+pub struct ClientConnection {
     /// The number of its listener.
     pub listener: usize,
     /// The client's address.
     pub peer: SocketAddr,
-    stream: Stream,
-    replies: Rc<ReplyQueue>,
-    /// The number of requests up to the last one with [`Order::Changes`].
+    stream: TcpStream,
+    responses: Rc<ResponseQueue>,
+    /// The number of requests up to the last one with [`RequestOrdering::Changes`].
     changes: Cell<u64>,
-    /// The number of requests up to the last one with [`Order::Appends`].
+    /// The number of requests up to the last one with [`RequestOrdering::Appends`].
     appends: Cell<u64>,
     last_active: Cell<Instant>,
     partial: Cell<bool>,
@@ -53,7 +53,7 @@ pub struct Connection {
     /// The shard that continues to serve the connection.
     moves_to: Cell<Option<ShardId>>,
     /// Notified when the connection has ended, so that its waiting fetches end.
-    pub ended: Event,
+    pub ended: LocalNotify,
 }
 
 /// A connection on its way to another shard. No request is being served.
@@ -62,27 +62,27 @@ pub struct MovedConnection {
     pub to: ShardId,
     listener: usize,
     peer: SocketAddr,
-    stream: Stream,
+    stream: TcpStream,
     request: Bytes,
 }
 
 impl MovedConnection {
     /// The connection on its new shard, which first serves the request that has arrived.
-    pub fn arrive(self) -> Rc<Connection> {
-        let connection = Connection::new(self.listener, self.peer, self.stream);
+    pub fn arrive(self) -> Rc<ClientConnection> {
+        let connection = ClientConnection::new(self.listener, self.peer, self.stream);
         connection.first_request.set(Some(self.request));
         connection
     }
 }
 
-impl Connection {
+impl ClientConnection {
     /// A newly accepted connection.
-    pub fn new(listener: usize, peer: SocketAddr, stream: Stream) -> Rc<Connection> {
-        Rc::new(Connection {
+    pub fn new(listener: usize, peer: SocketAddr, stream: TcpStream) -> Rc<ClientConnection> {
+        Rc::new(ClientConnection {
             listener,
             peer,
             stream,
-            replies: ReplyQueue::new(),
+            responses: ResponseQueue::new(),
             changes: Cell::new(0),
             appends: Cell::new(0),
             last_active: Cell::new(ring::timer::now()),
@@ -91,14 +91,14 @@ impl Connection {
             reason: RefCell::new(None),
             first_request: Cell::new(None),
             moves_to: Cell::new(None),
-            ended: Event::new(),
+            ended: LocalNotify::new(),
         })
     }
 
     /// Serves the connection until it is closed or continues on another shard. That one gets what is
     /// returned.
     pub async fn run(self: Rc<Self>, shard: Rc<Shard>) -> Option<MovedConnection> {
-        let writer = self.write_replies(&shard);
+        let writer = self.write_responses(&shard);
         let reader = self.read_requests(&shard);
         ring::event::first_of(reader, writer).await;
         if let Some(to) = self.moves_to.get() {
@@ -145,7 +145,7 @@ impl Connection {
 
     /// Whether no request is in flight.
     pub fn is_idle(&self) -> bool {
-        self.replies.is_empty()
+        self.responses.is_empty()
     }
 
     async fn read_requests(self: &Rc<Self>, shard: &Rc<Shard>) {
@@ -158,9 +158,9 @@ impl Connection {
             self.begin(shard, request).await;
         }
         loop {
-            self.replies.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
+            self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
             let partial = reader.partial_bytes() > 0;
-            let holds = || partial || !self.replies.is_empty();
+            let holds = || partial || !self.responses.is_empty();
             shard.wait_for_room(partial, holds, &mut priority).await;
             let (buffer, limit) = reader.take_buffer();
             let (received, buffer) = self.stream.recv_at_most(buffer, limit).await;
@@ -182,77 +182,82 @@ impl Connection {
                 && self.is_idle()
                 && let [request] = &frames[..]
             {
-                match home::home_of(request, shard.count()) {
-                    Home::Unknown => {}
-                    Home::Owner(owner) if owner != shard.id => {
+                match shard_affinity::shard_affinity_of(request, shard.count()) {
+                    ShardAffinity::Unknown => {}
+                    ShardAffinity::Owner(owner) if owner != shard.id => {
                         self.first_request.set(frames.pop());
                         self.moves_to.set(Some(owner));
                         return;
                     }
-                    Home::Any | Home::Owner(_) => may_move = false,
+                    ShardAffinity::Any | ShardAffinity::Owner(_) => may_move = false,
                 }
             }
             for frame in frames.drain(..) {
-                self.replies.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
+                self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
                 self.begin(shard, frame).await;
             }
         }
     }
 
     /// Starts a request. A large one waits for its permit and is served alone, since it is served
-    /// in several steps. Others wait for earlier requests as their [`Order`] requires.
+    /// in several steps. Others wait for earlier requests as their [`RequestOrdering`] requires.
     async fn begin(self: &Rc<Self>, shard: &Rc<Shard>, frame: Bytes) {
         let weight = dispatch::weight_bytes(&frame);
-        if weight < HEAVY_BYTES {
-            let mut admitted = Admitted::default();
+        if weight < LARGE_REQUEST_BYTES {
+            let mut admitted = RequestGuards::default();
             let mut next_may_begin = None;
             let order = dispatch::order_of(&frame);
             match order {
-                Order::Free | Order::Appends | Order::AppendsAndHoldsNext | Order::Changes => {}
-                Order::Reads => self.replies.wait_for_answers(self.changes.get()).await,
-                Order::ReadsLogs | Order::ChangesLogs => {
+                RequestOrdering::Free
+                | RequestOrdering::Appends
+                | RequestOrdering::AppendsAndHoldsNext
+                | RequestOrdering::Changes => {}
+                RequestOrdering::Reads => {
+                    self.responses.wait_for_responses(self.changes.get()).await
+                }
+                RequestOrdering::ReadsLogs | RequestOrdering::ChangesLogs => {
                     let last = self.changes.get().max(self.appends.get());
-                    self.replies.wait_for_answers(last).await;
+                    self.responses.wait_for_responses(last).await;
                 }
             }
-            let number = self.replies.begun() + 1;
+            let number = self.responses.begun() + 1;
             match order {
-                Order::Free | Order::Reads | Order::ReadsLogs => {}
-                Order::Appends => self.appends.set(number),
-                Order::AppendsAndHoldsNext => {
+                RequestOrdering::Free | RequestOrdering::Reads | RequestOrdering::ReadsLogs => {}
+                RequestOrdering::Appends => self.appends.set(number),
+                RequestOrdering::AppendsAndHoldsNext => {
                     self.appends.set(number);
                     let (next, receiver) = oneshot();
                     (admitted.next, next_may_begin) = (Some(next), Some(receiver));
                 }
-                Order::Changes | Order::ChangesLogs => self.changes.set(number),
+                RequestOrdering::Changes | RequestOrdering::ChangesLogs => self.changes.set(number),
             }
-            dispatch::begin(shard, self, frame, admitted, self.replies.reserve());
+            dispatch::begin(shard, self, frame, admitted, self.responses.reserve());
             if let Some(next_may_begin) = next_may_begin {
                 next_may_begin.await;
             }
             return;
         }
-        self.replies.wait_below(1).await;
+        self.responses.wait_below(1).await;
         let permit = shard.admission.admit(weight).await;
         // Estimating the size took one pass over the frame, and decoding takes another.
         ring::yield_now().await;
-        let admitted = Admitted {
+        let admitted = RequestGuards {
             permit: Some(permit),
             next: None,
         };
-        dispatch::begin(shard, self, frame, admitted, self.replies.reserve());
-        self.replies.wait_below(1).await;
+        dispatch::begin(shard, self, frame, admitted, self.responses.reserve());
+        self.responses.wait_below(1).await;
     }
 
-    async fn write_replies(&self, shard: &Shard) {
+    async fn write_responses(&self, shard: &Shard) {
         loop {
-            let mut pieces: Vec<Piece> = Vec::new();
+            let mut pieces: Vec<OutgoingChunk> = Vec::new();
             let mut close = None;
-            for outcome in self.replies.ready().await {
+            for outcome in self.responses.ready().await {
                 match outcome {
-                    Outcome::Reply(reply) => pieces.extend(reply),
-                    Outcome::NoReply => {}
-                    Outcome::Close(reason) => {
+                    RequestOutcome::Response(response) => pieces.extend(response),
+                    RequestOutcome::NoResponse => {}
+                    RequestOutcome::Close(reason) => {
                         close = Some(reason);
                         break;
                     }

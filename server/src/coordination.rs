@@ -5,48 +5,50 @@
 //! the owning shard, unless the partition is still being loaded (`load`). Drivers start and stop
 //! with the leadership of their partitions. The decisions are made in the `coordinator` crate.
 
-mod append;
+pub(crate) mod append_markers;
+mod broker_connections;
 mod driver;
-mod ending;
+mod encode_batch;
 pub mod groups;
 pub mod internal_topic;
 mod load;
-pub(crate) mod markers;
-mod peers;
-mod rebalances;
+mod rebalance_logging;
+mod remote_verification;
+mod send_markers;
 #[cfg(test)]
 mod tests;
 pub(crate) mod transactional_append;
 pub mod transactions;
-mod verification;
 
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use coordinator::machine::Machine;
-pub use driver::Driver;
-use engine::append::Origin;
-use groups::Groups;
-use peers::Peers;
+use broker_connections::CoordinatorConnections;
+use coordinator::state_machine::CoordinatorStateMachine;
+pub use driver::CoordinatorDriver;
+use engine::append::AppendOrigin;
+use groups::GroupCoordinator;
 use protocol::batch::Compression;
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
 use transactions::Transactions;
 
-use crate::partition::gather::Gather;
+use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Partition, PartitionKey};
-use crate::routing::scatter::Scatter;
+use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
-use crate::shard::mail::{AnswerSender, Question};
-use crate::shard::observer::Observer;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::partition_observer::PartitionObserver;
 
 /// The state machine's response, or the error that kept the request from reaching it.
-pub type Answer<C> = Result<<C as Machine>::Reply, ErrorCode>;
+pub type CoordinatorResult<C> = Result<<C as CoordinatorStateMachine>::Response, ErrorCode>;
 
 /// A state machine that runs on the shards.
-pub trait Coordinator: Machine<Request: Send, Reply: Send> + Sized + 'static {
+pub trait ShardCoordinator:
+    CoordinatorStateMachine<Request: Send, Response: Send> + Sized + 'static
+{
     /// The internal topic that stores its state.
     const TOPIC: &'static str;
 
@@ -54,18 +56,18 @@ pub trait Coordinator: Machine<Request: Send, Reply: Send> + Sized + 'static {
     fn new(shard: &Shard, partition: &Partition) -> Self;
 
     /// The drivers on a shard.
-    fn drivers(shard: &Shard) -> &Drivers<Self>;
+    fn drivers(shard: &Shard) -> &CoordinatorDrivers<Self>;
 
     /// How the machine's records are appended.
-    fn append_settings(shard: &Shard) -> AppendSettings;
+    fn append_settings(shard: &Shard) -> CoordinatorAppendSettings;
 
     /// Carries out an action of the machine other than an append.
-    fn carry_out(driver: &Rc<Driver<Self>>, effect: Self::Effect);
+    fn carry_out(driver: &Rc<CoordinatorDriver<Self>>, effect: Self::Effect);
 }
 
 /// How a coordinator's records are appended.
 #[derive(Clone, Copy, Debug)]
-pub struct AppendSettings {
+pub struct CoordinatorAppendSettings {
     /// The time allowed for replication to all in-sync replicas.
     pub timeout: Duration,
     /// The compression of batches.
@@ -73,32 +75,32 @@ pub struct AppendSettings {
 }
 
 /// The drivers of one shard, by partition.
-pub struct Drivers<C: Coordinator> {
-    by_partition: RefCell<HashMap<PartitionIndex, Rc<Driver<C>>>>,
+pub struct CoordinatorDrivers<C: ShardCoordinator> {
+    by_partition: RefCell<HashMap<PartitionIndex, Rc<CoordinatorDriver<C>>>>,
 }
 
-impl<C: Coordinator> Default for Drivers<C> {
+impl<C: ShardCoordinator> Default for CoordinatorDrivers<C> {
     fn default() -> Self {
-        Drivers {
+        CoordinatorDrivers {
             by_partition: RefCell::default(),
         }
     }
 }
 
-impl<C: Coordinator> Drivers<C> {
+impl<C: ShardCoordinator> CoordinatorDrivers<C> {
     /// Returns the driver of a partition.
-    pub fn of(&self, key: &PartitionKey) -> Option<Rc<Driver<C>>> {
+    pub fn of(&self, key: &PartitionKey) -> Option<Rc<CoordinatorDriver<C>>> {
         let drivers = self.by_partition.borrow();
         let driver = drivers.get(&key.partition)?;
         (driver.partition().key == *key).then(|| driver.clone())
     }
 
-    fn all(&self) -> Vec<Rc<Driver<C>>> {
+    fn all(&self) -> Vec<Rc<CoordinatorDriver<C>>> {
         self.by_partition.borrow().values().cloned().collect()
     }
 
     fn begin(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
-        let driver = Driver::begin(shard, partition);
+        let driver = CoordinatorDriver::begin(shard, partition);
         let index = partition.key.partition;
         let before = self.by_partition.borrow_mut().insert(index, driver);
         if let Some(before) = before {
@@ -116,35 +118,35 @@ impl<C: Coordinator> Drivers<C> {
 
 /// The coordinators of one shard.
 #[derive(Default)]
-pub struct Coordinators {
-    groups: Drivers<Groups>,
-    transactions: Drivers<Transactions>,
-    peers: Peers,
+pub struct ShardCoordinators {
+    groups: CoordinatorDrivers<GroupCoordinator>,
+    transactions: CoordinatorDrivers<Transactions>,
+    peers: CoordinatorConnections,
 }
 
-impl Coordinators {
-    fn of(shard: &Shard) -> &Coordinators {
-        shard.part()
+impl ShardCoordinators {
+    fn of(shard: &Shard) -> &ShardCoordinators {
+        shard.service()
     }
 }
 
 /// Starts and stops coordinators with the leadership of their partitions.
 pub struct CoordinatorStarter;
 
-impl Observer for CoordinatorStarter {
+impl PartitionObserver for CoordinatorStarter {
     fn leadership_began(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
-        let coordinators = Coordinators::of(shard);
+        let coordinators = ShardCoordinators::of(shard);
         match &*partition.topic {
-            Groups::TOPIC => coordinators.groups.begin(shard, partition),
+            GroupCoordinator::TOPIC => coordinators.groups.begin(shard, partition),
             Transactions::TOPIC => coordinators.transactions.begin(shard, partition),
             _ => {}
         }
     }
 
     fn leadership_ended(&self, shard: &Shard, partition: &Partition) {
-        let coordinators = Coordinators::of(shard);
+        let coordinators = ShardCoordinators::of(shard);
         match &*partition.topic {
-            Groups::TOPIC => coordinators.groups.end(&partition.key),
+            GroupCoordinator::TOPIC => coordinators.groups.end(&partition.key),
             Transactions::TOPIC => coordinators.transactions.end(&partition.key),
             _ => {}
         }
@@ -157,7 +159,7 @@ impl Observer for CoordinatorStarter {
 
 /// Completes the pending requests and rejects new ones, because the node is stopping.
 pub fn end_all(shard: &Shard) {
-    let coordinators = Coordinators::of(shard);
+    let coordinators = ShardCoordinators::of(shard);
     let groups = coordinators.groups.all();
     groups.iter().for_each(|driver| driver.end());
     let transactions = coordinators.transactions.all();
@@ -165,55 +167,58 @@ pub fn end_all(shard: &Shard) {
 }
 
 /// Sends a request to the machine of a partition, on any shard.
-pub async fn consult<C: Coordinator>(
+pub async fn call_coordinator<C: ShardCoordinator>(
     shard: &Rc<Shard>,
     key: PartitionKey,
     request: C::Request,
-) -> Answer<C> {
-    consult_as::<C>(shard, key, request, Origin::Coordinator).await
+) -> CoordinatorResult<C> {
+    call_coordinator_as::<C>(shard, key, request, AppendOrigin::Coordinator).await
 }
 
-/// As [`consult`]; records that the machine appends in a producer's transaction have the given
+/// As [`call_coordinator`]; records that the machine appends in a producer's transaction have the given
 /// origin.
-pub async fn consult_as<C: Coordinator>(
+pub async fn call_coordinator_as<C: ShardCoordinator>(
     shard: &Rc<Shard>,
     key: PartitionKey,
     request: C::Request,
-    origin: Origin,
-) -> Answer<C> {
+    origin: AppendOrigin,
+) -> CoordinatorResult<C> {
     let parts = vec![(key, request)];
-    let asked = shard.ask(shard.owner(&key), Consult::<C> { parts, origin });
-    asked.await.pop().expect("one answer for each part")
+    let pending = shard.send_request(
+        shard.owner(&key),
+        CoordinatorShardRequest::<C> { parts, origin },
+    );
+    pending.await.pop().expect("one answer for each part")
 }
 
 /// Sends requests to the machines of several partitions. The results are in the order of `parts`.
-pub async fn consult_each<C: Coordinator>(
+pub async fn call_coordinators<C: ShardCoordinator>(
     shard: &Rc<Shard>,
     parts: Vec<(PartitionKey, C::Request)>,
-) -> Vec<Answer<C>> {
-    let mut scatter = Scatter::new(shard.count());
+) -> Vec<CoordinatorResult<C>> {
+    let mut scatter = PartitionsByShard::new(shard.count());
     for (key, request) in parts {
-        scatter.ask(shard.owner(&key), (key, request));
+        scatter.add(shard.owner(&key), (key, request));
     }
-    let origin = Origin::Coordinator;
-    let question = |parts| Consult::<C> { parts, origin };
-    scatter.gather(shard, question).await
+    let origin = AppendOrigin::Coordinator;
+    let shard_request = |parts| CoordinatorShardRequest::<C> { parts, origin };
+    scatter.gather(shard, shard_request).await
 }
 
 /// Requests to the state machines of one shard's partitions.
-struct Consult<C: Coordinator> {
+struct CoordinatorShardRequest<C: ShardCoordinator> {
     parts: Vec<(PartitionKey, C::Request)>,
-    origin: Origin,
+    origin: AppendOrigin,
 }
 
-impl<C: Coordinator> Question for Consult<C> {
-    type Answer = Vec<Answer<C>>;
+impl<C: ShardCoordinator> ShardRequest for CoordinatorShardRequest<C> {
+    type Response = Vec<CoordinatorResult<C>>;
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Self::Answer>) {
-        let gather = Gather::new(self.parts.len(), |answers| done.put(answers));
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+        let gather = ResultCollector::new(self.parts.len(), |responses| done.put(responses));
         for (slot, (key, request)) in self.parts.into_iter().enumerate() {
             match C::drivers(shard).of(&key) {
-                Some(driver) => driver.consult(request, self.origin, gather.clone(), slot),
+                Some(driver) => driver.call_coordinator(request, self.origin, gather.clone(), slot),
                 None => gather.put(slot, Err(ErrorCode::NotCoordinator)),
             }
         }

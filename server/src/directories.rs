@@ -9,44 +9,44 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-use controller::adopt::FoundReplica;
+use controller::adopt_logs::LocalLogPartition;
 use engine::config::LogConfig;
-use engine::directory::{DirectoryError, LoadOptions, Loaded, LogDirectory};
+use engine::directory::{DirectoryLoadResult, LogDirectory, LogDirectoryError, LogLoadOptions};
 use engine::log::Log;
-use engine::{MetaVersion, OpenError, TopicPartition};
+use engine::{LogOpenError, MetaPropertiesVersion, TopicPartition};
 use protocol::ids::{BrokerEpoch, LeaderEpoch, Offset, Uuid};
 
 use crate::clock;
 
-mod absent;
-mod decision;
-mod former_member;
-mod futures;
-mod last_seen;
-mod member;
-mod missing;
-mod opening;
-mod ownership;
+pub(crate) mod disk_stalls;
+mod future_logs;
+mod last_seen_zk_state;
+mod locate_metadata_log;
+mod log_identity;
+mod missing_directories;
+mod missing_logs;
+mod open_standalone;
+mod open_zk;
 mod path_state;
-mod replicas;
-pub(crate) mod stalls;
-mod time_alone;
+mod replica_conditions;
+mod standalone_guard;
+mod standalone_period;
 
-use decision::Refusal;
-pub use member::MemberOpening;
-use missing::MissingLogs;
-pub use opening::DirectoryOpening;
-pub use path_state::{DirectoryState, PathState};
-use replicas::Replicas;
-pub use replicas::StartingReplica;
-pub use time_alone::{OwnMetadata, TimeAlone};
+use locate_metadata_log::DirectoryLayoutError;
+use missing_logs::MissingLogs;
+pub use open_standalone::StandaloneDirectoryOpener;
+pub use open_zk::ZkDirectoryOpener;
+pub use path_state::{LogDirDescription, LogDirStatus};
+use replica_conditions::ReplicaConditions;
+pub use replica_conditions::StartingReplica;
+pub use standalone_period::{StandaloneMetadataLog, StandalonePeriod};
 
 /// Why the log directories cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum DirectoriesError {
+pub enum LogDirectoriesError {
     /// A directory cannot be opened.
     #[error(transparent)]
-    Directory(#[from] DirectoryError),
+    Directory(#[from] LogDirectoryError),
     /// A file in a directory cannot be read or written.
     #[error("{}: {source}", path.display())]
     Io {
@@ -70,7 +70,7 @@ pub enum DirectoriesError {
     },
     /// The contents of the directories are inconsistent.
     #[error(transparent)]
-    Refused(#[from] Refusal),
+    Rejected(#[from] DirectoryLayoutError),
 }
 
 /// The entries of a log in the checkpoint files.
@@ -91,7 +91,7 @@ pub struct LogCheckpoint {
 }
 
 /// The log directories in use.
-pub struct Directories {
+pub struct LogDirectories {
     all: Vec<LogDirectory>,
     ids: Vec<Uuid>,
     /// The number of partitions in each.
@@ -107,12 +107,12 @@ pub struct Directories {
     /// The ids of missing directories that have replicas.
     absent: Vec<Uuid>,
     missing: MissingLogs,
-    replicas: Replicas,
+    replicas: ReplicaConditions,
     /// The requested directories of partitions that do not exist yet.
     requested: Mutex<HashMap<TopicPartition, Uuid>>,
 }
 
-impl Directories {
+impl LogDirectories {
     /// The ids of all directories, including missing ones that may return.
     pub fn ids(&self) -> Vec<Uuid> {
         let all = self.ids.iter().chain(&self.absent);
@@ -121,23 +121,31 @@ impl Directories {
 
     /// The partitions of a former ZooKeeper broker; `None` if the directories do not belong to one.
     /// A partition in several directories is returned once, with the first of them.
-    pub fn of_zookeeper_broker(&self) -> Result<Option<Vec<FoundReplica>>, DirectoriesError> {
+    pub fn of_zookeeper_broker(
+        &self,
+    ) -> Result<Option<Vec<LocalLogPartition>>, LogDirectoriesError> {
         let version = |directory: &LogDirectory| Some(directory.identity()?.version);
-        if !self.all.iter().any(|d| version(d) == Some(MetaVersion::V0)) {
+        if !self
+            .all
+            .iter()
+            .any(|d| version(d) == Some(MetaPropertiesVersion::V0))
+        {
             return Ok(None);
         }
         // Finished moves count. Others are resolved when there is metadata.
         self.resolve_futures(&|_, _| false, &|_| None);
         let mut found = BTreeMap::new();
         for (directory, id) in self.all.iter().zip(&self.ids) {
-            let survey = directory.survey().map_err(|source| DirectoriesError::Io {
-                path: directory.path().to_owned(),
-                source,
-            })?;
+            let survey = directory
+                .survey()
+                .map_err(|source| LogDirectoriesError::Io {
+                    path: directory.path().to_owned(),
+                    source,
+                })?;
             for one in survey {
                 let TopicPartition { topic, partition } = one.partition;
                 let key = (topic.to_string(), partition);
-                found.entry(key).or_insert_with(|| FoundReplica {
+                found.entry(key).or_insert_with(|| LocalLogPartition {
                     topic: topic.to_string(),
                     topic_id: one.topic_id,
                     partition,
@@ -157,11 +165,11 @@ impl Directories {
         threads: usize,
         is_stray: &dyn Fn(&TopicPartition, Option<Uuid>) -> bool,
         config: &(dyn Fn(&str) -> Arc<LogConfig> + Sync),
-    ) -> Result<HashMap<TopicPartition, Log>, DirectoriesError> {
-        self.refuse_duplicates(is_stray)?;
+    ) -> Result<HashMap<TopicPartition, Log>, LogDirectoriesError> {
+        self.reject_duplicates(is_stray)?;
         let mut logs = HashMap::new();
         for (n, directory) in self.all.iter().enumerate() {
-            let options = LoadOptions {
+            let options = LogLoadOptions {
                 threads,
                 now: clock::now_ms(),
                 config,
@@ -173,14 +181,14 @@ impl Directories {
                 let path = directory.path().to_owned();
                 directory.health().fail(&source.to_string());
                 match self.fatal_failure() {
-                    Some(_) => Err(DirectoriesError::Io { path, source }),
+                    Some(_) => Err(LogDirectoriesError::Io { path, source }),
                     None => {
                         tracing::error!(
                             directory = %path.display(),
                             error = %source,
                             "log directory is offline"
                         );
-                        Ok(Loaded::default())
+                        Ok(DirectoryLoadResult::default())
                     }
                 }
             })?;
@@ -250,7 +258,7 @@ impl Directories {
         partition: &TopicPartition,
         topic_id: Uuid,
         config: Arc<LogConfig>,
-    ) -> Result<Log, OpenError> {
+    ) -> Result<Log, LogOpenError> {
         let created = self.create_in_least_loaded(partition, topic_id, config);
         self.missing.creation_ended(partition, topic_id, &created);
         created
@@ -261,10 +269,10 @@ impl Directories {
         partition: &TopicPartition,
         topic_id: Uuid,
         config: Arc<LogConfig>,
-    ) -> Result<Log, OpenError> {
+    ) -> Result<Log, LogOpenError> {
         for n in (0..self.all.len()).filter(|n| self.is_usable(*n)) {
             let renamed = self.all[n].rename_stray(partition);
-            renamed.map_err(|source| OpenError::Io {
+            renamed.map_err(|source| LogOpenError::Io {
                 path: self.all[n].path().join(partition.to_string()),
                 source,
             })?;

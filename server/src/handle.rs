@@ -2,17 +2,17 @@
 
 mod apis;
 pub(crate) mod authorized_operations;
-mod chunks;
+mod change_chunks;
 mod cluster;
 mod configs;
 mod duplicates;
+mod error_fields;
 mod groups;
+mod partition_walker;
 pub(crate) mod records;
-mod refusal;
 mod security;
 pub mod topics;
 mod transactions;
-mod walk;
 
 #[cfg(test)]
 mod tests;
@@ -21,15 +21,17 @@ use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
 
-pub use apis::{Api, Handler, Order, Weight, api, is_enabled};
+pub use apis::{
+    ApiDescriptor, RequestHandler, RequestMemoryEstimate, RequestOrdering, api, is_enabled,
+};
 
-use crate::request::{Outcome, Request};
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// Handles an ApiVersions request of an unsupported version.
 pub fn api_versions_unsupported(
     _shard: Rc<Shard>,
-    request: Request,
-) -> Pin<Box<dyn Future<Output = Outcome>>> {
+    request: ApiRequest,
+) -> Pin<Box<dyn Future<Output = RequestOutcome>>> {
     Box::pin(async move { cluster::api_versions::unsupported(request) })
 }

@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 /// The type of a store, as settings name it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
+pub enum KeyStoreFormat {
     /// A Java key store: `JKS` or `PKCS12`.
     Java,
     /// Certificates and a key as text.
@@ -24,12 +24,12 @@ pub struct KeyStore {
     /// The certificates whose holders, and those to whom they gave certificates, are trusted.
     pub trusted: Vec<CertificateDer<'static>>,
     /// The private keys.
-    pub identities: Vec<Identity>,
+    pub identities: Vec<PrivateKeyEntry>,
 }
 
 /// A private key with its certificate, which is followed by those of its issuers.
 #[derive(Debug)]
-pub struct Identity {
+pub struct PrivateKeyEntry {
     /// The certificates.
     pub chain: Vec<CertificateDer<'static>>,
     /// The private key, decrypted.
@@ -51,7 +51,7 @@ impl KeyStore {
     /// Reads a store. Without a password the certificates of a JKS file are not checked for changes.
     pub fn read(
         bytes: &[u8],
-        format: Format,
+        format: KeyStoreFormat,
         password: Option<&str>,
     ) -> Result<KeyStore, KeyStoreError> {
         let other = |is: &str, solution: &str| {
@@ -60,13 +60,13 @@ impl KeyStore {
         let has_pem = bytes.windows(11).any(|bytes| bytes == b"-----BEGIN ");
         match (bytes, format) {
             ([], _) => other("empty", "copy it again"),
-            ([0xfe, 0xed, 0xfe, 0xed, ..] | [0x30, ..], Format::Pem) if !has_pem => {
+            ([0xfe, 0xed, 0xfe, 0xed, ..] | [0x30, ..], KeyStoreFormat::Pem) if !has_pem => {
                 other("a Java key store", "set its type to JKS or PKCS12")
             }
-            (_, Format::Pem) => pem::read(bytes, password),
-            ([0xfe, 0xed, 0xfe, 0xed, ..], Format::Java) => jks::read(bytes, password),
-            ([0x30, ..], Format::Java) => pkcs12::read(bytes, password.unwrap_or_default()),
-            ([0xce, 0xce, 0xce, 0xce, ..], Format::Java) => other(
+            (_, KeyStoreFormat::Pem) => pem::read(bytes, password),
+            ([0xfe, 0xed, 0xfe, 0xed, ..], KeyStoreFormat::Java) => jks::read(bytes, password),
+            ([0x30, ..], KeyStoreFormat::Java) => pkcs12::read(bytes, password.unwrap_or_default()),
+            ([0xce, 0xce, 0xce, 0xce, ..], KeyStoreFormat::Java) => other(
                 "a JCEKS key store",
                 "convert it with keytool -importkeystore -deststoretype PKCS12",
             ),

@@ -1,29 +1,28 @@
 //! The node: one thread for each core, each with its own connections and partitions.
 //!
 //! - A produce request: `connection` → `request/frame` → `connection/dispatch` →
-//!   `handle/records/produce` → `routing/scatter` (→ `shard/mail` to the owning shard) →
-//!   `routing/append` → `partition` → engine, and back through `connection/reply_queue`.
-//! - A fetch: `handle/records/fetch` → `routing/read` → log slices, which the connection sends from the
+//!   `handle/records/produce` → `routing/split_by_shard` (→ `shard/messaging` to the owning shard) →
+//!   `routing/append_records` → `partition` → engine, and back through `connection/response_queue`.
+//! - A fetch: `handle/records/fetch` → `routing/fetch_records` → log slices, which the connection sends from the
 //!   files.
-//! - A change to topics: `handle/topics` → `metadata/change` → `metadata/install` on every shard.
+//! - A change to topics: `handle/topics` → `metadata/change` → `metadata/install_image` on every shard.
 
 #![recursion_limit = "256"]
 
 mod clock;
-mod cluster;
 pub mod config;
 mod connection;
 mod coordination;
 mod directories;
 mod entropy;
 mod handle;
+mod inter_broker;
 mod key_store;
-mod links;
 mod listeners;
+mod log_dir_moves;
 pub mod logging;
 mod maintenance;
 mod metadata;
-mod moving;
 mod node;
 mod partition;
 mod request;
@@ -33,10 +32,11 @@ mod start;
 mod stop;
 #[cfg(test)]
 mod tests;
+mod zk;
 
-pub use cluster::recovery::RecoveryProgress;
-pub use start::recovery::{RecoverError, recover_zookeeper};
+pub use start::report_logs::{RecoverZooKeeperError, recover_zookeeper};
 pub use start::{ServeError, serve};
+pub use zk::recovery::RecoveryProgress;
 
 const _: () = assert!(
     !replication::IS_DEFECTIVE || cfg!(all(feature = "bug-early-ack", debug_assertions)),

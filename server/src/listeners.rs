@@ -2,4 +2,4 @@
 
 pub(crate) mod accept;
 pub(crate) mod advertised;
-pub(crate) mod open;
+pub(crate) mod reconfigure;

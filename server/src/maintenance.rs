@@ -3,8 +3,8 @@
 
 pub(crate) mod checkpoints;
 pub(crate) mod cleaner;
-pub(crate) mod expiry;
+pub(crate) mod deadlines;
 pub(crate) mod failed_directories;
 pub(crate) mod producer_expiry;
-pub(crate) mod reopen;
+pub(crate) mod reopen_logs;
 pub(crate) mod retention;

@@ -1,13 +1,13 @@
 //! The cluster's metadata: its store, its changes, and how a new image reaches every shard.
 
+pub(crate) mod assign_directories;
 pub(crate) mod change;
-pub(crate) mod install;
+mod change_logging;
+pub(crate) mod install_image;
 mod kraft;
-pub(crate) mod placement;
 pub(crate) mod producer_ids;
 pub(crate) mod publish;
-mod reports;
-pub(crate) mod start_up;
+pub(crate) mod startup_records;
 pub(crate) mod store;
 #[cfg(test)]
 mod testing;

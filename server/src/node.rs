@@ -2,33 +2,33 @@
 //! limits.
 
 pub(crate) mod connection_limits;
-pub(crate) mod first_batches;
 pub(crate) mod listener_names;
-pub(crate) mod membership;
 pub(crate) mod memory_budget;
+pub(crate) mod metadata_mode;
 pub(crate) mod move_slots;
+pub(crate) mod rejected_first_batches;
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use controller::config_source::Sources;
-use controller::image::{Endpoint, Image};
-use controller::topics::create::Defaults;
+use controller::config_source::BrokerConfigSources;
+use controller::image::{AdvertisedEndpoint, MetadataImage};
+use controller::topics::create::NewTopicDefaults;
 use protocol::ids::{BrokerEpoch, BrokerId};
-use replication::throttle::Throttle;
+use replication::throttle::ReplicationThrottle;
 use ring::rate_limiter::RateLimiter;
 
 use crate::config::ServerConfig;
-use crate::config::describe::BrokerConfig;
+use crate::config::describe::BrokerConfigDescriber;
 use crate::config::topic_log::{TopicSettings, topic_settings};
-use crate::directories::Directories;
+use crate::directories::LogDirectories;
 use crate::node::connection_limits::ConnectionLimits;
-use crate::node::first_batches::FirstBatches;
 use crate::node::listener_names::ListenerNames;
-use crate::node::membership::{Member, Membership};
 use crate::node::memory_budget::MemoryBudget;
-use crate::node::move_slots::MoveSlots;
+use crate::node::metadata_mode::{MetadataMode, ZkBroker};
+use crate::node::move_slots::LogDirMoveSlots;
+use crate::node::rejected_first_batches::RejectedFirstBatches;
 use crate::partition::offline::OfflinePartitions;
 
 /// The shared state of the node.
@@ -40,23 +40,23 @@ pub struct Node {
     /// This node's id.
     pub broker_id: BrokerId,
     /// Standalone or ZooKeeper mode, which decides who assigns the roles of partitions.
-    pub membership: Membership,
+    pub metadata_mode: MetadataMode,
     /// The log directories.
-    pub directories: Arc<Directories>,
+    pub directories: Arc<LogDirectories>,
     /// The partitions whose logs are unavailable.
     pub offline: OfflinePartitions,
     /// The producers whose first batch was rejected.
-    pub first_batches: FirstBatches,
+    pub first_batches: RejectedFirstBatches,
     /// The names of the listeners.
     pub listener_names: ListenerNames,
     /// The rate of moves between log directories.
     pub move_rate: Mutex<RateLimiter>,
     /// The number of concurrent moves.
-    pub move_slots: MoveSlots,
+    pub move_slots: LogDirMoveSlots,
     /// Limits what throttled partitions send to followers.
-    pub leader_throttle: Mutex<Throttle>,
+    pub leader_throttle: Mutex<ReplicationThrottle>,
     /// Limits what throttled partitions fetch from leaders.
-    pub follower_throttle: Mutex<Throttle>,
+    pub follower_throttle: Mutex<ReplicationThrottle>,
     /// The limits on connections.
     pub connection_limits: Arc<ConnectionLimits>,
     /// The memory that requests may use.
@@ -79,24 +79,24 @@ impl Node {
     /// A node with these directories. `image` has its dynamic settings.
     pub fn new(
         config: ServerConfig,
-        membership: Membership,
-        directories: Directories,
-        image: &Image,
+        metadata_mode: MetadataMode,
+        directories: LogDirectories,
+        image: &MetadataImage,
     ) -> Node {
         let cores = thread::available_parallelism().map_or(1, |n| n.get());
         Node {
             shards: config.num_shards.unwrap_or(cores),
             broker_id: config.node_id,
-            membership,
+            metadata_mode,
             memory_budget: MemoryBudget::new(config.queued_max_request_bytes, Path::new("/")),
             directories: Arc::new(directories),
             offline: OfflinePartitions::default(),
-            first_batches: FirstBatches::default(),
+            first_batches: RejectedFirstBatches::default(),
             listener_names: ListenerNames::new(&config),
             move_rate: Mutex::default(),
             leader_throttle: Mutex::default(),
             follower_throttle: Mutex::default(),
-            move_slots: MoveSlots::new(config.num_replica_alter_log_dirs_threads),
+            move_slots: LogDirMoveSlots::new(config.num_replica_alter_log_dirs_threads),
             connection_limits: ConnectionLimits::new(&config.with_dynamic(image).connections)
                 .into(),
             config: Arc::new(config),
@@ -104,9 +104,9 @@ impl Node {
     }
 
     /// Returns the brokers that have an endpoint for the listener with this number.
-    pub fn brokers_for(&self, image: &Image, listener: usize) -> Vec<BrokerAddress> {
+    pub fn brokers_for(&self, image: &MetadataImage, listener: usize) -> Vec<BrokerAddress> {
         let name = self.listener_names.name(listener);
-        let address = |id, endpoint: &Endpoint, rack: &Option<String>| BrokerAddress {
+        let address = |id, endpoint: &AdvertisedEndpoint, rack: &Option<String>| BrokerAddress {
             id,
             host: endpoint.host.clone(),
             port: endpoint.port,
@@ -122,51 +122,51 @@ impl Node {
     }
 
     /// The node's state as a broker in ZooKeeper mode; `None` if it is standalone.
-    pub fn member(&self) -> Option<&Member> {
-        match &self.membership {
-            Membership::Standalone => None,
-            Membership::Member(member) => Some(member),
+    pub fn zk_broker(&self) -> Option<&ZkBroker> {
+        match &self.metadata_mode {
+            MetadataMode::Standalone => None,
+            MetadataMode::ZooKeeper(member) => Some(member),
         }
     }
 
     /// The epoch of this node's registration.
-    pub fn broker_epoch(&self, image: &Image) -> BrokerEpoch {
-        match &self.membership {
-            Membership::Standalone => image
+    pub fn broker_epoch(&self, image: &MetadataImage) -> BrokerEpoch {
+        match &self.metadata_mode {
+            MetadataMode::Standalone => image
                 .broker(self.broker_id)
                 .map_or(BrokerEpoch(-1), |broker| broker.epoch),
-            Membership::Member(member) => member.epoch(),
+            MetadataMode::ZooKeeper(member) => member.epoch(),
         }
     }
 
     /// Whether this node is the controller. A standalone node always is.
     pub fn is_controller(&self) -> bool {
-        self.member().is_none_or(Member::is_elected)
+        self.zk_broker().is_none_or(ZkBroker::is_elected)
     }
 
     /// The broker that is the controller, if it is known.
     pub fn controller(&self) -> Option<BrokerId> {
-        match &self.membership {
-            Membership::Standalone => Some(self.broker_id),
-            Membership::Member(member) => member.controller(),
+        match &self.metadata_mode {
+            MetadataMode::Standalone => Some(self.broker_id),
+            MetadataMode::ZooKeeper(member) => member.controller(),
         }
     }
 
     /// The effective settings of a topic.
-    pub fn topic_settings(&self, image: &Image, topic: &str) -> TopicSettings {
-        let broker = BrokerConfig::new(&self.config, image);
+    pub fn topic_settings(&self, image: &MetadataImage, topic: &str) -> TopicSettings {
+        let broker = BrokerConfigDescriber::new(&self.config, image);
         topic_settings(&broker, &image.topic_overrides(topic))
     }
 
     /// Calls `decide` with the defaults for new topics.
     pub fn with_topic_defaults<T>(
         &self,
-        image: &Image,
-        decide: impl FnOnce(&Defaults<'_>) -> T,
+        image: &MetadataImage,
+        decide: impl FnOnce(&NewTopicDefaults<'_>) -> T,
     ) -> T {
-        let broker = BrokerConfig::new(&self.config, image);
-        let sources: Sources<'_> = broker.sources();
-        decide(&Defaults {
+        let broker = BrokerConfigDescriber::new(&self.config, image);
+        let sources: BrokerConfigSources<'_> = broker.sources();
+        decide(&NewTopicDefaults {
             partitions: self.config.num_partitions,
             replication_factor: self.config.default_replication_factor,
             sources,

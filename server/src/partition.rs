@@ -11,33 +11,33 @@
 //! Invariants: `log_start <= last_stable <= high_watermark <= log_end`; no borrow of the state is held across
 //! an await; at most one write and one flush are in flight.
 
-mod activity;
-mod append;
-mod committing;
-mod compacting;
+mod advance_high_watermark;
+pub(crate) mod append_as_follower;
+mod append_as_leader;
+pub(crate) mod changed_partitions;
+mod check_min_isr;
+mod compaction;
 pub(crate) mod delete_records;
-mod exchanging;
-mod flushing;
-pub(crate) mod following;
-pub(crate) mod gather;
-mod hanging;
+pub(crate) mod fetch_watcher;
+mod file_tasks;
+mod flush_log;
 pub(crate) mod kafka_error;
 pub(crate) mod offline;
 mod partition_log;
 mod pending_appends;
 mod pending_fetches;
-mod refusals;
+mod replace_log;
+pub(crate) mod result_collector;
 mod retention;
 mod role;
-pub(crate) mod session_marks;
+mod stalled_disk;
 #[cfg(test)]
 mod tests;
-mod throttling;
-pub(crate) mod truncating;
-pub(crate) mod unflushed;
-pub(crate) mod watch;
+mod throttled_replicas;
+pub(crate) mod truncate_log;
+pub(crate) mod unflushed_writes;
+mod write_appends;
 mod write_failures;
-mod writing;
 
 use std::cell::{Ref, RefCell};
 use std::hash::{Hash, Hasher};
@@ -50,22 +50,22 @@ use engine::append::RecordError;
 use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset, PartitionIndex, TimestampMs, Uuid};
-use replication::Role;
-use ring::event::Event;
+use replication::ReplicaRole;
+use ring::event::LocalNotify;
 
-use crate::config::topic_log::{Conversion, TopicSettings};
-use crate::partition::gather::Gather;
-use crate::partition::unflushed::Unflushed;
-use activity::{Cleaner, Flusher, Writer};
-use append::Arriving;
+use crate::config::topic_log::{DownConversionSettings, TopicSettings};
+use crate::partition::result_collector::ResultCollector;
+use crate::partition::unflushed_writes::UnflushedWrites;
+use append_as_leader::IncomingAppends;
+use check_min_isr::LastAppendRejection;
 use delete_records::PendingDeletions;
-pub use exchanging::Held;
-use hanging::DiskWaits;
+use file_tasks::{CleanerTaskState, FlushTaskState, WriteTaskState};
 use partition_log::PartitionLog;
 use pending_appends::PendingAppends;
 use pending_fetches::PendingFetches;
-use refusals::Refusal;
-use throttling::Throttled;
+pub use replace_log::PartitionFilesGuard;
+use stalled_disk::DiskWaits;
+use throttled_replicas::ReplicaThrottleFlags;
 use write_failures::WriteFailures;
 
 /// Identifies a partition on all shards. A topic that is deleted and created again gets a new id.
@@ -111,7 +111,7 @@ pub struct AppendOutcome {
     /// NONE, or the reason why nothing was stored.
     pub error: ErrorCode,
     /// Details of the error, for errors where Kafka returns them. Boxed to keep outcomes small.
-    pub details: Option<Box<RefusalDetails>>,
+    pub details: Option<Box<AppendErrorDetails>>,
     /// The offset of the first record; -1 with an error.
     pub base_offset: Offset,
     /// The time of the append if the topic has `message.timestamp.type=LogAppendTime`, else -1.
@@ -122,7 +122,7 @@ pub struct AppendOutcome {
 
 /// Details of a rejection in addition to the error code.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RefusalDetails {
+pub struct AppendErrorDetails {
     pub message: Option<String>,
     /// The rejected records, if records were validated one by one (KIP-467).
     pub record_errors: Vec<RecordError>,
@@ -130,7 +130,7 @@ pub struct RefusalDetails {
 
 impl AppendOutcome {
     /// The outcome if nothing was stored because of `error`.
-    pub fn refused(error: ErrorCode) -> AppendOutcome {
+    pub fn rejected(error: ErrorCode) -> AppendOutcome {
         AppendOutcome {
             error,
             details: None,
@@ -142,19 +142,19 @@ impl AppendOutcome {
 }
 
 /// One partition of a produce request that waits for its outcome.
-pub struct AppendWait {
+pub struct DelayedProduce {
     /// Whether the wait ends when the batches are written, or when they are committed.
     pub acks: Acks,
     /// When an acks=all wait ends with REQUEST_TIMED_OUT.
     pub deadline: Instant,
     /// The outcomes of the request.
-    pub gather: Rc<Gather<AppendOutcome>>,
+    pub gather: Rc<ResultCollector<AppendOutcome>>,
     /// The index of this partition's outcome.
     pub slot: usize,
 }
 
 /// The arguments of [`Partition::open`] that do not come from the metadata.
-pub struct Opening<'a> {
+pub struct OpenPartitionArgs<'a> {
     pub topic: Arc<str>,
     pub key: PartitionKey,
     pub log: Log,
@@ -167,29 +167,29 @@ pub struct Opening<'a> {
 pub struct Partition {
     pub topic: Arc<str>,
     pub key: PartitionKey,
-    state: RefCell<State>,
+    state: RefCell<HostedPartitionState>,
     /// Notified when a task has ended its turn, so that a condition of [`Partition::wait_until`] may hold.
-    task_ended: Event,
-    /// Notified when the number of waiting appends reaches that in [`Flusher::Gathering`].
-    gathered: Event,
+    task_ended: LocalNotify,
+    /// Notified when the number of waiting appends reaches that in [`FlushTaskState::Lingering`].
+    linger_ended: LocalNotify,
 }
 
-struct State {
+struct HostedPartitionState {
     log: PartitionLog,
-    role: Role,
+    role: ReplicaRole,
     min_insync_replicas: usize,
     /// The brokers that may join the in-sync replicas, with the epochs of their registrations.
     live_brokers: Rc<[(BrokerId, BrokerEpoch)]>,
     /// `Some` while writes fail.
     write_failures: Option<WriteFailures>,
     disk_waits: DiskWaits,
-    refusal: Option<Refusal>,
-    conversion: Conversion,
-    throttled: Throttled,
-    arriving: Arriving,
-    writer: Writer,
-    flusher: Flusher,
-    cleaner: Cleaner,
+    rejection: Option<LastAppendRejection>,
+    conversion: DownConversionSettings,
+    throttled: ReplicaThrottleFlags,
+    arriving: IncomingAppends,
+    writer: WriteTaskState,
+    flusher: FlushTaskState,
+    cleaner: CleanerTaskState,
     /// `flush.ms` has passed since a write.
     flush_wanted: bool,
     /// A timer for `flush.ms` is running.
@@ -197,7 +197,7 @@ struct State {
     /// The log is being moved to another directory.
     moving: bool,
     /// Writes whose appends are acknowledged after a flush.
-    unflushed: Unflushed,
+    unflushed: UnflushedWrites,
     appends: PendingAppends,
     deletions: PendingDeletions,
     fetches: PendingFetches,
@@ -208,11 +208,11 @@ impl Partition {
     /// the checkpoint are committed when all in-sync replicas have them: at once if `me` is the only
     /// one.
     pub fn open(
-        opening: Opening<'_>,
+        opening: OpenPartitionArgs<'_>,
         me: BrokerId,
-        metadata: &controller::image::Partition,
+        metadata: &controller::image::PartitionImage,
     ) -> Rc<Partition> {
-        let Opening {
+        let OpenPartitionArgs {
             topic,
             key,
             mut log,
@@ -227,7 +227,7 @@ impl Partition {
         }
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         let high_watermark = high_watermark.unwrap_or(start).clamp(start, end);
-        let state = State {
+        let state = HostedPartitionState {
             log: PartitionLog::new(log),
             role: role::role_of(
                 me,
@@ -240,17 +240,17 @@ impl Partition {
             live_brokers: Rc::default(),
             write_failures: None,
             disk_waits: DiskWaits::default(),
-            refusal: None,
+            rejection: None,
             conversion: settings.conversion,
-            throttled: Throttled::new(&settings.throttled, &key),
-            arriving: Arriving::default(),
-            writer: Writer::default(),
-            flusher: Flusher::default(),
-            cleaner: Cleaner::default(),
+            throttled: ReplicaThrottleFlags::new(&settings.throttled, &key),
+            arriving: IncomingAppends::default(),
+            writer: WriteTaskState::default(),
+            flusher: FlushTaskState::default(),
+            cleaner: CleanerTaskState::default(),
             flush_wanted: false,
             flush_timer: false,
             moving: false,
-            unflushed: Unflushed::default(),
+            unflushed: UnflushedWrites::default(),
             appends: PendingAppends::default(),
             deletions: PendingDeletions::default(),
             fetches: PendingFetches::default(),
@@ -259,8 +259,8 @@ impl Partition {
             topic,
             key,
             state: RefCell::new(state),
-            task_ended: Event::new(),
-            gathered: Event::new(),
+            task_ended: LocalNotify::new(),
+            linger_ended: LocalNotify::new(),
         })
     }
 
@@ -269,7 +269,7 @@ impl Partition {
         let mut state = self.state.borrow_mut();
         state.min_insync_replicas = settings.min_insync_replicas;
         state.conversion = settings.conversion;
-        state.throttled = Throttled::new(&settings.throttled, &self.key);
+        state.throttled = ReplicaThrottleFlags::new(&settings.throttled, &self.key);
         state.log.set_config(Arc::new(settings.log.clone()));
         drop(state);
         self.on_replica_progress(|leader| {
@@ -301,7 +301,7 @@ impl Partition {
     }
 
     /// Whether and how records are converted for old clients.
-    pub fn conversion(&self) -> Conversion {
+    pub fn conversion(&self) -> DownConversionSettings {
         self.state.borrow().conversion
     }
 
@@ -324,7 +324,7 @@ impl Partition {
 
     /// Waits until `holds` returns true. It may depend on the writer, the flusher, the cleaner, the preparation
     /// of appends, and on whether the log is lent.
-    async fn wait_until(&self, mut holds: impl FnMut(&mut State) -> bool) {
+    async fn wait_until(&self, mut holds: impl FnMut(&mut HostedPartitionState) -> bool) {
         while !holds(&mut self.state.borrow_mut()) {
             self.task_ended.wait().await;
         }

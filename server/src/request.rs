@@ -9,13 +9,13 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use protocol::api::ApiKey;
 use protocol::messages::header::{RequestHeader, ResponseHeader};
-use protocol::wire::{DecodeError, Decoder, EncodeError, Encoded, Encoder};
-use ring::buffer::Charge;
+use protocol::wire::{DecodeError, Decoder, EncodeError, EncodedFrame, Encoder};
+use ring::buffer::MemoryCharge;
 use ring::event::OneshotSender;
-use ring::net::Piece;
+use ring::net::OutgoingChunk;
 
 use crate::shard::Shard;
-use crate::shard::admission::{HEAVY_BYTES, Permit};
+use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, MemoryPermit};
 
 /// The size at the beginning of a frame.
 pub const SIZE_PREFIX_BYTES: usize = 4;
@@ -24,7 +24,7 @@ pub const SIZE_PREFIX_BYTES: usize = 4;
 const TEXTS_BASE_BYTES: usize = 1024 * 1024;
 const TEXTS_PER_FRAME_BYTE: usize = 4;
 /// The usual size of responses without records.
-const REPLY_BYTES_USUAL: usize = 512;
+const RESPONSE_BYTES_USUAL: usize = 512;
 /// The memory of smaller responses is not counted.
 const CHARGED_BYTES_MIN: usize = 16 * 1024;
 /// The memory budget of a request that is decoded completely, including its response: a multiple of the
@@ -43,17 +43,17 @@ pub fn budget_bytes(frame_bytes: usize) -> usize {
 }
 
 /// What the connection does when a request has been handled.
-pub enum Outcome {
+pub enum RequestOutcome {
     /// Data and file slices to send, including the size prefix.
-    Reply(Vec<Piece>),
+    Response(Vec<OutgoingChunk>),
     /// No response is sent (a produce request with acks=0).
-    NoReply,
+    NoResponse,
     /// The connection is closed after earlier responses are sent. The reason is logged.
     Close(String),
 }
 
 /// A request with a valid header and a supported version.
-pub struct Request {
+pub struct ApiRequest {
     /// The frame, without the size prefix.
     pub frame: Bytes,
     /// The index of the body in the frame.
@@ -67,12 +67,12 @@ pub struct Request {
     /// The number of the listener, which determines the advertised addresses in responses.
     pub listener: usize,
     /// The permit of a large request, held until its response is sent.
-    pub permit: Cell<Option<Permit>>,
+    pub permit: Cell<Option<MemoryPermit>>,
     /// Dropped when the next request of the connection may start, if that waits for this one.
     pub next: Cell<Option<OneshotSender<()>>>,
 }
 
-impl Request {
+impl ApiRequest {
     pub fn version(&self) -> i16 {
         self.api_version
     }
@@ -100,7 +100,7 @@ impl Request {
     pub fn body<'a, T>(
         &'a self,
         decode: impl FnOnce(&mut Decoder<'a>, i16) -> Result<T, DecodeError>,
-    ) -> Result<T, Outcome> {
+    ) -> Result<T, RequestOutcome> {
         let budget = budget_bytes(self.frame.len());
         let mut decoder = Decoder::with_weights(
             &self.frame[self.body_at..],
@@ -111,9 +111,9 @@ impl Request {
         decode(&mut decoder, self.api_version).map_err(|error| self.undecodable(&error))
     }
 
-    fn undecodable(&self, error: &DecodeError) -> Outcome {
+    fn undecodable(&self, error: &DecodeError) -> RequestOutcome {
         let (api, version) = (self.api, self.api_version);
-        Outcome::Close(format!(
+        RequestOutcome::Close(format!(
             "{api:?} version {version} cannot be decoded: {error}"
         ))
     }
@@ -123,40 +123,40 @@ impl Request {
     pub async fn body_from_peer<T: Send + 'static>(
         &self,
         decode: impl FnOnce(&mut Decoder<'_>, i16) -> Result<T, DecodeError> + Send + 'static,
-    ) -> Result<T, Outcome> {
+    ) -> Result<T, RequestOutcome> {
         let (body, version) = (self.frame.slice(self.body_at..), self.api_version);
         let decoded = ring::compute(move || decode(&mut Decoder::from_peer(&body), version));
         decoded.await.map_err(|error| self.undecodable(&error))
     }
 
     /// Encodes the response.
-    pub fn reply<T>(
+    pub fn respond<T>(
         &self,
         body: &T,
         encode: impl FnOnce(&T, &mut Encoder, i16) -> Result<(), EncodeError>,
-    ) -> Outcome {
-        self.reply_with_slices(body, encode, |_| {
+    ) -> RequestOutcome {
+        self.respond_with_slices(body, encode, |_| {
             unreachable!("this reply has no file slices")
         })
     }
 
     /// Encodes the response. Its external record sets are sent from files; `slice` returns the piece of a
     /// token.
-    pub fn reply_with_slices<T>(
+    pub fn respond_with_slices<T>(
         &self,
         body: &T,
         encode: impl FnOnce(&T, &mut Encoder, i16) -> Result<(), EncodeError>,
-        slice: impl FnMut(u64) -> Piece,
-    ) -> Outcome {
-        let mut encoder = self.begin_reply();
+        slice: impl FnMut(u64) -> OutgoingChunk,
+    ) -> RequestOutcome {
+        let mut encoder = self.begin_response();
         // The encoder keeps the first error.
         let _ = encode(body, &mut encoder, self.api_version);
-        self.finish_reply_with_slices(encoder, slice)
+        self.finish_response_with_slices(encoder, slice)
     }
 
     /// Begins a response with its header, for bodies that are encoded element by element.
-    pub fn begin_reply(&self) -> Encoder {
-        let mut encoder = Encoder::with_capacity(REPLY_BYTES_USUAL);
+    pub fn begin_response(&self) -> Encoder {
+        let mut encoder = Encoder::with_capacity(RESPONSE_BYTES_USUAL);
         encoder.i32(0); // The size, filled in at the end.
         let header = ResponseHeader {
             correlation_id: self.correlation_id,
@@ -167,24 +167,24 @@ impl Request {
         encoder
     }
 
-    /// Completes a response that [`Request::begin_reply`] began.
-    pub fn finish_reply(&self, encoder: Encoder) -> Outcome {
-        self.finish_reply_with_slices(encoder, |_| unreachable!("this reply has no file slices"))
+    /// Completes a response that [`ApiRequest::begin_response`] began.
+    pub fn finish_response(&self, encoder: Encoder) -> RequestOutcome {
+        self.finish_response_with_slices(encoder, |_| unreachable!("this reply has no file slices"))
     }
 
     /// Completes a response with record sets from files.
-    pub fn finish_reply_with_slices(
+    pub fn finish_response_with_slices(
         &self,
         encoder: Encoder,
-        slice: impl FnMut(u64) -> Piece,
-    ) -> Outcome {
+        slice: impl FnMut(u64) -> OutgoingChunk,
+    ) -> RequestOutcome {
         let fits = i32::try_from(encoder.wire_len()).map_err(|_| EncodeError::TooLong);
         match encoder.status().and(fits.map(drop)) {
-            Ok(()) => Outcome::Reply(pieces(encoder.finish(), slice, self.permit.take())),
+            Ok(()) => RequestOutcome::Response(pieces(encoder.finish(), slice, self.permit.take())),
             Err(error) => {
                 let version = self.api_version;
                 tracing::error!(api = ?self.api, version, %error, "could not encode a reply");
-                Outcome::Close(format!("{:?} version {version} reply: {error}", self.api))
+                RequestOutcome::Close(format!("{:?} version {version} reply: {error}", self.api))
             }
         }
     }
@@ -198,7 +198,7 @@ impl Request {
     /// Waits until memory is available for a response of `bytes`, which is much larger than the request.
     pub async fn wait_for_room(&self, shard: &Shard, bytes: usize) {
         let mut permit = self.permit.take();
-        if permit.is_none() && bytes >= HEAVY_BYTES {
+        if permit.is_none() && bytes >= LARGE_REQUEST_BYTES {
             permit = Some(shard.admission.admit(bytes).await);
         }
         self.permit.set(permit);
@@ -206,20 +206,20 @@ impl Request {
 }
 
 /// The encoded response, which counts as used memory until it is sent.
-struct Held {
+struct ChargedResponseBytes {
     bytes: Vec<u8>,
-    _permit: Option<Permit>,
-    _charge: Option<Charge>,
+    _permit: Option<MemoryPermit>,
+    _charge: Option<MemoryCharge>,
 }
 
-impl AsRef<[u8]> for Held {
+impl AsRef<[u8]> for ChargedResponseBytes {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
 /// Converts an encoded response. The memory of small ones is not counted.
-fn held(bytes: Vec<u8>, mut permit: Option<Permit>) -> Bytes {
+fn held(bytes: Vec<u8>, mut permit: Option<MemoryPermit>) -> Bytes {
     if bytes.capacity() < CHARGED_BYTES_MIN && permit.is_none() {
         return Bytes::from(bytes);
     }
@@ -228,9 +228,9 @@ fn held(bytes: Vec<u8>, mut permit: Option<Permit>) -> Bytes {
             permit.resize(bytes.capacity());
             None
         }
-        None => Some(Charge::new(bytes.capacity())),
+        None => Some(MemoryCharge::new(bytes.capacity())),
     };
-    Bytes::from_owner(Held {
+    Bytes::from_owner(ChargedResponseBytes {
         bytes,
         _permit: permit,
         _charge: charge,
@@ -238,11 +238,11 @@ fn held(bytes: Vec<u8>, mut permit: Option<Permit>) -> Bytes {
 }
 
 fn pieces(
-    encoded: Encoded,
-    mut slice: impl FnMut(u64) -> Piece,
-    permit: Option<Permit>,
-) -> Vec<Piece> {
-    let Encoded { mut bytes, splices } = encoded;
+    encoded: EncodedFrame,
+    mut slice: impl FnMut(u64) -> OutgoingChunk,
+    permit: Option<MemoryPermit>,
+) -> Vec<OutgoingChunk> {
+    let EncodedFrame { mut bytes, splices } = encoded;
     let external: usize = splices.iter().map(|splice| splice.len as usize).sum();
     let size = (bytes.len() + external - SIZE_PREFIX_BYTES) as i32;
     bytes[..SIZE_PREFIX_BYTES].copy_from_slice(&size.to_be_bytes());
@@ -251,13 +251,13 @@ fn pieces(
     let mut at = 0;
     for splice in splices {
         if splice.at > at {
-            pieces.push(Piece::Bytes(bytes.slice(at..splice.at)));
+            pieces.push(OutgoingChunk::Bytes(bytes.slice(at..splice.at)));
             at = splice.at;
         }
         pieces.push(slice(splice.token));
     }
     if at < bytes.len() {
-        pieces.push(Piece::Bytes(bytes.slice(at..)));
+        pieces.push(OutgoingChunk::Bytes(bytes.slice(at..)));
     }
     pieces
 }

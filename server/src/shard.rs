@@ -5,11 +5,11 @@
 //!
 //! Invariant: a partition is on the shard that `owner` returns, and on no other.
 
-pub(crate) mod admission;
 pub(crate) mod hosted_partitions;
-pub(crate) mod mail;
-pub(crate) mod observer;
-pub(crate) mod parts;
+pub(crate) mod memory_admission;
+pub(crate) mod messaging;
+pub(crate) mod partition_observer;
+pub(crate) mod services;
 pub(crate) mod task_lock;
 pub(crate) mod task_queue;
 pub(crate) mod trusted_keys;
@@ -19,19 +19,19 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::Image;
+use controller::MetadataImage;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
-use ring::event::Event;
+use ring::event::LocalNotify;
 
 use crate::config::ServerConfig;
 use crate::node::Node;
-use crate::node::membership::Membership;
+use crate::node::metadata_mode::MetadataMode;
 use crate::partition::{Partition, PartitionKey};
-use crate::shard::admission::{Admission, PriorityPass};
-use crate::shard::mail::PostOffice;
-use crate::shard::observer::Observer;
-use crate::shard::parts::{Parts, ShardPart};
+use crate::shard::memory_admission::{MemoryAdmission, ReceivePriorityPermit};
+use crate::shard::messaging::Outbox;
+use crate::shard::partition_observer::PartitionObserver;
+use crate::shard::services::{Services, ShardService};
 use crate::shard::task_lock::TaskLock;
 use crate::shard::trusted_keys::TrustedKeyMap;
 
@@ -50,7 +50,7 @@ pub const STEPS_MAX: usize = 4096;
 /// for another one that has to be received.
 const PRIORITY_PASS_MAX: Duration = Duration::from_secs(1);
 /// Connections are not read while this number of messages waits for a full mailbox.
-const LETTERS_WAITING_MAX: usize = 256;
+const MESSAGE_BACKLOG_MAX: usize = 256;
 
 /// The state of one shard.
 pub struct Shard {
@@ -60,23 +60,23 @@ pub struct Shard {
     /// The configuration at startup; [`Shard::live`] is the current one.
     pub config: Arc<ServerConfig>,
     /// Sends messages to other shards.
-    pub post_office: Rc<PostOffice>,
+    pub outbox: Rc<Outbox>,
     /// Admits large requests.
-    pub admission: Admission,
+    pub admission: MemoryAdmission,
     /// Held while a task creates, opens or closes logs, so that a partition's directory is used by
     /// one task at a time.
     pub log_creation: TaskLock,
     /// The offset of the image's last record, or of an earlier one. It never decreases.
     pub metadata_offset: Cell<Offset>,
     /// Notified when the shard's thread may end.
-    pub ended: Event,
-    image: RefCell<Arc<Image>>,
+    pub ended: LocalNotify,
+    image: RefCell<Arc<MetadataImage>>,
     live: RefCell<Arc<ServerConfig>>,
     /// The brokers that are not fenced, with the epochs of their registrations.
     live_brokers: RefCell<Rc<[(BrokerId, BrokerEpoch)]>>,
     partitions: RefCell<TrustedKeyMap<PartitionKey, Rc<Partition>>>,
-    parts: Parts,
-    observers: &'static [&'static dyn Observer],
+    services: Services,
+    observers: &'static [&'static dyn PartitionObserver],
     stopping: Cell<bool>,
 }
 
@@ -85,30 +85,30 @@ impl Shard {
     pub fn new(
         id: ShardId,
         node: Arc<Node>,
-        post_office: Rc<PostOffice>,
-        image: Arc<Image>,
-        parts: Parts,
-        observers: &'static [&'static dyn Observer],
+        outbox: Rc<Outbox>,
+        image: Arc<MetadataImage>,
+        services: Services,
+        observers: &'static [&'static dyn PartitionObserver],
     ) -> Rc<Shard> {
         let config = node.config.clone();
-        let metadata_offset = match &node.membership {
-            Membership::Standalone => node.broker_epoch(&image).0,
-            Membership::Member(_) => 0,
+        let metadata_offset = match &node.metadata_mode {
+            MetadataMode::Standalone => node.broker_epoch(&image).0,
+            MetadataMode::ZooKeeper(_) => 0,
         };
         Rc::new(Shard {
             id,
             node,
             config: config.clone(),
-            post_office,
-            admission: Admission::default(),
+            outbox,
+            admission: MemoryAdmission::default(),
             log_creation: TaskLock::default(),
             metadata_offset: Cell::new(Offset(metadata_offset)),
-            ended: Event::new(),
+            ended: LocalNotify::new(),
             live: RefCell::new(Arc::new(config.with_dynamic(&image))),
             live_brokers: RefCell::new(live_brokers(&image)),
             image: RefCell::new(image),
             partitions: RefCell::default(),
-            parts,
+            services,
             observers,
             stopping: Cell::new(false),
         })
@@ -130,12 +130,12 @@ impl Shard {
     }
 
     /// The service of this type, which another module of the server keeps on this shard.
-    pub fn part<T: ShardPart>(&self) -> &T {
-        self.parts.get()
+    pub fn service<T: ShardService>(&self) -> &T {
+        self.services.get()
     }
 
     /// Replaces the image; `live` is the configuration in it.
-    pub fn set_image(&self, image: Arc<Image>, live: Arc<ServerConfig>) {
+    pub fn set_image(&self, image: Arc<MetadataImage>, live: Arc<ServerConfig>) {
         let live_brokers = live_brokers(&image);
         *self.image.borrow_mut() = image;
         if live_brokers != *self.live_brokers.borrow() {
@@ -158,7 +158,7 @@ impl Shard {
         if to == self.id {
             work(self);
         } else {
-            self.post_office.post(to, Box::new(work));
+            self.outbox.post(to, Box::new(work));
         }
     }
 
@@ -171,14 +171,14 @@ impl Shard {
         &self,
         is_partial: bool,
         holds: impl Fn() -> bool,
-        priority: &mut Option<PriorityPass>,
+        priority: &mut Option<ReceivePriorityPermit>,
     ) {
         let pool = ring::buffer::pool();
         let begin = ring::timer::now();
-        let mut wait = admission::MemoryWait::begin();
+        let mut wait = memory_admission::MemoryWait::begin();
         loop {
-            let letters = self.post_office.backlog() >= LETTERS_WAITING_MAX;
-            if !letters && (!pool.is_over_limit() || !holds() || self.has_reserve()) {
+            let messages = self.outbox.backlog() >= MESSAGE_BACKLOG_MAX;
+            if !messages && (!pool.is_over_limit() || !holds() || self.has_reserve()) {
                 *priority = None;
                 return;
             }
@@ -186,13 +186,13 @@ impl Shard {
             if !is_partial && waited > PRIORITY_PASS_MAX {
                 *priority = None;
             }
-            if !letters && is_partial {
+            if !messages && is_partial {
                 *priority = priority.take().or_else(|| self.admission.try_priority());
                 if priority.is_some() {
                     return;
                 }
             }
-            if !letters {
+            if !messages {
                 wait.log_if_long();
             }
             ring::timer::sleep(Duration::from_millis(1)).await;
@@ -200,7 +200,7 @@ impl Shard {
     }
 
     /// Appends that wait for a stalled disk may hold all memory. Then the limit is doubled for other requests, and
-    /// that disk gets no more appends (`routing/append`).
+    /// that disk gets no more appends (`routing/append_records`).
     fn has_reserve(&self) -> bool {
         let pool = ring::buffer::pool();
         let directories = &self.node.directories;
@@ -214,7 +214,7 @@ impl Shard {
     }
 
     /// The current metadata on this shard.
-    pub fn image(&self) -> Arc<Image> {
+    pub fn image(&self) -> Arc<MetadataImage> {
         self.image.borrow().clone()
     }
 
@@ -259,7 +259,7 @@ impl Shard {
     }
 }
 
-fn live_brokers(image: &Image) -> Rc<[(BrokerId, BrokerEpoch)]> {
+fn live_brokers(image: &MetadataImage) -> Rc<[(BrokerId, BrokerEpoch)]> {
     let live = image.brokers().filter(|broker| !broker.fenced);
     live.map(|broker| (broker.id, broker.epoch)).collect()
 }

@@ -1,16 +1,16 @@
 //! Starts a node: opens the directories, reads the metadata and loads the logs (`standalone`, or
 //! `zk_broker` in ZooKeeper mode), then runs a thread for each shard.
 
-pub(crate) mod found_logs;
 mod kernel_interface;
-mod logs;
-mod member;
-mod parts;
-pub(crate) mod recovery;
+mod load_logs;
+pub(crate) mod log_loss_check;
+mod rejoin_cluster;
 #[cfg(test)]
 mod replication_tests;
-mod returning;
+pub(crate) mod report_logs;
+mod services;
 mod standalone;
+mod zk_broker;
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -18,42 +18,48 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 use std::time::Instant;
 
-use controller::image::Image;
+use controller::image::MetadataImage;
 use ring::mailbox::Receiver;
-use ring::signal::Signal;
+use ring::signal::TerminationSignal;
 
-use crate::cluster::joining::{JoinError, Joined};
-use crate::cluster::staying;
 use crate::config::ServerConfig;
 use crate::connection::registry;
 use crate::coordination::CoordinatorStarter;
-use crate::directories::DirectoriesError;
-use crate::links;
-use crate::links::fetcher::FetchStarter;
-use crate::listeners::accept::{BindError, Bound};
-use crate::listeners::open;
-use crate::maintenance::{checkpoints, cleaner, expiry, producer_expiry, reopen, retention};
-use crate::metadata::store::{Store, StoreError};
-use crate::moving;
-use crate::moving::MoveEnder;
+use crate::directories::LogDirectoriesError;
+use crate::inter_broker;
+use crate::inter_broker::replica_fetcher::ReplicaFetcherStarter;
+use crate::listeners::accept::{BindError, BoundListener};
+use crate::listeners::reconfigure;
+use crate::log_dir_moves;
+use crate::log_dir_moves::LogDirMoveCanceller;
+use crate::maintenance::{
+    checkpoints, cleaner, deadlines, producer_expiry, reopen_logs, retention,
+};
+use crate::metadata::store::{MetadataStore, MetadataStoreError};
 use crate::node::Node;
-use crate::node::membership::unassigned_partition;
-use crate::partition::Opening;
-use crate::shard::mail::{Letter, MAILBOX_LETTERS_MAX, PostOffice};
-use crate::shard::observer::Observer;
+use crate::node::metadata_mode::unassigned_partition;
+use crate::partition::OpenPartitionArgs;
+use crate::shard::messaging::{MAILBOX_MESSAGES_MAX, Outbox, ShardMessage};
+use crate::shard::partition_observer::PartitionObserver;
 use crate::shard::{METADATA_SHARD, Shard, ShardId};
-use crate::start::logs::AssignedLog;
+use crate::start::load_logs::AssignedLog;
 use crate::stop;
+use crate::zk::join_cluster::{JoinClusterError, RegisteredZkBroker};
+use crate::zk::watch_cluster;
 
 /// The parts of the server that follow changes to a shard's partitions.
-const OBSERVERS: &[&dyn Observer] = &[&CoordinatorStarter, &FetchStarter, &MoveEnder];
+const OBSERVERS: &[&dyn PartitionObserver] = &[
+    &CoordinatorStarter,
+    &ReplicaFetcherStarter,
+    &LogDirMoveCanceller,
+];
 
 /// Why the node could not start, or ended early.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     /// The configured kernel interface is not available.
     #[error(transparent)]
-    Ring(#[from] ring::SetupError),
+    Ring(#[from] ring::UringSetupError),
     /// An address cannot be bound.
     #[error(transparent)]
     Bind(#[from] BindError),
@@ -71,13 +77,13 @@ pub enum ServeError {
     },
     /// A log directory cannot be used.
     #[error(transparent)]
-    Directories(#[from] DirectoriesError),
+    Directories(#[from] LogDirectoriesError),
     /// The cluster's metadata cannot be read or written.
     #[error(transparent)]
-    Metadata(#[from] StoreError),
+    Metadata(#[from] MetadataStoreError),
     /// The node cannot join its cluster.
     #[error(transparent)]
-    Join(#[from] JoinError),
+    Join(#[from] JoinClusterError),
     /// Signals or threads are not available.
     #[error("{what}: {source}")]
     System {
@@ -89,27 +95,27 @@ pub enum ServeError {
 }
 
 /// The node, logs and metadata store that startup passes to the shards.
-struct Prepared {
+struct PreparedNode {
     node: Arc<Node>,
     /// The logs of each shard.
     logs: Vec<Vec<AssignedLog>>,
-    store: Box<dyn Store>,
+    store: Box<dyn MetadataStore>,
     /// The ZooKeeper session and registration, in ZooKeeper mode.
-    joined: Option<Joined>,
+    joined: Option<RegisteredZkBroker>,
 }
 
 /// The initial state of a shard, passed to its thread.
 struct ShardSetup {
     id: ShardId,
     node: Arc<Node>,
-    image: Arc<Image>,
+    image: Arc<MetadataImage>,
     logs: Vec<AssignedLog>,
-    senders: Vec<ring::mailbox::Sender<Letter>>,
-    mailbox: Receiver<Letter>,
+    senders: Vec<ring::mailbox::Sender<ShardMessage>>,
+    mailbox: Receiver<ShardMessage>,
     /// The metadata store, for [`METADATA_SHARD`].
-    store: Option<Box<dyn Store>>,
+    store: Option<Box<dyn MetadataStore>>,
     /// The ZooKeeper session and registration, in ZooKeeper mode, for [`METADATA_SHARD`].
-    joined: Option<Joined>,
+    joined: Option<RegisteredZkBroker>,
 }
 
 /// Runs a node until SIGTERM, SIGINT or SIGHUP.
@@ -134,8 +140,8 @@ pub fn serve(config: ServerConfig) -> Result<(), ServeError> {
     }
     let (prepared, listeners) = match config.zookeeper.clone() {
         None => standalone::prepare(config)?,
-        Some(settings) => match member::prepare(&config, &settings, interface) {
-            Err(ServeError::Join(JoinError::Ended(signal))) => {
+        Some(settings) => match zk_broker::prepare(&config, &settings, interface) {
+            Err(ServeError::Join(JoinClusterError::Ended(signal))) => {
                 tracing::info!(?signal, "ended before the node has joined its cluster");
                 return Ok(());
             }
@@ -145,8 +151,8 @@ pub fn serve(config: ServerConfig) -> Result<(), ServeError> {
     run_shards(setups(prepared), listeners, interface, began)
 }
 
-fn setups(prepared: Prepared) -> Vec<ShardSetup> {
-    let Prepared {
+fn setups(prepared: PreparedNode) -> Vec<ShardSetup> {
+    let PreparedNode {
         node,
         logs,
         store,
@@ -154,7 +160,7 @@ fn setups(prepared: Prepared) -> Vec<ShardSetup> {
     } = prepared;
     let image = store.image();
     let (senders, mailboxes): (Vec<_>, Vec<_>) = (0..node.shards)
-        .map(|_| ring::mailbox::channel(MAILBOX_LETTERS_MAX))
+        .map(|_| ring::mailbox::channel(MAILBOX_MESSAGES_MAX))
         .unzip();
     let mut store = Some(store);
     let setups = mailboxes.into_iter().zip(logs).enumerate();
@@ -175,8 +181,8 @@ fn setups(prepared: Prepared) -> Vec<ShardSetup> {
 /// Runs a thread for each shard until all have ended, or one has failed.
 fn run_shards(
     setups: Vec<ShardSetup>,
-    listeners: Vec<Bound>,
-    interface: ring::Interface,
+    listeners: Vec<BoundListener>,
+    interface: ring::IoInterface,
     began: Instant,
 ) -> Result<(), ServeError> {
     let listeners = Arc::new(Mutex::new(Some(listeners)));
@@ -234,28 +240,28 @@ fn abort_on_panic() {
 
 fn run_shard(
     setup: ShardSetup,
-    listeners: &Mutex<Option<Vec<Bound>>>,
-    interface: ring::Interface,
+    listeners: &Mutex<Option<Vec<BoundListener>>>,
+    interface: ring::IoInterface,
     began: Instant,
 ) -> Result<(), ServeError> {
     let budget = setup.node.memory_budget;
-    let mut runtime = ring::Runtime::new(ring::Options {
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions {
         interface,
         buffer_bytes_max: budget.requests_bytes / setup.node.shards,
         buffer_bytes_cached_max: budget.cached_bytes / setup.node.shards,
-        ..ring::Options::default()
+        ..ring::RuntimeOptions::default()
     })?;
     runtime.block_on(async move {
         let mut setup = setup;
         let joined = setup.joined.take();
         let (shard, mailbox) = build(setup, joined.as_ref());
         ring::spawn(drain(shard.clone(), mailbox));
-        ring::spawn(expiry::expire_forever(shard.clone()));
+        ring::spawn(deadlines::expire_forever(shard.clone()));
         ring::spawn(registry::close_forever(shard.clone()));
-        ring::spawn(producer_expiry::forget_forever(shard.clone()));
+        ring::spawn(producer_expiry::expire_producers_forever(shard.clone()));
         ring::spawn(retention::enforce_forever(shard.clone()));
-        ring::spawn(reopen::reopen_forever(shard.clone()));
-        links::start(&shard);
+        ring::spawn(reopen_logs::reopen_forever(shard.clone()));
+        inter_broker::start(&shard);
         if shard.id == METADATA_SHARD {
             let listeners = listeners
                 .lock()
@@ -263,7 +269,7 @@ fn run_shard(
                 .take()
                 .expect("taken once");
             if let Some(joined) = joined {
-                ring::spawn(staying::stay(shard.clone(), joined));
+                ring::spawn(watch_cluster::watch_cluster(shard.clone(), joined));
             }
             run_node(&shard, listeners, began).await?;
             end_all(&shard);
@@ -273,15 +279,18 @@ fn run_shard(
     })
 }
 
-fn build(setup: ShardSetup, joined: Option<&Joined>) -> (Rc<Shard>, Receiver<Letter>) {
-    let office = PostOffice::new(setup.id, setup.senders);
-    let parts = parts::of_shard(setup.id, &setup.node, setup.store, joined);
+fn build(
+    setup: ShardSetup,
+    joined: Option<&RegisteredZkBroker>,
+) -> (Rc<Shard>, Receiver<ShardMessage>) {
+    let outbox = Outbox::new(setup.id, setup.senders);
+    let parts = services::of_shard(setup.id, &setup.node, setup.store, joined);
     let image = setup.image.clone();
-    let shard = Shard::new(setup.id, setup.node, office, setup.image, parts, OBSERVERS);
+    let shard = Shard::new(setup.id, setup.node, outbox, setup.image, parts, OBSERVERS);
     for AssignedLog { key, log, copy } in setup.logs {
         let topic = log.topic_partition().topic.clone();
         let settings = shard.node.topic_settings(&image, &topic);
-        let opening = Opening {
+        let opening = OpenPartitionArgs {
             topic,
             key,
             high_watermark: shard.node.directories.initial_high_watermark(&log),
@@ -291,18 +300,18 @@ fn build(setup: ShardSetup, joined: Option<&Joined>) -> (Rc<Shard>, Receiver<Let
         // In ZooKeeper mode a broker also has the logs of topics whose znodes are missing or not valid.
         let topic = image.topic_by_id(key.topic_id);
         let state = match topic.and_then(|topic| topic.partition(key.partition)) {
-            Some(state) => shard.node.membership.initial_state(state),
+            Some(state) => shard.node.metadata_mode.initial_state(state),
             None => Cow::Owned(unassigned_partition()),
         };
         let partition = shard.open_partition(opening, &state);
         if let Some((copy, to)) = copy {
-            moving::resume(&shard, &partition, copy, to);
+            log_dir_moves::resume(&shard, &partition, copy, to);
         }
     }
     (shard, setup.mailbox)
 }
 
-async fn drain(shard: Rc<Shard>, mut mailbox: Receiver<Letter>) {
+async fn drain(shard: Rc<Shard>, mut mailbox: Receiver<ShardMessage>) {
     let mut letters = Vec::new();
     loop {
         mailbox.recv_batch(&mut letters).await;
@@ -315,12 +324,12 @@ async fn drain(shard: Rc<Shard>, mut mailbox: Receiver<Letter>) {
 /// Runs on the metadata shard: starts the listeners, waits for a signal and stops the node.
 async fn run_node(
     shard: &Rc<Shard>,
-    listeners: Vec<Bound>,
+    listeners: Vec<BoundListener>,
     began: Instant,
 ) -> Result<(), ServeError> {
     checkpoints::start(shard);
     cleaner::start(shard);
-    open::start(shard, listeners);
+    reconfigure::start(shard, listeners);
     tracing::info!(
         "[KafkaServer id={}] started ({} shards, {} topics, {:.0} ms)",
         shard.node.broker_id.0,
@@ -329,9 +338,9 @@ async fn run_node(
         began.elapsed().as_secs_f64() * 1000.0
     );
     match ring::signal::terminated().await {
-        Ok(Signal::Terminate) => tracing::info!("SIGTERM: shutting down"),
-        Ok(Signal::Interrupt) => tracing::info!("Ctrl-C: shutting down"),
-        Ok(Signal::HangUp) => tracing::info!("the terminal was closed: shutting down"),
+        Ok(TerminationSignal::Terminate) => tracing::info!("SIGTERM: shutting down"),
+        Ok(TerminationSignal::Interrupt) => tracing::info!("Ctrl-C: shutting down"),
+        Ok(TerminationSignal::HangUp) => tracing::info!("the terminal was closed: shutting down"),
         Err(error) => tracing::error!(%error, "could not wait for signals; shutting down"),
     }
     stop::stop_node(shard).await;

@@ -5,39 +5,39 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use controller::Decision;
-use controller::bootstrap::{self, Stage};
-use engine::Closed;
+use controller::MetadataDecision;
+use controller::standalone_bootstrap::{self, NodeLifecycleStage};
+use engine::ClosedLogCheckpoint;
 use engine::log::Log;
 use protocol::ids::Offset;
-use ring::Work;
-use ring::event::{First, first_of};
+use ring::DiskCallKind;
+use ring::event::{FirstFinished, first_of};
 
-use crate::cluster;
-use crate::connection::registry::Connections;
+use crate::connection::registry::ConnectionRegistry;
 use crate::coordination;
 use crate::directories::LogCheckpoint;
-use crate::links::controller::controlled_shutdown;
-use crate::metadata::change::{Change, ChangeQueue};
-use crate::moving::Moves;
-use crate::node::membership::Member;
-use crate::routing::waits::FetchWaits;
-use crate::shard::mail::{AnswerSender, Question};
+use crate::inter_broker::controller_client::controlled_shutdown;
+use crate::log_dir_moves::LogDirMoves;
+use crate::metadata::change::{ChangeMetadata, MetadataChangeQueue};
+use crate::node::metadata_mode::ZkBroker;
+use crate::routing::delayed_fetches::DelayedFetches;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{Shard, ShardId};
+use crate::zk;
 
 /// The time allowed to complete requests in progress.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+const RESPONSE_WITHIN: Duration = Duration::from_secs(5);
 /// How often the remaining connections are counted.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Requests a shard to complete requests in progress and close its connections. All shards do so before
 /// the first one closes a log, since requests may need partitions of other shards.
-struct DrainQuestion;
+struct DrainConnectionsShardRequest;
 
-impl Question for DrainQuestion {
-    type Answer = ();
+impl ShardRequest for DrainConnectionsShardRequest {
+    type Response = ();
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<()>) {
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
         let shard = shard.clone();
         ring::spawn(async move {
             drain_shard(&shard).await;
@@ -48,12 +48,12 @@ impl Question for DrainQuestion {
 
 async fn drain_shard(shard: &Rc<Shard>) {
     const REASON: &str = "the server is shutting down";
-    let connections = Connections::of(shard);
+    let connections = ConnectionRegistry::of(shard);
     shard.stop();
     connections.close_idle(REASON);
-    shard.part::<FetchWaits>().end();
+    shard.service::<DelayedFetches>().end();
     coordination::end_all(shard);
-    let deadline = ring::timer::now() + ANSWER_WITHIN;
+    let deadline = ring::timer::now() + RESPONSE_WITHIN;
     while !connections.is_empty() && ring::timer::now() < deadline {
         ring::timer::sleep(LOOK_INTERVAL).await;
     }
@@ -64,34 +64,41 @@ async fn drain_shard(shard: &Rc<Shard>) {
 const CLOSED_ONE_BY_ONE: usize = 32;
 
 /// Requests a shard to close its logs.
-struct StopQuestion;
+struct CloseLogsShardRequest;
 
 /// The result of closing a shard's logs.
 #[derive(Default)]
-struct ShardStopped {
+struct CloseLogsResult {
     /// All checkpoints. Those of logs that could not be closed are from before.
     checkpoints: Vec<LogCheckpoint>,
     /// The number of logs that could not be closed.
     failed: usize,
 }
 
-impl Question for StopQuestion {
-    type Answer = ShardStopped;
+impl ShardRequest for CloseLogsShardRequest {
+    type Response = CloseLogsResult;
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<ShardStopped>) {
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<CloseLogsResult>) {
         let shard = shard.clone();
         ring::spawn(async move { done.put(stop_shard(&shard).await) });
     }
 }
 
-impl ShardStopped {
+impl CloseLogsResult {
     async fn close(&mut self, shard: &Shard, log: Log, high_watermark: Offset) {
         let checkpoint = shard.node.directories.checkpoint_of(&log, high_watermark);
-        let closed = log.disk().offload(Work::Change, move || log.close());
+        let closed = log
+            .disk()
+            .offload(DiskCallKind::Change, move || log.close());
         self.add(shard, checkpoint, closed.await);
     }
 
-    fn add(&mut self, shard: &Shard, mut checkpoint: LogCheckpoint, closed: io::Result<Closed>) {
+    fn add(
+        &mut self,
+        shard: &Shard,
+        mut checkpoint: LogCheckpoint,
+        closed: io::Result<ClosedLogCheckpoint>,
+    ) {
         match closed {
             Ok(closed) => checkpoint.recovery_point = closed.recovery_point,
             Err(error) => {
@@ -105,18 +112,18 @@ impl ShardStopped {
     }
 }
 
-async fn stop_shard(shard: &Rc<Shard>) -> ShardStopped {
+async fn stop_shard(shard: &Rc<Shard>) -> CloseLogsResult {
     let _lock = shard.log_creation.lock().await;
     let mut logs = Vec::new();
     for partition in shard.partitions() {
-        if let Some(copy) = Moves::of(shard).give_up(&partition.key).await {
+        if let Some(copy) = LogDirMoves::of(shard).cancel(&partition.key).await {
             let end = copy.log_end_offset();
             logs.push((copy, end));
         }
         logs.extend(partition.retire().await);
     }
     let mut logs = logs.into_iter();
-    let mut stopped_logs = ShardStopped::default();
+    let mut stopped_logs = CloseLogsResult::default();
     for (log, high_watermark) in logs.by_ref().take(CLOSED_ONE_BY_ONE) {
         stopped_logs.close(shard, log, high_watermark).await;
     }
@@ -124,7 +131,7 @@ async fn stop_shard(shard: &Rc<Shard>) -> ShardStopped {
         let checkpoint = shard.node.directories.checkpoint_of(&log, high_watermark);
         (
             checkpoint,
-            log.disk().offload(Work::Sync, move || log.close()),
+            log.disk().offload(DiskCallKind::Sync, move || log.close()),
         )
     });
     for (checkpoint, closed) in closing.collect::<Vec<_>>() {
@@ -135,36 +142,40 @@ async fn stop_shard(shard: &Rc<Shard>) -> ShardStopped {
 
 /// Stops the node. This runs on the metadata shard; afterwards the threads of all shards may end.
 pub async fn stop_node(shard: &Rc<Shard>) {
-    if let Some(member) = shard.node.member() {
+    if let Some(member) = shard.node.zk_broker() {
         member.begin_leaving();
         let handing_over = controlled_shutdown::hand_over(shard);
-        if let First::B(()) = first_of(handing_over, cluster::wrong_zookeeper(shard)).await {
+        if let FirstFinished::B(()) = first_of(handing_over, zk::wrong_zookeeper(shard)).await {
             tracing::warn!(
                 "stopping without handing leaderships over, which needs the right ZooKeeper"
             );
         }
     }
     let drained: Vec<_> = (0..shard.count())
-        .map(|to| shard.ask(ShardId(to), DrainQuestion))
+        .map(|to| shard.send_request(ShardId(to), DrainConnectionsShardRequest))
         .collect();
-    for answer in drained {
-        answer.await;
+    for response in drained {
+        response.await;
     }
-    let asked: Vec<_> = (0..shard.count())
-        .map(|to| shard.ask(ShardId(to), StopQuestion))
+    let pending: Vec<_> = (0..shard.count())
+        .map(|to| shard.send_request(ShardId(to), CloseLogsShardRequest))
         .collect();
-    let mut stopped_logs = ShardStopped::default();
-    for answer in asked {
-        let of_shard = answer.await;
+    let mut stopped_logs = CloseLogsResult::default();
+    for response in pending {
+        let of_shard = response.await;
         stopped_logs.checkpoints.extend(of_shard.checkpoints);
         stopped_logs.failed += of_shard.failed;
     }
-    let metadata = ChangeQueue::of(shard).expect("the metadata shard ends the node");
+    let metadata = MetadataChangeQueue::of(shard).expect("the metadata shard ends the node");
     let epoch = shard.node.broker_epoch(&shard.image());
     let node = shard.node.broker_id;
-    let stopped = Change::new(move |_| {
-        Ok(Decision {
-            records: vec![bootstrap::advance(node, epoch, Stage::Stopped)],
+    let stopped = ChangeMetadata::new(move |_| {
+        Ok(MetadataDecision {
+            records: vec![standalone_bootstrap::advance(
+                node,
+                epoch,
+                NodeLifecycleStage::Stopped,
+            )],
             outcome: (),
         })
     });
@@ -173,16 +184,19 @@ pub async fn stop_node(shard: &Rc<Shard>) {
         stopped_logs.close(shard, log, end).await;
     }
     let directories = shard.node.directories.clone();
-    let is_member = shard.node.member().is_some();
-    let hides_loss = shard.node.member().is_some_and(Member::has_unreported_loss);
+    let is_zk_broker = shard.node.zk_broker().is_some();
+    let hides_loss = shard
+        .node
+        .zk_broker()
+        .is_some_and(ZkBroker::has_unreported_loss);
     for (_, disk) in shard.node.directories.disks() {
         // Waits for checkpoints that are being written.
-        disk.offload(Work::Slow, || ()).await;
+        disk.offload(DiskCallKind::Slow, || ()).await;
     }
     let marked = ring::offload_concurrent(move || {
         directories.write_checkpoints(&stopped_logs.checkpoints)?;
         if stopped_logs.failed == 0 && !hides_loss {
-            if is_member {
+            if is_zk_broker {
                 directories.on_replicas_closed(&stopped_logs.checkpoints);
             }
             directories.mark_clean(epoch)
@@ -196,5 +210,5 @@ pub async fn stop_node(shard: &Rc<Shard>) {
             "could not write the clean-shutdown marker; the next start recovers the logs"
         );
     }
-    cluster::leave(shard).await;
+    zk::leave(shard).await;
 }

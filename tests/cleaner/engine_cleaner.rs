@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use engine::OffsetQuery;
-use engine::compact::{Limits, Step, StopSignal, Throttle};
+use engine::ListOffsetsQuery;
+use engine::compact::{
+    CompactionLimits, CompactionStep, CompactionStopSignal, CompactionThrottler,
+};
 use engine::config::LogConfig;
 use engine::directory::LogDirectory;
 use engine::log::Log;
@@ -67,7 +69,7 @@ pub fn assert_indexes_are_accepted(parent: &Path, cleaning: &Cleaning) {
     let span_ms = now.0 - BEGIN_MS;
     for at in 0..200 {
         let time = TimestampMs(BEGIN_MS - 1_000_000 + at * (span_ms + 1_000_000) / 200);
-        let query = OffsetQuery::At(time);
+        let query = ListOffsetsQuery::At(time);
         let found = log.offset_for_timestamp(query).run_blocking();
         found.expect("the indexes and batches are valid");
     }
@@ -94,25 +96,25 @@ fn pass(log: &mut Log, cleaning: &Cleaning, now: TimestampMs) -> Pass {
     let cleanable = cleanable.expect("there are segments");
     assert_eq!(cleanable.first_dirty, from);
     if cleanable.ratio > 0.0 {
-        let limits = Limits {
+        let limits = CompactionLimits {
             key_map_bytes: cleaning.dedupe_buffer_bytes,
             load_factor: LOAD_FACTOR,
             io_buffer_bytes: IO_BUFFER_BYTES,
-            throttle: Arc::new(Throttle::new(f64::MAX)),
-            stop_signal: Arc::new(StopSignal::default()),
+            throttle: Arc::new(CompactionThrottler::new(f64::MAX)),
+            stop_signal: Arc::new(CompactionStopSignal::default()),
         };
         let compaction = log.start_compaction(cleanable, limits, now);
         let mut compaction = compaction.expect("the log is online");
         loop {
             match compaction.step_blocking().expect("the disk works") {
-                Step::Group(group) => {
+                CompactionStep::Group(group) => {
                     let swap = log.start_swap(group).expect("the log has not changed");
                     let (swapped, removal) = swap.run_blocking().expect("the disk works");
                     log.finish_swap(swapped);
                     // As in Kafka, the old files are deleted after a delay.
                     drop(removal);
                 }
-                Step::Finished(cleaned) => {
+                CompactionStep::Finished(cleaned) => {
                     log.finish_compaction(&cleaned);
                     break;
                 }

@@ -10,11 +10,11 @@ use std::sync::Arc;
 
 use chiplog_tests::rng::Rng;
 use engine::TopicPartition;
-use engine::append::{Append, Origin};
-use engine::config::{Cleanup, LogConfig};
+use engine::append::{AppendOrigin, AppendRequest};
+use engine::config::{CleanupPolicy, LogConfig};
 use engine::directory::LogDirectory;
 use engine::log::Log;
-use protocol::batch::control::{ControlType, EndMarker, TransactionResult};
+use protocol::batch::control::{ControlRecordType, EndTransactionMarker, TransactionResult};
 use protocol::batch::{BatchBuilder, BatchOptions, Compression, NewRecord};
 use protocol::ids::{
     BrokerEpoch, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, Uuid,
@@ -94,7 +94,7 @@ pub fn config(segment_bytes: u32) -> LogConfig {
     LogConfig {
         segment_bytes_max: segment_bytes,
         segment_age_ms_max: i64::MAX,
-        cleanup: Cleanup {
+        cleanup: CleanupPolicy {
             delete: false,
             compact: true,
         },
@@ -322,9 +322,9 @@ impl Writer {
             self.records[*record].aborted = is_aborted;
         }
         let (result, control) = if is_aborted {
-            (TransactionResult::Abort, ControlType::Abort)
+            (TransactionResult::Abort, ControlRecordType::Abort)
         } else {
-            (TransactionResult::Commit, ControlType::Commit)
+            (TransactionResult::Commit, ControlRecordType::Commit)
         };
         let producer = &self.producers[at];
         let mut builder = BatchBuilder::new(BatchOptions {
@@ -336,7 +336,7 @@ impl Writer {
             control: true,
             ..BatchOptions::default()
         });
-        let marker = EndMarker {
+        let marker = EndTransactionMarker {
             result,
             coordinator_epoch: 3,
         };
@@ -355,11 +355,11 @@ impl Writer {
     }
 
     fn append(&mut self, batch: Vec<u8>, next_offset: i64) {
-        let append = Append {
+        let append = AppendRequest {
             token: 0,
             batches: batch.into(),
             leader_epoch: LeaderEpoch(self.leader_epoch),
-            origin: Origin::Leader,
+            origin: AppendOrigin::Leader,
         };
         self.log
             .append_now(append, TimestampMs(self.now_ms))

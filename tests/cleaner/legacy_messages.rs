@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use chiplog_tests::rng::Rng;
 use protocol::batch::Compression;
 use protocol::ids::{Offset, TimestampMs};
-use protocol::legacy_record_set::{LegacyBuilder, LegacyMagic};
+use protocol::legacy_record_set::{LegacyMagic, LegacyRecordSetBuilder};
 
 use crate::history::{BEGIN_MS, Written, key_and_value};
 
@@ -43,7 +43,7 @@ fn set(rng: &mut Rng, magic: LegacyMagic, offset: &mut i64, written: &mut Vec<Wr
     };
     let now_ms = BEGIN_MS - 1_000_000 + *offset;
     let by_log = magic == LegacyMagic::V1 && rng.permille(100);
-    let mut set = LegacyBuilder::new(magic, codec, by_log.then_some(TimestampMs(now_ms)));
+    let mut set = LegacyRecordSetBuilder::new(magic, codec, by_log.then_some(TimestampMs(now_ms)));
     for _ in 0..=rng.below(30) {
         // An earlier compaction may have left gaps.
         *offset += i64::from(rng.permille(30)) * 3;

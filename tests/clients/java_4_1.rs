@@ -51,10 +51,10 @@ fn java_4_1_admin_manages_topics_partitions_and_configs() {
 
 #[test]
 fn java_4_1_can_use_only_the_classic_group_protocol() {
-    let refusal = "The cluster does not support the new CONSUMER group protocol. \
+    let rejection = "The cluster does not support the new CONSUMER group protocol. \
                    Set group.protocol=classic on the consumer configs to revert to the CLASSIC \
                    protocol until the cluster is upgraded.";
     let node = scenarios::node();
-    let words = [node.bootstrap(), refusal.into()];
+    let words = [node.bootstrap(), rejection.into()];
     Program::run(&mut java_4_1("GroupProtocols", &words));
 }

@@ -35,10 +35,10 @@ fn create(cluster: &Cluster, topic: &str, replicas: &str) {
 
 /// Sends a request about one topic to the controller, and returns the topic's error code.
 fn error_of(cluster: &Cluster, api: i16, body: &Body) -> i16 {
-    let mut answer = cluster[0].connect().ask(api, 0, body);
-    assert_eq!(answer.i32(), 1);
-    answer.string(); // topic
-    answer.i16()
+    let mut response = cluster[0].connect().ask(api, 0, body);
+    assert_eq!(response.i32(), 1);
+    response.string(); // topic
+    response.i16()
 }
 
 #[test]
@@ -90,12 +90,16 @@ fn only_the_controller_reports_that_no_election_is_needed() {
     create(&cluster, "t", "0");
     cluster.wait_until_says(1, "the topic is known", |it| it.first_of("t").is_some());
     let of_all = Body::new().i8(0).i32(-1).i32(20_000);
-    let mut answer = cluster[1].connect().ask(ELECT_LEADERS, 1, &of_all);
-    answer.i32(); // throttle time
-    assert_eq!((answer.i16(), answer.i32()), (0, 1), "one topic has errors");
-    assert_eq!(answer.string().as_deref(), Some("t"));
+    let mut response = cluster[1].connect().ask(ELECT_LEADERS, 1, &of_all);
+    response.i32(); // throttle time
     assert_eq!(
-        (answer.i32(), answer.i32(), answer.i16()),
+        (response.i16(), response.i32()),
+        (0, 1),
+        "one topic has errors"
+    );
+    assert_eq!(response.string().as_deref(), Some("t"));
+    assert_eq!(
+        (response.i32(), response.i32(), response.i16()),
         (1, 0, NOT_CONTROLLER)
     );
 }
@@ -153,13 +157,13 @@ fn groups_keep_their_offsets_when_a_tool_adds_partitions_to_their_topic() {
         return; // Kafka hides them from its next start on.
     }
     cluster[0].wait_for_line(&["WARN", "partitions were added to an internal topic"]);
-    let refused = cluster.run(
+    let rejected = cluster.run(
         0,
         "topics --alter --topic __consumer_offsets --partitions 6",
     );
     assert!(
-        format!("{refused:?}").contains("would lose their committed offsets"),
-        "{refused:?}"
+        format!("{rejected:?}").contains("would lose their committed offsets"),
+        "{rejected:?}"
     );
     cluster[0].stop();
     cluster[0].start_again();

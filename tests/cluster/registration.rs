@@ -71,13 +71,13 @@ fn the_session_lives_through_an_outage_of_zookeeper() {
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
         let client = scope.spawn(|| {
-            let mut answers = 0;
+            let mut responses = 0;
             while !is_over.load(Ordering::Relaxed) {
-                let mut answer = connection.ask(METADATA, 1, &Body::new().i32(0));
-                assert!(answer.i32() >= 1, "brokers are known");
-                answers += 1;
+                let mut response = connection.ask(METADATA, 1, &Body::new().i32(0));
+                assert!(response.i32() >= 1, "brokers are known");
+                responses += 1;
             }
-            answers
+            responses
         });
         let end = Notice(&is_over);
         cluster.zookeeper.kill();

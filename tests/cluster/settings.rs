@@ -43,7 +43,7 @@ fn edit(node: &Node, old: &str, new: &str) {
 }
 
 /// The output of a start with the file of the stopped broker 1, which must fail.
-fn refusal(cluster: &Cluster) -> String {
+fn rejection(cluster: &Cluster) -> String {
     let node = &cluster[1];
     let text = fs::read_to_string(file(node)).expect("the node has a file");
     let text = text.replace(&format!(":{}\n", node.port()), ":{port}\n");
@@ -114,7 +114,7 @@ fn a_member_without_zookeeper_connect_is_refused() {
         "zookeeper.connect=\n#",
     ] {
         edit(&cluster[1], KEY, mistake);
-        let output = refusal(&cluster);
+        let output = rejection(&cluster);
         let is_named = output.contains("zookeeper.connect is not set, but");
         assert!(
             is_named || cluster[1].target() != Target::Chiplog,
@@ -181,10 +181,10 @@ fn brokers_that_all_ran_alone_return_with_one_log() {
 /// The address that the only broker advertises to clients of the listener at this port.
 fn advertised(port: u16) -> Option<String> {
     let mut client = Connection::open(port).ok()?;
-    let mut answer = client.try_ask(METADATA, 1, &Body::new().i32(0)).ok()?;
-    (answer.i32() == 1).then_some(())?;
-    answer.i32(); // id
-    Some(format!("{}:{}", answer.string()?, answer.i32()))
+    let mut response = client.try_ask(METADATA, 1, &Body::new().i32(0)).ok()?;
+    (response.i32() == 1).then_some(())?;
+    response.i32(); // id
+    Some(format!("{}:{}", response.string()?, response.i32()))
 }
 
 #[test]
@@ -225,7 +225,7 @@ fn listeners_in_zookeeper_replace_those_of_the_file() {
         cluster
             .zookeeper
             .write("/config/brokers/1", &settings("SSL"));
-        let output = refusal(&cluster);
+        let output = rejection(&cluster);
         let reason = "security protocol SSL is not supported";
         assert!(output.contains(reason), "{output}");
         assert!(output.contains("/config/brokers/1"), "{output}");

@@ -36,11 +36,11 @@ fn an_empty_zookeeper_and_another_clusters_are_not_used() {
     filled.commit_offset();
     filled.cluster[2].stop();
     let own = filled.cluster.zookeeper.restore(&Backup::empty());
-    let refused = filled.cluster[2].try_start_again().unwrap_err().output;
-    assert_eq!(filled.znodes(), BTreeMap::new(), "{refused}");
+    let rejected = filled.cluster[2].try_start_again().unwrap_err().output;
+    assert_eq!(filled.znodes(), BTreeMap::new(), "{rejected}");
     assert!(
-        refused.contains("a ZooKeeper without a cluster"),
-        "{refused}"
+        rejected.contains("a ZooKeeper without a cluster"),
+        "{rejected}"
     );
     filled.reach_lines(0..2, "ZooKeeper has no cluster id");
     assert_eq!(filled.znodes(), BTreeMap::new());
@@ -84,9 +84,9 @@ fn a_restored_zookeeper_is_not_used_until_it_is_recovered() {
 
     let own = filled.cluster.zookeeper.restore(&backup);
     let before = filled.znodes();
-    let refused = filled.cluster[0].try_start_again();
-    let refused = refused.expect_err("it would cut the others' logs").output;
-    assert!(refused.contains("went back in time"), "{refused}");
+    let rejected = filled.cluster[0].try_start_again();
+    let rejected = rejected.expect_err("it would cut the others' logs").output;
+    assert!(rejected.contains("went back in time"), "{rejected}");
     filled.reach_lines(1..3, "went back in time");
     filled.write("t", "while it is older");
     filled.write("newer", "while it is older");

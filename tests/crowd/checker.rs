@@ -41,7 +41,7 @@ pub struct GroupHistory {
     /// The number of times that a member lost its partitions.
     pub losses: usize,
     /// The number of refused commits.
-    pub refusals: usize,
+    pub rejections: usize,
     /// The number of acknowledged commits.
     pub committed: usize,
     /// The number of assignments of a partition to a member.
@@ -87,8 +87,8 @@ impl GroupHistory {
                     owned_until = open.map_or(owned_until, |(begin, _)| begin);
                     self.add_commit(member, open.take(), *time, Outcome::Committed);
                 }
-                Event::Refused(_) => {
-                    self.refusals += 1;
+                Event::Rejected(_) => {
+                    self.rejections += 1;
                     open = None;
                 }
                 Event::Left => {}

@@ -227,7 +227,7 @@ impl<'a> Crowd<'a> {
             self.produced * i64::from(PARTITIONS),
             history.committed,
             history.assignments,
-            history.refusals,
+            history.rejections,
             history.losses
         );
         // Paused members notice the loss of their partitions later.

@@ -43,7 +43,7 @@ pub enum Event {
     /// The commit succeeded.
     Committed,
     /// The commit was refused.
-    Refused(String),
+    Rejected(String),
     /// The member left the group.
     Left,
 }
@@ -65,7 +65,7 @@ impl fmt::Display for Event {
                     .try_for_each(|r| write!(f, " {}:{}:{}", r.partition, r.from, r.to))
             }
             Event::Committed => f.write_str("committed"),
-            Event::Refused(reason) => write!(f, "refused {reason}"),
+            Event::Rejected(reason) => write!(f, "refused {reason}"),
             Event::Left => f.write_str("left"),
         }
     }
@@ -93,7 +93,7 @@ impl FromStr for Event {
             "lost" => Event::Lost(partitions().map_err(invalid)?),
             "commits" => Event::Commits(words().map(range).collect::<Result<_, _>>()?),
             "committed" => Event::Committed,
-            "refused" => Event::Refused(rest.into()),
+            "refused" => Event::Rejected(rest.into()),
             "left" => Event::Left,
             _ => return Err(format!("invalid event: {text}")),
         })
@@ -142,7 +142,7 @@ pub fn history(journals: &[String], partition: i32) -> String {
                     commits = range.is_some();
                     range.map(|range| format!("commits {}..{}", range.from, range.to))
                 }
-                Event::Committed | Event::Refused(_) => {
+                Event::Committed | Event::Rejected(_) => {
                     std::mem::take(&mut commits).then(|| event.to_string())
                 }
                 Event::Left => None,

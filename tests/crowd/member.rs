@@ -189,7 +189,10 @@ impl Pending {
             }
             // The transaction was aborted.
             Err(error) if self.copier.is_some() => {
-                log_event(&Event::Refused(format!("{:?}", error.rdkafka_error_code())));
+                log_event(&Event::Rejected(format!(
+                    "{:?}",
+                    error.rdkafka_error_code()
+                )));
             }
             Err(error) => match error.rdkafka_error_code() {
                 // The coordinator has refused the commit.
@@ -198,7 +201,7 @@ impl Pending {
                     | RDKafkaErrorCode::UnknownMemberId
                     | RDKafkaErrorCode::FencedInstanceId
                     | RDKafkaErrorCode::RebalanceInProgress),
-                ) => log_event(&Event::Refused(format!("{code:?}"))),
+                ) => log_event(&Event::Rejected(format!("{code:?}"))),
                 // The outcome is unknown, so no event is written.
                 Some(code) if is_temporary(code) => {}
                 _ => panic!("commit: {error}"),

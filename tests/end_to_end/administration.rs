@@ -102,10 +102,10 @@ fn client_quotas_survive_a_restart() {
         &ann[..],
     ]
     .concat();
-    let refused = configs(&node, &bad);
-    assert_eq!(refused.exit, 1);
+    let rejected = configs(&node, &bad);
+    assert_eq!(rejected.exit, 1);
     let reason = "Quota producer_byte_rate must be greater than 0";
-    assert!(refused.errors.contains(reason), "{refused:?}");
+    assert!(rejected.errors.contains(reason), "{rejected:?}");
 }
 
 #[test]
@@ -251,11 +251,11 @@ fn reassignments_complete_at_once_or_are_refused() -> io::Result<()> {
         "{cancelled}"
     );
     let (_file, elsewhere) = file_with(&plan("ships", "77"))?;
-    let refused = reassign(&["--execute", "--reassignment-json-file", &elsewhere]);
-    assert_eq!(refused.exit, 1);
+    let rejected = reassign(&["--execute", "--reassignment-json-file", &elsewhere]);
+    assert_eq!(rejected.exit, 1);
     assert!(
-        format!("{}{}", refused.output, refused.errors).contains("Unknown broker id 77"),
-        "{refused:?}"
+        format!("{}{}", rejected.output, rejected.errors).contains("Unknown broker id 77"),
+        "{rejected:?}"
     );
     Ok(())
 }
@@ -280,12 +280,12 @@ fn records_are_deleted_up_to_an_offset() -> io::Result<()> {
          partition: ships-0\tlow_watermark: 2\n"
     );
     fs::write(&path, up_to(9))?;
-    let refused = delete(&path).succeeded();
+    let rejected = delete(&path).succeeded();
     assert!(
-        refused.contains(
+        rejected.contains(
             "partition: ships-0\terror: org.apache.kafka.common.errors.OffsetOutOfRangeException"
         ),
-        "{refused}"
+        "{rejected}"
     );
     fs::write(&path, up_to(-1))?;
     let all = delete(&path).succeeded();
@@ -360,13 +360,16 @@ fn a_replica_can_be_assigned_to_its_own_directory() {
         (&*here, &*long, 17),      // INVALID_TOPIC_EXCEPTION
     ] {
         let body = Body::new().i32(1).string(path).i32(1).string(topic);
-        let mut answer = node
+        let mut response = node
             .connect()
             .ask(ALTER_REPLICA_LOG_DIRS, 1, &body.i32(1).i32(0));
-        answer.i32();
-        assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
+        response.i32();
         assert_eq!(
-            (answer.i32(), answer.i32(), answer.i16()),
+            (response.i32(), response.string().as_deref()),
+            (1, Some(topic))
+        );
+        assert_eq!(
+            (response.i32(), response.i32(), response.i16()),
             (1, 0, error),
             "{path} {topic}"
         );

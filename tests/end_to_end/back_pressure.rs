@@ -76,8 +76,8 @@ fn consumers_that_do_not_read_use_no_memory() -> io::Result<()> {
     // broker.
     let (mut client, sent) = clients.swap_remove(17);
     for correlation in sent {
-        let answer = client.receive_answer(correlation)?;
-        assert!(answer.rest().len() > 50 * MIB as usize, "a whole answer");
+        let response = client.receive_response(correlation)?;
+        assert!(response.rest().len() > 50 * MIB as usize, "a whole answer");
     }
     drop(clients);
     assert_not_under_pressure(&node, before, 64 * MIB)
@@ -129,7 +129,7 @@ fn a_connection_has_a_limit_of_unanswered_requests() -> io::Result<()> {
     // The other responses wait for that of the fetch.
     assert_eq!(produce_to(&mut other, "tail", &batch(&[b"end"]))?.0, 0);
     for correlation in sent {
-        client.receive_answer(correlation)?;
+        client.receive_response(correlation)?;
     }
     assert_eq!(end_offset(&mut other, TOPIC), 199);
     Ok(())
@@ -158,14 +158,17 @@ fn slow_readers_get_all_responses_in_order() -> io::Result<()> {
     }
     let mut last = -1;
     for number in 0..REQUESTS {
-        let mut answer = reader.receive_answer(number)?;
-        assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(TOPIC)));
+        let mut response = reader.receive_response(number)?;
         assert_eq!(
-            (answer.i32(), answer.i32(), answer.i16()),
+            (response.i32(), response.string().as_deref()),
+            (1, Some(TOPIC))
+        );
+        assert_eq!(
+            (response.i32(), response.i32(), response.i16()),
             (1, 0, 0),
             "no error"
         );
-        let offset = answer.i64();
+        let offset = response.i64();
         assert!(offset > last, "offset {offset} comes after {last}");
         last = offset;
     }

@@ -64,7 +64,7 @@ enum Outcome {
     /// A new cluster is created, because nothing is left of the old one.
     New,
     /// The start fails with this message.
-    Refused(&'static str),
+    Rejected(&'static str),
 }
 
 const OTHER_NODE: &str = "version=1\nnode.id=7\ncluster.id=AAAAAAAAAAAAAAAAAAAAAQ\n";
@@ -78,18 +78,18 @@ fn table(count: usize) -> Vec<(Act, Outcome)> {
         (Act::Identity(last, None), Outcome::Whole),
         (
             Act::Identity(last, Some("")),
-            Outcome::Refused("meta.properties"),
+            Outcome::Rejected("meta.properties"),
         ),
         (
             Act::Identity(last, Some(OTHER_NODE)),
-            Outcome::Refused("belongs to node 7"),
+            Outcome::Rejected("belongs to node 7"),
         ),
     ];
     if count == 1 {
         table.push((Act::Emptied(0), Outcome::New));
         return table;
     }
-    let no_metadata = Outcome::Refused("no log directory has the cluster's metadata log");
+    let no_metadata = Outcome::Rejected("no log directory has the cluster's metadata log");
     table.extend([
         (Act::Reversed, Outcome::Whole),
         (Act::TakenOut(0), no_metadata),
@@ -104,13 +104,13 @@ fn table(count: usize) -> Vec<(Act, Outcome)> {
 const DAMAGES: [(Act, Outcome); 3] = [
     (
         Act::MetadataFlipped,
-        Outcome::Refused("metadata log is damaged"),
+        Outcome::Rejected("metadata log is damaged"),
     ),
     (
         Act::MetadataCut,
-        Outcome::Refused("metadata log is damaged"),
+        Outcome::Rejected("metadata log is damaged"),
     ),
-    (Act::MetadataZeroed, Outcome::Refused("metadata log")),
+    (Act::MetadataZeroed, Outcome::Rejected("metadata log")),
 ];
 
 impl Place {
@@ -242,7 +242,7 @@ impl Place {
         self.act(act)?;
         self.start_after(act, outcome)?;
         self.undo(act)?;
-        if let Outcome::Refused(_) = outcome {
+        if let Outcome::Rejected(_) = outcome {
             assert!(self.files()? == before, "a refusal changes nothing");
         } else {
             self.assert_whole(&Node::start_with(self.setup(None)));
@@ -253,7 +253,7 @@ impl Place {
     /// Starts the node after a change, and checks the result.
     fn start_after(&self, act: Act, outcome: Outcome) -> io::Result<()> {
         let started = Node::try_start_with(self.setup(Some(act)));
-        if let Outcome::Refused(words) = outcome {
+        if let Outcome::Rejected(words) = outcome {
             let output = started.expect_err("it must not start").output;
             assert!(output.contains(words), "{words} is missing in:\n{output}");
             return Ok(());
@@ -262,7 +262,7 @@ impl Place {
         match outcome {
             Outcome::Whole => self.assert_whole(&node),
             Outcome::Without(n) => self.assert_without(&node, act, n)?,
-            Outcome::New | Outcome::Refused(_) => {}
+            Outcome::New | Outcome::Rejected(_) => {}
         }
         if let Act::Identity(_, None) = act {
             let output = node.output();
@@ -325,15 +325,15 @@ fn commit(client: &mut Connection) -> bool {
     let body = Body::new().string("readers").i32(-1).string("").i16(-1);
     let body = body.i32(1).string("t0").i32(1).i32(0);
     let body = body.i64(COMMITTED).i32(-1).string("");
-    let mut answer = client.ask(OFFSET_COMMIT, 7, &body);
+    let mut response = client.ask(OFFSET_COMMIT, 7, &body);
     let _ = (
-        answer.i32(),
-        answer.i32(),
-        answer.string(),
-        answer.i32(),
-        answer.i32(),
+        response.i32(),
+        response.i32(),
+        response.string(),
+        response.i32(),
+        response.i32(),
     );
-    answer.i16() == 0
+    response.i16() == 0
 }
 
 /// Returns the committed offset of the group; `None` while its coordinator loads it.
@@ -344,15 +344,15 @@ fn committed(client: &mut Connection) -> Option<i64> {
         .string("t0")
         .i32(1)
         .i32(0);
-    let mut answer = client.ask(OFFSET_FETCH, 5, &body);
-    answer.i32(); // throttle time
-    if answer.i32() == 0 {
+    let mut response = client.ask(OFFSET_FETCH, 5, &body);
+    response.i32(); // throttle time
+    if response.i32() == 0 {
         return None;
     }
-    let _ = (answer.string(), answer.i32(), answer.i32());
-    let offset = answer.i64();
-    let _ = (answer.i32(), answer.string());
-    (answer.i16() == 0).then_some(offset)
+    let _ = (response.string(), response.i32(), response.i32());
+    let offset = response.i64();
+    let _ = (response.i32(), response.string());
+    (response.i16() == 0).then_some(offset)
 }
 
 fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {

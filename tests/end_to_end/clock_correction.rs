@@ -4,7 +4,7 @@
 use std::io;
 
 use chiplog_tests::node::{Node, Setup, Target};
-use chiplog_tests::raw::{Answer, Body, Connection, FIND_COORDINATOR, batch, produce_to};
+use chiplog_tests::raw::{Body, Connection, FIND_COORDINATOR, Response, batch, produce_to};
 use chiplog_tests::state::{SOON, reach};
 use chiplog_tests::wall_clock::WallClock;
 use rdkafka::producer::Producer;
@@ -17,10 +17,10 @@ const OFFSET_FETCH: i16 = 9;
 const TEN_DAYS_SECONDS: i64 = 10 * 24 * 3600;
 
 /// Skips the fields before the only partition in a response.
-fn partition_of(answer: &mut Answer) {
-    assert_eq!(answer.i32(), 1, "one topic");
-    answer.string();
-    assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
+fn partition_of(response: &mut Response) {
+    assert_eq!(response.i32(), 1, "one topic");
+    response.string();
+    assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
 }
 
 /// Commits offset 5 of partition 0 for a group without members. A retention time of -1 means that
@@ -33,20 +33,20 @@ fn commit(client: &mut Connection, group: &str, retention_ms: i64) {
         .i64(retention_ms);
     let one = head.i32(1).string("t").i32(1).i32(0).i64(5).string("");
     reach("the commit is taken", SOON, || {
-        let mut answer = client.ask(OFFSET_COMMIT, 2, &one);
-        partition_of(&mut answer);
-        (answer.i16() == 0).then_some(())
+        let mut response = client.ask(OFFSET_COMMIT, 2, &one);
+        partition_of(&mut response);
+        (response.i16() == 0).then_some(())
     });
 }
 
 fn committed(client: &mut Connection, group: &str) -> i64 {
     let one = Body::new().string(group).i32(1).string("t").i32(1).i32(0);
     reach("the coordinator answers", SOON, || {
-        let mut answer = client.ask(OFFSET_FETCH, 2, &one);
-        partition_of(&mut answer);
-        let offset = answer.i64();
-        answer.string(); // metadata
-        (answer.i16() == 0 && answer.i16() == 0).then_some(offset)
+        let mut response = client.ask(OFFSET_FETCH, 2, &one);
+        partition_of(&mut response);
+        let offset = response.i64();
+        response.string(); // metadata
+        (response.i16() == 0 && response.i16() == 0).then_some(offset)
     })
 }
 
@@ -69,9 +69,9 @@ fn offsets_survive_a_clock_correction() {
     node.create_topic("t", 1);
     let mut client = node.connect();
     reach("a coordinator", SOON, || {
-        let mut answer = client.ask(FIND_COORDINATOR, 1, &Body::new().string("g").i8(0));
-        answer.i32(); // throttle time
-        (answer.i16() == 0).then_some(())
+        let mut response = client.ask(FIND_COORDINATOR, 1, &Body::new().string("g").i8(0));
+        response.i32(); // throttle time
+        (response.i16() == 0).then_some(())
     });
     node.stop();
 

@@ -183,11 +183,11 @@ fn unsupported_settings_fail_and_unknown_ones_warn() {
             "--list",
         ])
     };
-    let refused = list("security.protocol=SSL\n", "127.0.0.1:1");
-    assert_eq!(refused.exit, 1);
+    let rejected = list("security.protocol=SSL\n", "127.0.0.1:1");
+    assert_eq!(rejected.exit, 1);
     assert!(
-        refused.output.contains("security.protocol=SSL"),
-        "{refused:?}"
+        rejected.output.contains("security.protocol=SSL"),
+        "{rejected:?}"
     );
 
     let unreachable = list("default.api.timeout.ms=300\n", "127.0.0.1:1");

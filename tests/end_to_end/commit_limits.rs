@@ -6,7 +6,7 @@ use std::io;
 
 use chiplog_tests::batch::{Batch, Record};
 use chiplog_tests::node::Node;
-use chiplog_tests::raw::{Answer, Body, Connection, FIND_COORDINATOR, PRODUCE};
+use chiplog_tests::raw::{Body, Connection, FIND_COORDINATOR, PRODUCE, Response};
 use chiplog_tests::state::{SOON, reach};
 
 use crate::transactions::setup;
@@ -32,12 +32,12 @@ fn commit(client: &mut Connection, group: &str, metadata: &[Option<&str>]) -> Ve
             None => body.i16(-1),
         };
     }
-    let mut answer = client.ask(OFFSET_COMMIT, 7, &body);
-    answer.i32(); // throttle time
-    assert_eq!(answer.i32(), 1, "one topic");
-    answer.string();
+    let mut response = client.ask(OFFSET_COMMIT, 7, &body);
+    response.i32(); // throttle time
+    assert_eq!(response.i32(), 1, "one topic");
+    response.string();
     // Kafka's response has a different order.
-    let each = (0..answer.i32()).map(|_| (answer.i32(), answer.i16()));
+    let each = (0..response.i32()).map(|_| (response.i32(), response.i16()));
     let mut codes: Vec<_> = each.collect();
     codes.sort_unstable();
     codes.into_iter().map(|(_, code)| code).collect()
@@ -49,25 +49,29 @@ fn committed(client: &mut Connection, group: &str, count: i32) -> Vec<(i64, Stri
     for partition in 0..count {
         body = body.i32(partition);
     }
-    let mut answer = client.ask(OFFSET_FETCH, 5, &body);
-    answer.i32(); // throttle time
-    if answer.i32() == 0 {
+    let mut response = client.ask(OFFSET_FETCH, 5, &body);
+    response.i32(); // throttle time
+    if response.i32() == 0 {
         return Vec::new(); // The coordinator is not available yet.
     }
-    answer.string();
-    let offsets = (0..answer.i32()).map(|_| read_offset(&mut answer));
+    response.string();
+    let offsets = (0..response.i32()).map(|_| read_offset(&mut response));
     let mut offsets: Vec<_> = offsets.collect();
     offsets.sort();
     offsets.into_iter().map(|(_, offset)| offset).collect()
 }
 
-fn read_offset(answer: &mut Answer) -> (i32, (i64, String)) {
-    let partition = answer.i32();
-    let offset = answer.i64();
-    answer.i32(); // leader epoch
-    let metadata = answer.string().expect("it is not null");
+fn read_offset(response: &mut Response) -> (i32, (i64, String)) {
+    let partition = response.i32();
+    let offset = response.i64();
+    response.i32(); // leader epoch
+    let metadata = response.string().expect("it is not null");
     // Kafka may still be loading the log.
-    let offset = if answer.i16() == 0 { offset } else { i64::MIN };
+    let offset = if response.i16() == 0 {
+        offset
+    } else {
+        i64::MIN
+    };
     (partition, (offset, metadata))
 }
 
@@ -99,10 +103,10 @@ fn commit_metadata_is_limited_per_partition() {
         Some(&*wide),
         Some(&*wide_beyond),
     ];
-    let refused = OFFSET_METADATA_TOO_LARGE;
+    let rejected = OFFSET_METADATA_TOO_LARGE;
     let mut client = find_coordinator(&node, "keeps");
     let codes = commit(&mut client, "keeps", &all);
-    assert_eq!(codes, [0, 0, 0, refused, 0, refused]);
+    assert_eq!(codes, [0, 0, 0, rejected, 0, rejected]);
     let none = (-1, String::new());
     let expected = [
         (100, largest.clone()),
@@ -134,10 +138,10 @@ fn limit_messages(client: &mut Connection, topic: &str, bytes: &str) {
     const SET: i8 = 0;
     let body = Body::new().i32(1).i8(TOPIC).string(topic).i32(1);
     let body = body.string("max.message.bytes").i8(SET).string(bytes).i8(0);
-    let mut answer = client.ask(INCREMENTAL_ALTER_CONFIGS, 0, &body);
-    answer.i32(); // throttle time
+    let mut response = client.ask(INCREMENTAL_ALTER_CONFIGS, 0, &body);
+    response.i32(); // throttle time
     assert_eq!(
-        (answer.i32(), answer.i16()),
+        (response.i32(), response.i16()),
         (1, 0),
         "one resource, no error"
     );
@@ -150,10 +154,10 @@ fn max_message_bytes_applies_to_the_offsets_topic() -> io::Result<()> {
     let mut client = find_coordinator(&node, "small");
     limit_messages(&mut client, "__consumer_offsets", "1000");
     let large = "m".repeat(600);
-    let refused = vec![INVALID_COMMIT_OFFSET_SIZE; 2];
+    let rejected = vec![INVALID_COMMIT_OFFSET_SIZE; 2];
     reach("the limit applies", SOON, || {
         let codes = commit(&mut client, "small", &[Some(&large), Some(&large)]);
-        (codes == refused).then_some(())
+        (codes == rejected).then_some(())
     });
     assert_eq!(committed(&mut client, "small", 2)[1], (-1, String::new()));
     assert_eq!(commit(&mut client, "small", &[None, Some("m")]), [0, 0]);
@@ -170,10 +174,10 @@ fn max_message_bytes_applies_to_the_offsets_topic() -> io::Result<()> {
     let header = header.string("__admin_client");
     let body = chiplog_tests::raw::produce("__consumer_offsets", -1, &batch);
     client.send_frame(&header.raw(&body.0).0)?;
-    let mut answer = client.receive_answer(1_000_000)?;
-    assert_eq!(answer.i32(), 1, "one topic");
-    answer.string();
-    let (partitions, partition, error) = (answer.i32(), answer.i32(), answer.i16());
+    let mut response = client.receive_response(1_000_000)?;
+    assert_eq!(response.i32(), 1, "one topic");
+    response.string();
+    let (partitions, partition, error) = (response.i32(), response.i32(), response.i16());
     assert_eq!((partitions, partition, error), (1, 0, MESSAGE_TOO_LARGE));
     Ok(())
 }

@@ -5,7 +5,7 @@ use chiplog_tests::java::run_client;
 use chiplog_tests::node::{Node, Setup, Target};
 
 fn compare(class: &str) {
-    let answers = |target: Target| {
+    let responses = |target: Target| {
         let setup = Setup::new().of(target);
         let setup = setup.set("group.initial.rebalance.delay.ms", "0");
         let setup = setup.set("auto.create.topics.enable", "false");
@@ -15,7 +15,7 @@ fn compare(class: &str) {
         node.create_topic("u", 4);
         run_client(class, &[&node.bootstrap()]).succeeded()
     };
-    let (kafka, chiplog) = (answers(Target::Kafka), answers(Target::Chiplog));
+    let (kafka, chiplog) = (responses(Target::Kafka), responses(Target::Chiplog));
     let pairs = kafka.lines().zip(chiplog.lines());
     let differ = pairs.filter(|(kafka, chiplog)| kafka != chiplog);
     let differ = differ.map(|(kafka, chiplog)| format!("kafka   {kafka}\nchiplog {chiplog}\n"));

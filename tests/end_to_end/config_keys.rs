@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chiplog_tests::node::{Node, Setup, Target};
-use chiplog_tests::raw::{Answer, Body};
+use chiplog_tests::raw::{Body, Response};
 
 const DESCRIBE_CONFIGS: i16 = 32;
 const TOPIC: i8 = 2;
@@ -64,37 +64,40 @@ fn describe(node: &Node, kind: i8, name: &str, detail: &Detail) -> BTreeMap<Stri
     let body = Body::new().i8(0).varint_unsigned(2).i8(kind);
     let body = body.varint_unsigned(length + 1).raw(name.as_bytes());
     let body = body.i8(0).i8(0).i8(flag).i8(flag).i8(0);
-    let mut answer = node.connect().ask(DESCRIBE_CONFIGS, 4, &body);
+    let mut response = node.connect().ask(DESCRIBE_CONFIGS, 4, &body);
     assert_eq!(
-        (answer.i8(), answer.i32()),
+        (response.i8(), response.i32()),
         (0, 0),
         "tags and throttle time"
     );
-    assert_eq!(answer.varint_unsigned(), 2, "one resource");
+    assert_eq!(response.varint_unsigned(), 2, "one resource");
     assert_eq!(
-        (answer.i16(), answer.compact_string().unwrap_or_default()),
+        (
+            response.i16(),
+            response.compact_string().unwrap_or_default()
+        ),
         (0, String::new())
     );
     assert_eq!(
-        (answer.i8(), answer.compact_string().as_deref()),
+        (response.i8(), response.compact_string().as_deref()),
         (kind, Some(name))
     );
-    let count = answer.varint_unsigned() - 1;
-    (0..count).map(|_| entry(&mut answer)).collect()
+    let count = response.varint_unsigned() - 1;
+    (0..count).map(|_| entry(&mut response)).collect()
 }
 
-fn entry(answer: &mut Answer) -> (String, Entry) {
-    let name = answer.compact_string().expect("a name");
-    let value = answer.compact_string();
-    let (read_only, source, sensitive) = (answer.i8(), answer.i8(), answer.i8());
-    let synonyms = 1..answer.varint_unsigned();
+fn entry(response: &mut Response) -> (String, Entry) {
+    let name = response.compact_string().expect("a name");
+    let value = response.compact_string();
+    let (read_only, source, sensitive) = (response.i8(), response.i8(), response.i8());
+    let synonyms = 1..response.varint_unsigned();
     let synonyms = synonyms.map(|_| {
         let synonym = (
-            answer.compact_string(),
-            answer.compact_string(),
-            answer.i8(),
+            response.compact_string(),
+            response.compact_string(),
+            response.i8(),
         );
-        assert_eq!(answer.i8(), 0, "no tags");
+        assert_eq!(response.i8(), 0, "no tags");
         synonym
     });
     let entry = Entry {
@@ -103,10 +106,10 @@ fn entry(answer: &mut Answer) -> (String, Entry) {
         source,
         sensitive,
         synonyms: synonyms.collect(),
-        kind: answer.i8(),
-        documentation: answer.compact_string(),
+        kind: response.i8(),
+        documentation: response.compact_string(),
     };
-    assert_eq!(answer.i8(), 0, "no tags");
+    assert_eq!(response.i8(), 0, "no tags");
     (name, entry)
 }
 

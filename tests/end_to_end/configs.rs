@@ -175,14 +175,14 @@ fn read_only_broker_settings_are_refused() {
         ),
     ];
     for (whom, what, reason) in cases {
-        let refused = configs(
+        let rejected = configs(
             &node,
             &[&["--alter"], whom, &["--add-config", what]].concat(),
         );
-        assert_eq!(refused.exit, 1, "{what}: {refused:?}");
+        assert_eq!(rejected.exit, 1, "{what}: {rejected:?}");
         assert!(
-            refused.output.contains(reason) || refused.errors.contains(reason),
-            "{what}: {refused:?}"
+            rejected.output.contains(reason) || rejected.errors.contains(reason),
+            "{what}: {rejected:?}"
         );
     }
     assert_eq!(line_of(&node, &all, "listeners"), None);
@@ -217,10 +217,10 @@ fn log_levels_can_be_changed_at_run_time() {
         line_of(&node, &loggers, "engine").as_deref(),
         Some("engine=INFO sensitive=false synonyms={}")
     );
-    let refused = alter(&["--add-config", "server=LOUD"]);
-    assert_eq!(refused.exit, 1);
+    let rejected = alter(&["--add-config", "server=LOUD"]);
+    assert_eq!(rejected.exit, 1);
     let reason = "Cannot set the log level of server to LOUD as it is not a supported log level";
-    assert!(refused.errors.contains(reason), "{refused:?}");
+    assert!(rejected.errors.contains(reason), "{rejected:?}");
 }
 
 #[test]
@@ -251,9 +251,9 @@ fn client_metrics_subscriptions_are_stored() {
     );
     assert_eq!(set.succeeded(), "Altered client metrics config for slow.\n");
     metrics(&node, &["--alter", "--name", "all", "--metrics", "*"]).succeeded();
-    let refused = metrics(&node, &["--alter", "--name", "bad", "--interval", "10"]);
+    let rejected = metrics(&node, &["--alter", "--name", "bad", "--interval", "10"]);
     assert_eq!(
-        (refused.exit, &*refused.output),
+        (rejected.exit, &*rejected.output),
         (
             1,
             "Error while executing client metrics command : Invalid value 10 for interval.ms, \

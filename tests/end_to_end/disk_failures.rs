@@ -64,7 +64,7 @@ fn a_full_disk_loses_no_acknowledged_records() -> io::Result<()> {
     let mut client = node.connect();
 
     let mut acknowledged = 0;
-    let refused = loop {
+    let rejected = loop {
         assert!(
             acknowledged < 1_000,
             "64 MiB cannot hold 1,000 batches of 64 KiB"
@@ -76,7 +76,7 @@ fn a_full_disk_loses_no_acknowledged_records() -> io::Result<()> {
         assert_eq!(offset, acknowledged);
         acknowledged += 1;
     };
-    assert_eq!(refused, KAFKA_STORAGE_ERROR);
+    assert_eq!(rejected, KAFKA_STORAGE_ERROR);
     assert!(
         acknowledged > 0,
         "the disk takes something before it is full"
@@ -163,7 +163,7 @@ fn compaction_resumes_when_space_returns() -> io::Result<()> {
 }
 
 /// Checks that the start failed with an output that contains each of `words`.
-fn assert_refused(start: Result<Node, FailedStart>, words: &[&str]) {
+fn assert_rejected(start: Result<Node, FailedStart>, words: &[&str]) {
     let failed = start.expect_err("the node must not start");
     assert!(!failed.status.success(), "{failed:?}");
     for word in words {
@@ -181,7 +181,7 @@ fn read_only_directories_are_reported_at_start() {
         return;
     }
     let start = Node::try_start_with(Setup::new().on(Disk::ReadOnly));
-    assert_refused(start, &["/data", "Read-only file system"]);
+    assert_rejected(start, &["/data", "Read-only file system"]);
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn a_file_as_log_directory_is_reported_at_start() -> io::Result<()> {
     let file = tempfile::NamedTempFile::new()?;
     let path = file.path().display().to_string();
     let start = Node::try_start_with(Setup::new().set("log.dirs", &path));
-    assert_refused(start, &[&path]);
+    assert_rejected(start, &[&path]);
     Ok(())
 }
 
@@ -204,7 +204,7 @@ fn a_directory_in_use_is_refused() {
     }
     let directory = first.log_directory().display().to_string();
     let second = Node::try_start_with(Setup::new().set("log.dirs", &directory));
-    assert_refused(second, &[&directory]);
+    assert_rejected(second, &[&directory]);
     first.create_topic(TOPIC, 1);
 }
 
@@ -217,11 +217,11 @@ fn a_port_in_use_is_reported_at_start() {
     let listener = format!("PLAINTEXT://{}", first.bootstrap());
     // The second node must end without serving clients.
     let second = Node::try_start_with(Setup::new().set("listeners", &listener));
-    assert_refused(second, &[&first.port().to_string()]);
+    assert_rejected(second, &[&first.port().to_string()]);
 }
 
 /// Produces until the node returns an error or ends. Returns the error, if any.
-pub fn produce_until_refused(node: &Node, topic: &str) -> Option<i16> {
+pub fn produce_until_rejected(node: &Node, topic: &str) -> Option<i16> {
     let mut client = node.connect();
     for number in 0..200 {
         match produce_to(&mut client, topic, &batch(&[&value(number)])) {
@@ -252,8 +252,8 @@ fn the_file_size_limit_fails_only_the_append() -> io::Result<()> {
         )
     };
     limit(Some(MIB as u64))?;
-    let refused = produce_until_refused(&node, "large");
-    assert_eq!(refused, Some(KAFKA_STORAGE_ERROR));
+    let rejected = produce_until_rejected(&node, "large");
+    assert_eq!(rejected, Some(KAFKA_STORAGE_ERROR));
     let output = node.output();
     assert!(output.contains("File too large"), "{output}");
     let mut client = node.connect();
@@ -298,7 +298,10 @@ fn a_failing_directory_takes_only_its_partitions_offline() -> io::Result<()> {
     );
 
     remove_directory_atomically(&places[second].path().join(format!("{far}-0")))?;
-    assert_eq!(produce_until_refused(&node, far), Some(KAFKA_STORAGE_ERROR));
+    assert_eq!(
+        produce_until_rejected(&node, far),
+        Some(KAFKA_STORAGE_ERROR)
+    );
     let (error, _) = produce_to(&mut node.connect(), near, &batch(&[b"on"]))?;
     assert_eq!(error, 0, "the other directory stays available");
     let leader_of = |topic: &str| {
@@ -313,7 +316,7 @@ fn a_failing_directory_takes_only_its_partitions_offline() -> io::Result<()> {
     assert!(node.output().contains("log directory is offline"));
 
     remove_directory_atomically(&places[0].path().join(format!("{near}-0")))?;
-    let _ = produce_until_refused(&node, near);
+    let _ = produce_until_rejected(&node, near);
     reach("the node ends with its last directory", SOON, || {
         (!node.is_running()).then_some(())
     });

@@ -34,22 +34,22 @@ impl Session {
         }
         body = body.i32(1).string("t").i32(count(forgotten.len()));
         body = forgotten.iter().fold(body, |body, one| body.i32(*one));
-        let mut answer = self.client.ask(FETCH, 7, &body);
-        answer.i32(); // throttle time
-        assert_eq!(answer.i16(), 0, "the session continues");
-        self.id = answer.i32();
+        let mut response = self.client.ask(FETCH, 7, &body);
+        response.i32(); // throttle time
+        assert_eq!(response.i16(), 0, "the session continues");
+        self.id = response.i32();
         self.epoch += 1;
         let mut fetched = BTreeMap::new();
-        for _ in 0..answer.i32() {
-            answer.string();
-            for _ in 0..answer.i32() {
-                let partition = answer.i32();
-                assert_eq!(answer.i16(), 0, "no error");
+        for _ in 0..response.i32() {
+            response.string();
+            for _ in 0..response.i32() {
+                let partition = response.i32();
+                assert_eq!(response.i16(), 0, "no error");
                 for _ in 0..3 {
-                    answer.i64(); // high watermark, last stable offset, log start
+                    response.i64(); // high watermark, last stable offset, log start
                 }
-                assert!(answer.i32() <= 0, "no aborted transactions");
-                let earlier = fetched.insert(partition, answer.bytes().len());
+                assert!(response.i32() <= 0, "no aborted transactions");
+                let earlier = fetched.insert(partition, response.bytes().len());
                 assert_eq!(earlier, None, "partition {partition} is returned once");
             }
         }
@@ -89,13 +89,13 @@ fn followers_are_answered_whichever_partitions_they_fetch() {
         // One tagged field: the follower.
         let fetch = no_others.raw(&[1, 1, 13]).i32(9).i64(-1).i8(0);
         for _ in 0..3 {
-            let mut answer = follower.ask(FETCH, 15, &fetch);
-            assert_eq!(answer.i8(), 0, "no tagged fields");
-            assert_eq!((answer.i32(), answer.i16()), (0, 0), "no error");
-            answer.i32(); // session
-            assert_eq!(answer.varint_unsigned(), 2, "one topic");
-            assert!(answer.rest().starts_with(&[5; 16]));
-            let part = &answer.rest()[17..];
+            let mut response = follower.ask(FETCH, 15, &fetch);
+            assert_eq!(response.i8(), 0, "no tagged fields");
+            assert_eq!((response.i32(), response.i16()), (0, 0), "no error");
+            response.i32(); // session
+            assert_eq!(response.varint_unsigned(), 2, "one topic");
+            assert!(response.rest().starts_with(&[5; 16]));
+            let part = &response.rest()[17..];
             assert_eq!(part[..4], partition.to_be_bytes());
             assert_eq!(part[4..6], UNKNOWN_TOPIC_ID.to_be_bytes());
         }

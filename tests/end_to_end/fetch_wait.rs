@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use chiplog_tests::node::{Node, Setup};
 use chiplog_tests::raw::{
-    API_VERSIONS, Answer, Body, Connection, FETCH, METADATA, PRODUCE, batch, end_offset, produce_to,
+    API_VERSIONS, Body, Connection, FETCH, METADATA, PRODUCE, Response, batch, end_offset,
+    produce_to,
 };
 use chiplog_tests::transactional::TransactionalProducer;
 
@@ -34,22 +35,26 @@ fn fetch(wait: Duration, bytes_min: i32, offset: i64) -> Body {
 
 /// Returns the error code, the high watermark and the size of the records in the response to
 /// [`fetch`].
-fn fetched(mut answer: Answer) -> (i16, i64, usize) {
-    answer.i32(); // throttle time
+fn fetched(mut response: Response) -> (i16, i64, usize) {
+    response.i32(); // throttle time
     assert_eq!(
-        (answer.i32(), answer.string().as_deref()),
+        (response.i32(), response.string().as_deref()),
         (1, Some("tail"))
     );
-    assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
-    let (error, high_watermark) = (answer.i16(), answer.i64());
-    assert_eq!(answer.i64(), high_watermark, "no transaction is open");
-    assert!(answer.i32() <= 0, "no transaction was aborted");
-    let length = answer.rest().first_chunk().copied().map(i32::from_be_bytes);
+    assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+    let (error, high_watermark) = (response.i16(), response.i64());
+    assert_eq!(response.i64(), high_watermark, "no transaction is open");
+    assert!(response.i32() <= 0, "no transaction was aborted");
+    let length = response
+        .rest()
+        .first_chunk()
+        .copied()
+        .map(i32::from_be_bytes);
     assert!(
         length >= Some(0),
         "records may be empty, and are never null"
     );
-    (error, high_watermark, answer.bytes().len())
+    (error, high_watermark, response.bytes().len())
 }
 
 #[test]
@@ -60,8 +65,8 @@ fn fetches_return_when_records_arrive() -> io::Result<()> {
     let begin = Instant::now();
     let sent = reader.send(FETCH, 4, &fetch(LONG, 1, 0))?;
     assert_eq!(produce_to(&mut writer, "tail", &batch(&[b"now"]))?, (0, 0));
-    let answer = reader.receive_answer(sent)?;
-    let (error, high_watermark, bytes) = fetched(answer);
+    let response = reader.receive_response(sent)?;
+    let (error, high_watermark, bytes) = fetched(response);
     assert_eq!((error, high_watermark), (0, 1));
     assert_eq!(bytes, batch(&[b"now"]).len());
     assert!(
@@ -82,8 +87,8 @@ fn fetches_wait_for_min_bytes() -> io::Result<()> {
     for offset in 0..3 {
         assert_eq!(produce_to(&mut writer, "tail", &one)?, (0, offset));
     }
-    let answer = reader.receive_answer(sent)?;
-    assert_eq!(fetched(answer), (0, 3, 3 * one.len()));
+    let response = reader.receive_response(sent)?;
+    assert_eq!(fetched(response), (0, 3, 3 * one.len()));
     Ok(())
 }
 
@@ -115,9 +120,9 @@ fn fetches_return_when_the_node_stops() -> io::Result<()> {
     let (versions, fetch) = (Body::new(), fetch(LONG, 1, 0));
     let sent = reader.send_together(&[(API_VERSIONS, 0, &versions), (FETCH, 4, &fetch)])?;
     // The response to the first request shows that the second one was received.
-    reader.receive_answer(sent[0])?;
+    reader.receive_response(sent[0])?;
     assert!(node.stop().success());
-    assert_eq!(fetched(reader.receive_answer(sent[1])?), (0, 0, 0));
+    assert_eq!(fetched(reader.receive_response(sent[1])?), (0, 0, 0));
     Ok(())
 }
 
@@ -149,18 +154,18 @@ fn fetch_each(topics: &[(&str, i32)], wait: Duration, bytes_min: i32, bytes_max:
 
 /// Returns the error code and the size of the records of each partition in the response to
 /// [`fetch_each`].
-fn each_fetched(mut answer: Answer) -> Vec<(i16, usize)> {
+fn each_fetched(mut response: Response) -> Vec<(i16, usize)> {
     let mut each = Vec::new();
-    answer.i32(); // throttle time
-    for _ in 0..answer.i32() {
-        answer.string();
-        for _ in 0..answer.i32() {
-            answer.i32(); // partition
-            let error = answer.i16();
-            answer.i64(); // high watermark
-            answer.i64(); // last stable offset
-            assert!(answer.i32() <= 0, "no transaction was aborted");
-            each.push((error, answer.bytes().len()));
+    response.i32(); // throttle time
+    for _ in 0..response.i32() {
+        response.string();
+        for _ in 0..response.i32() {
+            response.i32(); // partition
+            let error = response.i16();
+            response.i64(); // high watermark
+            response.i64(); // last stable offset
+            assert!(response.i32() <= 0, "no transaction was aborted");
+            each.push((error, response.bytes().len()));
         }
     }
     each
@@ -205,10 +210,10 @@ fn read_committed_fetches_return_when_the_transaction_ends() -> io::Result<()> {
     fetch.0[16] = 1; // read_committed
     let versions = Body::new();
     let sent = reader.send_together(&[(API_VERSIONS, 0, &versions), (FETCH, 4, &fetch)])?;
-    reader.receive_answer(sent[0])?;
+    reader.receive_response(sent[0])?;
     let begin = Instant::now();
     producer.end(&mut writer, true);
-    let (error, high_watermark, bytes) = fetched(reader.receive_answer(sent[1])?);
+    let (error, high_watermark, bytes) = fetched(reader.receive_response(sent[1])?);
     assert_eq!((error, high_watermark), (0, 2));
     assert!(bytes >= records.len());
     assert!(
@@ -268,7 +273,7 @@ fn pipelined_requests_are_answered_in_order() -> io::Result<()> {
         sent.push(client.send(FETCH, 4, &fetch(Duration::ZERO, 0, 0))?);
     }
     for correlation in sent {
-        client.receive_answer(correlation)?;
+        client.receive_response(correlation)?;
     }
     Ok(())
 }
@@ -287,14 +292,14 @@ fn pipelined_produce_requests_are_stored_in_order() -> io::Result<()> {
     }
     client.send_bytes(&frames.0)?;
     for number in 0..100 {
-        let mut answer = client.receive_answer(number)?;
+        let mut response = client.receive_response(number)?;
         assert_eq!(
-            (answer.i32(), answer.string().as_deref()),
+            (response.i32(), response.string().as_deref()),
             (1, Some("tail"))
         );
-        assert_eq!((answer.i32(), answer.i32(), answer.i16()), (1, 0, 0));
+        assert_eq!((response.i32(), response.i32(), response.i16()), (1, 0, 0));
         assert_eq!(
-            answer.i64(),
+            response.i64(),
             i64::from(number),
             "offsets follow the order of requests"
         );

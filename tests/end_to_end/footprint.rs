@@ -11,7 +11,7 @@ fn start_time_and_memory_are_bounded() {
     const RESIDENT_BYTES_MAX: u64 = 64 * 1024 * 1024;
     let node = Node::start();
     if node.target() == Target::Chiplog {
-        let after = node.first_answer_after().min(node.processor_time());
+        let after = node.first_response_after().min(node.processor_time());
         assert!(
             after < Duration::from_secs(3),
             "first answer after {after:?}"

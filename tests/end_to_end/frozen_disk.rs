@@ -60,9 +60,14 @@ impl Sent {
 
     /// The error code and the offset.
     fn outcome(mut self) -> io::Result<(i16, i64)> {
-        let mut answer = self.0.receive_answer(self.1)?;
-        let _ = (answer.i32(), answer.string(), answer.i32(), answer.i32());
-        Ok((answer.i16(), answer.i64()))
+        let mut response = self.0.receive_response(self.1)?;
+        let _ = (
+            response.i32(),
+            response.string(),
+            response.i32(),
+            response.i32(),
+        );
+        Ok((response.i16(), response.i64()))
     }
 }
 
@@ -205,10 +210,10 @@ fn delete_records_succeeds_only_with_its_own_checkpoint() -> io::Result<()> {
         .join("log-start-offset-checkpoint");
     let mut delete_first = |topic: &str| {
         let body = Body::new().i32(1).string(topic).i32(1).i32(0).i64(1);
-        let mut answer = client.ask(DELETE_RECORDS, 0, &body.i32(30_000));
-        let _ = (answer.i32(), answer.i32(), answer.string());
-        let _ = (answer.i32(), answer.i32(), answer.i64());
-        answer.i16()
+        let mut response = client.ask(DELETE_RECORDS, 0, &body.i32(30_000));
+        let _ = (response.i32(), response.i32(), response.string());
+        let _ = (response.i32(), response.i32(), response.i64());
+        response.i16()
     };
 
     let frozen = disk.freeze();

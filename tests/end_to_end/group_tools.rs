@@ -97,16 +97,16 @@ fn kafka_consumer_groups_lists_describes_and_deletes() {
     let member = rows(&members, &["console"]).remove(0);
     assert!(member[1].starts_with("stays-"), "{members}");
     assert_eq!(&member[2..], ["/127.0.0.1", "stays", "3", "(0,1,2)"]);
-    let refused = tool(&node, &["--delete", "--group", "console"]);
+    let rejected = tool(&node, &["--delete", "--group", "console"]);
     assert!(
-        refused.output.contains("GroupNotEmptyException"),
-        "{refused:?}"
+        rejected.output.contains("GroupNotEmptyException"),
+        "{rejected:?}"
     );
     let offsets = ["--delete-offsets", "--group", "console", "--topic", "t"];
-    let refused = tool(&node, &offsets);
+    let rejected = tool(&node, &offsets);
     assert!(
-        refused.output.contains("GroupSubscribedToTopic"),
-        "{refused:?}"
+        rejected.output.contains("GroupSubscribedToTopic"),
+        "{rejected:?}"
     );
     let reset = [
         "--reset-offsets",
@@ -115,8 +115,8 @@ fn kafka_consumer_groups_lists_describes_and_deletes() {
         "--all-topics",
         "--to-latest",
     ];
-    let refused = tool(&node, &[&reset[..], &["--execute"]].concat());
-    let said = format!("{}{}", refused.output, refused.errors);
+    let rejected = tool(&node, &[&reset[..], &["--execute"]].concat());
+    let said = format!("{}{}", rejected.output, rejected.errors);
     assert!(
         said.contains("is inactive, but the current state is Stable"),
         "{said}"

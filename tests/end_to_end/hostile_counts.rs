@@ -41,7 +41,7 @@ fn assert_bounded_on(node: &Node, cases: Vec<Case>) -> io::Result<()> {
         client.set_timeout(Duration::from_secs(300))?;
         let before = node.reset_peak_bytes();
         let began = Instant::now();
-        let (answer, waited) = with_concurrent_client(node, || {
+        let (response, waited) = with_concurrent_client(node, || {
             client.send(case.api_key, case.version, &case.body)?;
             client.receive()
         })?;
@@ -53,12 +53,12 @@ fn assert_bounded_on(node: &Node, cases: Vec<Case>) -> io::Result<()> {
             frame / 1024,
             grown as f64 / frame as f64,
             grown as f64 / (TIMES_MAX * frame + BEYOND_BYTES) as f64,
-            answer.as_ref().map_or(0, Vec::len) as u64 / MIB,
+            response.as_ref().map_or(0, Vec::len) as u64 / MIB,
             began.elapsed(),
         );
-        let answer = answer.unwrap_or_else(|| panic!("{}: no answer", case.what));
-        if let Some(bytes) = case.answer_bytes {
-            assert_eq!(answer.len(), bytes, "{}", case.what);
+        let response = response.unwrap_or_else(|| panic!("{}: no answer", case.what));
+        if let Some(bytes) = case.response_bytes {
+            assert_eq!(response.len(), bytes, "{}", case.what);
         }
         assert!(
             grown <= TIMES_MAX * frame + BEYOND_BYTES,
@@ -85,11 +85,11 @@ fn assert_bounded_decoding(all: Vec<Many>) -> io::Result<()> {
             api_key: many.api_key,
             version: many.version,
             body: many.largest_accepted(),
-            answer_bytes: None,
+            response_bytes: None,
         };
         let passes = case.body.0.len();
         assert_bounded_on(&node, vec![case])?;
-        let body = many.largest_refused();
+        let body = many.largest_rejected();
         if node.target() == Target::Kafka || body.0.len() == passes {
             continue;
         }
@@ -111,9 +111,9 @@ fn node_with_coordinators() -> Node {
     for (key, kind) in [("g", 0), ("t", 1)] {
         let body = Body::new().string(key).i8(kind);
         reach("a coordinator", SOON, || {
-            let mut answer = node.connect().ask(FIND_COORDINATOR, 1, &body);
-            answer.i32();
-            (answer.i16() == 0).then_some(())
+            let mut response = node.connect().ask(FIND_COORDINATOR, 1, &body);
+            response.i32();
+            (response.i16() == 0).then_some(())
         });
     }
     node
@@ -223,11 +223,14 @@ fn a_commit_of_100_000_partitions_is_answered() -> io::Result<()> {
     let head = head.i32(1).string(TOPIC).i32(PARTITIONS);
     let each = many(PARTITIONS as usize, |body, n| body.i32(n).i64(5).string(""));
     let mut client = node.connect();
-    let mut answer = client.ask(8, 2, &head.raw(&each.0));
-    assert_eq!((answer.i32(), answer.string()), (1, Some(TOPIC.to_owned())));
-    assert_eq!(answer.i32(), PARTITIONS);
+    let mut response = client.ask(8, 2, &head.raw(&each.0));
+    assert_eq!(
+        (response.i32(), response.string()),
+        (1, Some(TOPIC.to_owned()))
+    );
+    assert_eq!(response.i32(), PARTITIONS);
     let mut codes: Vec<_> = (0..PARTITIONS)
-        .map(|_| (answer.i32(), answer.i16()))
+        .map(|_| (response.i32(), response.i16()))
         .collect();
     codes.sort_unstable();
     let unknown = (1..PARTITIONS).map(|n| (n, 3));
@@ -252,21 +255,27 @@ fn large_commits_are_atomic() {
         let each = (0..count).fold(head, |body, n| {
             body.i32(0).i64((from + n).into()).string("")
         });
-        let mut answer = client.ask(8, 2, &each);
-        assert_eq!((answer.i32(), answer.string()), (1, Some(TOPIC.to_owned())));
-        assert_eq!(answer.i32(), count);
+        let mut response = client.ask(8, 2, &each);
+        assert_eq!(
+            (response.i32(), response.string()),
+            (1, Some(TOPIC.to_owned()))
+        );
+        assert_eq!(response.i32(), count);
         for n in 0..count {
             assert_eq!(
-                (answer.i32(), answer.i16()),
+                (response.i32(), response.i16()),
                 (0, expected),
                 "{n} of {count}"
             );
         }
         let fetch = Body::new().string("g").i32(1).string(TOPIC).i32(1).i32(0);
-        let mut answer = client.ask(9, 1, &fetch);
-        assert_eq!((answer.i32(), answer.string()), (1, Some(TOPIC.to_owned())));
-        assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
-        assert_eq!(answer.i64(), 9_999, "the last one applies");
+        let mut response = client.ask(9, 1, &fetch);
+        assert_eq!(
+            (response.i32(), response.string()),
+            (1, Some(TOPIC.to_owned()))
+        );
+        assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+        assert_eq!(response.i64(), 9_999, "the last one applies");
     }
 }
 
@@ -304,7 +313,7 @@ fn concurrent_large_requests_wait_for_memory() -> io::Result<()> {
     let mut body = Body(frame.body.0[..head + 16 * count].to_vec());
     body.0[head - 4..head].copy_from_slice(&(count as i32).to_be_bytes());
     let before = node.reset_peak_bytes();
-    let (answered, waited) = with_concurrent_client(&node, || {
+    let (responded, waited) = with_concurrent_client(&node, || {
         thread::scope(|scope| {
             let asked: Vec<_> = (0..CONNECTIONS)
                 .map(|_| {
@@ -312,18 +321,21 @@ fn concurrent_large_requests_wait_for_memory() -> io::Result<()> {
                         let mut client = node.connect();
                         client.set_timeout(Duration::from_secs(300))?;
                         client.send(frame.api_key, frame.version, &body)?;
-                        Ok::<_, io::Error>(client.receive()?.map(|answer| answer.len()))
+                        Ok::<_, io::Error>(client.receive()?.map(|response| response.len()))
                     })
                 })
                 .collect();
-            let answers = asked
+            let responses = asked
                 .into_iter()
                 .map(|asked| asked.join().expect("it ends"));
-            answers.collect::<io::Result<Vec<_>>>()
+            responses.collect::<io::Result<Vec<_>>>()
         })
     })?;
     let whole = fixed(4 + 2 + 7 + 4, 18, count);
-    assert!(answered.iter().all(|bytes| *bytes == whole), "{answered:?}");
+    assert!(
+        responded.iter().all(|bytes| *bytes == whole),
+        "{responded:?}"
+    );
     let grown = node.peak_bytes().saturating_sub(before);
     let all = (CONNECTIONS * body.0.len()) as u64;
     println!(

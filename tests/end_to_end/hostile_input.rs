@@ -310,8 +310,8 @@ fn invalid_batches_are_refused() -> io::Result<()> {
         let mut broken = good.clone();
         broken[at] ^= 0x08;
         let (error, offset) = produce_to(&mut client, TOPIC, &broken)?;
-        let refused = (CORRUPT_MESSAGE, -1);
-        assert_eq!((error, offset), refused, "byte {at} of a batch is changed");
+        let rejected = (CORRUPT_MESSAGE, -1);
+        assert_eq!((error, offset), rejected, "byte {at} of a batch is changed");
     }
     attacked.assert_unharmed();
     Ok(())
@@ -322,10 +322,13 @@ fn invalid_acks_are_refused() -> io::Result<()> {
     let mut attacked = Attacked::new();
     for acks in [2, -2, i16::MAX, i16::MIN] {
         let mut client = attacked.node.connect();
-        let mut answer = client.ask(PRODUCE, 7, &produce(TOPIC, acks, &batch(&[b"acks"])));
-        assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(TOPIC)));
-        assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
-        assert_eq!(answer.i16(), INVALID_REQUIRED_ACKS, "acks={acks}");
+        let mut response = client.ask(PRODUCE, 7, &produce(TOPIC, acks, &batch(&[b"acks"])));
+        assert_eq!(
+            (response.i32(), response.string().as_deref()),
+            (1, Some(TOPIC))
+        );
+        assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+        assert_eq!(response.i16(), INVALID_REQUIRED_ACKS, "acks={acks}");
     }
     attacked.assert_unharmed();
     Ok(())
@@ -357,13 +360,13 @@ fn an_unknown_version_of_api_versions_is_answered_in_version_0() -> io::Result<(
     for version in [5, 99, i16::MAX] {
         let mut client = attacked.node.connect();
         // The header has tagged fields since version 3. The body is not decoded.
-        let mut answer = client.ask(API_VERSIONS, version, &Body::new().raw(&[0, 1, 1, 0]));
-        assert_eq!(answer.i16(), UNSUPPORTED_VERSION, "version {version}");
-        let apis: Vec<(i16, i16, i16)> = (0..answer.i32())
-            .map(|_| (answer.i16(), answer.i16(), answer.i16()))
+        let mut response = client.ask(API_VERSIONS, version, &Body::new().raw(&[0, 1, 1, 0]));
+        assert_eq!(response.i16(), UNSUPPORTED_VERSION, "version {version}");
+        let apis: Vec<(i16, i16, i16)> = (0..response.i32())
+            .map(|_| (response.i16(), response.i16(), response.i16()))
             .collect();
         assert_eq!(apis, [(API_VERSIONS, 0, 4)], "the versions to try instead");
-        assert!(answer.rest().is_empty(), "nothing follows in version 0");
+        assert!(response.rest().is_empty(), "nothing follows in version 0");
         // The client then uses a supported version on the same connection.
         assert_eq!(client.ask(API_VERSIONS, 0, &Body::new()).i16(), 0);
     }
@@ -379,10 +382,13 @@ fn requests_received_slowly_are_answered() -> io::Result<()> {
     for byte in Body::new().bytes(&request.0).0 {
         client.send_bytes(&[byte])?;
     }
-    let mut answer = client.receive_answer(1)?;
-    assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(TOPIC)));
+    let mut response = client.receive_response(1)?;
     assert_eq!(
-        (answer.i32(), answer.i32(), answer.i16()),
+        (response.i32(), response.string().as_deref()),
+        (1, Some(TOPIC))
+    );
+    assert_eq!(
+        (response.i32(), response.i32(), response.i16()),
         (1, 0, 0),
         "no error"
     );
@@ -474,8 +480,12 @@ fn decompression_bombs_are_refused_on_recompression() -> io::Result<()> {
             let length = i32::try_from(bomb.len() - 12).expect("it is small");
             bomb[8..12].copy_from_slice(&length.to_be_bytes());
             let bomb = changed(&bomb, 21, &4_i16.to_be_bytes());
-            let answer = produce_to(&mut client, topic, &bomb)?;
-            assert_eq!(answer, (MESSAGE_TOO_LARGE, -1), "{stored}, {blocks} blocks");
+            let response = produce_to(&mut client, topic, &bomb)?;
+            assert_eq!(
+                response,
+                (MESSAGE_TOO_LARGE, -1),
+                "{stored}, {blocks} blocks"
+            );
             attacked.assert_unharmed();
         }
     }

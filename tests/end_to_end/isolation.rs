@@ -80,12 +80,12 @@ impl History {
         const DELETE_RECORDS: i16 = 21;
         let body = Body::new().i32(1).string(self.topic).i32(1);
         let body = body.i32(0).i64(offset).i32(30_000);
-        let mut answer = client.ask(DELETE_RECORDS, 1, &body);
-        answer.i32(); // throttle time
-        assert_eq!(answer.i32(), 1, "one topic");
-        answer.string();
-        assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
-        assert_eq!((answer.i64(), answer.i16()), (offset, 0));
+        let mut response = client.ask(DELETE_RECORDS, 1, &body);
+        response.i32(); // throttle time
+        assert_eq!(response.i32(), 1, "one topic");
+        response.string();
+        assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+        assert_eq!((response.i64(), response.i16()), (offset, 0));
         self.start = offset;
     }
 
@@ -154,12 +154,12 @@ impl History {
         let writer = &mut self.writers[at];
         writer.sequence += keys.len() as i32;
         let body = writer.producer.produce(self.topic, &[(0, batch)]);
-        let mut answer = client.try_ask(PRODUCE, 7, &body)?;
-        assert_eq!(answer.i32(), 1, "one topic");
-        answer.string();
-        assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
+        let mut response = client.try_ask(PRODUCE, 7, &body)?;
+        assert_eq!(response.i32(), 1, "one topic");
+        response.string();
+        assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
         let base = i64::try_from(self.log.len()).expect("small");
-        assert_eq!((answer.i16(), answer.i64()), (0, base));
+        assert_eq!((response.i16(), response.i64()), (0, base));
         let part = Part::Of(transaction);
         self.log.extend(keys.iter().map(|key| (part, *key)));
         Ok(())

@@ -52,8 +52,8 @@ fn java_groups_rebalance_and_resume() {
 #[test]
 fn java_can_use_only_the_classic_group_protocol() {
     let node = Node::start_with(Setup::new().set("group.initial.rebalance.delay.ms", "0"));
-    let refusal = "The version of API is not supported.";
-    run_client("GroupProtocols", &[&node.bootstrap(), refusal]).succeeded();
+    let rejection = "The version of API is not supported.";
+    run_client("GroupProtocols", &[&node.bootstrap(), rejection]).succeeded();
 }
 
 #[test]

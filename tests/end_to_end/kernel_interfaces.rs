@@ -95,7 +95,7 @@ fn the_start_fails_if_required_io_uring_is_forbidden() {
     let setup = Setup::new()
         .set("chiplog.io", "io_uring")
         .of(Target::Chiplog);
-    let refused = Node::try_start_with(setup.inside(Sandbox::without_io_uring()));
-    let output = refused.expect_err("there is no io_uring").output;
+    let rejected = Node::try_start_with(setup.inside(Sandbox::without_io_uring()));
+    let output = rejected.expect_err("there is no io_uring").output;
     assert!(output.contains("io_uring is forbidden"), "{output}");
 }

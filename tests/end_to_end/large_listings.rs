@@ -3,7 +3,7 @@
 use std::io;
 
 use chiplog_tests::node::{Node, Setup};
-use chiplog_tests::raw::{Answer, Body, Connection, FIND_COORDINATOR, INIT_PRODUCER_ID};
+use chiplog_tests::raw::{Body, Connection, FIND_COORDINATOR, INIT_PRODUCER_ID, Response};
 use chiplog_tests::state::{SOON, reach};
 
 const OFFSET_COMMIT: i16 = 8;
@@ -21,9 +21,9 @@ fn id(number: usize) -> String {
 fn find(client: &mut Connection, key_type: i8) {
     reach("the coordinator is available", SOON, || {
         let asked = Body::new().string("key").i8(key_type);
-        let mut answer = client.ask(FIND_COORDINATOR, 1, &asked);
-        answer.i32(); // throttle time
-        (answer.i16() == 0).then_some(())
+        let mut response = client.ask(FIND_COORDINATOR, 1, &asked);
+        response.i32(); // throttle time
+        (response.i16() == 0).then_some(())
     });
 }
 
@@ -33,18 +33,18 @@ fn send_all(
     client: &mut Connection,
     (api_key, version): (i16, i16),
     request: impl Fn(&str) -> Body,
-    error: impl Fn(&mut Answer) -> i16,
+    error: impl Fn(&mut Response) -> i16,
 ) -> io::Result<()> {
     reach("the coordinator is ready", SOON, || {
-        let mut answer = client.ask(api_key, version, &request(&id(0)));
-        (error(&mut answer) == 0).then_some(())
+        let mut response = client.ask(api_key, version, &request(&id(0)));
+        (error(&mut response) == 0).then_some(())
     });
     let ids: Vec<String> = (1..COUNT).map(id).collect();
     for ids in ids.chunks(AT_ONCE) {
         let bodies: Vec<Body> = ids.iter().map(|id| request(id)).collect();
         let together: Vec<_> = bodies.iter().map(|body| (api_key, version, body)).collect();
         for sent in client.send_together(&together)? {
-            assert_eq!(error(&mut client.receive_answer(sent)?), 0);
+            assert_eq!(error(&mut client.receive_response(sent)?), 0);
         }
     }
     Ok(())
@@ -62,17 +62,17 @@ fn all_groups_and_transactional_ids_are_listed() -> io::Result<()> {
         let one = head.i32(1).string("source").i32(1).i32(0);
         one.i64(1).string("")
     };
-    send_all(&mut client, (OFFSET_COMMIT, 2), commit, |answer| {
-        assert_eq!(answer.i32(), 1, "one topic");
-        answer.string();
-        assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
-        answer.i16()
+    send_all(&mut client, (OFFSET_COMMIT, 2), commit, |response| {
+        assert_eq!(response.i32(), 1, "one topic");
+        response.string();
+        assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+        response.i16()
     })?;
-    let mut answer = client.ask(LIST_GROUPS, 0, &Body::new());
-    assert_eq!(answer.i16(), 0, "no error");
-    let groups = (0..answer.i32()).map(|_| {
-        let group = answer.string().expect("an id");
-        answer.string(); // protocol type
+    let mut response = client.ask(LIST_GROUPS, 0, &Body::new());
+    assert_eq!(response.i16(), 0, "no error");
+    let groups = (0..response.i32()).map(|_| {
+        let group = response.string().expect("an id");
+        response.string(); // protocol type
         group
     });
     let mut groups: Vec<String> = groups.collect();
@@ -81,21 +81,21 @@ fn all_groups_and_transactional_ids_are_listed() -> io::Result<()> {
 
     find(&mut client, 1);
     let init = |id: &str| Body::new().string(id).i32(60_000);
-    send_all(&mut client, (INIT_PRODUCER_ID, 0), init, |answer| {
-        answer.i32(); // throttle time
-        answer.i16()
+    send_all(&mut client, (INIT_PRODUCER_ID, 0), init, |response| {
+        response.i32(); // throttle time
+        response.i16()
     })?;
     // The header's tagged fields, no filters, the request's tagged fields.
-    let mut answer = client.ask(LIST_TRANSACTIONS, 0, &Body::new().raw(&[0, 1, 1, 0]));
-    answer.i8(); // the header's tagged fields
-    answer.i32(); // throttle time
-    assert_eq!(answer.i16(), 0, "no error");
-    assert_eq!(answer.varint_unsigned(), 1, "no unknown filters");
-    let ids = (1..answer.varint_unsigned()).map(|_| {
-        let id = answer.compact_string().expect("an id");
-        answer.i64(); // producer id
-        answer.compact_string(); // state
-        answer.i8(); // tagged fields
+    let mut response = client.ask(LIST_TRANSACTIONS, 0, &Body::new().raw(&[0, 1, 1, 0]));
+    response.i8(); // the header's tagged fields
+    response.i32(); // throttle time
+    assert_eq!(response.i16(), 0, "no error");
+    assert_eq!(response.varint_unsigned(), 1, "no unknown filters");
+    let ids = (1..response.varint_unsigned()).map(|_| {
+        let id = response.compact_string().expect("an id");
+        response.i64(); // producer id
+        response.compact_string(); // state
+        response.i8(); // tagged fields
         id
     });
     let mut ids: Vec<String> = ids.collect();

@@ -28,18 +28,18 @@ fn ask(client: &mut Connection, topic: &str, committed: bool, timestamp_ms: i64)
     let body = body.raw(topic.as_bytes()).varint_unsigned(2);
     let body = body.i32(0).i32(-1).i64(timestamp_ms);
     let body = body.raw(&[0, 0, 0]);
-    let mut answer = client.ask(LIST_OFFSETS, 7, &body);
-    answer.i8(); // tagged fields of the header
-    answer.i32(); // throttle time
-    assert_eq!(answer.varint_unsigned(), 2, "one topic");
-    assert_eq!(answer.compact_string().as_deref(), Some(topic));
-    assert_eq!(answer.varint_unsigned(), 2, "one partition");
+    let mut response = client.ask(LIST_OFFSETS, 7, &body);
+    response.i8(); // tagged fields of the header
+    response.i32(); // throttle time
+    assert_eq!(response.varint_unsigned(), 2, "one topic");
+    assert_eq!(response.compact_string().as_deref(), Some(topic));
+    assert_eq!(response.varint_unsigned(), 2, "one partition");
     assert_eq!(
-        (answer.i32(), answer.i16()),
+        (response.i32(), response.i16()),
         (0, 0),
         "partition 0, no error"
     );
-    (answer.i64(), answer.i64())
+    (response.i64(), response.i64())
 }
 
 /// The timestamp of the record at each offset.
@@ -161,10 +161,10 @@ fn read_committed_lookups_end_at_the_last_stable_offset() -> io::Result<()> {
     let records = written.records(&[5, 20, 30]);
     let batch = producer.uncompressed(0).of(&records);
     let body = producer.produce("open-times", &[(0, batch)]);
-    let mut answer = client.try_ask(PRODUCE, 7, &body)?;
-    assert_eq!(answer.i32(), 1, "one topic");
-    answer.string();
-    assert_eq!((answer.i32(), answer.i32(), answer.i16()), (1, 0, 0));
+    let mut response = client.try_ask(PRODUCE, 7, &body)?;
+    assert_eq!(response.i32(), 1, "one topic");
+    response.string();
+    assert_eq!((response.i32(), response.i32(), response.i16()), (1, 0, 0));
     written
         .times
         .extend(records.iter().map(|one| one.timestamp_ms));

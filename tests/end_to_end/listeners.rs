@@ -79,11 +79,11 @@ fn advertised_listeners_cannot_be_altered() {
     let node = Node::start();
     for host in ["elsewhere", "127.0.0.1"] {
         let change = format!("advertised.listeners=PLAINTEXT://{host}:1234");
-        let refused = alter(&node, &["--add-config", &change]);
-        let text = format!("{}{}", refused.output, refused.errors);
+        let rejected = alter(&node, &["--add-config", &change]);
+        let text = format!("{}{}", rejected.output, rejected.errors);
         let reason =
             "Advertised listeners cannot be altered when using a Raft-based metadata quorum.";
-        assert!(refused.exit != 0 && text.contains(reason), "{text}");
+        assert!(rejected.exit != 0 && text.contains(reason), "{text}");
     }
     assert!(is_served(node.port()));
 }

@@ -17,20 +17,26 @@ const KAFKA_STORAGE_ERROR: i16 = 56;
 
 fn delete_topic(node: &Node, topic: &str) {
     let body = Body::new().i32(1).string(topic).i32(30_000);
-    let mut answer = node.connect().ask(DELETE_TOPICS, 1, &body);
-    answer.i32(); // throttle time
-    assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-    assert_eq!(answer.i16(), 0, "{topic} is deleted");
+    let mut response = node.connect().ask(DELETE_TOPICS, 1, &body);
+    response.i32(); // throttle time
+    assert_eq!(
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!(response.i16(), 0, "{topic} is deleted");
 }
 
 fn add_partition(node: &Node, topic: &str, partitions: i32) {
     let body = Body::new().i32(1).string(topic).i32(partitions).i32(-1);
-    let mut answer = node
+    let mut response = node
         .connect()
         .ask(CREATE_PARTITIONS, 0, &body.i32(30_000).i8(0));
-    answer.i32(); // throttle time
-    assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-    assert_eq!(answer.i16(), 0, "{topic} has {partitions} partitions");
+    response.i32(); // throttle time
+    assert_eq!(
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!(response.i16(), 0, "{topic} has {partitions} partitions");
 }
 
 fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
@@ -78,10 +84,10 @@ fn logs_that_cannot_be_opened_are_not_recreated() -> io::Result<()> {
     fs::create_dir(&index)?;
 
     node.start_again();
-    let refused = |node: &Node| produce_to(&mut node.connect(), victim, &batch(&[b"no"]));
-    assert_eq!(refused(&node)?.0, KAFKA_STORAGE_ERROR);
+    let rejected = |node: &Node| produce_to(&mut node.connect(), victim, &batch(&[b"no"]));
+    assert_eq!(rejected(&node)?.0, KAFKA_STORAGE_ERROR);
     add_partition(&node, victim, 2);
-    assert_eq!(refused(&node)?.0, KAFKA_STORAGE_ERROR);
+    assert_eq!(rejected(&node)?.0, KAFKA_STORAGE_ERROR);
     assert!(!within(0, victim).exists(), "there is no second log");
     node.stop();
     let marker = ".kafka_cleanshutdown";
@@ -92,7 +98,7 @@ fn logs_that_cannot_be_opened_are_not_recreated() -> io::Result<()> {
     );
 
     node.start_again();
-    assert_eq!(refused(&node)?.0, KAFKA_STORAGE_ERROR);
+    assert_eq!(rejected(&node)?.0, KAFKA_STORAGE_ERROR);
     fs::remove_dir(&index)?;
     fs::rename(places[full].path().join("index"), &index)?;
     let mut client = node.connect();
@@ -204,10 +210,10 @@ fn a_partition_in_two_directories_prevents_the_start() -> io::Result<()> {
         false => [&second, &first],
     };
     copy_directory(&there.join("twice-0"), &elsewhere.join("twice-0"))?;
-    let Err(refused) = Node::try_start_with(setup()) else {
+    let Err(rejected) = Node::try_start_with(setup()) else {
         panic!("it serves one of two logs of a partition");
     };
-    let output = refused.output;
+    let output = rejected.output;
     if target == Target::Chiplog {
         for directory in [&first, &second] {
             let path = directory.join("twice-0").display().to_string();

@@ -35,11 +35,11 @@ fn form_group(node: &Node, group: &str, session_timeout_ms: i32) {
     let join = join.string("consumer").i32(1).string("range").bytes(b"");
     reach("the group is stable", SOON, || {
         client.ask(FIND_COORDINATOR, 0, &Body::new().string(group));
-        let mut answer = client.ask(JOIN_GROUP, 1, &join);
-        let (error, generation) = (answer.i16(), answer.i32());
+        let mut response = client.ask(JOIN_GROUP, 1, &join);
+        let (error, generation) = (response.i16(), response.i32());
         (error == 0).then_some(())?;
-        answer.string(); // protocol
-        let leader = answer.string()?;
+        response.string(); // protocol
+        let leader = response.string()?;
         let sync = Body::new()
             .string(group)
             .i32(generation)
@@ -139,9 +139,9 @@ fn a_transaction_that_times_out_is_logged() {
     let (mut client, id) = (node.connect(), || Body::new().string("late"));
     let producer = reach("the producer has an id", SOON, || {
         client.ask(FIND_COORDINATOR, 1, &id().i8(1));
-        let mut answer = client.ask(INIT_PRODUCER_ID, 0, &id().i32(1));
-        answer.i32(); // throttle time
-        (answer.i16() == 0).then(|| id().i64(answer.i64()).i16(answer.i16()))
+        let mut response = client.ask(INIT_PRODUCER_ID, 0, &id().i32(1));
+        response.i32(); // throttle time
+        (response.i16() == 0).then(|| id().i64(response.i64()).i16(response.i16()))
     });
     client.ask(
         ADD_PARTITIONS_TO_TXN,

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use chiplog_tests::node::Node;
-use chiplog_tests::raw::{Answer, Body, CREATE_TOPICS, Connection, DELETE_TOPICS, METADATA};
+use chiplog_tests::raw::{Body, CREATE_TOPICS, Connection, DELETE_TOPICS, METADATA, Response};
 use chiplog_tests::state::{SOON, reach};
 
 /// Returns the name, the id and the number of partitions of each topic.
@@ -21,42 +21,42 @@ fn topics(client: &mut Connection) -> BTreeMap<String, (Vec<u8>, i32)> {
         .i8(0)
         .i8(0)
         .raw(&[0]);
-    let mut answer = client.ask(METADATA, 10, &all);
-    answer.i8(); // tagged fields of the header
-    answer.i32(); // throttle time
-    for _ in 1..answer.varint_unsigned() {
-        answer.i32(); // id
-        answer.compact_string(); // host
-        answer.i32(); // port
-        answer.compact_string(); // rack
-        answer.i8(); // tagged fields
+    let mut response = client.ask(METADATA, 10, &all);
+    response.i8(); // tagged fields of the header
+    response.i32(); // throttle time
+    for _ in 1..response.varint_unsigned() {
+        response.i32(); // id
+        response.compact_string(); // host
+        response.i32(); // port
+        response.compact_string(); // rack
+        response.i8(); // tagged fields
     }
-    answer.compact_string(); // cluster id
-    answer.i32(); // controller id
-    let count = answer.varint_unsigned() - 1;
-    (0..count).map(|_| topic(&mut answer)).collect()
+    response.compact_string(); // cluster id
+    response.i32(); // controller id
+    let count = response.varint_unsigned() - 1;
+    (0..count).map(|_| topic(&mut response)).collect()
 }
 
-fn topic(answer: &mut Answer) -> (String, (Vec<u8>, i32)) {
-    assert_eq!(answer.i16(), 0, "a listed topic has no error");
-    let name = answer.compact_string().expect("a topic has a name");
-    let id = (0..16).map(|_| answer.i8().cast_unsigned()).collect();
-    answer.i8(); // is internal
-    let partitions = answer.varint_unsigned() - 1;
+fn topic(response: &mut Response) -> (String, (Vec<u8>, i32)) {
+    assert_eq!(response.i16(), 0, "a listed topic has no error");
+    let name = response.compact_string().expect("a topic has a name");
+    let id = (0..16).map(|_| response.i8().cast_unsigned()).collect();
+    response.i8(); // is internal
+    let partitions = response.varint_unsigned() - 1;
     for _ in 0..partitions {
-        answer.i16(); // error, while it has no leader
+        response.i16(); // error, while it has no leader
         for _ in 0..3 {
-            answer.i32(); // partition, leader, leader epoch
+            response.i32(); // partition, leader, leader epoch
         }
         for _ in 0..3 {
-            for _ in 1..answer.varint_unsigned() {
-                answer.i32(); // a replica; then those in sync, then those offline
+            for _ in 1..response.varint_unsigned() {
+                response.i32(); // a replica; then those in sync, then those offline
             }
         }
-        answer.i8(); // tagged fields
+        response.i8(); // tagged fields
     }
-    answer.i32(); // authorized operations
-    answer.i8(); // tagged fields
+    response.i32(); // authorized operations
+    response.i8(); // tagged fields
     (
         name,
         (id, i32::try_from(partitions).expect("few partitions")),
@@ -71,19 +71,25 @@ fn create(client: &mut Connection, topic: &str, partitions: i32) -> io::Result<(
         .i16(1)
         .i32(0)
         .i32(0);
-    let mut answer = client.try_ask(CREATE_TOPICS, 2, &body.i32(30_000).i8(0))?;
-    answer.i32(); // throttle time
-    assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-    assert_eq!(answer.i16(), 0, "{topic} is created");
+    let mut response = client.try_ask(CREATE_TOPICS, 2, &body.i32(30_000).i8(0))?;
+    response.i32(); // throttle time
+    assert_eq!(
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!(response.i16(), 0, "{topic} is created");
     Ok(())
 }
 
 fn delete(client: &mut Connection, topic: &str) -> io::Result<()> {
     let body = Body::new().i32(1).string(topic).i32(30_000);
-    let mut answer = client.try_ask(DELETE_TOPICS, 1, &body)?;
-    answer.i32(); // throttle time
-    assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-    assert_eq!(answer.i16(), 0, "{topic} is deleted");
+    let mut response = client.try_ask(DELETE_TOPICS, 1, &body)?;
+    response.i32(); // throttle time
+    assert_eq!(
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!(response.i16(), 0, "{topic} is deleted");
     Ok(())
 }
 

@@ -122,15 +122,15 @@ fn filled_by_kafka(node: &mut Node) -> Vec<String> {
 /// the running one.
 fn assert_locked(node: &Node) {
     let directories = format!("log.dirs={}", node.log_directory().display());
-    let refused = Command::new(chiplog_command())
+    let rejected = Command::new(chiplog_command())
         .args(["serve", "--override", &directories])
         .args(["--override", "listeners=PLAINTEXT://127.0.0.1:0"])
         .args(["--override", "node.id=1"])
         .output()
         .expect("chiplog can be started");
-    let said = String::from_utf8_lossy(&refused.stderr).into_owned()
-        + &String::from_utf8_lossy(&refused.stdout);
-    assert!(!refused.status.success(), "{said}");
+    let said = String::from_utf8_lossy(&rejected.stderr).into_owned()
+        + &String::from_utf8_lossy(&rejected.stdout);
+    assert!(!rejected.status.success(), "{said}");
     let holder = format!("in use by the process {}", node.process_id());
     assert!(said.contains(&holder), "{said}");
 }

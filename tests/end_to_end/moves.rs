@@ -47,13 +47,16 @@ fn directory(node: &Node, name: &str) -> PathBuf {
 fn alter(node: &Node, name: &str, topic: &str) -> i16 {
     let path = directory(node, name).display().to_string();
     let body = Body::new().i32(1).string(&path).i32(1).string(topic);
-    let mut answer = node
+    let mut response = node
         .connect()
         .ask(ALTER_REPLICA_LOG_DIRS, 1, &body.i32(1).i32(0));
-    answer.i32(); // throttle time
-    assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-    assert_eq!((answer.i32(), answer.i32()), (1, 0));
-    answer.i16()
+    response.i32(); // throttle time
+    assert_eq!(
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!((response.i32(), response.i32()), (1, 0));
+    response.i16()
 }
 
 /// A log in a DescribeLogDirs response.
@@ -67,24 +70,24 @@ struct Replica {
 
 /// Returns the logs of partition 0 of a topic.
 fn replicas(node: &Node, topic: &str) -> Vec<Replica> {
-    let mut answer = node
+    let mut response = node
         .connect()
         .ask(DESCRIBE_LOG_DIRS, 1, &Body::new().i32(-1));
-    answer.i32(); // throttle time
+    response.i32(); // throttle time
     let mut found = Vec::new();
-    for _ in 0..answer.i32() {
-        let error = answer.i16();
-        let path = answer.string().expect("a path");
+    for _ in 0..response.i32() {
+        let error = response.i16();
+        let path = response.string().expect("a path");
         let name = Path::new(&path).file_name().expect("a name");
-        for _ in 0..answer.i32() {
-            let of = answer.string();
-            for _ in 0..answer.i32() {
-                let partition = answer.i32();
+        for _ in 0..response.i32() {
+            let of = response.string();
+            for _ in 0..response.i32() {
+                let partition = response.i32();
                 let replica = Replica {
                     directory: name.to_str().expect("plain").to_owned(),
-                    size: answer.i64(),
-                    lag: answer.i64(),
-                    is_future: answer.i8() != 0,
+                    size: response.i64(),
+                    lag: response.i64(),
+                    is_future: response.i8() != 0,
                 };
                 if of.as_deref() == Some(topic) && partition == 0 {
                     assert_eq!(error, 0);
@@ -328,13 +331,13 @@ fn moves_can_be_cancelled_and_replaced() -> io::Result<()> {
 
     assert_eq!(alter(&node, others[0], "here"), 0);
     let body = Body::new().i32(1).string("here").i32(30_000);
-    let mut answer = node.connect().ask(DELETE_TOPICS, 1, &body);
-    answer.i32(); // throttle time
+    let mut response = node.connect().ask(DELETE_TOPICS, 1, &body);
+    response.i32(); // throttle time
     assert_eq!(
-        (answer.i32(), answer.string().as_deref()),
+        (response.i32(), response.string().as_deref()),
         (1, Some("here"))
     );
-    assert_eq!(answer.i16(), 0);
+    assert_eq!(response.i16(), 0);
     assert_eq!(replicas(&node, "here"), []);
     let kinds = directories_of(&node, "here");
     assert!(
@@ -352,12 +355,12 @@ fn new_partitions_are_created_in_the_requested_directory() -> io::Result<()> {
     }
     let nowhere = directory(&node, "nowhere").display().to_string();
     let body = Body::new().i32(1).string(&nowhere).i32(1).string("data");
-    let mut answer = node
+    let mut response = node
         .connect()
         .ask(ALTER_REPLICA_LOG_DIRS, 1, &body.i32(1).i32(0));
-    let _ = (answer.i32(), answer.i32(), answer.string());
-    assert_eq!((answer.i32(), answer.i32()), (1, 0));
-    assert_eq!(answer.i16(), LOG_DIR_NOT_FOUND);
+    let _ = (response.i32(), response.i32(), response.string());
+    assert_eq!((response.i32(), response.i32()), (1, 0));
+    assert_eq!(response.i16(), LOG_DIR_NOT_FOUND);
     for name in ["most", "more", "data"] {
         node.create_topic(name, 1);
         assert_eq!(places(&node, name), (name.to_owned(), None));
@@ -366,7 +369,7 @@ fn new_partitions_are_created_in_the_requested_directory() -> io::Result<()> {
 }
 
 /// Produces until the node returns an error.
-fn produce_until_refused(node: &Node, topic: &str) -> i16 {
+fn produce_until_rejected(node: &Node, topic: &str) -> i16 {
     let mut client = node.connect();
     reach("the directory has failed", SOON, || {
         let produced = produce_to(&mut client, topic, &batch(&[&[7; 50_000]]));
@@ -397,7 +400,7 @@ fn failed_directories_cancel_or_suspend_moves() -> io::Result<()> {
             .find(|path| path.display().to_string().contains("/t-0"));
         remove_directory_atomically(&lost.expect("it exists"))?;
         if fails == from {
-            assert_eq!(produce_until_refused(&node, "t"), KAFKA_STORAGE_ERROR);
+            assert_eq!(produce_until_rejected(&node, "t"), KAFKA_STORAGE_ERROR);
             let [copy] = &replicas(&node, "t")[..] else {
                 panic!("the copy is reported");
             };

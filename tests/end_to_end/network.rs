@@ -21,10 +21,10 @@ const HOSTS: &str = "127.0.0.1 localhost\n::1 localhost\n\
 
 /// Returns the advertised address of the only broker.
 fn advertised(client: &mut Connection) -> (String, i32) {
-    let mut answer = client.ask(METADATA, 1, &Body::new().i32(0));
-    assert_eq!(answer.i32(), 1, "one broker");
-    answer.i32(); // id
-    (answer.string().expect("a host"), answer.i32())
+    let mut response = client.ask(METADATA, 1, &Body::new().i32(0));
+    assert_eq!(response.i32(), 1, "one broker");
+    response.i32(); // id
+    (response.string().expect("a host"), response.i32())
 }
 
 #[test]
@@ -59,8 +59,8 @@ fn wildcard_listeners_accept_ipv4_and_ipv6() -> io::Result<()> {
         let mut six = TcpStream::connect((Ipv6Addr::LOCALHOST, node.port()))?;
         six.write_all(&Body::new().bytes(&header(API_VERSIONS, 0, 7).0).0)?;
         six.read_exact(&mut [0; 4])?;
-        let refused = node.connect().try_ask(API_VERSIONS, 0, &Body::new());
-        assert!(refused.is_err(), "a second one from 127.0.0.1");
+        let rejected = node.connect().try_ask(API_VERSIONS, 0, &Body::new());
+        assert!(rejected.is_err(), "a second one from 127.0.0.1");
         first.ask(API_VERSIONS, 0, &Body::new());
         let line = "refused a connection: the address has max.connections.per.ip connections";
         reach("it is logged", SOON, || {
@@ -98,8 +98,8 @@ fn connections_are_limited_by_host_name() {
         first.try_ask(API_VERSIONS, 0, &Body::new()).ok()?;
         Some(first)
     });
-    let refused = node.connect().try_ask(API_VERSIONS, 0, &Body::new());
-    assert!(refused.is_err(), "a second one from 127.0.0.1");
+    let rejected = node.connect().try_ask(API_VERSIONS, 0, &Body::new());
+    assert!(rejected.is_err(), "a second one from 127.0.0.1");
     first.ask(API_VERSIONS, 0, &Body::new());
 }
 
@@ -151,7 +151,7 @@ fn connections_above_max_connections_wait() -> io::Result<()> {
             });
         }
         all.pop();
-        next.receive_answer(sent)?;
+        next.receive_response(sent)?;
     }
     Ok(())
 }
@@ -234,7 +234,7 @@ fn slow_uploads_fit_into_a_small_container() -> io::Result<()> {
         client.send_bytes(&[*last])?;
     }
     for client in &mut clients {
-        client.receive_answer(1)?;
+        client.receive_response(1)?;
     }
     assert!(node.peak_bytes() < LIMIT, "{} bytes", node.peak_bytes());
     Ok(())

@@ -12,16 +12,16 @@ const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 
 /// Returns the error code of a topic in a Metadata response of version 1.
 fn topic_error(client: &mut Connection, topic: &str) -> i16 {
-    let mut answer = client.ask(METADATA, 1, &Body::new().i32(1).string(topic));
-    for _ in 0..answer.i32() {
-        answer.i32();
-        answer.string();
-        answer.i32();
-        answer.string();
+    let mut response = client.ask(METADATA, 1, &Body::new().i32(1).string(topic));
+    for _ in 0..response.i32() {
+        response.i32();
+        response.string();
+        response.i32();
+        response.string();
     }
-    answer.i32(); // controller
-    assert_eq!(answer.i32(), 1, "one topic");
-    answer.i16()
+    response.i32(); // controller
+    assert_eq!(response.i32(), 1, "one topic");
+    response.i16()
 }
 
 #[test]
@@ -60,13 +60,13 @@ fn list_offsets_version_0_returns_segment_offsets() -> io::Result<()> {
     }
     let mut ask = |timestamp: i64, count: i32| {
         let body = Body::new().i32(-1).i32(1).string("t").i32(1).i32(0);
-        let mut answer = client.ask(LIST_OFFSETS, 0, &body.i64(timestamp).i32(count));
-        answer.i32();
-        answer.string();
-        answer.i32();
-        assert_eq!((answer.i32(), answer.i16()), (0, 0));
-        let count = answer.i32();
-        (0..count).map(|_| answer.i64()).collect::<Vec<_>>()
+        let mut response = client.ask(LIST_OFFSETS, 0, &body.i64(timestamp).i32(count));
+        response.i32();
+        response.string();
+        response.i32();
+        assert_eq!((response.i32(), response.i16()), (0, 0));
+        let count = response.i32();
+        (0..count).map(|_| response.i64()).collect::<Vec<_>>()
     };
     assert_eq!(ask(-1, 10), [6, 4, 2, 0]);
     assert_eq!(ask(-1, 2), [6, 4]);

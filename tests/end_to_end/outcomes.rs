@@ -26,7 +26,7 @@ fn internal_topics_get_no_more_partitions() {
     for (key_type, topic) in (0..).zip(["__consumer_offsets", "__transaction_state"]) {
         let find = Body::new().string("key").i8(key_type);
         node.connect().ask(FIND_COORDINATOR, 1, &find);
-        let refused = chiplog(&[
+        let rejected = chiplog(&[
             "topics",
             "--bootstrap-server",
             &bootstrap,
@@ -36,10 +36,10 @@ fn internal_topics_get_no_more_partitions() {
             "--partitions",
             "2",
         ]);
-        assert_eq!(refused.exit, 1, "{refused:?}");
+        assert_eq!(rejected.exit, 1, "{rejected:?}");
         assert!(
-            format!("{refused:?}").contains("would lose their"),
-            "{refused:?}"
+            format!("{rejected:?}").contains("would lose their"),
+            "{rejected:?}"
         );
     }
     assert_eq!(node.describe().unwrap().partitions.len(), 2);
@@ -56,10 +56,10 @@ fn kraft_version_is_not_reported_as_upgraded() {
         "--feature",
         "kraft.version=1",
     ];
-    let refused = run(Tool::Features, &arguments);
+    let rejected = run(Tool::Features, &arguments);
     assert!(
-        refused.exit != 0 && refused.output.contains("The quorum has level 0"),
-        "{refused:?}"
+        rejected.exit != 0 && rejected.output.contains("The quorum has level 0"),
+        "{rejected:?}"
     );
 }
 
@@ -78,15 +78,15 @@ fn deleted_records_stay_deleted_after_a_kill() {
         .i32(0)
         .i64(2)
         .i32(30_000);
-    let mut answer = client.ask(DELETE_RECORDS, 0, &before_2);
+    let mut response = client.ask(DELETE_RECORDS, 0, &before_2);
     let _up_to_partition = (
-        answer.i32(),
-        answer.i32(),
-        answer.string(),
-        answer.i32(),
-        answer.i32(),
+        response.i32(),
+        response.i32(),
+        response.string(),
+        response.i32(),
+        response.i32(),
     );
-    assert_eq!((answer.i64(), answer.i16()), (2, 0));
+    assert_eq!((response.i64(), response.i16()), (2, 0));
     node.kill();
     node.start_again();
     let fetched = fetch(

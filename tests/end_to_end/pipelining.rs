@@ -5,7 +5,7 @@ use std::io;
 
 use chiplog_tests::node::Node;
 use chiplog_tests::raw::{
-    Answer, Body, Connection, FETCH, FIND_COORDINATOR, LIST_OFFSETS, PRODUCE, batch, produce,
+    Body, Connection, FETCH, FIND_COORDINATOR, LIST_OFFSETS, PRODUCE, Response, batch, produce,
 };
 use chiplog_tests::state::{SOON, reach};
 
@@ -38,17 +38,17 @@ fn offset_after(
     fetch: &Body,
 ) -> io::Result<Option<i64>> {
     let sent = client.send_together(&[change, (OFFSET_FETCH, 3, fetch)])?;
-    client.receive_answer(sent[0])?;
-    let mut answer = client.receive_answer(sent[1])?;
-    answer.i32(); // throttle time
-    if answer.i32() == 0 {
+    client.receive_response(sent[0])?;
+    let mut response = client.receive_response(sent[1])?;
+    response.i32(); // throttle time
+    if response.i32() == 0 {
         return Ok(None);
     }
-    answer.string();
-    assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
-    let offset = answer.i64();
-    answer.string(); // metadata
-    assert_eq!((answer.i16(), answer.i16()), (0, 0), "no error");
+    response.string();
+    assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+    let offset = response.i64();
+    response.string(); // metadata
+    assert_eq!((response.i16(), response.i16()), (0, 0), "no error");
     Ok(Some(offset))
 }
 
@@ -58,9 +58,9 @@ fn pipelined_reads_see_committed_offsets() -> io::Result<()> {
     node.create_topic("source", 1);
     let mut client = node.connect();
     reach("the coordinator is available", SOON, || {
-        let mut answer = client.ask(FIND_COORDINATOR, 1, &Body::new().string("simple").i8(0));
-        answer.i32(); // throttle time
-        (answer.i16() == 0).then_some(())
+        let mut response = client.ask(FIND_COORDINATOR, 1, &Body::new().string("simple").i8(0));
+        response.i32(); // throttle time
+        (response.i16() == 0).then_some(())
     });
     reach("it takes commits", SOON, || {
         let change = (OFFSET_COMMIT, 3, &commit("simple", "source", 0));
@@ -93,20 +93,20 @@ fn pipelined_reads_see_altered_quotas() -> io::Result<()> {
             (ALTER_CLIENT_QUOTAS, 0, &alter),
             (DESCRIBE_CLIENT_QUOTAS, 0, &describe),
         ])?;
-        client.receive_answer(sent[0])?;
-        let mut answer = client.receive_answer(sent[1])?;
-        assert_eq!((answer.i32(), answer.i16()), (0, 0), "no error");
-        answer.string(); // its message
+        client.receive_response(sent[0])?;
+        let mut response = client.receive_response(sent[1])?;
+        assert_eq!((response.i32(), response.i16()), (0, 0), "no error");
+        response.string(); // its message
         assert_eq!(
-            (answer.i32(), answer.i32()),
+            (response.i32(), response.i32()),
             (1, 1),
             "one entry of one part"
         );
-        answer.string(); // user
-        answer.string(); // ann
-        assert_eq!(answer.i32(), 1, "one value");
-        answer.string();
-        assert_eq!(answer.i64(), rate);
+        response.string(); // user
+        response.string(); // ann
+        assert_eq!(response.i32(), 1, "one value");
+        response.string();
+        assert_eq!(response.i64(), rate);
     }
     Ok(())
 }
@@ -128,17 +128,17 @@ fn pipelined_reads_see_altered_scram_credentials() -> io::Result<()> {
             (ALTER_USER_SCRAM_CREDENTIALS, 0, &alter),
             (DESCRIBE_USER_SCRAM_CREDENTIALS, 0, &describe),
         ])?;
-        client.receive_answer(sent[0])?;
-        let mut answer = client.receive_answer(sent[1])?;
-        let head = (answer.i8(), answer.i32(), answer.i16());
+        client.receive_response(sent[0])?;
+        let mut response = client.receive_response(sent[1])?;
+        let head = (response.i8(), response.i32(), response.i16());
         assert_eq!(head, (0, 0, 0), "no error");
-        answer.compact_string(); // its message
-        assert_eq!(answer.varint_unsigned(), 2, "one user");
-        answer.compact_string(); // ann
-        assert_eq!(answer.i16(), 0, "no error");
-        answer.compact_string(); // its message
-        assert_eq!(answer.varint_unsigned(), 2, "one credential");
-        assert_eq!((answer.i8(), answer.i32()), (SHA_256, iterations));
+        response.compact_string(); // its message
+        assert_eq!(response.varint_unsigned(), 2, "one user");
+        response.compact_string(); // ann
+        assert_eq!(response.i16(), 0, "no error");
+        response.compact_string(); // its message
+        assert_eq!(response.varint_unsigned(), 2, "one credential");
+        assert_eq!((response.i8(), response.i32()), (SHA_256, iterations));
     }
     Ok(())
 }
@@ -149,14 +149,14 @@ fn ends(topic: &str) -> Body {
     one.i32(1).i32(0).i64(-1)
 }
 
-fn read_end_offset(mut answer: Answer) -> i64 {
-    answer.i32(); // throttle time
-    answer.i32();
-    answer.string();
-    assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
-    assert_eq!(answer.i16(), 0, "no error");
-    answer.i64(); // timestamp
-    answer.i64()
+fn read_end_offset(mut response: Response) -> i64 {
+    response.i32(); // throttle time
+    response.i32();
+    response.string();
+    assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+    assert_eq!(response.i16(), 0, "no error");
+    response.i64(); // timestamp
+    response.i64()
 }
 
 /// Creates a Fetch of version 4 for partition 0 that does not wait.
@@ -166,16 +166,16 @@ fn read_at(topic: &str, offset: i64) -> Body {
     one.i64(offset).i32(1 << 20)
 }
 
-fn bytes_read(mut answer: Answer) -> usize {
-    answer.i32(); // throttle time
-    answer.i32();
-    answer.string();
-    assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
-    assert_eq!(answer.i16(), 0, "no error");
-    answer.i64(); // high watermark
-    answer.i64(); // last stable offset
-    assert!(answer.i32() <= 0, "no aborted transactions");
-    answer.bytes().len()
+fn bytes_read(mut response: Response) -> usize {
+    response.i32(); // throttle time
+    response.i32();
+    response.string();
+    assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+    assert_eq!(response.i16(), 0, "no error");
+    response.i64(); // high watermark
+    response.i64(); // last stable offset
+    assert!(response.i32() <= 0, "no aborted transactions");
+    response.bytes().len()
 }
 
 #[test]
@@ -196,13 +196,13 @@ fn pipelined_reads_see_produced_records() -> io::Result<()> {
                 (PRODUCE, 7, &produce(topic, -1, &records)),
                 (FETCH, 4, &read_at(topic, 2 * offset + 1)),
             ])?;
-            client.receive_answer(sent[0])?;
+            client.receive_response(sent[0])?;
             assert_eq!(
-                read_end_offset(client.receive_answer(sent[1])?),
+                read_end_offset(client.receive_response(sent[1])?),
                 2 * offset + 1
             );
-            client.receive_answer(sent[2])?;
-            let read = bytes_read(client.receive_answer(sent[3])?);
+            client.receive_response(sent[2])?;
+            let read = bytes_read(client.receive_response(sent[3])?);
             assert_eq!(read, records.len(), "the record that was just produced");
         }
     }

@@ -41,7 +41,7 @@ const LONG_AGO_MS: i64 = 1_000_000;
 struct Said {
     error: i16,
     offset: i64,
-    refused: Vec<i32>,
+    rejected: Vec<i32>,
 }
 
 fn produce(client: &mut Connection, version: i16, topic: &str, records: &[u8]) -> Said {
@@ -51,23 +51,26 @@ fn produce(client: &mut Connection, version: i16, topic: &str, records: &[u8]) -
     }
     let body = body.i16(-1).i32(30_000).i32(1).string(topic);
     let body = body.i32(1).i32(0).bytes(records);
-    let mut answer = client.ask(PRODUCE, version, &body);
-    assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-    assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
-    let (error, offset) = (answer.i16(), answer.i64());
-    let mut refused = Vec::new();
+    let mut response = client.ask(PRODUCE, version, &body);
+    assert_eq!(
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+    let (error, offset) = (response.i16(), response.i64());
+    let mut rejected = Vec::new();
     if version >= 8 {
-        answer.i64(); // time of append
-        answer.i64(); // log start offset
-        for _ in 0..answer.i32() {
-            refused.push(answer.i32());
-            answer.string();
+        response.i64(); // time of append
+        response.i64(); // log start offset
+        for _ in 0..response.i32() {
+            rejected.push(response.i32());
+            response.string();
         }
     }
     Said {
         error,
         offset,
-        refused,
+        rejected,
     }
 }
 
@@ -81,19 +84,22 @@ fn fetch(client: &mut Connection, version: i16, topic: &str, offset: i64) -> (i1
         body = body.i8(0);
     }
     let body = body.i32(1).string(topic).i32(1).i32(0).i64(offset);
-    let mut answer = client.ask(FETCH, version, &body.i32(1 << 20));
+    let mut response = client.ask(FETCH, version, &body.i32(1 << 20));
     if version >= 1 {
-        answer.i32(); // throttle time
+        response.i32(); // throttle time
     }
-    assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-    assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
-    let error = answer.i16();
-    answer.i64(); // high watermark
+    assert_eq!(
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+    let error = response.i16();
+    response.i64(); // high watermark
     if version >= 4 {
-        answer.i64(); // last stable offset
-        answer.i32(); // aborted transactions
+        response.i64(); // last stable offset
+        response.i32(); // aborted transactions
     }
-    (error, answer.bytes())
+    (error, response.bytes())
 }
 
 /// Creates three messages, of which the second one has no key.
@@ -255,11 +261,14 @@ fn are_alike(ours: &[Outline], theirs: &[Outline]) -> bool {
 fn list_offsets_0(client: &mut Connection, topic: &str, timestamp_ms: i64) -> (i16, Vec<i64>) {
     let body = Body::new().i32(-1).i32(1).string(topic);
     let body = body.i32(1).i32(0).i64(timestamp_ms).i32(1);
-    let mut answer = client.ask(LIST_OFFSETS, 0, &body);
-    assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-    assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
-    let error = answer.i16();
-    (error, (0..answer.i32()).map(|_| answer.i64()).collect())
+    let mut response = client.ask(LIST_OFFSETS, 0, &body);
+    assert_eq!(
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+    let error = response.i16();
+    (error, (0..response.i32()).map(|_| response.i64()).collect())
 }
 
 /// Sets whose errors are only found by decoding the records.

@@ -41,23 +41,29 @@ fn filled(node: &Node, topic: &str, settings: &[(&str, &str)]) -> Connection {
 
 fn first_offset(client: &mut Connection, topic: &str) -> i64 {
     let one = Body::new().i32(-1).i8(0).i32(1).string(topic);
-    let mut answer = client.ask(LIST_OFFSETS, 2, &one.i32(1).i32(0).i64(-2));
-    answer.i32(); // throttle time
-    assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-    assert_eq!((answer.i32(), answer.i32(), answer.i16()), (1, 0, 0));
-    answer.i64(); // timestamp
-    answer.i64()
+    let mut response = client.ask(LIST_OFFSETS, 2, &one.i32(1).i32(0).i64(-2));
+    response.i32(); // throttle time
+    assert_eq!(
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!((response.i32(), response.i32(), response.i16()), (1, 0, 0));
+    response.i64(); // timestamp
+    response.i64()
 }
 
 /// Returns the error code and the low watermark.
 fn delete_before(client: &mut Connection, topic: &str, before: i64) -> (i16, i64) {
     let one = Body::new().i32(1).string(topic).i32(1).i32(0).i64(before);
-    let mut answer = client.ask(DELETE_RECORDS, 1, &one.i32(30_000));
-    answer.i32(); // throttle time
-    assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-    assert_eq!((answer.i32(), answer.i32()), (1, 0));
-    let low_watermark = answer.i64();
-    (answer.i16(), low_watermark)
+    let mut response = client.ask(DELETE_RECORDS, 1, &one.i32(30_000));
+    response.i32(); // throttle time
+    assert_eq!(
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!((response.i32(), response.i32()), (1, 0));
+    let low_watermark = response.i64();
+    (response.i16(), low_watermark)
 }
 
 fn fetch_error(client: &mut Connection, topic: &str, offset: i64) -> i16 {
@@ -69,11 +75,14 @@ fn fetch_error(client: &mut Connection, topic: &str, offset: i64) -> i16 {
         .i32(0)
         .i64(offset)
         .i32(1 << 20);
-    let mut answer = client.ask(FETCH, 4, &body);
-    answer.i32(); // throttle time
-    assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-    assert_eq!((answer.i32(), answer.i32()), (1, 0));
-    answer.i16()
+    let mut response = client.ask(FETCH, 4, &body);
+    response.i32(); // throttle time
+    assert_eq!(
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!((response.i32(), response.i32()), (1, 0));
+    response.i16()
 }
 
 fn segments(node: &Node, topic: &str) -> usize {
@@ -165,10 +174,10 @@ fn alter_configs_replaces_all_overrides() {
         for (key, value) in settings {
             body = body.string(key).string(value);
         }
-        let mut answer = client.ask(ALTER_CONFIGS, 1, &body.i8(0));
-        answer.i32(); // throttle time
-        assert_eq!(answer.i32(), 1);
-        answer.i16()
+        let mut response = client.ask(ALTER_CONFIGS, 1, &body.i8(0));
+        response.i32(); // throttle time
+        assert_eq!(response.i32(), 1);
+        response.i16()
     };
     let invalid_config = 40;
     assert_eq!(alter(&[("retention.ms", "x")]), invalid_config);

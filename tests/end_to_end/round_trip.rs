@@ -192,10 +192,10 @@ fn offsets_are_found_by_timestamp() {
         asked
             .add_partition_offset("times", 0, Offset::Offset(timestamp_ms))
             .expect("valid");
-        let answer = consumer
+        let response = consumer
             .offsets_for_times(asked, SOON)
             .expect("ListOffsets is answered");
-        answer.elements()[0].offset()
+        response.elements()[0].offset()
     };
     assert_eq!(found(0), Offset::Offset(0));
     assert_eq!(found(FIRST_MS + 10 * 1_234), Offset::Offset(1_234));

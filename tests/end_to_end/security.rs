@@ -57,9 +57,9 @@ fn scram_credentials_survive_a_restart() {
             "ResourceNotFoundException: Attempt to delete a user credential that does not exist",
         ),
     ] {
-        let refused = alter(&node, &what);
-        assert_eq!(refused.exit, 1, "{refused:?}");
-        assert!(refused.errors.contains(reason), "{refused:?}");
+        let rejected = alter(&node, &what);
+        assert_eq!(rejected.exit, 1, "{rejected:?}");
+        assert!(rejected.errors.contains(reason), "{rejected:?}");
     }
 
     // These commands are from Kafka's documentation. Kafka itself supports them only with
@@ -199,8 +199,8 @@ fn responses_without_security_match_kafka() {
         ),
     ];
     for (name, key, version, request, expected) in cases {
-        let answer = node.connect().ask(key, version, &request);
-        assert_eq!(answer.rest(), expected.0, "{name}");
+        let response = node.connect().ask(key, version, &request);
+        assert_eq!(response.rest(), expected.0, "{name}");
     }
 }
 
@@ -240,9 +240,12 @@ fn quorum_voters_cannot_be_added_or_removed() {
                 body.i16(9).i8(0)
             }
         };
-        let mut answer = node.connect().ask(ADD_RAFT_VOTER, 0, &body.i8(0));
-        assert_eq!((answer.i8(), answer.i32()), (0, 0));
-        assert_eq!((answer.i16(), answer.compact_string()), (code, Some(said)));
+        let mut response = node.connect().ask(ADD_RAFT_VOTER, 0, &body.i8(0));
+        assert_eq!((response.i8(), response.i32()), (0, 0));
+        assert_eq!(
+            (response.i16(), response.compact_string()),
+            (code, Some(said))
+        );
     }
     let text = "Cluster doesn't support removing voter because the kraft.version feature is 0";
     for (directory, code, said) in [
@@ -251,11 +254,11 @@ fn quorum_voters_cannot_be_added_or_removed() {
     ] {
         // Flexible header, no cluster id, voter 1, last byte of its directory id.
         let body = Body::new().i8(0).i8(0).i32(1).raw(&[0; 15]).i8(directory);
-        let mut answer = node.connect().ask(REMOVE_RAFT_VOTER, 0, &body.i8(0));
+        let mut response = node.connect().ask(REMOVE_RAFT_VOTER, 0, &body.i8(0));
         // Tagged fields of the header, and the throttle time.
-        assert_eq!((answer.i8(), answer.i32()), (0, 0));
+        assert_eq!((response.i8(), response.i32()), (0, 0));
         assert_eq!(
-            (answer.i16(), answer.compact_string().as_deref()),
+            (response.i16(), response.compact_string().as_deref()),
             (code, Some(said))
         );
     }

@@ -13,9 +13,9 @@ fn three_lines_are_enough_for_groups_and_transactions() {
     let mut client = node.connect();
     for (kind, of) in [(0, "groups"), (1, "transactions")] {
         reach(&format!("there is a coordinator of {of}"), SOON, || {
-            let mut answer = client.ask(FIND_COORDINATOR, 1, &Body::new().string("a").i8(kind));
-            answer.i32(); // throttle time
-            (answer.i16() == 0).then_some(())
+            let mut response = client.ask(FIND_COORDINATOR, 1, &Body::new().string("a").i8(kind));
+            response.i32(); // throttle time
+            (response.i16() == 0).then_some(())
         });
     }
 }

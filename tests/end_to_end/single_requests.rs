@@ -23,42 +23,42 @@ fn finding_a_coordinator_creates_its_topic() {
     for (key_type, topic) in [(0, "__consumer_offsets"), (1, "__transaction_state")] {
         reach("the coordinator is found", SOON, || {
             let key = Body::new().string("key").i8(key_type);
-            let mut answer = client.ask(FIND_COORDINATOR, 1, &key);
-            answer.i32(); // throttle time
-            match answer.i16() {
+            let mut response = client.ask(FIND_COORDINATOR, 1, &key);
+            response.i32(); // throttle time
+            match response.i16() {
                 0 => {}
                 COORDINATOR_NOT_AVAILABLE => return None,
                 other => panic!("error {other}"),
             }
-            answer.string(); // message
-            answer.i32(); // node
-            answer.string(); // host
-            assert_eq!(answer.i32(), i32::from(node.port()));
+            response.string(); // message
+            response.i32(); // node
+            response.string(); // host
+            assert_eq!(response.i32(), i32::from(node.port()));
             Some(())
         });
         assert_eq!(metadata_error(&mut client, topic), 0, "{topic}");
-        let refused = produce_to(&mut client, topic, &batch(&[b"x"])).expect("an answer");
+        let rejected = produce_to(&mut client, topic, &batch(&[b"x"])).expect("an answer");
         assert_eq!(
-            refused.0, INVALID_TOPIC,
+            rejected.0, INVALID_TOPIC,
             "only the coordinator writes to {topic}"
         );
     }
-    let mut answer = client.ask(FIND_COORDINATOR, 1, &Body::new().string("key").i8(9));
-    answer.i32(); // throttle time
-    assert_eq!(answer.i16(), INVALID_REQUEST);
+    let mut response = client.ask(FIND_COORDINATOR, 1, &Body::new().string("key").i8(9));
+    response.i32(); // throttle time
+    assert_eq!(response.i16(), INVALID_REQUEST);
 }
 
 /// Returns the error code of `topic` in a Metadata response.
 fn metadata_error(client: &mut Connection, topic: &str) -> i16 {
-    let mut answer = client.ask(METADATA, 1, &Body::new().i32(1).string(topic));
-    assert_eq!(answer.i32(), 1, "one broker");
-    answer.i32(); // id
-    answer.string(); // host
-    answer.i32(); // port
-    answer.string(); // rack
-    answer.i32(); // controller
-    assert_eq!(answer.i32(), 1, "one topic");
-    answer.i16()
+    let mut response = client.ask(METADATA, 1, &Body::new().i32(1).string(topic));
+    assert_eq!(response.i32(), 1, "one broker");
+    response.i32(); // id
+    response.string(); // host
+    response.i32(); // port
+    response.string(); // rack
+    response.i32(); // controller
+    assert_eq!(response.i32(), 1, "one topic");
+    response.i16()
 }
 
 #[test]
@@ -88,13 +88,13 @@ fn topics_are_created_on_demand_only_if_allowed() {
         .i32(0)
         .i32(30_000)
         .i8(0);
-    let mut answer = client.ask(CREATE_TOPICS, 2, &again);
-    answer.i32(); // throttle time
+    let mut response = client.ask(CREATE_TOPICS, 2, &again);
+    response.i32(); // throttle time
     assert_eq!(
-        (answer.i32(), answer.string().as_deref()),
+        (response.i32(), response.string().as_deref()),
         (1, Some("wanted"))
     );
-    assert_eq!(answer.i16(), TOPIC_ALREADY_EXISTS);
+    assert_eq!(response.i16(), TOPIC_ALREADY_EXISTS);
 }
 
 #[test]
@@ -127,18 +127,18 @@ fn end_offsets_of_leader_epochs_are_returned() -> io::Result<()> {
             .i32(0)
             .i32(-1)
             .i32(epoch);
-        let mut answer = client.ask(OFFSET_FOR_LEADER_EPOCH, 2, &one);
-        answer.i32(); // throttle time
+        let mut response = client.ask(OFFSET_FOR_LEADER_EPOCH, 2, &one);
+        response.i32(); // throttle time
         assert_eq!(
-            (answer.i32(), answer.string().as_deref()),
+            (response.i32(), response.string().as_deref()),
             (1, Some("epochs"))
         );
         assert_eq!(
-            (answer.i32(), answer.i16(), answer.i32()),
+            (response.i32(), response.i16(), response.i32()),
             (1, 0, 0),
             "one partition, 0"
         );
-        (answer.i32(), answer.i64())
+        (response.i32(), response.i64())
     };
     assert_eq!(
         end_of(&mut client, 0),
@@ -176,21 +176,25 @@ fn all_partitions_are_reachable_from_all_shards() -> io::Result<()> {
             let value = format!("{round} {partition}");
             body = body.i32(partition).bytes(&batch(&[value.as_bytes()]));
         }
-        let mut answer = client.ask(PRODUCE, 7, &body);
+        let mut response = client.ask(PRODUCE, 7, &body);
         assert_eq!(
-            (answer.i32(), answer.string().as_deref()),
+            (response.i32(), response.string().as_deref()),
             (1, Some("spread"))
         );
-        assert_eq!(answer.i32(), PARTITIONS);
-        let mut answered: Vec<i32> = Vec::new();
+        assert_eq!(response.i32(), PARTITIONS);
+        let mut responded: Vec<i32> = Vec::new();
         for _ in 0..PARTITIONS {
-            answered.push(answer.i32());
-            assert_eq!((answer.i16(), answer.i64()), (0, round), "error and offset");
-            answer.i64(); // log append time
-            answer.i64(); // log start offset
+            responded.push(response.i32());
+            assert_eq!(
+                (response.i16(), response.i64()),
+                (0, round),
+                "error and offset"
+            );
+            response.i64(); // log append time
+            response.i64(); // log start offset
         }
-        answered.sort_unstable();
-        assert_eq!(answered, (0..PARTITIONS).collect::<Vec<i32>>());
+        responded.sort_unstable();
+        assert_eq!(responded, (0..PARTITIONS).collect::<Vec<i32>>());
         assert_eq!(end_offset(&mut client, "spread"), round + 1);
     }
     Ok(())
@@ -202,22 +206,22 @@ fn default_tagged_fields_are_omitted() {
     // Header and body of the request are flexible, but not the header of the response.
     let name = |body: Body| body.varint_unsigned(2).raw(b"t");
     let body = name(name(Body::new().raw(&[0]))).raw(&[0]);
-    let mut answer = node.connect().ask(API_VERSIONS, 3, &body);
-    assert_eq!(answer.i16(), 0);
-    for _ in 1..answer.varint_unsigned() {
-        assert!(answer.i16() >= 0, "an API");
-        assert!(answer.i16() <= answer.i16(), "its versions");
-        assert_eq!(answer.varint_unsigned(), 0, "no tagged fields");
+    let mut response = node.connect().ask(API_VERSIONS, 3, &body);
+    assert_eq!(response.i16(), 0);
+    for _ in 1..response.varint_unsigned() {
+        assert!(response.i16() >= 0, "an API");
+        assert!(response.i16() <= response.i16(), "its versions");
+        assert_eq!(response.varint_unsigned(), 0, "no tagged fields");
     }
-    answer.i32(); // throttle time
+    response.i32(); // throttle time
     const EMPTY: &[u8] = &[1];
     // The default values of supported features, epoch of finalized features, finalized features,
     // and readiness for a migration from ZooKeeper.
     let defaults: [&[u8]; 4] = [EMPTY, &[0xff; 8], EMPTY, &[0]];
-    for _ in 0..answer.varint_unsigned() {
-        let (tag, size) = (answer.varint_unsigned(), answer.varint_unsigned());
-        let value: Vec<u8> = (0..size).map(|_| answer.i8().cast_unsigned()).collect();
+    for _ in 0..response.varint_unsigned() {
+        let (tag, size) = (response.varint_unsigned(), response.varint_unsigned());
+        let value: Vec<u8> = (0..size).map(|_| response.i8().cast_unsigned()).collect();
         assert_ne!(value, defaults[tag as usize], "tag {tag}");
     }
-    assert!(answer.rest().is_empty());
+    assert!(response.rest().is_empty());
 }

@@ -14,21 +14,21 @@ struct GivenFile {
     /// The lines of the file.
     text: &'static str,
     /// The expected output, on either stream.
-    answer: &'static str,
+    response: &'static str,
     /// The expected output if the first line is a comment.
-    answer_to_comment: &'static str,
+    response_to_comment: &'static str,
 }
 
 const fn properties(
     command: &'static [&'static str],
     text: &'static str,
-    answer: &'static str,
+    response: &'static str,
 ) -> GivenFile {
     GivenFile {
         command,
         text,
-        answer,
-        answer_to_comment: answer,
+        response,
+        response_to_comment: response,
     }
 }
 
@@ -110,14 +110,14 @@ const FILES: [GivenFile; 8] = [
             "FILE",
         ],
         text: "ships,0,0\nships,0,1\n",
-        answer: "ships                          0          1",
-        answer_to_comment: "This line is not part of a reset plan: # as saved",
+        response: "ships                          0          1",
+        response_to_comment: "This line is not part of a reset plan: # as saved",
     },
     GivenFile {
         command: &["delete-records", "--offset-json-file", "FILE"],
         text: "{\"partitions\": [\n{\"topic\": \"ships\", \"partition\": 0, \"offset\": 0}]}\n",
-        answer: "partition: ships-0\tlow_watermark: 0",
-        answer_to_comment: "not a valid JSON: expected value at line 1 column 1",
+        response: "partition: ships-0\tlow_watermark: 0",
+        response_to_comment: "not a valid JSON: expected value at line 1 column 1",
     },
 ];
 
@@ -153,7 +153,7 @@ fn check(
     file: &GivenFile,
     form: &str,
     bytes: &[u8],
-    answer: &str,
+    response: &str,
 ) -> Result<(), String> {
     let place = tempfile::NamedTempFile::new().expect("a temporary file can be made");
     fs::write(&place, bytes).expect("it can be written");
@@ -165,7 +165,7 @@ fn check(
     let bootstrap = node.bootstrap();
     words.extend(["--bootstrap-server", &bootstrap]);
     let run = chiplog_with_input(&words, b"key:value\n");
-    match run.output.contains(answer) || run.errors.contains(answer) {
+    match run.output.contains(response) || run.errors.contains(response) {
         true => Ok(()),
         false => Err(format!("{form}: {words:?}: {run:?}")),
     }
@@ -183,13 +183,13 @@ fn files_are_read_in_all_common_encodings() {
             let node = &node;
             scope.spawn(move || {
                 let forms = saved(file.text).into_iter();
-                let mut answers: Vec<Result<(), String>> = forms
-                    .map(|(form, bytes)| check(node, file, form, &bytes, file.answer))
+                let mut responses: Vec<Result<(), String>> = forms
+                    .map(|(form, bytes)| check(node, file, form, &bytes, file.response))
                     .collect();
                 let commented = format!("{COMMENT}{}", file.text);
-                let answer = file.answer_to_comment;
-                answers.push(check(node, file, "comment", commented.as_bytes(), answer));
-                let missing: Vec<String> = answers.into_iter().filter_map(Result::err).collect();
+                let response = file.response_to_comment;
+                responses.push(check(node, file, "comment", commented.as_bytes(), response));
+                let missing: Vec<String> = responses.into_iter().filter_map(Result::err).collect();
                 assert!(missing.is_empty(), "{}", missing.join("\n"));
             });
         }
@@ -200,12 +200,12 @@ fn files_are_read_in_all_common_encodings() {
 fn server_properties_are_read_in_all_common_encodings() {
     let text = "num.partitions=0\nlog.dirs=data\n";
     let commented = format!("{COMMENT}{text}").into();
-    let answer = "Invalid value 0 for configuration num.partitions: Value must be at least 1";
+    let response = "Invalid value 0 for configuration num.partitions: Value must be at least 1";
     let is_accepted = |bytes: &[u8]| {
         let file = tempfile::NamedTempFile::new().expect("a temporary file can be made");
         fs::write(&file, bytes).expect("it can be written");
         let started = Node::try_start_with(Setup::new().file(file.path()));
-        !started.is_err_and(|refused| refused.output.contains(answer))
+        !started.is_err_and(|rejected| rejected.output.contains(response))
     };
     let forms = saved(text).into_iter().chain([("comment", commented)]);
     let accepted: Vec<&str> = forms

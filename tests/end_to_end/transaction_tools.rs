@@ -59,10 +59,13 @@ pub fn hang(node: &mut Connection, topic: &str, id: Option<&str>) -> io::Result<
         None => Body::new().i16(-1),
     };
     let body = body.i16(-1).i32(30_000).i32(1).string(topic).i32(1);
-    let mut answer = node.try_ask(PRODUCE, 7, &body.i32(0).bytes(&batch))?;
-    assert_eq!((answer.i32(), answer.string()), (1, Some(topic.to_owned())));
-    assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
-    Ok(answer.i16())
+    let mut response = node.try_ask(PRODUCE, 7, &body.i32(0).bytes(&batch))?;
+    assert_eq!(
+        (response.i32(), response.string()),
+        (1, Some(topic.to_owned()))
+    );
+    assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+    Ok(response.i16())
 }
 
 #[test]

@@ -5,7 +5,7 @@
 use std::io;
 
 use chiplog_tests::node::Node;
-use chiplog_tests::raw::{Answer, Body, Connection, FETCH, PRODUCE};
+use chiplog_tests::raw::{Body, Connection, FETCH, PRODUCE, Response};
 use chiplog_tests::transactional::TransactionalProducer;
 
 use crate::transactions::setup;
@@ -21,29 +21,29 @@ fn fetch(topic: &str, partition: i32, bytes_min: usize) -> Body {
 }
 
 /// Returns the size of the records in the response to [`fetch`].
-fn fetched_bytes(mut answer: Answer) -> usize {
-    answer.i32(); // throttle time
-    assert_eq!(answer.i32(), 1, "one topic");
-    answer.string();
-    assert_eq!(answer.i32(), 1, "one partition");
-    answer.i32();
-    assert_eq!(answer.i16(), 0, "no error");
-    answer.i64(); // high watermark
-    answer.i64(); // last stable offset
-    assert!(answer.i32() <= 0, "no transaction was aborted");
-    answer.bytes().len()
+fn fetched_bytes(mut response: Response) -> usize {
+    response.i32(); // throttle time
+    assert_eq!(response.i32(), 1, "one topic");
+    response.string();
+    assert_eq!(response.i32(), 1, "one partition");
+    response.i32();
+    assert_eq!(response.i16(), 0, "no error");
+    response.i64(); // high watermark
+    response.i64(); // last stable offset
+    assert!(response.i32() <= 0, "no transaction was aborted");
+    response.bytes().len()
 }
 
 /// Returns the error code and base offset of each partition in a Produce response.
-fn produced(mut answer: Answer) -> Vec<(i16, i64)> {
-    assert_eq!(answer.i32(), 1, "one topic");
-    answer.string();
-    let partitions = answer.i32();
+fn produced(mut response: Response) -> Vec<(i16, i64)> {
+    assert_eq!(response.i32(), 1, "one topic");
+    response.string();
+    let partitions = response.i32();
     let each = (0..partitions).map(|_| {
-        answer.i32(); // partition
-        let outcome = (answer.i16(), answer.i64());
-        answer.i64(); // log append time
-        answer.i64(); // log start offset
+        response.i32(); // partition
+        let outcome = (response.i16(), response.i64());
+        response.i64(); // log append time
+        response.i64(); // log start offset
         outcome
     });
     each.collect()
@@ -52,14 +52,14 @@ fn produced(mut answer: Answer) -> Vec<(i16, i64)> {
 fn send_together(
     client: &mut Connection,
     requests: &[(i16, i16, Body)],
-) -> io::Result<Vec<Answer>> {
+) -> io::Result<Vec<Response>> {
     let requests: Vec<_> = requests
         .iter()
         .map(|(key, version, body)| (*key, *version, body))
         .collect();
     let sent = client.send_together(&requests)?;
-    let answers = sent.into_iter().map(|sent| client.receive_answer(sent));
-    answers.collect()
+    let responses = sent.into_iter().map(|sent| client.receive_response(sent));
+    responses.collect()
 }
 
 #[test]
@@ -85,10 +85,10 @@ fn verified_requests_do_not_wait_for_earlier_responses() -> io::Result<()> {
         let all = (1 + IN_FLIGHT) * batch(0).len();
         let mut requests = vec![(FETCH, 4, fetch(&topic, partition, all))];
         requests.extend((1..=5).map(request));
-        let mut answers = send_together(&mut client, &requests)?.into_iter();
-        let fetched = answers.next().expect("the fetch is answered");
+        let mut responses = send_together(&mut client, &requests)?.into_iter();
+        let fetched = responses.next().expect("the fetch is answered");
         assert_eq!(fetched_bytes(fetched), all, "none waited for an answer");
-        let offsets: Vec<_> = answers.flat_map(produced).collect();
+        let offsets: Vec<_> = responses.flat_map(produced).collect();
         assert_eq!(offsets, (1..=5).map(|at| (0, at)).collect::<Vec<_>>());
         producer.end(&mut client, true);
     }
@@ -120,11 +120,11 @@ fn requests_stay_in_order_while_partitions_join_a_transaction() -> io::Result<()
                 requests.push((PRODUCE, 7, producer.produce("joining", &batches)));
             }
         }
-        for (number, answer) in send_together(&mut client, &requests)?
+        for (number, response) in send_together(&mut client, &requests)?
             .into_iter()
             .enumerate()
         {
-            for (error, _) in produced(answer) {
+            for (error, _) in produced(response) {
                 assert_eq!(error, 0, "request {number} of the transaction");
             }
         }

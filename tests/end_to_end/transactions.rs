@@ -157,8 +157,12 @@ fn a_new_producer_fences_the_previous_one() {
     let first = initialised(&node, "worker");
     transaction(&first, "fenced", &values_of("lost", 5));
     let second = initialised(&node, "worker");
-    let refused = first.commit_transaction(SOON).expect_err("it is fenced");
-    assert_eq!(code(&refused), Some(RDKafkaErrorCode::Fenced), "{refused}");
+    let rejected = first.commit_transaction(SOON).expect_err("it is fenced");
+    assert_eq!(
+        code(&rejected),
+        Some(RDKafkaErrorCode::Fenced),
+        "{rejected}"
+    );
     let values = values_of("kept", 5);
     transaction(&second, "fenced", &values);
     second.commit_transaction(SOON).expect("it is committed");
@@ -208,9 +212,9 @@ fn initialise(node: &Node, client: &mut Connection, timeout_ms: i32) -> io::Resu
     // Clients first look up the coordinator, which creates its topic.
     drop(producer(node, "by hand", 1_000).init_transactions(SOON));
     let request = Body::new().string("by hand").i32(timeout_ms);
-    let mut answer = client.try_ask(INIT_PRODUCER_ID, 0, &request)?;
-    answer.i32(); // throttle time
-    Ok(answer.i16())
+    let mut response = client.try_ask(INIT_PRODUCER_ID, 0, &request)?;
+    response.i32(); // throttle time
+    Ok(response.i16())
 }
 
 /// Commits, and kills the node as soon as the logs of this topic grow, or immediately if the topic

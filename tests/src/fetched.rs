@@ -43,19 +43,22 @@ pub fn fetch(
     let body = Body::new().i32(-1).i32(0).i32(0).i32(bytes_max);
     let body = body.i8(isolation).i32(1).string(topic).i32(1);
     let body = body.i32(0).i64(offset).i32(bytes_max);
-    let mut answer = client.ask(FETCH, 4, &body);
-    answer.i32(); // throttle time
-    assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-    assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
-    let (error, high_watermark, last_stable) = (answer.i16(), answer.i64(), answer.i64());
-    let aborted = (0..answer.i32()).map(|_| (answer.i64(), answer.i64()));
+    let mut response = client.ask(FETCH, 4, &body);
+    response.i32(); // throttle time
+    assert_eq!(
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+    let (error, high_watermark, last_stable) = (response.i16(), response.i64(), response.i64());
+    let aborted = (0..response.i32()).map(|_| (response.i64(), response.i64()));
     let aborted = aborted.collect();
     Fetched {
         error,
         high_watermark,
         last_stable,
         aborted,
-        records: answer.bytes(),
+        records: response.bytes(),
     }
 }
 

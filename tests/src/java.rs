@@ -237,12 +237,12 @@ impl Jvm {
             .spawn()
             .unwrap_or_else(|e| panic!("java: {e}: cargo xtask peers"));
         let calls = child.stdin.take().expect("standard input is a pipe");
-        let answers = child.stdout.take().expect("standard output is a pipe");
+        let responses = child.stdout.take().expect("standard output is a pipe");
         let waiting = Waiting::default();
         let readers_waiting = Arc::clone(&waiting);
         thread::spawn(move || {
             // The end of the stream drops all senders, which wakes the waiting callers.
-            let _ = dispatch_answers(BufReader::new(answers), &readers_waiting);
+            let _ = dispatch_responses(BufReader::new(responses), &readers_waiting);
             readers_waiting
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
@@ -256,7 +256,7 @@ impl Jvm {
     }
 
     fn call(&self, main_class: &str, arguments: &[&str], input: &[u8]) -> Run {
-        let (sender, answer) = channel();
+        let (sender, response) = channel();
         {
             let mut calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
             let (last, pipe) = &mut *calls;
@@ -266,7 +266,7 @@ impl Jvm {
             drop(waiting);
             write_call(pipe, *last, main_class, arguments, input).expect("the JVM runs");
         }
-        answer
+        response
             .recv_timeout(TIMEOUT)
             .unwrap_or_else(|e| panic!("{main_class} {arguments:?} does not end: {e}"))
     }
@@ -299,12 +299,12 @@ fn write_bytes(pipe: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Reads responses until the JVM ends, and sends each one to its caller.
-fn dispatch_answers(mut answers: BufReader<ChildStdout>, waiting: &Waiting) -> io::Result<()> {
+fn dispatch_responses(mut responses: BufReader<ChildStdout>, waiting: &Waiting) -> io::Result<()> {
     loop {
-        let id = read_u32(&mut answers)?;
-        let exit = read_u32(&mut answers)?.cast_signed();
-        let output = read_text(&mut answers)?;
-        let errors = read_text(&mut answers)?;
+        let id = read_u32(&mut responses)?;
+        let exit = read_u32(&mut responses)?.cast_signed();
+        let output = read_text(&mut responses)?;
+        let errors = read_text(&mut responses)?;
         let waiter = waiting
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

@@ -37,7 +37,7 @@ pub struct Node {
     setup: Setup,
     target: Target,
     port: u16,
-    first_answer_after: Duration,
+    first_response_after: Duration,
     directory: TempDir,
     peers: Option<Box<Cluster>>,
 }
@@ -79,17 +79,17 @@ impl Node {
         target.prepare(&place, &setup);
         let begin = Instant::now();
         let child = spawn(target, &place, &setup);
-        let first_answer_after = Duration::ZERO;
+        let first_response_after = Duration::ZERO;
         let mut node = Node {
             child,
             setup,
             target,
             port,
-            first_answer_after,
+            first_response_after,
             directory,
             peers: None,
         };
-        node.wait_for_first_answer(begin)?;
+        node.wait_for_first_response(begin)?;
         Ok(node)
     }
 
@@ -140,7 +140,7 @@ impl Node {
         }
         let begin = Instant::now();
         self.child = spawn(self.target, &place, &self.setup);
-        self.wait_for_first_answer(begin)?;
+        self.wait_for_first_response(begin)?;
         self.wait_for_peers();
         Ok(())
     }
@@ -182,12 +182,20 @@ impl Node {
         for (key, value) in settings {
             body = body.string(key).string(value);
         }
-        let mut answer =
+        let mut response =
             self.connect_to_controller()
                 .ask(CREATE_TOPICS, 2, &body.i32(30_000).i8(0));
-        answer.i32(); // throttle time
-        assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-        assert_eq!(answer.i16(), 0, "{topic} is created: {:?}", answer.string());
+        response.i32(); // throttle time
+        assert_eq!(
+            (response.i32(), response.string().as_deref()),
+            (1, Some(topic))
+        );
+        assert_eq!(
+            response.i16(),
+            0,
+            "{topic} is created: {:?}",
+            response.string()
+        );
         self.wait_until_peers_know(topic);
         let mut brokers: Vec<_> = self.brokers().map(Node::connect).collect();
         reach("each partition can be read", SOON, || {
@@ -257,8 +265,8 @@ impl Node {
     }
 
     /// The time between the last start and the first response to ApiVersions.
-    pub fn first_answer_after(&self) -> Duration {
-        self.first_answer_after
+    pub fn first_response_after(&self) -> Duration {
+        self.first_response_after
     }
 
     /// The CPU time of the process, which hardly depends on other processes.
@@ -334,17 +342,17 @@ impl Node {
         (self.setup.host.unwrap_or(Ipv4Addr::LOCALHOST), self.port).into()
     }
 
-    fn wait_for_first_answer(&mut self, begin: Instant) -> Result<(), FailedStart> {
-        let answered = reach("the node answers ApiVersions", 3 * SOON, || {
+    fn wait_for_first_response(&mut self, begin: Instant) -> Result<(), FailedStart> {
+        let responded = reach("the node answers ApiVersions", 3 * SOON, || {
             if let Some(status) = self.child.try_wait().expect("the node is a child") {
                 return Some(Err(status));
             }
             let mut node = Connection::open_at(self.address()).ok()?;
-            let mut answer = node.try_ask(API_VERSIONS, 0, &Body::new()).ok()?;
-            (answer.i16() == 0).then_some(Ok(()))
+            let mut response = node.try_ask(API_VERSIONS, 0, &Body::new()).ok()?;
+            (response.i16() == 0).then_some(Ok(()))
         });
-        self.first_answer_after = begin.elapsed();
-        answered.map_err(|status| FailedStart {
+        self.first_response_after = begin.elapsed();
+        responded.map_err(|status| FailedStart {
             status,
             output: self.output(),
         })?;
@@ -359,17 +367,17 @@ impl Node {
         let Ok(mut node) = Connection::open_at(self.address()) else {
             return false;
         };
-        let Ok(mut answer) = node.try_ask(METADATA, 1, &Body::new().i32(0)) else {
+        let Ok(mut response) = node.try_ask(METADATA, 1, &Body::new().i32(0)) else {
             return false;
         };
         let mut is_known = false;
-        for _ in 0..answer.i32() {
-            answer.i32(); // id
-            answer.string(); // host
-            is_known |= answer.i32() == i32::from(self.port);
-            answer.string(); // rack
+        for _ in 0..response.i32() {
+            response.i32(); // id
+            response.string(); // host
+            is_known |= response.i32() == i32::from(self.port);
+            response.string(); // rack
         }
-        is_known && answer.i32() >= 0
+        is_known && response.i32() >= 0
     }
 
     /// Sends a signal to the process.

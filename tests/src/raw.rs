@@ -185,27 +185,27 @@ impl Connection {
     /// Sends a request, and returns its response without the correlation id.
     ///
     /// Panics if the node closes the connection.
-    pub fn ask(&mut self, api_key: i16, version: i16, body: &Body) -> Answer {
+    pub fn ask(&mut self, api_key: i16, version: i16, body: &Body) -> Response {
         self.try_ask(api_key, version, body)
             .expect("the node answers")
     }
 
     /// Like [`Connection::ask`], but returns an error if the connection is closed.
-    pub fn try_ask(&mut self, api_key: i16, version: i16, body: &Body) -> io::Result<Answer> {
+    pub fn try_ask(&mut self, api_key: i16, version: i16, body: &Body) -> io::Result<Response> {
         let correlation = self.send(api_key, version, body)?;
-        self.receive_answer(correlation)
+        self.receive_response(correlation)
     }
 
     /// Receives the response to the request with this correlation id, which must be the next one.
-    pub fn receive_answer(&mut self, correlation: i32) -> io::Result<Answer> {
+    pub fn receive_response(&mut self, correlation: i32) -> io::Result<Response> {
         let frame = self.receive()?.ok_or(ErrorKind::ConnectionReset)?;
-        let mut answer = Answer { frame, at: 0 };
+        let mut response = Response { frame, at: 0 };
         assert_eq!(
-            answer.i32(),
+            response.i32(),
             correlation,
             "answers come in the order of requests"
         );
-        Ok(answer)
+        Ok(response)
     }
 
     /// Whether the node closes the connection without sending anything.
@@ -220,12 +220,12 @@ impl Connection {
 
 /// The fields of a response, read in order.
 #[derive(Debug)]
-pub struct Answer {
+pub struct Response {
     frame: Vec<u8>,
     at: usize,
 }
 
-impl Answer {
+impl Response {
     /// Reads an 8-bit integer.
     pub fn i8(&mut self) -> i8 {
         i8::from_be_bytes(self.take())
@@ -336,11 +336,11 @@ pub fn produce(topic: &str, acks: i16, records: &[u8]) -> Body {
 
 /// Sends `records` to partition 0 of `topic` with acks=all. Returns the error code and the offset.
 pub fn produce_to(node: &mut Connection, topic: &str, records: &[u8]) -> io::Result<(i16, i64)> {
-    let mut answer = node.try_ask(PRODUCE, 7, &produce(topic, -1, records))?;
-    assert_eq!(answer.i32(), 1, "one topic");
-    assert_eq!(answer.string().as_deref(), Some(topic));
-    assert_eq!((answer.i32(), answer.i32()), (1, 0), "one partition, 0");
-    Ok((answer.i16(), answer.i64()))
+    let mut response = node.try_ask(PRODUCE, 7, &produce(topic, -1, records))?;
+    assert_eq!(response.i32(), 1, "one topic");
+    assert_eq!(response.string().as_deref(), Some(topic));
+    assert_eq!((response.i32(), response.i32()), (1, 0), "one partition, 0");
+    Ok((response.i16(), response.i64()))
 }
 
 /// The end offset of partition 0 of `topic`.
@@ -351,18 +351,21 @@ pub fn end_offset(node: &mut Connection, topic: &str) -> i64 {
 /// The end offset of a partition, or the error code.
 pub fn try_end_offset(node: &mut Connection, topic: &str, partition: i32) -> Result<i64, i16> {
     let one = Body::new().i32(-1).i8(0).i32(1).string(topic);
-    let mut answer = node.ask(LIST_OFFSETS, 2, &one.i32(1).i32(partition).i64(-1));
-    answer.i32(); // throttle time
-    assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
+    let mut response = node.ask(LIST_OFFSETS, 2, &one.i32(1).i32(partition).i64(-1));
+    response.i32(); // throttle time
     assert_eq!(
-        (answer.i32(), answer.i32()),
+        (response.i32(), response.string().as_deref()),
+        (1, Some(topic))
+    );
+    assert_eq!(
+        (response.i32(), response.i32()),
         (1, partition),
         "one partition"
     );
-    let error = answer.i16();
-    answer.i64(); // timestamp
+    let error = response.i16();
+    response.i64(); // timestamp
     if error == 0 {
-        Ok(answer.i64())
+        Ok(response.i64())
     } else {
         Err(error)
     }

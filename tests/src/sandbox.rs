@@ -36,14 +36,14 @@ impl Sandbox {
     pub fn without_io_uring() -> Sandbox {
         let calls = ["io_uring_setup", "io_uring_enter", "io_uring_register"];
         Sandbox {
-            filters: vec![filter(ALLOW, &refusal(Errno::PERM), &calls)],
+            filters: vec![filter(ALLOW, &rejection(Errno::PERM), &calls)],
         }
     }
 
     /// Rejects system calls that Linux 4.18 does not have with ENOSYS.
     pub fn of_linux_4_18() -> Sandbox {
         Sandbox {
-            filters: vec![filter(ALLOW, &refusal(Errno::NOSYS), &SINCE_4_18)],
+            filters: vec![filter(ALLOW, &rejection(Errno::NOSYS), &SINCE_4_18)],
         }
     }
 
@@ -57,13 +57,13 @@ impl Sandbox {
     /// Rejects all system calls except `calls` with EPERM, and clone3 with ENOSYS, because a filter
     /// cannot check its flags. Names that this architecture does not have are ignored.
     pub fn allowing(calls: &[&str]) -> Sandbox {
-        let exists = |call: &&&str| compile(ALLOW, &refusal(Errno::PERM), &[call]).is_ok();
+        let exists = |call: &&&str| compile(ALLOW, &rejection(Errno::PERM), &[call]).is_ok();
         let mut here: Vec<&str> = calls.iter().filter(exists).copied().collect();
         here.push("clone3");
         Sandbox {
             filters: vec![
-                filter(ALLOW, &refusal(Errno::NOSYS), &["clone3"]),
-                filter(&refusal(Errno::PERM), ALLOW, &here),
+                filter(ALLOW, &rejection(Errno::NOSYS), &["clone3"]),
+                filter(&rejection(Errno::PERM), ALLOW, &here),
             ],
         }
     }
@@ -84,7 +84,7 @@ impl Sandbox {
 
 const ALLOW: &str = r#""allow""#;
 
-fn refusal(errno: Errno) -> String {
+fn rejection(errno: Errno) -> String {
     format!(r#"{{"errno": {}}}"#, errno.raw_os_error())
 }
 

@@ -5,7 +5,7 @@
 
 use crate::batch::Stored;
 use crate::node::Node;
-use crate::raw::{Answer, Body, Connection, FETCH};
+use crate::raw::{Body, Connection, FETCH, Response};
 
 /// The size limits of a fetch.
 #[derive(Clone, Copy, Debug)]
@@ -55,12 +55,12 @@ impl SessionReader {
     /// Reads all partitions up to these end offsets.
     pub fn read_to(&mut self, ends: &[i64]) -> ReadStatistics {
         let (mut requests, mut longest_wait) = (0, 0);
-        let mut answered_at = vec![0; ends.len()];
+        let mut responded_at = vec![0; ends.len()];
         while self.offsets != ends {
             requests += 1;
             for partition in self.fetch() {
-                longest_wait = longest_wait.max(requests - answered_at[partition]);
-                answered_at[partition] = requests;
+                longest_wait = longest_wait.max(requests - responded_at[partition]);
+                responded_at[partition] = requests;
             }
         }
         ReadStatistics {
@@ -71,17 +71,17 @@ impl SessionReader {
 
     /// Sends the next fetch, and returns the partitions with records in the response.
     fn fetch(&mut self) -> Vec<usize> {
-        let mut answer = self.client.ask(FETCH, 7, &self.request());
-        answer.i32(); // throttle time
-        assert_eq!(answer.i16(), 0, "the session goes on");
-        self.session = answer.i32();
+        let mut response = self.client.ask(FETCH, 7, &self.request());
+        response.i32(); // throttle time
+        assert_eq!(response.i16(), 0, "the session goes on");
+        self.session = response.i32();
         assert_ne!(self.session, 0, "there is a session");
         self.epoch += 1;
         self.moved.clear();
-        for _ in 0..answer.i32() {
-            assert_eq!(answer.string().as_deref(), Some(&*self.topic));
-            for _ in 0..answer.i32() {
-                self.take_partition(&mut answer);
+        for _ in 0..response.i32() {
+            assert_eq!(response.string().as_deref(), Some(&*self.topic));
+            for _ in 0..response.i32() {
+                self.take_partition(&mut response);
             }
         }
         self.moved.clone()
@@ -104,14 +104,14 @@ impl SessionReader {
         body.i32(0) // forgotten topics
     }
 
-    fn take_partition(&mut self, answer: &mut Answer) {
-        let partition = usize::try_from(answer.i32()).expect("not negative");
-        assert_eq!(answer.i16(), 0, "no error");
+    fn take_partition(&mut self, response: &mut Response) {
+        let partition = usize::try_from(response.i32()).expect("not negative");
+        assert_eq!(response.i16(), 0, "no error");
         for _ in 0..3 {
-            answer.i64(); // high watermark, last stable offset, log start
+            response.i64(); // high watermark, last stable offset, log start
         }
-        assert!(answer.i32() <= 0, "no aborted transactions");
-        let records = answer.bytes();
+        assert!(response.i32() <= 0, "no aborted transactions");
+        let records = response.bytes();
         if records.is_empty() {
             return;
         }

@@ -33,12 +33,12 @@ impl TransactionalProducer {
         reach("the transactional id is initialised", SOON, || {
             // FindCoordinator creates the coordinator's topic.
             client.ask(FIND_COORDINATOR, 1, &find);
-            let mut answer = client.ask(INIT_PRODUCER_ID, 0, &initialise);
-            answer.i32(); // throttle time
-            (answer.i16() == 0).then(|| TransactionalProducer {
+            let mut response = client.ask(INIT_PRODUCER_ID, 0, &initialise);
+            response.i32(); // throttle time
+            (response.i16() == 0).then(|| TransactionalProducer {
                 id: id.to_owned(),
-                producer: answer.i64(),
-                epoch: answer.i16(),
+                producer: response.i64(),
+                epoch: response.i16(),
             })
         })
     }
@@ -56,15 +56,18 @@ impl TransactionalProducer {
             body = body.i32(*partition);
         }
         reach("the transaction before has ended", SOON, || {
-            let mut answer = client.ask(ADD_PARTITIONS_TO_TXN, 0, &body);
-            answer.i32(); // throttle time
-            assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-            assert_eq!(answer.i32(), count);
-            let each = partitions.iter().map(|_| (answer.i32(), answer.i16()));
-            let refused = each.filter(|(_, error)| *error != 0).collect::<Vec<_>>();
+            let mut response = client.ask(ADD_PARTITIONS_TO_TXN, 0, &body);
+            response.i32(); // throttle time
+            assert_eq!(
+                (response.i32(), response.string().as_deref()),
+                (1, Some(topic))
+            );
+            assert_eq!(response.i32(), count);
+            let each = partitions.iter().map(|_| (response.i32(), response.i16()));
+            let rejected = each.filter(|(_, error)| *error != 0).collect::<Vec<_>>();
             let waits = |(_, error): &(i32, i16)| RETRIABLE.contains(error);
-            assert!(refused.iter().all(waits), "{topic}: {refused:?}");
-            refused.is_empty().then_some(())
+            assert!(rejected.iter().all(waits), "{topic}: {rejected:?}");
+            rejected.is_empty().then_some(())
         });
     }
 
@@ -100,9 +103,9 @@ impl TransactionalProducer {
     pub fn end(&self, client: &mut Connection, commits: bool) {
         let body = self.named().i8(i8::from(commits));
         let error = reach("the coordinator is available", SOON, || {
-            let mut answer = client.ask(END_TXN, 0, &body);
-            answer.i32(); // throttle time
-            Some(answer.i16()).filter(|error| !RETRIABLE.contains(error))
+            let mut response = client.ask(END_TXN, 0, &body);
+            response.i32(); // throttle time
+            Some(response.i16()).filter(|error| !RETRIABLE.contains(error))
         });
         assert_eq!(error, 0, "the transaction ends");
     }

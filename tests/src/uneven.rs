@@ -38,10 +38,13 @@ pub fn create(node: &Node, topic: &str, partitions: i32) -> Vec<i64> {
             let values: Vec<&[u8]> = values.iter().map(Vec::as_slice).collect();
             let body = Body::new().i16(-1).i16(-1).i32(30_000).i32(1).string(topic);
             let body = body.i32(1).i32(partition).bytes(&batch(&values));
-            let mut answer = client.ask(PRODUCE, 7, &body);
-            assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
-            assert_eq!((answer.i32(), answer.i32()), (1, partition));
-            assert_eq!(answer.i16(), 0, "no error");
+            let mut response = client.ask(PRODUCE, 7, &body);
+            assert_eq!(
+                (response.i32(), response.string().as_deref()),
+                (1, Some(topic))
+            );
+            assert_eq!((response.i32(), response.i32()), (1, partition));
+            assert_eq!(response.i16(), 0, "no error");
         }
         i64::try_from(values.len()).expect("few")
     };

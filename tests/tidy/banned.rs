@@ -92,7 +92,7 @@ fn bans() -> Vec<Ban> {
             allowed_in_tests: true,
             // Calls may block before the shards run and on the control thread.
             except: &[
-                "server/src/cluster/zookeeper/security.rs",
+                "server/src/zk/zookeeper/security.rs",
                 "server/src/config/file.rs",
                 "server/src/node/memory_budget.rs",
             ],
@@ -175,7 +175,7 @@ const UNSAFE: &[&str] = &[
     "benches/runtime/src/serve_epoll.rs",
     "benches/runtime/src/serve_tokio_uring.rs",
     // The ZooKeeper client marks connections that do not check names, which concerns no memory.
-    "server/src/cluster/zookeeper/security/tls.rs",
+    "server/src/zk/zookeeper/security/tls.rs",
 ];
 
 #[test]

@@ -20,7 +20,7 @@ const EXCEPT: &[(&str, &str)] = &[
     // Calls the layer.
     ("engine/src/segment/sealed.rs", "self.file_state.open("),
     // Reads certificates and logins at start.
-    ("server/src/cluster/zookeeper/security.rs", "std::fs::read("),
+    ("server/src/zk/zookeeper/security.rs", "std::fs::read("),
     // Reads server.properties at start.
     ("server/src/config/file.rs", "std::fs::read"),
     // Reads the memory limits from the kernel.

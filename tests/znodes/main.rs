@@ -6,15 +6,15 @@ use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::paths::free_port;
 use chiplog_tests::state::{SOON, reach};
 use chiplog_tests::zookeeper::ZooKeeper;
-use controller::image::{Endpoint, RecoveryState};
+use controller::image::{AdvertisedEndpoint, LeaderRecoveryState};
 use controller::scram;
 use controller::scram_formatter::ScramMechanism;
 use controller::zookeeper::{
-    ActiveController, ClusterId, ConfigChange, ConfigEntity, Content, ControllerEpoch,
-    FinalizedFeatures, IsrChange, LogDirFailure, Notifications, PartitionReassignment,
-    PartitionState, PreferredElections, ProducerIdBlock, Reassignments, Registration,
-    ReplicaAssignment, Settings, TopicAssignment, Znode, credential, credential_text, quota_text,
-    quotas, read,
+    ActiveController, AdminPreferredElections, AdminReassignments, ClusterId,
+    ConfigChangeNotification, ConfigEntity, ControllerEpoch, EntitySettings, FinalizedFeatures,
+    IsrChangeNotification, LogDirFailureNotification, NotificationKind, PartitionReassignment,
+    PartitionState, ProducerIdBlock, ReplicaAssignment, TopicAssignment, ZkBrokerRegistration,
+    Znode, ZnodeContent, credential, credential_text, quota_text, quotas, read,
 };
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, TimestampMs, Uuid};
 
@@ -37,21 +37,21 @@ impl Cluster {
         Node::start_with(Setup::new().of(Target::KafkaWithZooKeeper { port }))
     }
 
-    fn read<C: Content>(&self, znode: &Znode) -> C {
+    fn read<C: ZnodeContent>(&self, znode: &Znode) -> C {
         let znodes = self.zookeeper.znodes();
         let data = &znodes[&znode.to_string()];
         read(znode, data.as_bytes()).unwrap_or_else(|invalid| panic!("{invalid}"))
     }
 
-    fn write(&self, znode: &Znode, content: &impl Content) {
+    fn write(&self, znode: &Znode, content: &impl ZnodeContent) {
         self.write_path(&znode.to_string(), content);
     }
 
-    fn notify(&self, change: &ConfigChange) {
-        self.write_path(Notifications::ConfigChanges.path_prefix(), change);
+    fn notify(&self, change: &ConfigChangeNotification) {
+        self.write_path(NotificationKind::ConfigChanges.path_prefix(), change);
     }
 
-    fn write_path(&self, path: &str, content: &impl Content) {
+    fn write_path(&self, path: &str, content: &impl ZnodeContent) {
         let data = String::from_utf8(content.to_bytes()).expect("contents are text");
         self.zookeeper.write(path, &data);
     }
@@ -75,32 +75,36 @@ fn reach_output(tool: Tool, node: &Node, arguments: &[&str], expected: &[&str]) 
     });
 }
 
-fn settings(settings: &[(&str, &str)]) -> Settings {
+fn settings(settings: &[(&str, &str)]) -> EntitySettings {
     let settings = settings.iter();
     let settings = settings.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-    Settings(settings.collect())
+    EntitySettings(settings.collect())
 }
 
 /// Reads the data of a znode, and returns it as it is written again.
 fn written_again(znode: &Znode, data: &[u8]) -> Vec<u8> {
-    fn again<C: Content>(znode: &Znode, data: &[u8]) -> Vec<u8> {
+    fn again<C: ZnodeContent>(znode: &Znode, data: &[u8]) -> Vec<u8> {
         let content = read::<C>(znode, data);
         content
             .unwrap_or_else(|invalid| panic!("{invalid}"))
             .to_bytes()
     }
     let again = match znode {
-        Znode::Broker(_) => again::<Registration>,
+        Znode::Broker(_) => again::<ZkBrokerRegistration>,
         Znode::Topic(_) => again::<TopicAssignment>,
         Znode::PartitionState(..) => again::<PartitionState>,
         Znode::Controller => again::<ActiveController>,
         Znode::ControllerEpoch => again::<ControllerEpoch>,
-        Znode::Config(_) => again::<Settings>,
-        Znode::Notification(Notifications::ConfigChanges, _) => again::<ConfigChange>,
-        Znode::Notification(Notifications::IsrChanges, _) => again::<IsrChange>,
-        Znode::Notification(Notifications::LogDirFailures, _) => again::<LogDirFailure>,
-        Znode::Reassignments => again::<Reassignments>,
-        Znode::PreferredElections => again::<PreferredElections>,
+        Znode::Config(_) => again::<EntitySettings>,
+        Znode::Notification(NotificationKind::ConfigChanges, _) => {
+            again::<ConfigChangeNotification>
+        }
+        Znode::Notification(NotificationKind::IsrChanges, _) => again::<IsrChangeNotification>,
+        Znode::Notification(NotificationKind::LogDirFailures, _) => {
+            again::<LogDirFailureNotification>
+        }
+        Znode::Reassignments => again::<AdminReassignments>,
+        Znode::PreferredElections => again::<AdminPreferredElections>,
         Znode::ProducerIds => again::<ProducerIdBlock>,
         Znode::ClusterId => again::<ClusterId>,
         Znode::Features => again::<FinalizedFeatures>,
@@ -130,7 +134,7 @@ fn written_again(znode: &Znode, data: &[u8]) -> Vec<u8> {
 
 /// Reads the quotas and credentials of an entity, and asserts that they are written again as the same
 /// text.
-fn assert_client_settings_are_kept(entity: &ConfigEntity, settings: &Settings) {
+fn assert_client_settings_are_kept(entity: &ConfigEntity, settings: &EntitySettings) {
     for (key, value) in quotas(settings).expect("quotas are numbers") {
         let text = quota_text(entity, key, value);
         assert_eq!(Some(&*text), settings.value(key), "{key} of {entity}");
@@ -185,13 +189,13 @@ fn alter_settings(kafka: &Node) {
 /// reassignment that does not end.
 fn begin_reassignment(cluster: &Cluster, topic: &str) {
     let absent = BrokerId(2);
-    let endpoint = Endpoint {
+    let endpoint = AdvertisedEndpoint {
         name: "PLAINTEXT".into(),
         host: "127.0.0.1".into(),
         port: free_port(),
         security_protocol: 0,
     };
-    let registration = Registration {
+    let registration = ZkBrokerRegistration {
         endpoints: vec![endpoint],
         rack: None,
         features: vec![],
@@ -206,7 +210,10 @@ fn begin_reassignment(cluster: &Cluster, topic: &str) {
         partition: PartitionIndex(0),
         replicas: vec![absent],
     };
-    cluster.write(&Znode::Reassignments, &Reassignments(vec![reassignment]));
+    cluster.write(
+        &Znode::Reassignments,
+        &AdminReassignments(vec![reassignment]),
+    );
     let expected = ReplicaAssignment {
         replicas: vec![absent, KAFKA],
         adding: vec![absent],
@@ -289,7 +296,7 @@ fn kafka_understands_the_znodes_written_here() {
         leader: Some(KAFKA),
         leader_epoch: LeaderEpoch(5),
         isr: vec![KAFKA],
-        recovery: RecoveryState::Recovered,
+        recovery: LeaderRecoveryState::Recovered,
         controller_epoch: ControllerEpoch(41),
         eligible: Vec::new(),
         unclean: Vec::new(),
@@ -350,7 +357,7 @@ fn kafka_understands_the_znodes_written_here() {
     // The broker reads its own settings again only after a notification.
     let broker = ConfigEntity::Broker(Some(KAFKA));
     config(broker.clone(), &[("log.cleaner.threads", "2")]);
-    cluster.notify(&ConfigChange(broker));
+    cluster.notify(&ConfigChangeNotification(broker));
     let describe = [
         "--describe",
         "--entity-type",

@@ -3,13 +3,14 @@
 /// The byte-order mark of UTF-8.
 const UTF_8_MARK: &[u8] = &[0xef, 0xbb, 0xbf];
 
-type ToUnit = fn([u8; 2]) -> u16;
+type Utf16UnitDecoder = fn([u8; 2]) -> u16;
 
 /// Decodes a file in UTF-8 or UTF-16. Removes the byte-order mark and converts line ends to
 /// newlines. UTF-16 without a mark is recognised if the first character is in ASCII. The error
 /// names the line, the problem and the solution.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
-    let (little, big): (ToUnit, ToUnit) = (u16::from_le_bytes, u16::from_be_bytes);
+    let (little, big): (Utf16UnitDecoder, Utf16UnitDecoder) =
+        (u16::from_le_bytes, u16::from_be_bytes);
     let text = match bytes {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
             Err("the file is in UTF-32: save it as UTF-8".to_owned())
@@ -47,7 +48,7 @@ fn without_mark(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix(UTF_8_MARK).unwrap_or(bytes)
 }
 
-fn utf16(bytes: &[u8], to_unit: ToUnit) -> Result<String, String> {
+fn utf16(bytes: &[u8], to_unit: Utf16UnitDecoder) -> Result<String, String> {
     let (pairs, rest) = bytes.as_chunks();
     let units: Vec<u16> = pairs.iter().map(|pair| to_unit(*pair)).collect();
     match String::from_utf16(&units) {
@@ -110,8 +111,8 @@ mod tests {
             (cut, "the file is not valid UTF-16"),
             (b"\xff\xfe\0\0a\0\0\0", "the file is in UTF-32"),
         ] {
-            let refusal = decode(bytes).unwrap_err();
-            assert!(refusal.starts_with(cause), "{refusal}");
+            let rejection = decode(bytes).unwrap_err();
+            assert!(rejection.starts_with(cause), "{rejection}");
         }
     }
 }

@@ -16,7 +16,7 @@ use std::iter::Peekable;
 use std::str::Chars;
 
 /// A section, which belongs to one use of a program, such as `Client`.
-pub struct Section {
+pub struct JaasSection {
     /// The name before the braces, such as `Client`.
     pub name: String,
     /// The login modules, in their order.
@@ -34,27 +34,27 @@ pub struct LoginModule {
 const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 
 /// Parses a file. The error names the line.
-pub fn parse(text: &str) -> Result<Vec<Section>, String> {
-    let mut words = Words::new(text)?;
-    let mut sections: Vec<Section> = Vec::new();
-    while words.next != Token::End {
+pub fn parse(text: &str) -> Result<Vec<JaasSection>, String> {
+    let mut words = JaasTokenizer::new(text)?;
+    let mut sections: Vec<JaasSection> = Vec::new();
+    while words.next != JaasToken::End {
         let name = words.word("the name of a section")?;
         if sections.iter().any(|known| known.name == name) {
             return Err(words.fault(&format!("there is a second section {name}")));
         }
         words.symbol('{')?;
         let mut modules = Vec::new();
-        while words.next != Token::Symbol('}') {
+        while words.next != JaasToken::Symbol('}') {
             modules.push(login_module(&mut words)?);
         }
         words.symbol('}')?;
         words.symbol(';')?;
-        sections.push(Section { name, modules });
+        sections.push(JaasSection { name, modules });
     }
     Ok(sections)
 }
 
-fn login_module(words: &mut Words<'_>) -> Result<LoginModule, String> {
+fn login_module(words: &mut JaasTokenizer<'_>) -> Result<LoginModule, String> {
     let class = words.word("the class of a login module or }")?;
     let flag = words.word("required")?;
     if !FLAGS.iter().any(|known| flag.eq_ignore_ascii_case(known)) {
@@ -63,7 +63,7 @@ fn login_module(words: &mut Words<'_>) -> Result<LoginModule, String> {
         )));
     }
     let mut options = BTreeMap::new();
-    while words.next != Token::Symbol(';') {
+    while words.next != JaasToken::Symbol(';') {
         let name = words.word("an option or ;")?;
         words.symbol('=')?;
         let value = words.word("a value, with quotes if it does not begin with a letter")?;
@@ -74,7 +74,7 @@ fn login_module(words: &mut Words<'_>) -> Result<LoginModule, String> {
 }
 
 #[derive(PartialEq, Eq)]
-enum Token {
+enum JaasToken {
     /// A word, or a text in quotes.
     Word(String),
     Symbol(char),
@@ -82,7 +82,7 @@ enum Token {
 }
 
 /// A token as an error names it. Words may be secret.
-impl fmt::Display for Token {
+impl fmt::Display for JaasToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Word(_) => f.write_str("a word"),
@@ -92,9 +92,9 @@ impl fmt::Display for Token {
     }
 }
 
-struct Words<'t> {
+struct JaasTokenizer<'t> {
     rest: Peekable<Chars<'t>>,
-    next: Token,
+    next: JaasToken,
     next_line: usize,
     /// The line of the token that was taken last.
     line: usize,
@@ -102,11 +102,11 @@ struct Words<'t> {
     read_line: usize,
 }
 
-impl<'t> Words<'t> {
+impl<'t> JaasTokenizer<'t> {
     fn new(text: &'t str) -> Result<Self, String> {
-        let mut words = Words {
+        let mut words = JaasTokenizer {
             rest: text.chars().peekable(),
-            next: Token::End,
+            next: JaasToken::End,
             next_line: 1,
             line: 1,
             read_line: 1,
@@ -121,30 +121,30 @@ impl<'t> Words<'t> {
 
     fn word(&mut self, expected: &str) -> Result<String, String> {
         match self.advance()? {
-            Token::Word(word) => Ok(word),
+            JaasToken::Word(word) => Ok(word),
             found => Err(self.fault(&format!("expected {expected}, found {found}"))),
         }
     }
 
     fn symbol(&mut self, expected: char) -> Result<(), String> {
         match self.advance()? {
-            Token::Symbol(symbol) if symbol == expected => Ok(()),
+            JaasToken::Symbol(symbol) if symbol == expected => Ok(()),
             found => Err(self.fault(&format!("expected {expected}, found {found}"))),
         }
     }
 
     /// Returns the next token, and reads the one after it.
-    fn advance(&mut self) -> Result<Token, String> {
+    fn advance(&mut self) -> Result<JaasToken, String> {
         self.line = self.next_line;
         let next = self.read()?;
         Ok(std::mem::replace(&mut self.next, next))
     }
 
-    fn read(&mut self) -> Result<Token, String> {
+    fn read(&mut self) -> Result<JaasToken, String> {
         loop {
             let Some(letter) = self.rest.next() else {
                 self.next_line = self.read_line;
-                return Ok(Token::End);
+                return Ok(JaasToken::End);
             };
             match letter {
                 '\n' => self.read_line += 1,
@@ -174,26 +174,26 @@ impl<'t> Words<'t> {
         }
     }
 
-    fn read_token(&mut self, first: char) -> Result<Token, String> {
+    fn read_token(&mut self, first: char) -> Result<JaasToken, String> {
         if first == '"' {
             return self.read_quoted();
         }
         let begins_word = is_in_word(first) && !matches!(first, '0'..='9' | '.' | '-');
         if !begins_word {
-            return Ok(Token::Symbol(first));
+            return Ok(JaasToken::Symbol(first));
         }
         let mut word = String::from(first);
         while let Some(letter) = self.rest.next_if(|letter| is_in_word(*letter)) {
             word.push(letter);
         }
-        Ok(Token::Word(word))
+        Ok(JaasToken::Word(word))
     }
 
-    fn read_quoted(&mut self) -> Result<Token, String> {
+    fn read_quoted(&mut self) -> Result<JaasToken, String> {
         let mut text = String::new();
         loop {
             match self.rest.next_if(|letter| *letter != '\n') {
-                Some('"') => return Ok(Token::Word(text)),
+                Some('"') => return Ok(JaasToken::Word(text)),
                 Some('\\') => text.extend(self.read_escaped()),
                 Some(letter) => text.push(letter),
                 None => {
@@ -243,7 +243,7 @@ mod tests {
 
     fn flat(text: &str) -> Result<Vec<String>, String> {
         let mut lines = Vec::new();
-        for Section { name, modules } in parse(text)? {
+        for JaasSection { name, modules } in parse(text)? {
             lines.push(name);
             for LoginModule { class, options } in modules {
                 lines.push(class);

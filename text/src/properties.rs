@@ -219,8 +219,11 @@ mod tests {
     #[test]
     fn a_blank_after_a_backslash_is_reported() {
         for text in ["dirs=/a,\\ \n  /b", "dirs=/a,\\\t\r\n/b", "x=\\ \n  user=1"] {
-            let refusal = parse(text.as_bytes()).unwrap_err();
-            assert!(refusal.starts_with("line 1: a blank after"), "{refusal}");
+            let rejection = parse(text.as_bytes()).unwrap_err();
+            assert!(
+                rejection.starts_with("line 1: a blank after"),
+                "{rejection}"
+            );
         }
         let two = pairs("key.separator=\\ \nparse.key=true\n");
         assert_eq!(two[0], ("key.separator".to_owned(), " ".to_owned()));

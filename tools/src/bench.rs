@@ -10,22 +10,22 @@ use crate::note::note;
 
 /// What to measure.
 #[derive(Subcommand)]
-pub enum Bench {
+pub enum BenchSubcommand {
     /// Produce, as fast as possible or on schedule, and report rates, latencies and CPU time.
-    Produce(Box<benches::produce::Options>),
+    Produce(Box<benches::produce::ProduceBenchOptions>),
     /// Consume a topic from its beginning and report rates and CPU time.
-    Consume(Box<benches::consume::Options>),
+    Consume(Box<benches::consume::ConsumeBenchOptions>),
 }
 
 /// Measures and prints the report.
-pub fn run(bench: Bench) -> ExitCode {
+pub fn run(bench: BenchSubcommand) -> ExitCode {
     match bench {
-        Bench::Produce(options) => print(benches::produce::run(*options)),
-        Bench::Consume(options) => print(benches::consume::run(*options)),
+        BenchSubcommand::Produce(options) => print(benches::produce::run(*options)),
+        BenchSubcommand::Consume(options) => print(benches::consume::run(*options)),
     }
 }
 
-fn print<R: Display>(report: Result<R, benches::Error>) -> ExitCode {
+fn print<R: Display>(report: Result<R, benches::BenchError>) -> ExitCode {
     let report = report.map_err(|error| error.to_string());
     let print = |report| writeln!(io::stdout(), "{report}").map_err(|error| error.to_string());
     match report.and_then(print) {

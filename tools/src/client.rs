@@ -12,11 +12,11 @@ mod config;
 mod connection;
 mod coordinators;
 mod error;
-mod exchange;
 mod groups;
-pub mod keys;
+pub mod known_properties;
 mod list_offsets;
 mod metadata;
+mod request_versions;
 mod transactions;
 
 use std::borrow::Cow;
@@ -26,21 +26,21 @@ use std::time::{Duration, Instant};
 use protocol::messages::find_coordinator::FindCoordinatorRequest;
 use protocol::messages::metadata::MetadataRequest;
 
-use backoff::Backoff;
-use connection::{Connection, WaitLimits};
+use backoff::ExponentialBackoff;
+use connection::{ToolBrokerConnection, WaitLimits};
 
 use crate::interrupt;
 use crate::note::note;
 
-pub use by_leader::ByPartition;
-pub use committed_offsets::Committed;
-pub use config::{Settings, unknown};
-pub use coordinators::Listing;
-pub use error::Error;
-pub use exchange::Exchange;
-pub use groups::{Group, Member, assigned_partitions};
-pub use list_offsets::{Isolation, OffsetSpec};
-pub use metadata::{Partition, Topic, TopicPartition};
+pub use by_leader::ResultsByPartition;
+pub use committed_offsets::GroupCommittedOffset;
+pub use config::{ClientSettings, unknown};
+pub use coordinators::CoordinatorListing;
+pub use error::ClientError;
+pub use groups::{ConsumerGroupDescription, GroupMemberDescription, assigned_partitions};
+pub use list_offsets::{ClientIsolationLevel, OffsetSpec};
+pub use metadata::{ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition};
+pub use request_versions::ClientRequest;
 pub use transactions::HangingTransaction;
 
 /// The minimum time to wait for a response after a request was sent, even past the deadline.
@@ -57,16 +57,16 @@ pub enum CoordinatorType {
 }
 
 /// The result of one change in a request: Kafka's error code and the broker's message.
-pub type ChangeResult = (i16, Option<Cow<'static, str>>);
+pub type AdminChangeResult = (i16, Option<Cow<'static, str>>);
 
 /// Connections to a cluster.
-pub struct Client {
-    settings: Settings,
+pub struct ClusterClient {
+    settings: ClientSettings,
     bootstrap: Vec<String>,
     /// `host:port` of every broker in the newest metadata.
     brokers: BTreeMap<i32, String>,
     controller: Option<i32>,
-    connections: HashMap<String, Connection>,
+    connections: HashMap<String, ToolBrokerConnection>,
     /// The deadline of all calls, whatever their own timeout is.
     end: Option<Instant>,
     /// How long calls go on after a signal.
@@ -76,10 +76,10 @@ pub struct Client {
     is_incomplete: bool,
 }
 
-impl Client {
+impl ClusterClient {
     /// Creates a client for these `bootstrap.servers`, without connecting.
-    pub fn new(bootstrap: &str, settings: Settings) -> Result<Client, Error> {
-        Ok(Client {
+    pub fn new(bootstrap: &str, settings: ClientSettings) -> Result<ClusterClient, ClientError> {
+        Ok(ClusterClient {
             settings,
             bootstrap: addresses::parse(bootstrap)?,
             brokers: BTreeMap::new(),
@@ -93,7 +93,7 @@ impl Client {
     }
 
     /// Returns the settings of this client.
-    pub fn settings(&self) -> &Settings {
+    pub fn settings(&self) -> &ClientSettings {
         &self.settings
     }
 
@@ -103,19 +103,19 @@ impl Client {
         self.end = end;
     }
 
-    /// Lets calls go on for this time after a signal. Then they fail with [`Error::Interrupted`].
+    /// Lets calls go on for this time after a signal. Then they fail with [`ClientError::Interrupted`].
     pub fn set_grace(&mut self, grace: Duration) {
         self.grace = grace;
     }
 
     /// Warns that the tool goes on without something, and notes if the cluster was not available.
-    pub fn warn_lacking(&mut self, what: &str, error: &Error) {
+    pub fn warn_lacking(&mut self, what: &str, error: &ClientError) {
         note!("WARN {what}: {error}");
         self.note_lacking(error);
     }
 
-    /// Like [`Client::warn_lacking`], for an error that the tool prints.
-    pub fn note_lacking(&mut self, error: &Error) {
+    /// Like [`ClusterClient::warn_lacking`], for an error that the tool prints.
+    pub fn note_lacking(&mut self, error: &ClientError) {
         self.is_incomplete |= error.is_unavailable();
     }
 
@@ -135,7 +135,7 @@ impl Client {
     pub fn with_request_timeout<T>(
         &mut self,
         timeout: Duration,
-        calls: impl FnOnce(&mut Client) -> T,
+        calls: impl FnOnce(&mut ClusterClient) -> T,
     ) -> T {
         let usual = std::mem::replace(&mut self.settings.request_timeout, timeout);
         let result = calls(self);
@@ -163,7 +163,7 @@ impl Client {
     }
 
     /// Returns whether a broker supports a request in a version of at least `oldest`.
-    pub fn supports<E: Exchange>(&mut self, oldest: i16) -> Result<bool, Error> {
+    pub fn supports<E: ClientRequest>(&mut self, oldest: i16) -> Result<bool, ClientError> {
         self.retry(|client| {
             let address = client.any_address()?;
             let connection = client.connection(&address)?;
@@ -174,17 +174,17 @@ impl Client {
     /// Runs `attempt` until it succeeds, fails with an error that is not retriable, or times out.
     pub fn retry<T>(
         &mut self,
-        mut attempt: impl FnMut(&mut Client) -> Result<T, Error>,
-    ) -> Result<T, Error> {
+        mut attempt: impl FnMut(&mut ClusterClient) -> Result<T, ClientError>,
+    ) -> Result<T, ClientError> {
         let begin = Instant::now();
         let deadline = self.deadline();
-        let mut backoff = Backoff::new(&self.settings);
+        let mut backoff = ExponentialBackoff::new(&self.settings);
         let mut has_warned = false;
         loop {
             match attempt(self) {
                 Err(error) if error.is_retriable() => {
                     if !backoff.pause_before(deadline) {
-                        return Err(Error::TimedOut {
+                        return Err(ClientError::TimedOut {
                             after: deadline - begin,
                             last: Box::new(error),
                         });
@@ -207,40 +207,43 @@ impl Client {
     /// message of each. Retries while another broker is responsible, and returns the first error.
     pub fn change(
         &mut self,
-        mut send: impl FnMut(&mut Client) -> Result<Vec<ChangeResult>, Error>,
-    ) -> Result<(), Error> {
+        mut send: impl FnMut(&mut ClusterClient) -> Result<Vec<AdminChangeResult>, ClientError>,
+    ) -> Result<(), ClientError> {
         let outcomes = self.retry(|client| {
             let outcomes = send(client)?.into_iter();
             outcomes
-                .map(|(code, message)| Error::check_item(code, message))
-                .collect::<Result<Vec<_>, Error>>()
+                .map(|(code, message)| ClientError::check_item(code, message))
+                .collect::<Result<Vec<_>, ClientError>>()
         })?;
         outcomes.into_iter().collect()
     }
 
     /// Sends a request to any broker, without retrying.
-    pub fn send_to_any<E: Exchange>(&mut self, request: &E) -> Result<E::Response, Error> {
+    pub fn send_to_any<E: ClientRequest>(
+        &mut self,
+        request: &E,
+    ) -> Result<E::Response, ClientError> {
         let address = self.any_address()?;
         self.send_to_address(&address, request, E::OLDEST)
     }
 
     /// Sends a request to one broker, without retrying.
-    pub fn send_to_broker<E: Exchange>(
+    pub fn send_to_broker<E: ClientRequest>(
         &mut self,
         broker: i32,
         request: &E,
-    ) -> Result<E::Response, Error> {
+    ) -> Result<E::Response, ClientError> {
         self.send_to_broker_at_least(broker, request, E::OLDEST)
     }
 
     /// Sends a request that only this broker can serve, and retries as long as the cluster lists it.
-    pub fn retry_at_broker<E: Exchange>(
+    pub fn retry_at_broker<E: ClientRequest>(
         &mut self,
         broker: i32,
         request: &E,
-    ) -> Result<E::Response, Error> {
+    ) -> Result<E::Response, ClientError> {
         self.retry(|client| match client.send_to_broker(broker, request) {
-            Err(error @ Error::NoSuchBroker(_)) if !client.may_wait_for_election() => {
+            Err(error @ ClientError::NoSuchBroker(_)) if !client.may_wait_for_election() => {
                 Ok(Err(error))
             }
             Err(error) => {
@@ -253,48 +256,51 @@ impl Client {
     }
 
     /// Sends a request to one broker in a version of at least `oldest`, without retrying.
-    pub fn send_to_broker_at_least<E: Exchange>(
+    pub fn send_to_broker_at_least<E: ClientRequest>(
         &mut self,
         broker: i32,
         request: &E,
         oldest: i16,
-    ) -> Result<E::Response, Error> {
+    ) -> Result<E::Response, ClientError> {
         let address = self.address_of(broker)?;
         self.send_to_address(&address, request, oldest)
     }
 
     /// Connects to a broker unless it is connected. After an error, no request was sent.
-    pub fn connect_to(&mut self, broker: i32) -> Result<(), Error> {
+    pub fn connect_to(&mut self, broker: i32) -> Result<(), ClientError> {
         let address = self.address_of(broker)?;
         self.connection(&address).map(|_| ())
     }
 
-    fn address_of(&mut self, broker: i32) -> Result<String, Error> {
+    fn address_of(&mut self, broker: i32) -> Result<String, ClientError> {
         if !self.brokers.contains_key(&broker) {
             self.refresh()?;
         }
         let address = self.brokers.get(&broker).cloned();
-        address.ok_or(Error::NoSuchBroker(broker))
+        address.ok_or(ClientError::NoSuchBroker(broker))
     }
 
     /// Sends a request to the controller, which it looks up first, without retrying.
-    pub fn send_to_controller<E: Exchange>(&mut self, request: &E) -> Result<E::Response, Error> {
+    pub fn send_to_controller<E: ClientRequest>(
+        &mut self,
+        request: &E,
+    ) -> Result<E::Response, ClientError> {
         self.refresh()?;
         match self.controller {
             Some(controller) => self.send_to_broker(controller, request),
-            None => Err(Error::NoController),
+            None => Err(ClientError::NoController),
         }
     }
 
     /// Returns the coordinator of a group or a transactional id, and waits until one is available.
-    pub fn coordinator(&mut self, of: CoordinatorType, key: &str) -> Result<i32, Error> {
+    pub fn coordinator(&mut self, of: CoordinatorType, key: &str) -> Result<i32, ClientError> {
         self.retry(|client| {
             let response = client.send_to_any(&FindCoordinatorRequest {
                 key: key.into(),
                 key_type: of as i8,
                 ..Default::default()
             })?;
-            Error::check(response.error_code, response.error_message)?;
+            ClientError::check(response.error_code, response.error_message)?;
             let address = format!("{}:{}", response.host, response.port);
             client.brokers.insert(response.node_id, address);
             Ok(response.node_id)
@@ -302,7 +308,7 @@ impl Client {
     }
 
     /// Updates the known brokers and the controller.
-    pub fn refresh(&mut self) -> Result<(), Error> {
+    pub fn refresh(&mut self) -> Result<(), ClientError> {
         let request = MetadataRequest {
             topics: Some(Vec::new()),
             allow_auto_topic_creation: true,
@@ -313,12 +319,12 @@ impl Client {
         Ok(())
     }
 
-    fn send_to_address<E: Exchange>(
+    fn send_to_address<E: ClientRequest>(
         &mut self,
         address: &str,
         request: &E,
         oldest: i16,
-    ) -> Result<E::Response, Error> {
+    ) -> Result<E::Response, ClientError> {
         let timeout = self.limited_timeout(self.settings.request_timeout);
         let grace = self.grace;
         let connection = self.connection(address)?;
@@ -329,15 +335,15 @@ impl Client {
         response
     }
 
-    fn connection(&mut self, address: &str) -> Result<&mut Connection, Error> {
+    fn connection(&mut self, address: &str) -> Result<&mut ToolBrokerConnection, ClientError> {
         if interrupt::is_due(self.grace) {
-            return Err(Error::Interrupted);
+            return Err(ClientError::Interrupted);
         }
         if !self.connections.contains_key(address) {
             let mut settings = self.settings.clone();
             settings.request_timeout = self.limited_timeout(settings.request_timeout);
             settings.connect_timeout = self.limited_timeout(settings.connect_timeout);
-            let connection = Connection::open(address, &settings, self.grace)?;
+            let connection = ToolBrokerConnection::open(address, &settings, self.grace)?;
             self.connections.insert(address.to_owned(), connection);
         }
         Ok(self
@@ -348,7 +354,7 @@ impl Client {
 
     /// Returns the address of a reachable broker: a connected one, a known one or a bootstrap
     /// server.
-    fn any_address(&mut self) -> Result<String, Error> {
+    fn any_address(&mut self) -> Result<String, ClientError> {
         if let Some(address) = self.connections.keys().next() {
             return Ok(address.clone());
         }

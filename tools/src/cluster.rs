@@ -13,33 +13,33 @@ use std::process::ExitCode;
 use clap::Args;
 use protocol::messages::metadata::{MetadataRequest, MetadataResponse};
 
-use crate::client::{Client, TopicPartition};
-use crate::connect::{Connect, Output};
-use crate::failure::Failure;
+use crate::client::{ClientTopicPartition, ClusterClient};
+use crate::connect::{ConnectionOptions, OutputOptions};
+use crate::failure::ToolError;
 use crate::note::note;
 
 /// The options.
 #[derive(Args)]
-pub struct Options {
+pub struct ClusterCommandOptions {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionOptions,
     /// Also print the lag of every follower. JSON always has them.
     #[arg(long)]
     followers: bool,
     #[command(flatten)]
-    output: Output,
+    output: OutputOptions,
 }
 
 /// A broker that is registered, or has replicas.
-struct Broker {
+struct BrokerOverview {
     id: i32,
     /// `host:port` and rack, unless it is offline.
     address: Option<(String, Option<String>)>,
 }
 
 /// A partition with the lag of its followers.
-struct Partition {
-    at: TopicPartition,
+struct PartitionOverview {
+    at: ClientTopicPartition,
     leader: Option<i32>,
     replicas: Vec<i32>,
     in_sync: Vec<i32>,
@@ -48,14 +48,14 @@ struct Partition {
 }
 
 /// The brokers and partitions that `chiplog cluster` prints.
-struct Cluster {
+struct ClusterOverview {
     controller: Option<i32>,
-    brokers: Vec<Broker>,
-    partitions: Vec<Partition>,
+    brokers: Vec<BrokerOverview>,
+    partitions: Vec<PartitionOverview>,
 }
 
 /// Prints the state of the cluster.
-pub fn run(options: &Options) -> ExitCode {
+pub fn run(options: &ClusterCommandOptions) -> ExitCode {
     match describe(options, &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) if failure.is_broken_pipe() => ExitCode::FAILURE,
@@ -66,7 +66,7 @@ pub fn run(options: &Options) -> ExitCode {
     }
 }
 
-fn describe(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
+fn describe(options: &ClusterCommandOptions, out: &mut dyn Write) -> Result<(), ToolError> {
     let mut client = options.connect.client("chiplog-cluster")?;
     let request = MetadataRequest {
         topics: None,
@@ -76,7 +76,7 @@ fn describe(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
     // While the tool waits for a silent broker, its partitions get other leaders.
     let cluster = loop {
         let metadata = client.retry(|client| client.send_to_any(&request))?;
-        let mut cluster = Cluster::of(metadata);
+        let mut cluster = ClusterOverview::of(metadata);
         match cluster.find_lags(&mut client, &silent) {
             Ok(()) => break cluster,
             Err(broker) => silent.insert(broker),
@@ -88,12 +88,12 @@ fn describe(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
     }
     let mut listed = cluster.brokers.iter().filter(|it| it.address.is_some());
     match listed.any(|broker| silent.contains(&broker.id)) {
-        true => Err(Failure::Incomplete),
+        true => Err(ToolError::Incomplete),
         false => Ok(()),
     }
 }
 
-impl Partition {
+impl PartitionOverview {
     fn followers(&self) -> impl Iterator<Item = i32> {
         let replicas = self.replicas.iter().copied();
         replicas.filter(|replica| Some(*replica) != self.leader)
@@ -104,24 +104,29 @@ impl Partition {
     }
 }
 
-impl Cluster {
-    fn of(metadata: MetadataResponse<'_>) -> Cluster {
+impl ClusterOverview {
+    fn of(metadata: MetadataResponse<'_>) -> ClusterOverview {
         let mut partitions = Vec::new();
         for topic in metadata.topics {
             let name = topic.name.unwrap_or_default();
-            partitions.extend(topic.partitions.into_iter().map(|partition| Partition {
-                at: TopicPartition::new(name.as_ref(), partition.partition_index),
-                leader: Some(partition.leader_id).filter(|id| *id >= 0),
-                replicas: partition.replica_nodes,
-                in_sync: partition.isr_nodes,
-                lags: BTreeMap::new(),
-            }));
+            partitions.extend(
+                topic
+                    .partitions
+                    .into_iter()
+                    .map(|partition| PartitionOverview {
+                        at: ClientTopicPartition::new(name.as_ref(), partition.partition_index),
+                        leader: Some(partition.leader_id).filter(|id| *id >= 0),
+                        replicas: partition.replica_nodes,
+                        in_sync: partition.isr_nodes,
+                        lags: BTreeMap::new(),
+                    }),
+            );
         }
         partitions.sort_by(|a, b| a.at.cmp(&b.at));
-        let mut brokers: BTreeMap<i32, Broker> = BTreeMap::new();
+        let mut brokers: BTreeMap<i32, BrokerOverview> = BTreeMap::new();
         let hosts = partitions.iter().flat_map(|partition| &partition.replicas);
         for id in hosts.copied().collect::<BTreeSet<i32>>() {
-            brokers.insert(id, Broker { id, address: None });
+            brokers.insert(id, BrokerOverview { id, address: None });
         }
         for broker in metadata.brokers {
             let address = match broker.host.contains(':') {
@@ -130,9 +135,9 @@ impl Cluster {
             };
             let (id, rack) = (broker.node_id, broker.rack.map(|rack| rack.into_owned()));
             let address = Some((address, rack));
-            brokers.insert(id, Broker { id, address });
+            brokers.insert(id, BrokerOverview { id, address });
         }
-        Cluster {
+        ClusterOverview {
             controller: Some(metadata.controller_id).filter(|id| *id >= 0),
             brokers: brokers.into_values().collect(),
             partitions,
@@ -140,10 +145,10 @@ impl Cluster {
     }
 
     /// Fetches the log end offsets of all brokers but the `silent` ones. The error is another silent broker.
-    fn find_lags(&mut self, client: &mut Client, silent: &BTreeSet<i32>) -> Result<(), i32> {
-        let is_led_by = |id| move |partition: &&Partition| partition.leader == Some(id);
+    fn find_lags(&mut self, client: &mut ClusterClient, silent: &BTreeSet<i32>) -> Result<(), i32> {
+        let is_led_by = |id| move |partition: &&PartitionOverview| partition.leader == Some(id);
         let is_followed_by =
-            |id| move |partition: &&Partition| partition.followers().any(|it| it == id);
+            |id| move |partition: &&PartitionOverview| partition.followers().any(|it| it == id);
         let online = self
             .brokers
             .iter()
@@ -178,10 +183,10 @@ impl Cluster {
 
 /// The ends of a broker's logs, as far as it knows them. None if it does not respond.
 fn log_ends(
-    client: &mut Client,
+    client: &mut ClusterClient,
     broker: i32,
-    partitions: impl Iterator<Item = TopicPartition>,
-) -> Option<BTreeMap<TopicPartition, i64>> {
+    partitions: impl Iterator<Item = ClientTopicPartition>,
+) -> Option<BTreeMap<ClientTopicPartition, i64>> {
     let partitions: Vec<_> = partitions.collect();
     if partitions.is_empty() {
         return Some(BTreeMap::new());

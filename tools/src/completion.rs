@@ -10,13 +10,13 @@ use crate::note::note;
 
 /// The options of `chiplog completion`.
 #[derive(Args)]
-pub struct Options {
+pub struct CompletionOptions {
     /// The shell to write the script for.
     shell: Shell,
 }
 
 /// Prints the script for the command `C`.
-pub fn run<C: CommandFactory>(options: &Options) -> ExitCode {
+pub fn run<C: CommandFactory>(options: &CompletionOptions) -> ExitCode {
     let mut command = C::command();
     let name = command.get_name().to_owned();
     // The generator panics if it cannot write.

@@ -14,17 +14,17 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use crate::connect::{Connect, Output};
-use crate::failure::Failure;
+use crate::connect::{ConnectionOptions, OutputOptions};
+use crate::failure::ToolError;
 use crate::note::note;
 
-use entity::{Entity, EntityNames, EntityType};
+use entity::{ConfigEntityNames, ConfigEntitySelector, ConfigEntityType};
 
 /// kafka-configs' options, under its names.
 #[derive(Args)]
-pub struct Options {
+pub struct ConfigCommandOptions {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionOptions,
     /// Alter the configuration for the entity.
     #[arg(long)]
     alter: bool,
@@ -38,7 +38,7 @@ pub struct Options {
     #[arg(long)]
     entity_type: Vec<String>,
     #[command(flatten)]
-    entity_names: EntityNames,
+    entity_names: ConfigEntityNames,
     /// Key Value pairs of configs to add. Square brackets group values which contain commas:
     /// 'k1=v1,k2=[v1,v2,v2],k3=v3'.
     #[arg(long)]
@@ -53,14 +53,14 @@ pub struct Options {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    shortcuts: Shortcuts,
+    shortcuts: EntityShortcutFlags,
     #[command(flatten)]
-    output: Output,
+    output: OutputOptions,
 }
 
 /// Flags that set both type and name of an entity.
 #[derive(Args)]
-struct Shortcuts {
+struct EntityShortcutFlags {
     /// The topic's name.
     #[arg(long)]
     topic: Option<String>,
@@ -93,29 +93,29 @@ struct Shortcuts {
     ip_defaults: bool,
 }
 
-impl Shortcuts {
+impl EntityShortcutFlags {
     /// Returns the entities in Kafka's order: those with a name, then the defaults.
-    fn entities(&self) -> Vec<Entity> {
+    fn entities(&self) -> Vec<ConfigEntitySelector> {
         let named = [
-            (EntityType::Topics, &self.topic),
-            (EntityType::Clients, &self.client),
-            (EntityType::Users, &self.user),
-            (EntityType::Brokers, &self.broker),
-            (EntityType::BrokerLoggers, &self.broker_logger),
-            (EntityType::Ips, &self.ip),
+            (ConfigEntityType::Topics, &self.topic),
+            (ConfigEntityType::Clients, &self.client),
+            (ConfigEntityType::Users, &self.user),
+            (ConfigEntityType::Brokers, &self.broker),
+            (ConfigEntityType::BrokerLoggers, &self.broker_logger),
+            (ConfigEntityType::Ips, &self.ip),
         ];
         let defaults = [
-            (EntityType::Clients, self.client_defaults),
-            (EntityType::Users, self.user_defaults),
-            (EntityType::Brokers, self.broker_defaults),
-            (EntityType::Ips, self.ip_defaults),
+            (ConfigEntityType::Clients, self.client_defaults),
+            (ConfigEntityType::Users, self.user_defaults),
+            (ConfigEntityType::Brokers, self.broker_defaults),
+            (ConfigEntityType::Ips, self.ip_defaults),
         ];
         let named = named.into_iter().filter_map(|(kind, name)| {
             let name = Some(name.clone()?);
-            Some(Entity { kind, name })
+            Some(ConfigEntitySelector { kind, name })
         });
         let defaults = defaults.into_iter().filter(|(_, given)| *given);
-        let defaults = defaults.map(|(kind, _)| Entity {
+        let defaults = defaults.map(|(kind, _)| ConfigEntitySelector {
             kind,
             name: Some(String::new()),
         });
@@ -123,11 +123,11 @@ impl Shortcuts {
     }
 }
 
-pub fn run(options: &Options) -> ExitCode {
+pub fn run(options: &ConfigCommandOptions) -> ExitCode {
     match act(options, &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) if failure.is_broken_pipe() => ExitCode::FAILURE,
-        Err(Failure::Client(error)) => {
+        Err(ToolError::Client(error)) => {
             let words: Vec<String> = std::env::args().skip(2).collect();
             note!(
                 "Error while executing config command with args '{}'",
@@ -143,7 +143,7 @@ pub fn run(options: &Options) -> ExitCode {
     }
 }
 
-fn act(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
+fn act(options: &ConfigCommandOptions, out: &mut dyn Write) -> Result<(), ToolError> {
     let entities = check(options)?;
     let mut client = options.connect.client("chiplog-configs")?;
     let kind = entities[0].kind;
@@ -183,16 +183,16 @@ fn act(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
 }
 
 /// Checks the combination of options, and returns the selected entities, at least one.
-fn check(options: &Options) -> Result<Vec<Entity>, Failure> {
+fn check(options: &ConfigCommandOptions) -> Result<Vec<ConfigEntitySelector>, ToolError> {
     if options.alter == options.describe {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "Command must include exactly one action: --describe, --alter",
         ));
     }
     let adds = options.add_config.is_some();
     if options.describe && (adds || !options.delete_config.is_empty()) {
         let other = if adds { "add-config" } else { "delete-config" };
-        return Err(Failure::usage(format!(
+        return Err(ToolError::usage(format!(
             "Option \"[describe]\" can't be used with option \"[{other}]\""
         )));
     }
@@ -200,10 +200,10 @@ fn check(options: &Options) -> Result<Vec<Entity>, Failure> {
     let kind = entities[0].kind;
     check_names(&entities)?;
     if options.describe
-        && kind == EntityType::BrokerLoggers
+        && kind == ConfigEntityType::BrokerLoggers
         && !entities.iter().any(|entity| entity.is_named())
     {
-        return Err(Failure::usage(format!(
+        return Err(ToolError::usage(format!(
             "an entity name must be specified with --describe of {}",
             plurals(&entities)
         )));
@@ -215,23 +215,27 @@ fn check(options: &Options) -> Result<Vec<Entity>, Failure> {
 }
 
 /// Formats the types of the entities as Kafka's tool does.
-fn plurals(entities: &[Entity]) -> String {
+fn plurals(entities: &[ConfigEntitySelector]) -> String {
     let plurals: Vec<&str> = entities.iter().map(|entity| entity.kind.plural()).collect();
     plurals.join(",")
 }
 
 /// Checks that names of brokers are numbers, and names of IPs are addresses or hosts.
-fn check_names(entities: &[Entity]) -> Result<(), Failure> {
+fn check_names(entities: &[ConfigEntitySelector]) -> Result<(), ToolError> {
     for entity in entities.iter().filter(|entity| entity.is_named()) {
         let name = entity.name.as_deref().unwrap_or_default();
         let expected = match entity.kind {
-            EntityType::Brokers | EntityType::BrokerLoggers if name.parse::<i32>().is_err() => {
+            ConfigEntityType::Brokers | ConfigEntityType::BrokerLoggers
+                if name.parse::<i32>().is_err() =>
+            {
                 "integer broker id"
             }
-            EntityType::Ips if (name, 0).to_socket_addrs().is_err() => "IP or resolvable host",
+            ConfigEntityType::Ips if (name, 0).to_socket_addrs().is_err() => {
+                "IP or resolvable host"
+            }
             _ => continue,
         };
-        return Err(Failure::usage(format!(
+        return Err(ToolError::usage(format!(
             "The entity name for {} must be a valid {expected}, but it is: {name}",
             entities[0].kind.plural()
         )));
@@ -239,51 +243,56 @@ fn check_names(entities: &[Entity]) -> Result<(), Failure> {
     Ok(())
 }
 
-fn check_alter(options: &Options, entities: &[Entity]) -> Result<(), Failure> {
+fn check_alter(
+    options: &ConfigCommandOptions,
+    entities: &[ConfigEntitySelector],
+) -> Result<(), ToolError> {
     let kind = entities[0].kind;
     let adds = options.add_config.is_some();
     let has_name = entities.iter().any(|entity| entity.is_named());
     let has_default = entities.iter().any(|entity| entity.is_default());
     let has_defaults = !matches!(
         kind,
-        EntityType::Topics | EntityType::BrokerLoggers | EntityType::ClientMetrics
+        ConfigEntityType::Topics
+            | ConfigEntityType::BrokerLoggers
+            | ConfigEntityType::ClientMetrics
     );
     if has_defaults && !has_name && !has_default {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "an entity-name or default entity must be specified with --alter of users, \
              clients, brokers or ips",
         ));
     }
     if !has_defaults && !has_name {
-        return Err(Failure::usage(format!(
+        return Err(ToolError::usage(format!(
             "an entity name must be specified with --alter of {}",
             plurals(entities)
         )));
     }
     if adds && options.add_config_file.is_some() {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "Only one of --add-config or --add-config-file must be specified",
         ));
     }
     if !adds && options.add_config_file.is_none() && options.delete_config.is_empty() {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "At least one of --add-config, --add-config-file, or --delete-config must be \
              specified with --alter",
         ));
     }
     if entities.iter().any(|entity| entity.name.is_none()) {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "An entity name must be specified for every entity type",
         ));
     }
     Ok(())
 }
 
-fn entities(options: &Options) -> Result<Vec<Entity>, Failure> {
+fn entities(options: &ConfigCommandOptions) -> Result<Vec<ConfigEntitySelector>, ToolError> {
     let shortcuts = options.shortcuts.entities();
     let has_entity_flags = !options.entity_type.is_empty() || !options.entity_names.0.is_empty();
     if has_entity_flags && !shortcuts.is_empty() {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "--entity-{type,name,default} should not be used in conjunction with specific entity \
              flags",
         ));
@@ -291,30 +300,32 @@ fn entities(options: &Options) -> Result<Vec<Entity>, Failure> {
     let kinds = options
         .entity_type
         .iter()
-        .map(|text| EntityType::parse(text));
-    let kinds = kinds.collect::<Result<Vec<EntityType>, Failure>>()?;
+        .map(|text| ConfigEntityType::parse(text));
+    let kinds = kinds.collect::<Result<Vec<ConfigEntityType>, ToolError>>()?;
     if options.entity_names.0.len() > kinds.len() && !kinds.is_empty() {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "More entity names specified than entity types",
         ));
     }
     let mut names = options.entity_names.0.iter().cloned();
-    let named_by_type = kinds.into_iter().map(|kind| Entity {
+    let named_by_type = kinds.into_iter().map(|kind| ConfigEntitySelector {
         kind,
         name: names.next(),
     });
-    let entities: Vec<Entity> = named_by_type.chain(shortcuts).collect();
+    let entities: Vec<ConfigEntitySelector> = named_by_type.chain(shortcuts).collect();
     match &entities[..] {
-        [] => Err(Failure::usage("At least one entity type must be specified")),
+        [] => Err(ToolError::usage(
+            "At least one entity type must be specified",
+        )),
         [_] => Ok(entities),
-        [first, second] if first.kind == second.kind => Err(Failure::usage(format!(
+        [first, second] if first.kind == second.kind => Err(ToolError::usage(format!(
             "Duplicate entity type(s) specified: {}",
             first.kind.plural()
         ))),
         [first, second] if first.kind.is_of_clients() && second.kind.is_of_clients() => {
             Ok(entities)
         }
-        _ => Err(Failure::usage(
+        _ => Err(ToolError::usage(
             "Only 'users' and 'clients' entity types may be specified together",
         )),
     }

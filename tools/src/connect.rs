@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use controller::config_values::Values;
+use controller::config_values::ConfigValues;
 
-use crate::client::{Client, Settings, keys, unknown};
-use crate::failure::Failure;
+use crate::client::{ClientSettings, ClusterClient, known_properties, unknown};
+use crate::failure::ToolError;
 use crate::input_file;
 use crate::note::note;
 
@@ -18,7 +18,7 @@ const REQUEST_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 
 /// The address of the cluster and the properties of the client.
 #[derive(Args)]
-pub struct Connect {
+pub struct ConnectionOptions {
     /// REQUIRED: The server(s) to connect to in the form HOST1:PORT1,HOST2:PORT2.
     #[arg(long, value_name = "server(s) to connect to")]
     bootstrap_server: Option<String>,
@@ -27,62 +27,73 @@ pub struct Connect {
     command_config: Option<PathBuf>,
 }
 
-impl Connect {
+impl ConnectionOptions {
     /// Creates a client. `client_id` is the default of `client.id`.
-    pub fn client(&self, client_id: &str) -> Result<Client, Failure> {
+    pub fn client(&self, client_id: &str) -> Result<ClusterClient, ToolError> {
         self.client_with(client_id, None)
     }
 
-    /// Like [`Connect::client`], with `limit` instead of `default.api.timeout.ms`.
-    pub fn client_within(&self, client_id: &str, limit: Duration) -> Result<Client, Failure> {
+    /// Like [`ConnectionOptions::client`], with `limit` instead of `default.api.timeout.ms`.
+    pub fn client_within(
+        &self,
+        client_id: &str,
+        limit: Duration,
+    ) -> Result<ClusterClient, ToolError> {
         self.client_with(client_id, Some(limit))
     }
 
-    fn client_with(&self, client_id: &str, limit: Option<Duration>) -> Result<Client, Failure> {
+    fn client_with(
+        &self,
+        client_id: &str,
+        limit: Option<Duration>,
+    ) -> Result<ClusterClient, ToolError> {
         let bootstrap = required(self.bootstrap_server.as_deref(), "bootstrap-server")?;
         let properties = match &self.command_config {
             Some(path) => input_file::properties(path)?,
             None => BTreeMap::new(),
         };
-        let mut settings = settings(&Values::new(properties, keys::common)?, client_id)?;
+        let mut settings = settings(
+            &ConfigValues::new(properties, known_properties::common)?,
+            client_id,
+        )?;
         if let Some(limit) = limit {
             (settings.api_timeout, settings.election_timeout) = (limit, limit);
         }
         let longest = settings.api_timeout.max(REQUEST_TIMEOUT_MIN);
         settings.request_timeout = settings.request_timeout.min(longest);
-        Ok(Client::new(bootstrap, settings)?)
+        Ok(ClusterClient::new(bootstrap, settings)?)
     }
 }
 
 /// The output format.
 #[derive(Args)]
-pub struct Output {
+pub struct OutputOptions {
     /// Print as Kafka's tool does, or as JSON for programs.
-    #[arg(long, value_enum, default_value_t = Format::Text, global = true)]
-    output: Format,
+    #[arg(long, value_enum, default_value_t = OutputFormat::Text, global = true)]
+    output: OutputFormat,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Format {
+enum OutputFormat {
     Text,
     Json,
 }
 
-impl Output {
+impl OutputOptions {
     /// Returns whether to print JSON.
     pub fn is_json(&self) -> bool {
-        self.output == Format::Json
+        self.output == OutputFormat::Json
     }
 }
 
 /// Returns the value of a required option.
-pub fn required<'a, T: ?Sized>(value: Option<&'a T>, name: &str) -> Result<&'a T, Failure> {
-    value.ok_or_else(|| Failure::Usage(format!("Missing required argument \"[{name}]\"")))
+pub fn required<'a, T: ?Sized>(value: Option<&'a T>, name: &str) -> Result<&'a T, ToolError> {
+    value.ok_or_else(|| ToolError::Usage(format!("Missing required argument \"[{name}]\"")))
 }
 
 /// Reads the settings of a client, and warns about unknown properties.
-pub fn settings(values: &Values, client_id: &str) -> Result<Settings, Failure> {
-    let settings = Settings::new(values, client_id)?;
+pub fn settings(values: &ConfigValues, client_id: &str) -> Result<ClientSettings, ToolError> {
+    let settings = ClientSettings::new(values, client_id)?;
     for key in unknown(values) {
         note!("WARN The configuration '{key}' was supplied but isn't a known config.");
     }

@@ -6,8 +6,8 @@ mod fetcher;
 mod formatter;
 mod internal_records;
 mod membership;
-mod missing;
 mod settings;
+mod unavailable_partitions;
 
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
@@ -17,17 +17,17 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use crate::client::{Client, Error, OffsetSpec, TopicPartition};
-use crate::connect::{self, Output, required};
-use crate::failure::Failure;
+use crate::client::{ClientError, ClientTopicPartition, ClusterClient, OffsetSpec};
+use crate::connect::{self, OutputOptions, required};
+use crate::failure::ToolError;
 use crate::interrupt;
 use crate::note::note;
 use crate::topic_filter::TopicFilter;
 
-use fetcher::Fetcher;
-use formatter::Formatter;
-use membership::{Membership, MembershipState};
-use settings::Settings;
+use fetcher::ConsumerFetcher;
+use formatter::MessageFormatter;
+use membership::{ConsumerGroupMembership, ConsumerMemberState};
+use settings::ConsumerSettings;
 
 const DEFAULT_FORMATTER: &str = "org.apache.kafka.tools.consumer.DefaultMessageFormatter";
 
@@ -38,7 +38,7 @@ const CLOSE_TIMEOUT_MIN: Duration = Duration::from_secs(5);
 
 /// kafka-console-consumer's options, under its names.
 #[derive(Args)]
-pub struct Options {
+pub struct ConsoleConsumerOptions {
     /// REQUIRED: The server(s) to connect to in the form HOST1:PORT1,HOST2:PORT2.
     #[arg(long, value_name = "server to connect to")]
     bootstrap_server: Option<String>,
@@ -105,12 +105,12 @@ pub struct Options {
     #[arg(long)]
     enable_systest_events: bool,
     #[command(flatten)]
-    output: Output,
+    output: OutputOptions,
 }
 
 /// Prints records until a limit, a timeout or a signal ends the command.
-pub fn run(options: &Options) -> ExitCode {
-    let mut consumer = match Consumer::new(options) {
+pub fn run(options: &ConsoleConsumerOptions) -> ExitCode {
+    let mut consumer = match ConsoleConsumer::new(options) {
         Ok(consumer) => consumer,
         Err(failure) => {
             note!("{failure}");
@@ -125,7 +125,7 @@ pub fn run(options: &Options) -> ExitCode {
         true => closed.and(
             writeln!(out, "shutdown_complete")
                 .and(out.flush())
-                .map_err(Failure::from),
+                .map_err(ToolError::from),
         ),
         false => closed,
     };
@@ -135,7 +135,7 @@ pub fn run(options: &Options) -> ExitCode {
             note!("Unable to write to standard out, closing consumer.");
             ExitCode::SUCCESS
         }
-        Err(failure @ Failure::Incomplete) => {
+        Err(failure @ ToolError::Incomplete) => {
             note!("{failure}");
             ExitCode::FAILURE
         }
@@ -146,18 +146,18 @@ pub fn run(options: &Options) -> ExitCode {
     }
 }
 
-struct Consumer<'o> {
-    options: &'o Options,
-    settings: Settings,
-    client: Client,
-    fetcher: Fetcher,
-    formatter: Formatter,
-    membership: Option<Membership>,
+struct ConsoleConsumer<'o> {
+    options: &'o ConsoleConsumerOptions,
+    settings: ConsumerSettings,
+    client: ClusterClient,
+    fetcher: ConsumerFetcher,
+    formatter: MessageFormatter,
+    membership: Option<ConsumerGroupMembership>,
     topics: Option<TopicFilter>,
     /// The positions after the records that have reached the output. Only those are committed.
-    printed: BTreeMap<TopicPartition, i64>,
+    printed: BTreeMap<ClientTopicPartition, i64>,
     /// The positions of the last commit.
-    committed: BTreeMap<TopicPartition, i64>,
+    committed: BTreeMap<ClientTopicPartition, i64>,
     /// A write to the output has failed, and its record is missing there.
     is_output_broken: bool,
     next_commit: Instant,
@@ -168,27 +168,31 @@ struct Consumer<'o> {
     count: i64,
 }
 
-impl<'o> Consumer<'o> {
-    fn new(options: &'o Options) -> Result<Consumer<'o>, Failure> {
+impl<'o> ConsoleConsumer<'o> {
+    fn new(options: &'o ConsoleConsumerOptions) -> Result<ConsoleConsumer<'o>, ToolError> {
         let topics = check(options)?;
-        let (settings, values) = Settings::new(options)?;
+        let (settings, values) = ConsumerSettings::new(options)?;
         let bootstrap = required(options.bootstrap_server.as_deref(), "bootstrap-server")?;
         let of_client = connect::settings(&values, "console-consumer")?;
         let membership = match &settings.group {
             None => None,
             Some(group) => {
-                let client = Client::new(bootstrap, of_client.clone())?;
-                Some(Membership::new(client, group, settings.clone()))
+                let client = ClusterClient::new(bootstrap, of_client.clone())?;
+                Some(ConsumerGroupMembership::new(
+                    client,
+                    group,
+                    settings.clone(),
+                ))
             }
         };
         interrupt::catch()?;
         let formatter = settings::formatter_values(options)?;
         let idle_timeout = options.timeout_ms.filter(|millis| *millis >= 0);
-        Ok(Consumer {
+        Ok(ConsoleConsumer {
             options,
-            client: Client::new(bootstrap, of_client)?,
-            fetcher: Fetcher::new(settings.isolation, settings.reset),
-            formatter: Formatter::new(&options.formatter, &formatter, &options.output)?,
+            client: ClusterClient::new(bootstrap, of_client)?,
+            fetcher: ConsumerFetcher::new(settings.isolation, settings.reset),
+            formatter: MessageFormatter::new(&options.formatter, &formatter, &options.output)?,
             membership,
             topics,
             printed: BTreeMap::new(),
@@ -203,20 +207,22 @@ impl<'o> Consumer<'o> {
     }
 
     /// Prints records until the limit is reached or `--timeout-ms` has passed without a record.
-    fn consume(&mut self, out: &mut dyn Write) -> Result<(), Failure> {
+    fn consume(&mut self, out: &mut dyn Write) -> Result<(), ToolError> {
         let reason = match self.print_records(out) {
-            Ok(End::TimedOut) => "no record arrived".to_owned(),
+            Ok(ConsumerExitReason::TimedOut) => "no record arrived".to_owned(),
             // A call fails early if its next attempt would exceed the deadline.
-            Err(Failure::Client(error))
+            Err(ToolError::Client(error))
                 if error.is_temporary()
                     && self.is_idle_after(self.client.settings().retry_backoff_longest) =>
             {
                 self.client.note_lacking(&error);
                 error.to_string()
             }
-            Ok(End::Complete) | Err(Failure::Client(Error::Interrupted)) => return Ok(()),
+            Ok(ConsumerExitReason::Complete) | Err(ToolError::Client(ClientError::Interrupted)) => {
+                return Ok(());
+            }
             Err(failure) => {
-                self.is_output_broken = matches!(failure, Failure::Output(_));
+                self.is_output_broken = matches!(failure, ToolError::Output(_));
                 return Err(failure);
             }
         };
@@ -225,10 +231,10 @@ impl<'o> Consumer<'o> {
             "ERROR Error processing message, terminating consumer process: no message within the \
              given time: {reason}"
         );
-        Failure::if_incomplete(&self.client)
+        ToolError::if_incomplete(&self.client)
     }
 
-    fn print_records(&mut self, out: &mut dyn Write) -> Result<End, Failure> {
+    fn print_records(&mut self, out: &mut dyn Write) -> Result<ConsumerExitReason, ToolError> {
         let limit = self.options.max_messages.filter(|limit| *limit >= 0);
         self.assign()?;
         while limit != Some(self.count) && !interrupt::is_requested() {
@@ -237,7 +243,7 @@ impl<'o> Consumer<'o> {
                 self.last_progress = Instant::now();
                 let is_printed = self.formatter.write(&record, out)?;
                 if !is_printed && !self.options.skip_message_on_error {
-                    return Err(Failure::message(format!(
+                    return Err(ToolError::message(format!(
                         "Error processing message: the record {} of {} is not what the \
                          deserializers expect",
                         record.offset, record.at
@@ -248,7 +254,7 @@ impl<'o> Consumer<'o> {
             // The reader of the output would have to wait for the next fetch otherwise.
             self.flush(out)?;
             if self.is_idle_after(Duration::ZERO) {
-                return Ok(End::TimedOut);
+                return Ok(ConsumerExitReason::TimedOut);
             }
             self.limit_calls(Duration::ZERO);
             self.keep_membership()?;
@@ -256,10 +262,10 @@ impl<'o> Consumer<'o> {
                 self.last_progress = Instant::now();
             }
         }
-        Ok(End::Complete)
+        Ok(ConsumerExitReason::Complete)
     }
 
-    fn flush(&mut self, out: &mut dyn Write) -> Result<(), Failure> {
+    fn flush(&mut self, out: &mut dyn Write) -> Result<(), ToolError> {
         out.flush()?;
         if self.membership.is_some() && !self.is_output_broken {
             self.printed = self.fetcher.positions();
@@ -292,7 +298,7 @@ impl<'o> Consumer<'o> {
     }
 
     /// Commits the offsets of printed records, and leaves the group.
-    fn close(&mut self) -> Result<(), Failure> {
+    fn close(&mut self) -> Result<(), ToolError> {
         self.restart_timeout(CLOSE_TIMEOUT_MIN);
         let Some(membership) = &mut self.membership else {
             return Ok(());
@@ -304,17 +310,17 @@ impl<'o> Consumer<'o> {
         };
         membership.leave();
         committed.map_err(|error| {
-            Failure::message(format!(
+            ToolError::message(format!(
                 "The offsets are not committed, and the group will read records again: {error}"
             ))
         })
     }
 
-    fn keep_membership(&mut self) -> Result<(), Failure> {
+    fn keep_membership(&mut self) -> Result<(), ToolError> {
         let Some(membership) = &mut self.membership else {
             return Ok(());
         };
-        if membership.heartbeat()? == MembershipState::MustJoin {
+        if membership.heartbeat()? == ConsumerMemberState::MustJoin {
             self.commit()?;
             return self.assign();
         }
@@ -325,7 +331,7 @@ impl<'o> Consumer<'o> {
         Ok(())
     }
 
-    fn commit(&mut self) -> Result<(), Failure> {
+    fn commit(&mut self) -> Result<(), ToolError> {
         if let Some(membership) = self.membership.as_mut().filter(|_| self.settings.commits) {
             membership.commit(&self.printed)?;
             self.committed.clone_from(&self.printed);
@@ -334,7 +340,7 @@ impl<'o> Consumer<'o> {
     }
 
     /// Determines the partitions to read and their start offsets.
-    fn assign(&mut self) -> Result<(), Failure> {
+    fn assign(&mut self) -> Result<(), ToolError> {
         self.restart_timeout(Duration::ZERO);
         // Other members may get the former partitions.
         self.fetcher.assign(BTreeMap::new(), BTreeMap::new());
@@ -344,8 +350,8 @@ impl<'o> Consumer<'o> {
         let partitions = match self.options.partition {
             Some(partition) => {
                 let topic = self.options.topic.as_deref().unwrap_or("");
-                let at = TopicPartition::new(topic, partition);
-                if let StartOffset::At(offset) = self.settings.begin {
+                let at = ClientTopicPartition::new(topic, partition);
+                if let ConsumerStartOffset::At(offset) = self.settings.begin {
                     positions.insert(at.clone(), offset);
                 }
                 vec![at]
@@ -366,7 +372,7 @@ impl<'o> Consumer<'o> {
             }
         };
         let begin = match (self.options.partition, self.settings.begin) {
-            (Some(_), StartOffset::Earliest) => OffsetSpec::Earliest,
+            (Some(_), ConsumerStartOffset::Earliest) => OffsetSpec::Earliest,
             (Some(_), _) => OffsetSpec::Latest,
             (None, _) => self.settings.reset.unwrap_or(OffsetSpec::Latest),
         };
@@ -380,7 +386,7 @@ impl<'o> Consumer<'o> {
 }
 
 /// Why the command ends.
-enum End {
+enum ConsumerExitReason {
     /// `--max-messages` is reached, or the user has interrupted the command.
     Complete,
     /// No record arrived within `--timeout-ms`.
@@ -389,7 +395,7 @@ enum End {
 
 /// The start offset in the partition given by `--partition`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StartOffset {
+pub(crate) enum ConsumerStartOffset {
     Earliest,
     Latest,
     At(i64),
@@ -398,10 +404,10 @@ pub(crate) enum StartOffset {
 /// Returns the topics to read, with their partitions. Waits for the topic given by `--topic`, which
 /// the broker may create.
 fn subscribed(
-    client: &mut Client,
-    options: &Options,
+    client: &mut ClusterClient,
+    options: &ConsoleConsumerOptions,
     filter: Option<&TopicFilter>,
-) -> Result<BTreeMap<String, Vec<TopicPartition>>, Failure> {
+) -> Result<BTreeMap<String, Vec<ClientTopicPartition>>, ToolError> {
     let topics = match (&options.topic, filter) {
         (Some(name), _) => vec![client.retry(|client| client.topic_or_create(name))?],
         (None, Some(filter)) => filter.choose(client.all_topics()?)?,
@@ -414,26 +420,26 @@ fn subscribed(
 }
 
 /// Checks the combination of options, and returns the filter given by `--include`.
-fn check(options: &Options) -> Result<Option<TopicFilter>, Failure> {
+fn check(options: &ConsoleConsumerOptions) -> Result<Option<TopicFilter>, ToolError> {
     let include = options.include.as_ref().or(options.whitelist.as_ref());
     if options.topic.is_some() == include.is_some() {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "Exactly one of --include/--topic is required. ",
         ));
     }
     match options.partition {
         Some(_) if options.topic.is_none() => {
-            return Err(Failure::usage(
+            return Err(ToolError::usage(
                 "The topic is required when partition is specified.",
             ));
         }
         Some(_) if options.from_beginning && options.offset.is_some() => {
-            return Err(Failure::usage(
+            return Err(ToolError::usage(
                 "Options from-beginning and offset cannot be specified together.",
             ));
         }
         None if options.offset.is_some() => {
-            return Err(Failure::usage(
+            return Err(ToolError::usage(
                 "The partition is required when offset is specified.",
             ));
         }

@@ -2,12 +2,12 @@
 //! kafka-console-producer's flags. The producer is idempotent if `acks` allows it. After a signal it
 //! sends the lines that it has read, and names those that it could not.
 
-mod line;
-mod lines;
+mod accumulator;
+mod batch_errors;
+mod parse_line;
 mod partitioner;
-mod queues;
-mod refusal;
 mod sender;
+mod split_lines;
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
@@ -18,19 +18,19 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use controller::config_values::Values;
+use controller::config_values::ConfigValues;
 use protocol::batch::Compression;
 
-use crate::client::{Client, keys};
+use crate::client::{ClusterClient, known_properties};
 use crate::connect::{key_values, required, settings};
-use crate::failure::Failure;
+use crate::failure::ToolError;
 use crate::input_file;
 use crate::interrupt::{self, CHECK_INTERVAL};
 use crate::note::note;
 
-use line::LineReader;
-use lines::Lines;
-use sender::Sender;
+use parse_line::LineMessageReader;
+use sender::ProducerSender;
+use split_lines::InputLines;
 
 /// The maximum number of lines read ahead.
 const LINES_WAITING_MAX: usize = 1024;
@@ -40,7 +40,7 @@ const RECORD_BYTES_MAX: usize = 1 << 30;
 
 /// kafka-console-producer's options, under its names.
 #[derive(Args)]
-pub struct Options {
+pub struct ConsoleProducerOptions {
     /// REQUIRED: The topic to produce messages to.
     #[arg(long, value_name = "topic")]
     topic: Option<String>,
@@ -105,7 +105,7 @@ pub struct Options {
 }
 
 /// The settings of the producer.
-struct SendSettings {
+struct ProducerSettings {
     topic: String,
     acks: i16,
     compression: Compression,
@@ -124,7 +124,7 @@ struct SendSettings {
     is_idempotent: bool,
 }
 
-pub fn run(options: &Options) -> ExitCode {
+pub fn run(options: &ConsoleProducerOptions) -> ExitCode {
     match produce(options) {
         Ok(()) if interrupt::is_requested() => interrupt::exit_code(),
         Ok(()) => ExitCode::SUCCESS,
@@ -135,30 +135,30 @@ pub fn run(options: &Options) -> ExitCode {
     }
 }
 
-fn produce(options: &Options) -> Result<(), Failure> {
+fn produce(options: &ConsoleProducerOptions) -> Result<(), ToolError> {
     let topic = required(options.topic.as_deref(), "topic")?;
     let bootstrap = options.bootstrap_server.as_ref();
     let bootstrap = required(
         bootstrap.or(options.broker_list.as_ref()),
         "bootstrap-server",
     )?;
-    let values = Values::new(producer_properties(options)?, keys::producer)?;
+    let values = ConfigValues::new(producer_properties(options)?, known_properties::producer)?;
     let sending = sending(topic, options, &values)?;
     let mut reader = match &options.reader_config {
         Some(path) => input_file::separators(path)?,
         None => BTreeMap::new(),
     };
     reader.extend(key_values(&options.property));
-    let reader = LineReader::new(&Values::new(reader, keys::console)?)?;
+    let reader = LineMessageReader::new(&ConfigValues::new(reader, known_properties::console)?)?;
     let mut settings = settings(&values, "console-producer")?;
     if values.is_given("max.block.ms") {
         settings.api_timeout = values.millis("max.block.ms");
     }
-    let mut client = Client::new(bootstrap, settings)?;
+    let mut client = ClusterClient::new(bootstrap, settings)?;
     client.set_grace(interrupt::GRACE);
     interrupt::catch()?;
     let is_sync = options.sync;
-    let mut sender = Sender::new(client, sending);
+    let mut sender = ProducerSender::new(client, sending);
     let (lines, received) = sync_channel(LINES_WAITING_MAX);
     // The thread ends with its input or the process.
     thread::spawn(move || read_lines(&lines));
@@ -167,7 +167,9 @@ fn produce(options: &Options) -> Result<(), Failure> {
 
 /// Returns the properties of the producer. Options override properties, which override the defaults
 /// of the options.
-fn producer_properties(options: &Options) -> Result<BTreeMap<String, String>, Failure> {
+fn producer_properties(
+    options: &ConsoleProducerOptions,
+) -> Result<BTreeMap<String, String>, ToolError> {
     let mut properties = match &options.producer_config {
         Some(path) => input_file::properties(path)?,
         None => BTreeMap::new(),
@@ -201,7 +203,11 @@ fn producer_properties(options: &Options) -> Result<BTreeMap<String, String>, Fa
     Ok(properties)
 }
 
-fn sending(topic: &str, options: &Options, values: &Values) -> Result<SendSettings, Failure> {
+fn sending(
+    topic: &str,
+    options: &ConsoleProducerOptions,
+    values: &ConfigValues,
+) -> Result<ProducerSettings, ToolError> {
     let acks = match values.text("acks").as_deref() {
         Some("0") => 0,
         Some("1") => 1,
@@ -212,10 +218,10 @@ fn sending(topic: &str, options: &Options, values: &Values) -> Result<SendSettin
         .into_iter()
         .find(|known| known.name() == codec);
     let compression = compression
-        .ok_or_else(|| Failure::message(format!("Unknown compression name: {codec}")))?;
+        .ok_or_else(|| ToolError::message(format!("Unknown compression name: {codec}")))?;
     let is_idempotent = values.flag("enable.idempotence");
     if values.is_given("enable.idempotence") && is_idempotent && acks != -1 {
-        return Err(Failure::message(
+        return Err(ToolError::message(
             "Must set acks to all in order to use the idempotent producer. Otherwise we cannot \
              guarantee idempotence.",
         ));
@@ -225,7 +231,7 @@ fn sending(topic: &str, options: &Options, values: &Values) -> Result<SendSettin
         true => request_bytes_max.min(RECORD_BYTES_MAX),
         false => RECORD_BYTES_MAX,
     };
-    Ok(SendSettings {
+    Ok(ProducerSettings {
         topic: topic.to_owned(),
         acks,
         compression,
@@ -243,7 +249,7 @@ fn sending(topic: &str, options: &Options, values: &Values) -> Result<SendSettin
 
 /// Sends the lines of standard input to the channel.
 fn read_lines(lines: &SyncSender<io::Result<Vec<u8>>>) {
-    let mut input = Lines::new(io::stdin().lock());
+    let mut input = InputLines::new(io::stdin().lock());
     let prompts = io::stdin().is_terminal() && io::stdout().is_terminal();
     while !interrupt::is_requested() {
         if prompts {
@@ -263,10 +269,10 @@ fn read_lines(lines: &SyncSender<io::Result<Vec<u8>>>) {
 
 fn send_all(
     lines: &Receiver<io::Result<Vec<u8>>>,
-    mut reader: LineReader,
-    sender: &mut Sender,
+    mut reader: LineMessageReader,
+    sender: &mut ProducerSender,
     is_sync: bool,
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     loop {
         let left = sender
             .next_deadline()
@@ -284,7 +290,7 @@ fn send_all(
         match line {
             Ok(line) => {
                 match line
-                    .map_err(Failure::from)
+                    .map_err(ToolError::from)
                     .and_then(|line| reader.record(&line))
                 {
                     Ok(record) => sender.add(reader.line_number(), record)?,
@@ -304,7 +310,7 @@ fn send_all(
                 sender.flush();
                 return match sender.failed_count() {
                     0 => Ok(()),
-                    failed => Err(Failure::message(format!(
+                    failed => Err(ToolError::message(format!(
                         "{failed} of {} lines were not stored",
                         reader.line_number()
                     ))),

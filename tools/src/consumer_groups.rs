@@ -19,19 +19,19 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::client::Client;
-use crate::connect::{Connect, Output};
-use crate::failure::Failure;
+use crate::client::ClusterClient;
+use crate::connect::{ConnectionOptions, OutputOptions};
+use crate::failure::ToolError;
 use crate::java_order::{java_hash, map_order};
 use crate::note::note;
 
 /// kafka-consumer-groups' options, under its names.
 #[derive(Args)]
-pub struct Options {
+pub struct ConsumerGroupsOptions {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionOptions,
     #[command(flatten)]
-    action: Action,
+    action: GroupActionFlags,
     /// The consumer group; may be given several times.
     #[arg(long, value_name = "consumer group")]
     group: Vec<String>,
@@ -65,14 +65,14 @@ pub struct Options {
     #[arg(long, value_name = "timeout (ms)", default_value_t = 5000)]
     timeout: u64,
     #[command(flatten)]
-    reset: Reset,
+    reset: ResetOffsetsFlags,
     #[command(flatten)]
-    output: Output,
+    output: OutputOptions,
 }
 
 /// The action; exactly one is required.
 #[derive(Args)]
-struct Action {
+struct GroupActionFlags {
     /// List all consumer groups.
     #[arg(long)]
     list: bool,
@@ -92,7 +92,7 @@ struct Action {
 
 /// How to reset offsets.
 #[derive(Args)]
-struct Reset {
+struct ResetOffsetsFlags {
     /// Only print the new offsets; this is the default.
     #[arg(long)]
     dry_run: bool,
@@ -128,7 +128,7 @@ struct Reset {
     shift_by: Option<i64>,
 }
 
-impl Reset {
+impl ResetOffsetsFlags {
     /// Returns the given options that determine the new offsets; there must be exactly one.
     fn scenarios(&self) -> Vec<&'static str> {
         let all = [
@@ -146,7 +146,7 @@ impl Reset {
     }
 }
 
-pub fn run(options: &Options) -> ExitCode {
+pub fn run(options: &ConsumerGroupsOptions) -> ExitCode {
     let out = &mut io::stdout().lock();
     let timeout = Duration::from_millis(options.timeout);
     let client = check(options).and_then(|()| {
@@ -158,32 +158,36 @@ pub fn run(options: &Options) -> ExitCode {
         Err(failure) => return fail(&failure, ExitCode::FAILURE, out),
     };
     let acted = act(&mut client, options, out).and_then(|()| Ok(out.flush()?));
-    match acted.and_then(|()| Failure::if_incomplete(&client)) {
+    match acted.and_then(|()| ToolError::if_incomplete(&client)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             let is_unavailable = client.is_incomplete()
-                || matches!(&failure, Failure::Client(error) if error.is_unavailable());
+                || matches!(&failure, ToolError::Client(error) if error.is_unavailable());
             fail(&failure, ExitCode::from(u8::from(is_unavailable)), out)
         }
     }
 }
 
 /// Prints a failure. Returns `code` for one that Kafka's tool prints to standard output.
-fn fail(failure: &Failure, code: ExitCode, out: &mut dyn Write) -> ExitCode {
+fn fail(failure: &ToolError, code: ExitCode, out: &mut dyn Write) -> ExitCode {
     let cause = match failure {
         _ if failure.is_broken_pipe() => return ExitCode::FAILURE,
-        Failure::Usage(_) | Failure::Incomplete | Failure::Output(_) => {
+        ToolError::Usage(_) | ToolError::Incomplete | ToolError::Output(_) => {
             note!("{failure}");
             return ExitCode::FAILURE;
         }
-        Failure::Client(error) => format!("{}: {error}", error.java_class()),
-        Failure::Message(_) | Failure::Setting(_) => failure.to_string(),
+        ToolError::Client(error) => format!("{}: {error}", error.java_class()),
+        ToolError::Message(_) | ToolError::Setting(_) => failure.to_string(),
     };
     let text = format!("Executing consumer group command failed due to {cause}");
     print_error(out, &text).map_or(ExitCode::FAILURE, |()| code)
 }
 
-fn act(client: &mut Client, options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
+fn act(
+    client: &mut ClusterClient,
+    options: &ConsumerGroupsOptions,
+    out: &mut dyn Write,
+) -> Result<(), ToolError> {
     let action = &options.action;
     if action.list {
         list::list(client, options, out)
@@ -204,7 +208,10 @@ fn print_error(out: &mut dyn Write, text: &str) -> io::Result<()> {
 }
 
 /// Returns the selected groups, in the order of Kafka's tool.
-fn chosen_groups(client: &mut Client, options: &Options) -> Result<Vec<String>, Failure> {
+fn chosen_groups(
+    client: &mut ClusterClient,
+    options: &ConsumerGroupsOptions,
+) -> Result<Vec<String>, ToolError> {
     let groups: Vec<String> = match options.all_groups {
         true => {
             let listed = client.list_groups(&[], &[])?.into_iter();
@@ -220,7 +227,7 @@ fn chosen_groups(client: &mut Client, options: &Options) -> Result<Vec<String>, 
     Ok(map_order(groups, 16, |group| java_hash(group)))
 }
 
-fn check(options: &Options) -> Result<(), Failure> {
+fn check(options: &ConsumerGroupsOptions) -> Result<(), ToolError> {
     let action = &options.action;
     let actions = [
         ("list", action.list),
@@ -231,7 +238,7 @@ fn check(options: &Options) -> Result<(), Failure> {
     ];
     let mut chosen = actions.iter().filter(|(_, given)| *given);
     let (Some((action_name, _)), None) = (chosen.next(), chosen.next()) else {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "Command must include exactly one action: --list, --describe, --delete, \
              --reset-offsets, --delete-offsets",
         ));
@@ -250,7 +257,7 @@ fn check(options: &Options) -> Result<(), Failure> {
         ("type", options.kind.is_some(), action.list),
     ] {
         if is_given && !fits {
-            return Err(Failure::usage(format!(
+            return Err(ToolError::usage(format!(
                 "Option(s) [{name}] are unavailable given other options on the command line"
             )));
         }
@@ -262,21 +269,21 @@ fn check(options: &Options) -> Result<(), Failure> {
 }
 
 /// Checks the options that select groups and topics.
-fn check_scope(options: &Options, action_name: &str) -> Result<(), Failure> {
+fn check_scope(options: &ConsumerGroupsOptions, action_name: &str) -> Result<(), ToolError> {
     let action = &options.action;
     let needs_groups = action.describe || action.delete || action.reset_offsets;
     if needs_groups && options.group.is_empty() && !options.all_groups {
-        return Err(Failure::usage(format!(
+        return Err(ToolError::usage(format!(
             "Option [{action_name}] takes one of these options: [group], [all-groups]"
         )));
     }
     if action.delete_offsets && (options.group.is_empty() || options.topic.is_empty()) {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "Option [delete-offsets] takes the following options: [group], [topic]",
         ));
     }
     let cannot = |one: &str, other: &str| {
-        Failure::usage(format!(
+        ToolError::usage(format!(
             "Option \"[{one}]\" can't be used with option \"[{other}]\""
         ))
     };
@@ -287,7 +294,7 @@ fn check_scope(options: &Options, action_name: &str) -> Result<(), Failure> {
         return Err(cannot("group", "list"));
     }
     if action.delete && !options.topic.is_empty() {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "The consumer does not support topic-specific offset deletion from a consumer group.",
         ));
     }
@@ -298,11 +305,11 @@ fn check_scope(options: &Options, action_name: &str) -> Result<(), Failure> {
 }
 
 /// Checks that `--describe` has at most one kind of report.
-fn check_report(options: &Options) -> Result<(), Failure> {
+fn check_report(options: &ConsumerGroupsOptions) -> Result<(), ToolError> {
     let described = [options.members, options.offsets, options.state.is_some()];
     let described = described.iter().filter(|given| **given).count();
     if options.action.describe && described > 1 {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "Option [describe] takes at most one of these options: [members], [offsets], [state]",
         ));
     }
@@ -312,17 +319,17 @@ fn check_report(options: &Options) -> Result<(), Failure> {
             .as_deref()
             .is_some_and(|state| !state.is_empty())
     {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "Option [describe] does not take a value for [state]",
         ));
     }
     Ok(())
 }
 
-fn check_reset(options: &Options) -> Result<(), Failure> {
+fn check_reset(options: &ConsumerGroupsOptions) -> Result<(), ToolError> {
     let reset = &options.reset;
     if reset.dry_run && reset.execute {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "Option [reset-offsets] only accepts one of [execute] and [dry-run]",
         ));
     }
@@ -330,13 +337,13 @@ fn check_reset(options: &Options) -> Result<(), Failure> {
         note!("WARN: No action will be performed as the --execute option is missing.");
     }
     match &reset.scenarios()[..] {
-        [] => Err(Failure::usage(
+        [] => Err(ToolError::usage(
             "Option '[reset-offsets]' requires one of the following scenarios: [to-offset], \
              [shift-by], [to-datetime], [by-duration], [to-earliest], [to-latest], [to-current], \
              [from-file]",
         )),
         [_] => Ok(()),
-        [one, other, ..] => Err(Failure::usage(format!(
+        [one, other, ..] => Err(ToolError::usage(format!(
             "Option \"[{one}]\" can't be used with option \"[{other}]\""
         ))),
     }

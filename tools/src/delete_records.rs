@@ -12,28 +12,28 @@ use protocol::messages::delete_records::{
 };
 use serde_json::{Value, json};
 
-use crate::client::{ByPartition, Client, Error, TopicPartition};
-use crate::connect::{Connect, Output, required};
-use crate::failure::Failure;
+use crate::client::{ClientError, ClientTopicPartition, ClusterClient, ResultsByPartition};
+use crate::connect::{ConnectionOptions, OutputOptions, required};
+use crate::failure::ToolError;
 use crate::input_file;
 use crate::java_order::{map_order, partition_hash};
 use crate::note::note;
 
 /// kafka-delete-records' options, under its names.
 #[derive(Args)]
-pub struct Options {
+pub struct DeleteRecordsOptions {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionOptions,
     /// REQUIRED: The JSON file with an offset for each partition:
     /// {"partitions": [{"topic": "foo", "partition": 1, "offset": 1}], "version": 1}.
     /// Records before the offset are deleted; -1 deletes all records.
     #[arg(long, value_name = "Offset json file path")]
     offset_json_file: Option<PathBuf>,
     #[command(flatten)]
-    output: Output,
+    output: OutputOptions,
 }
 
-pub fn run(options: &Options) -> ExitCode {
+pub fn run(options: &DeleteRecordsOptions) -> ExitCode {
     match delete(options, &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) if failure.is_broken_pipe() => ExitCode::FAILURE,
@@ -44,7 +44,7 @@ pub fn run(options: &Options) -> ExitCode {
     }
 }
 
-fn delete(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
+fn delete(options: &DeleteRecordsOptions, out: &mut dyn Write) -> Result<(), ToolError> {
     let path = required(options.offset_json_file.as_ref(), "offset-json-file")?;
     let mut client = options.connect.client("chiplog-delete-records")?;
     let offsets = parse(&input_file::text(path)?)?;
@@ -66,7 +66,7 @@ fn delete(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
             }),
         });
         writeln!(out, "{}", json!(rows.collect::<Vec<_>>()))?;
-        return Failure::if_incomplete(&client);
+        return ToolError::if_incomplete(&client);
     }
     writeln!(out, "Records delete operation completed:")?;
     for (at, response) in map_order(responses.into_iter().collect(), 16, |(at, _)| {
@@ -83,17 +83,17 @@ fn delete(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
             }
         }
     }
-    Failure::if_incomplete(&client)
+    ToolError::if_incomplete(&client)
 }
 
 /// Deletes the records, and returns the new log start offset of each partition.
 fn delete_before(
-    client: &mut Client,
-    offsets: &BTreeMap<TopicPartition, i64>,
-) -> Result<ByPartition<i64>, Error> {
+    client: &mut ClusterClient,
+    offsets: &BTreeMap<ClientTopicPartition, i64>,
+) -> Result<ResultsByPartition<i64>, ClientError> {
     client.send_to_leaders(offsets.keys().cloned(), |client, leader, partitions| {
         let wanted = partitions.iter().map(|at| (at, offsets[at]));
-        let topics = TopicPartition::by_topic(wanted).into_iter();
+        let topics = ClientTopicPartition::by_topic(wanted).into_iter();
         let partition = |(partition_index, offset)| DeleteRecordsPartition {
             partition_index,
             offset,
@@ -108,11 +108,11 @@ fn delete_before(
             timeout_ms: client.settings().request_timeout.as_millis() as i32,
         };
         let response = client.send_to_broker(leader, &request)?;
-        let mut responses = ByPartition::new();
+        let mut responses = ResultsByPartition::new();
         for topic in response.topics {
             for partition in topic.partitions {
-                let at = TopicPartition::new(topic.name.as_ref(), partition.partition_index);
-                let checked = Error::check(partition.error_code, None);
+                let at = ClientTopicPartition::new(topic.name.as_ref(), partition.partition_index);
+                let checked = ClientError::check(partition.error_code, None);
                 responses.insert(at, checked.map(|()| partition.low_watermark));
             }
         }
@@ -121,14 +121,14 @@ fn delete_before(
 }
 
 /// Parses the file. Duplicate partitions are an error.
-fn parse(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+fn parse(text: &str) -> Result<BTreeMap<ClientTopicPartition, i64>, ToolError> {
     let json: Value = serde_json::from_str(text).map_err(|error| {
-        Failure::message(format!("The input string is not a valid JSON: {error}"))
+        ToolError::message(format!("The input string is not a valid JSON: {error}"))
     })?;
     match json.get("version").map(Value::as_i64) {
         None | Some(Some(1)) => {}
         Some(_) => {
-            return Err(Failure::message(format!(
+            return Err(ToolError::message(format!(
                 "Not supported version field value {}",
                 json["version"]
             )));
@@ -137,7 +137,7 @@ fn parse(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     let partitions = json
         .get("partitions")
         .and_then(Value::as_array)
-        .ok_or_else(|| Failure::message("Missing partitions field"))?;
+        .ok_or_else(|| ToolError::message("Missing partitions field"))?;
     let mut offsets = BTreeMap::new();
     let mut duplicates = Vec::new();
     for entry in partitions {
@@ -146,18 +146,18 @@ fn parse(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
         let partition = partition.and_then(|index| i32::try_from(index).ok());
         let offset = entry.get("offset").and_then(Value::as_i64);
         let (Some(topic), Some(partition), Some(offset)) = (topic, partition, offset) else {
-            return Err(Failure::message(format!(
+            return Err(ToolError::message(format!(
                 "A partition needs a topic, a partition and an offset: {entry}"
             )));
         };
-        let at = TopicPartition::new(topic, partition);
+        let at = ClientTopicPartition::new(topic, partition);
         if offsets.insert(at.clone(), offset).is_some() {
             duplicates.push(at.to_string());
         }
     }
     match duplicates.is_empty() {
         true => Ok(offsets),
-        false => Err(Failure::message(format!(
+        false => Err(ToolError::message(format!(
             "Offset json file contains duplicate topic partitions: {}",
             duplicates.join(",")
         ))),

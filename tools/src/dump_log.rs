@@ -8,12 +8,12 @@
 
 mod batch_line;
 mod decoder;
-mod fatal;
+mod fatal_error;
 mod group_decoder;
 mod index_file;
 pub(crate) mod json;
 pub(crate) mod layouts;
-mod legacy;
+mod legacy_messages;
 mod metadata_decoder;
 mod mismatches;
 mod offset_index;
@@ -32,15 +32,15 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use decoder::Decoders;
-use fatal::Fatal;
-use mismatches::Mismatches;
+use decoder::RecordDecoder;
+use fatal_error::FatalDumpError;
+use mismatches::IndexMismatches;
 
 const STRING_DECODER: &str = "org.apache.kafka.tools.api.StringDecoder";
 
 /// kafka-dump-log's options, under its names.
 #[derive(Args)]
-pub struct Options {
+pub struct DumpLogOptions {
     /// REQUIRED: The comma separated list of data and index log files to be dumped.
     #[arg(long, value_name = "file1, file2, ...", value_delimiter = ',')]
     files: Vec<String>,
@@ -84,7 +84,7 @@ pub struct Options {
     cluster_metadata_decoder: bool,
 }
 
-impl Options {
+impl DumpLogOptions {
     fn prints_content(&self) -> bool {
         self.print_data_log
             || self.offsets_decoder
@@ -94,13 +94,13 @@ impl Options {
             || self.value_decoder_class.is_some()
     }
 
-    fn decoders(&self, out: &mut dyn Write) -> Result<Decoders, Fatal> {
+    fn decoders(&self, out: &mut dyn Write) -> Result<RecordDecoder, FatalDumpError> {
         Ok(if self.offsets_decoder {
-            Decoders::Offsets
+            RecordDecoder::Offsets
         } else if self.transaction_log_decoder {
-            Decoders::Transactions
+            RecordDecoder::Transactions
         } else if self.cluster_metadata_decoder {
-            Decoders::Metadata
+            RecordDecoder::Metadata
         } else {
             let value = self
                 .value_decoder_class
@@ -108,7 +108,7 @@ impl Options {
                 .unwrap_or(STRING_DECODER);
             let value = decoder::by_class(value, out)?;
             let key = self.key_decoder_class.as_deref().unwrap_or(STRING_DECODER);
-            Decoders::Plain {
+            RecordDecoder::Plain {
                 key: decoder::by_class(key, out)?,
                 value,
             }
@@ -117,7 +117,7 @@ impl Options {
 }
 
 /// The options for printing logs.
-pub(crate) struct LogOptions {
+pub(crate) struct SegmentDumpOptions {
     prints_content: bool,
     deep: bool,
     skips_record_metadata: bool,
@@ -127,7 +127,7 @@ pub(crate) struct LogOptions {
 }
 
 /// Prints all files. The exit code is 1 where Kafka's tool ends with an exception.
-pub fn run(options: &Options) -> ExitCode {
+pub fn run(options: &DumpLogOptions) -> ExitCode {
     let mut out = BufWriter::new(io::stdout().lock());
     let errors = &mut io::stderr().lock();
     let code = dump(options, &mut out, errors);
@@ -138,8 +138,8 @@ pub fn run(options: &Options) -> ExitCode {
 }
 
 /// Prints all files and returns the exit code.
-fn dump(options: &Options, out: &mut dyn Write, errors: &mut dyn Write) -> u8 {
-    let mut mismatches = Mismatches::default();
+fn dump(options: &DumpLogOptions, out: &mut dyn Write, errors: &mut dyn Write) -> u8 {
+    let mut mismatches = IndexMismatches::default();
     let dumped = match options.files.is_empty() {
         true => writeln!(errors, "Missing required argument \"[files]\"").map(|()| 1),
         false => match dump_all(options, out, errors, &mut mismatches) {
@@ -153,12 +153,12 @@ fn dump(options: &Options, out: &mut dyn Write, errors: &mut dyn Write) -> u8 {
 }
 
 fn dump_all(
-    options: &Options,
+    options: &DumpLogOptions,
     out: &mut dyn Write,
     errors: &mut dyn Write,
-    mismatches: &mut Mismatches,
-) -> Result<(), Fatal> {
-    let log_options = LogOptions {
+    mismatches: &mut IndexMismatches,
+) -> Result<(), FatalDumpError> {
+    let log_options = SegmentDumpOptions {
         prints_content: options.prints_content(),
         deep: options.deep_iteration || options.prints_content(),
         skips_record_metadata: options.skip_record_metadata,
@@ -202,14 +202,14 @@ fn as_java_prints(name: &str) -> PathBuf {
 }
 
 /// Returns the base offset in the name of a segment's file.
-fn base_offset(path: &Path) -> Result<i64, Fatal> {
+fn base_offset(path: &Path) -> Result<i64, FatalDumpError> {
     let name = path
         .file_name()
         .and_then(|name| name.to_str())
         .unwrap_or_default();
     let stem = name.split('.').next().unwrap_or_default();
     stem.parse().map_err(|_| {
-        Fatal::new(
+        FatalDumpError::new(
             "java.lang.NumberFormatException",
             format!("For input string: \"{stem}\""),
         )

@@ -9,7 +9,7 @@ use crate::client;
 
 /// Why a tool failed.
 #[derive(Debug, thiserror::Error)]
-pub enum Failure {
+pub enum ToolError {
     /// The options are invalid.
     #[error("{0}")]
     Usage(String),
@@ -21,7 +21,7 @@ pub enum Failure {
     Setting(#[from] InvalidConfig),
     /// A request to the cluster failed.
     #[error("{0}")]
-    Client(#[from] client::Error),
+    Client(#[from] client::ClientError),
     /// The tool has done what it could, and has named what it lacks.
     #[error("ERROR The result is incomplete, because a part of the cluster is not available.")]
     Incomplete,
@@ -30,27 +30,27 @@ pub enum Failure {
     Output(#[from] io::Error),
 }
 
-impl Failure {
+impl ToolError {
     /// Creates an error that the tool detected.
-    pub fn message(text: impl Into<String>) -> Failure {
-        Failure::Message(text.into())
+    pub fn message(text: impl Into<String>) -> ToolError {
+        ToolError::Message(text.into())
     }
 
     /// Creates an error about invalid options.
-    pub fn usage(text: impl Into<String>) -> Failure {
-        Failure::Usage(text.into())
+    pub fn usage(text: impl Into<String>) -> ToolError {
+        ToolError::Usage(text.into())
     }
 
     /// Fails if the client has noted that something is lacking.
-    pub fn if_incomplete(client: &client::Client) -> Result<(), Failure> {
+    pub fn if_incomplete(client: &client::ClusterClient) -> Result<(), ToolError> {
         match client.is_incomplete() {
-            true => Err(Failure::Incomplete),
+            true => Err(ToolError::Incomplete),
             false => Ok(()),
         }
     }
 
     /// Returns whether the reader of the output has closed it, as `head` does.
     pub fn is_broken_pipe(&self) -> bool {
-        matches!(self, Failure::Output(error) if error.kind() == io::ErrorKind::BrokenPipe)
+        matches!(self, ToolError::Output(error) if error.kind() == io::ErrorKind::BrokenPipe)
     }
 }

@@ -9,19 +9,19 @@ use std::process::ExitCode;
 use clap::Args;
 use serde_json::json;
 
-use crate::client::{Isolation, OffsetSpec, TopicPartition};
-use crate::connect::{Connect, Output};
-use crate::failure::Failure;
+use crate::client::{ClientIsolationLevel, ClientTopicPartition, OffsetSpec};
+use crate::connect::{ConnectionOptions, OutputOptions};
+use crate::failure::ToolError;
 use crate::note::note;
 use crate::topic_filter::is_internal;
 
-use partition_rules::Rules;
+use partition_rules::TopicPartitionFilter;
 
 /// kafka-get-offsets' options, under its names.
 #[derive(Args)]
-pub struct Options {
+pub struct GetOffsetsOptions {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionOptions,
     /// Comma separated list of topic-partition patterns: a regular expression for topics, then
     /// optionally a colon and a partition, or a range of them such as 0-3, 5- or -3 (the upper
     /// bound is not part of it).
@@ -41,10 +41,10 @@ pub struct Options {
     #[arg(long)]
     exclude_internal_topics: bool,
     #[command(flatten)]
-    output: Output,
+    output: OutputOptions,
 }
 
-pub fn run(options: &Options) -> ExitCode {
+pub fn run(options: &GetOffsetsOptions) -> ExitCode {
     match get_offsets(options, &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) if failure.is_broken_pipe() => ExitCode::FAILURE,
@@ -55,9 +55,9 @@ pub fn run(options: &Options) -> ExitCode {
     }
 }
 
-fn get_offsets(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
+fn get_offsets(options: &GetOffsetsOptions, out: &mut dyn Write) -> Result<(), ToolError> {
     let spec = offset_spec(&options.time)?;
-    let rules = Rules::new(
+    let rules = TopicPartitionFilter::new(
         options.topic_partitions.as_deref(),
         options.topic.as_deref(),
         options.partitions.as_deref(),
@@ -75,13 +75,13 @@ fn get_offsets(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
         }
     }
     if wanted.is_empty() {
-        return Err(Failure::message(
+        return Err(ToolError::message(
             "Could not match any topic-partitions with the specified filters",
         ));
     }
-    let mut found: BTreeMap<String, (TopicPartition, i64)> = BTreeMap::new();
+    let mut found: BTreeMap<String, (ClientTopicPartition, i64)> = BTreeMap::new();
     let mut is_complete = true;
-    for (at, response) in client.list_offsets(&wanted, Isolation::ReadUncommitted)? {
+    for (at, response) in client.list_offsets(&wanted, ClientIsolationLevel::ReadUncommitted)? {
         match response {
             Ok(response) if response.offset == -1 => {}
             Ok(response) => {
@@ -109,13 +109,13 @@ fn get_offsets(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
     }
     match is_complete {
         true => Ok(()),
-        false => Err(Failure::message(
+        false => Err(ToolError::message(
             "The offsets of some partitions are not known",
         )),
     }
 }
 
-fn offset_spec(text: &str) -> Result<OffsetSpec, Failure> {
+fn offset_spec(text: &str) -> Result<OffsetSpec, ToolError> {
     Ok(match text {
         "latest" | "-1" => OffsetSpec::Latest,
         "earliest" | "-2" => OffsetSpec::Earliest,
@@ -125,7 +125,7 @@ fn offset_spec(text: &str) -> Result<OffsetSpec, Failure> {
         number => match number.parse() {
             Ok(millis) => OffsetSpec::Timestamp(millis),
             Err(_) => {
-                return Err(Failure::message(format!(
+                return Err(ToolError::message(format!(
                     "Malformed time argument {number}. Please use -1 or latest / -2 or earliest / \
                      -3 or max-timestamp / -4 or earliest-local / -5 or latest-tiered, or a \
                      specified long format timestamp"

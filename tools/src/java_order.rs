@@ -1,6 +1,6 @@
 //! The iteration order of Java's hash maps, which is the order of the output of Kafka's tools.
 
-use crate::client::TopicPartition;
+use crate::client::ClientTopicPartition;
 
 /// Sorts entries in the iteration order of a `java.util.HashMap` with this initial capacity (16 by
 /// default) into which they are inserted one by one.
@@ -28,8 +28,8 @@ pub fn java_hash(text: &str) -> i32 {
     })
 }
 
-/// Returns the hash code of Kafka's `TopicPartition`.
-pub fn partition_hash(at: &TopicPartition) -> i32 {
+/// Returns the hash code of Kafka's `ClientTopicPartition`.
+pub fn partition_hash(at: &ClientTopicPartition) -> i32 {
     let number = 31i32.wrapping_add(at.partition);
     number.wrapping_mul(31).wrapping_add(java_hash(&at.topic))
 }

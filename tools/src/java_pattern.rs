@@ -9,12 +9,12 @@
 //! The texts to match must have a single line.
 
 mod char_set;
-mod letters;
+mod pattern_chars;
 
 use fancy_regex::{Regex, RegexBuilder};
 
 use char_set::CharSet;
-use letters::{Letter, Letters};
+use pattern_chars::{PatternChar, PatternChars};
 
 /// The maximum number of backtracking steps of a match. Some patterns would run for hours without
 /// it.
@@ -31,7 +31,7 @@ pub struct JavaPattern {
 impl JavaPattern {
     /// Compiles a pattern that matches only whole texts.
     pub fn whole(pattern: &str) -> Result<JavaPattern, String> {
-        let translated = Translation::new(pattern).run()?;
+        let translated = PatternTranslator::new(pattern).run()?;
         let built = RegexBuilder::new(&format!(r"\A(?:{translated})\z"))
             .backtrack_limit(BACKTRACK_STEPS_MAX)
             .build();
@@ -46,7 +46,7 @@ impl JavaPattern {
 }
 
 /// A group whose end was not reached yet.
-struct Group {
+struct OpenPatternGroup {
     /// The start of the group in the output.
     begin: usize,
     /// Whether this is a lookaround, which matches no characters.
@@ -55,19 +55,19 @@ struct Group {
     ignores_case: bool,
 }
 
-struct Translation {
-    letters: Letters,
+struct PatternTranslator {
+    pattern_chars: PatternChars,
     written: String,
-    groups: Vec<Group>,
+    groups: Vec<OpenPatternGroup>,
     ignores_case: bool,
     /// The start of the item in the output that a following repetition applies to.
     repeatable: Option<usize>,
 }
 
-impl Translation {
-    fn new(pattern: &str) -> Translation {
-        Translation {
-            letters: Letters::new(pattern),
+impl PatternTranslator {
+    fn new(pattern: &str) -> PatternTranslator {
+        PatternTranslator {
+            pattern_chars: PatternChars::new(pattern),
             written: String::new(),
             groups: Vec::new(),
             ignores_case: false,
@@ -76,22 +76,23 @@ impl Translation {
     }
 
     fn run(mut self) -> Result<String, String> {
-        while let Some(letter) = self.letters.next() {
-            match letter {
-                Letter::Quoted(char) => self.write_char(char),
-                Letter::Plain('(') => self.open_group()?,
-                Letter::Plain(')') => self.close_group()?,
-                Letter::Plain('|') => self.write_other("|"),
-                Letter::Plain('^') => self.write_other(r"\A"),
-                Letter::Plain('$') => self.write_other(r"\z"),
-                Letter::Plain('[') => {
-                    let set = CharSet::parse(&mut self.letters, self.ignores_case, DEPTH_MAX)?;
+        while let Some(pattern_char) = self.pattern_chars.next() {
+            match pattern_char {
+                PatternChar::Quoted(char) => self.write_char(char),
+                PatternChar::Plain('(') => self.open_group()?,
+                PatternChar::Plain(')') => self.close_group()?,
+                PatternChar::Plain('|') => self.write_other("|"),
+                PatternChar::Plain('^') => self.write_other(r"\A"),
+                PatternChar::Plain('$') => self.write_other(r"\z"),
+                PatternChar::Plain('[') => {
+                    let set =
+                        CharSet::parse(&mut self.pattern_chars, self.ignores_case, DEPTH_MAX)?;
                     self.write_set(set);
                 }
-                Letter::Plain('.') => self.write_set(CharSet::ALL),
-                Letter::Plain('\\') => self.escape()?,
-                Letter::Plain(sign @ ('?' | '*' | '+' | '{')) => self.repeat(sign)?,
-                Letter::Plain(char) => self.write_char(char),
+                PatternChar::Plain('.') => self.write_set(CharSet::ALL),
+                PatternChar::Plain('\\') => self.escape()?,
+                PatternChar::Plain(sign @ ('?' | '*' | '+' | '{')) => self.repeat(sign)?,
+                PatternChar::Plain(char) => self.write_char(char),
             }
         }
         match self.groups.is_empty() {
@@ -123,18 +124,18 @@ impl Translation {
 
     /// Translates an escape sequence; the backslash was read.
     fn escape(&mut self) -> Result<(), String> {
-        match self.letters.peek() {
-            Some(Letter::Plain(anchor @ ('A' | 'b' | 'B' | 'z' | 'Z'))) => {
-                self.letters.next();
+        match self.pattern_chars.peek() {
+            Some(PatternChar::Plain(anchor @ ('A' | 'b' | 'B' | 'z' | 'Z'))) => {
+                self.pattern_chars.next();
                 // There is a single line, so \Z is the same as \z.
                 self.write_other(&format!(r"\{}", anchor.to_string().replace('Z', "z")));
-                match (anchor, self.letters.peek()) {
-                    ('b', Some(Letter::Plain('{'))) => Err(r"\b{ is not supported".to_owned()),
+                match (anchor, self.pattern_chars.peek()) {
+                    ('b', Some(PatternChar::Plain('{'))) => Err(r"\b{ is not supported".to_owned()),
                     _ => Ok(()),
                 }
             }
             _ => {
-                let set = CharSet::parse_escape(&mut self.letters, self.ignores_case)?;
+                let set = CharSet::parse_escape(&mut self.pattern_chars, self.ignores_case)?;
                 self.write_set(set.in_any_case(self.ignores_case));
                 Ok(())
             }
@@ -142,33 +143,33 @@ impl Translation {
     }
 
     fn open_group(&mut self) -> Result<(), String> {
-        let mut group = Group {
+        let mut group = OpenPatternGroup {
             begin: self.written.len(),
             looks_around: false,
             ignores_case: self.ignores_case,
         };
-        if !self.letters.take("?") {
+        if !self.pattern_chars.take("?") {
             // Captures are not needed.
             self.write_other("(?:");
         } else if let Some(sign) = ["<=", "<!", "=", "!"]
             .into_iter()
-            .find(|sign| self.letters.take(sign))
+            .find(|sign| self.pattern_chars.take(sign))
         {
             group.looks_around = true;
             self.write_other(&format!("(?{sign}"));
-        } else if self.letters.take(">") {
+        } else if self.pattern_chars.take(">") {
             self.write_other("(?>");
-        } else if self.letters.take("<") {
-            self.letters.take_group_name()?;
+        } else if self.pattern_chars.take("<") {
+            self.pattern_chars.take_group_name()?;
             self.write_other("(?:");
         } else {
             self.take_flags()?;
-            if self.letters.take(")") {
+            if self.pattern_chars.take(")") {
                 // The flags apply until the end of the enclosing group.
                 self.repeatable = None;
                 return Ok(());
             }
-            if !self.letters.take(":") {
+            if !self.pattern_chars.take(":") {
                 return Err("unknown kind of group after (?".to_owned());
             }
             self.write_other("(?:");
@@ -186,16 +187,16 @@ impl Translation {
     fn take_flags(&mut self) -> Result<(), String> {
         let mut is_set = true;
         loop {
-            match self.letters.peek() {
-                Some(Letter::Plain('-')) if is_set => is_set = false,
-                Some(Letter::Plain('i')) => self.ignores_case = is_set,
-                Some(Letter::Plain('d' | 'm' | 's' | 'u' | 'U')) => {}
-                Some(Letter::Plain(flag @ ('x' | 'c'))) => {
+            match self.pattern_chars.peek() {
+                Some(PatternChar::Plain('-')) if is_set => is_set = false,
+                Some(PatternChar::Plain('i')) => self.ignores_case = is_set,
+                Some(PatternChar::Plain('d' | 'm' | 's' | 'u' | 'U')) => {}
+                Some(PatternChar::Plain(flag @ ('x' | 'c'))) => {
                     return Err(format!("the flag {flag} is not supported"));
                 }
                 _ => return Ok(()),
             }
-            self.letters.next();
+            self.pattern_chars.next();
         }
     }
 
@@ -216,12 +217,12 @@ impl Translation {
         };
         self.written.push(sign);
         if sign == '{' {
-            let times = self.letters.take_times()?;
+            let times = self.pattern_chars.take_times()?;
             self.written.push_str(&times);
         }
-        if self.letters.take("?") {
+        if self.pattern_chars.take("?") {
             self.written.push('?');
-        } else if self.letters.take("+") {
+        } else if self.pattern_chars.take("+") {
             self.written.insert_str(begin, "(?>");
             self.written.push(')');
         }

@@ -11,17 +11,17 @@ use protocol::messages::describe_log_dirs::{
 };
 use serde_json::json;
 
-use crate::client::{Client, Error, TopicPartition};
-use crate::connect::{Connect, Output};
-use crate::failure::Failure;
+use crate::client::{ClientError, ClientTopicPartition, ClusterClient};
+use crate::connect::{ConnectionOptions, OutputOptions};
+use crate::failure::ToolError;
 use crate::java_order::{java_hash, map_order, partition_hash};
 use crate::note::note;
 
 /// kafka-log-dirs' options, under its names.
 #[derive(Args)]
-pub struct Options {
+pub struct LogDirsOptions {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionOptions,
     /// REQUIRED: Describe the specified log directories on the specified brokers.
     #[arg(long)]
     describe: bool,
@@ -32,10 +32,10 @@ pub struct Options {
     #[arg(long, value_name = "Broker list", default_value = "")]
     broker_list: String,
     #[command(flatten)]
-    output: Output,
+    output: OutputOptions,
 }
 
-pub fn run(options: &Options) -> ExitCode {
+pub fn run(options: &LogDirsOptions) -> ExitCode {
     match describe(options, &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) if failure.is_broken_pipe() => ExitCode::FAILURE,
@@ -46,18 +46,18 @@ pub fn run(options: &Options) -> ExitCode {
     }
 }
 
-fn describe(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
+fn describe(options: &LogDirsOptions, out: &mut dyn Write) -> Result<(), ToolError> {
     if !options.describe {
-        return Err(Failure::usage("Missing required argument \"[describe]\""));
+        return Err(ToolError::usage("Missing required argument \"[describe]\""));
     }
     let chosen = brokers(&options.broker_list)?;
     let topics: BTreeSet<&str> = words(&options.topic_list).collect();
     let mut client = options.connect.client("log-dirs-tool")?;
-    client.retry(Client::refresh)?;
+    client.retry(ClusterClient::refresh)?;
     let existing: BTreeSet<i32> = client.broker_ids().into_iter().collect();
     let missing: BTreeSet<i32> = chosen.difference(&existing).copied().collect();
     if !missing.is_empty() {
-        return Err(Failure::message(format!(
+        return Err(ToolError::message(format!(
             "ERROR: The given brokers do not exist from --broker-list: {}. Current existent \
              brokers: {}",
             joined(&missing),
@@ -67,23 +67,23 @@ fn describe(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
     if chosen.is_empty() {
         warn_about_stopped_brokers(&mut client, &existing)?;
     }
-    let mut asked = if chosen.is_empty() { existing } else { chosen };
+    let mut queried = if chosen.is_empty() { existing } else { chosen };
     if !options.output.is_json() {
         writeln!(out, "Querying brokers for log directories information")?;
     }
     let mut described = Vec::new();
-    for broker in asked.clone() {
+    for broker in queried.clone() {
         let request = DescribeLogDirsRequest { topics: None };
         let response = match client.retry_at_broker(broker, &request) {
             Err(error) if error.is_unavailable() => {
                 let what = format!("The log directories of broker {broker} are not known");
                 client.warn_lacking(&what, &error);
-                asked.remove(&broker);
+                queried.remove(&broker);
                 continue;
             }
             response => response?,
         };
-        Error::check(response.error_code, None)?;
+        ClientError::check(response.error_code, None)?;
         let directories = response.results;
         let directories = map_order(directories, 16, |directory| java_hash(&directory.log_dir));
         let directories: Vec<String> = directories
@@ -99,16 +99,19 @@ fn describe(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
         writeln!(
             out,
             "Received log directory information from brokers {}",
-            joined(&asked)
+            joined(&queried)
         )?;
     }
     let all = vec![("version", "1".to_owned()), ("brokers", array(&described))];
     writeln!(out, "{}", object(all))?;
-    Failure::if_incomplete(&client)
+    ToolError::if_incomplete(&client)
 }
 
 /// Names the brokers that have replicas, but are not in the cluster at the moment.
-fn warn_about_stopped_brokers(client: &mut Client, running: &BTreeSet<i32>) -> Result<(), Error> {
+fn warn_about_stopped_brokers(
+    client: &mut ClusterClient,
+    running: &BTreeSet<i32>,
+) -> Result<(), ClientError> {
     let topics = client.all_topics()?;
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let replicas = partitions.flat_map(|partition| &partition.replicas);
@@ -123,17 +126,17 @@ fn warn_about_stopped_brokers(client: &mut Client, running: &BTreeSet<i32>) -> R
 }
 
 fn json_of(directory: DescribeLogDirsResult<'_>, topics: &BTreeSet<&str>) -> String {
-    let error = match Error::check(directory.error_code, None) {
+    let error = match ClientError::check(directory.error_code, None) {
         Ok(()) => "null".to_owned(),
         Err(error) => text(&error.java_class()),
     };
-    let mut replicas: Vec<(TopicPartition, DescribeLogDirsPartition)> = Vec::new();
+    let mut replicas: Vec<(ClientTopicPartition, DescribeLogDirsPartition)> = Vec::new();
     for topic in directory.topics {
         if !topics.is_empty() && !topics.contains(topic.name.as_ref()) {
             continue;
         }
         for partition in topic.partitions {
-            let at = TopicPartition::new(topic.name.as_ref(), partition.partition_index);
+            let at = ClientTopicPartition::new(topic.name.as_ref(), partition.partition_index);
             replicas.push((at, partition));
         }
     }
@@ -171,9 +174,9 @@ fn text(value: &str) -> String {
     json!(value).to_string()
 }
 
-fn brokers(list: &str) -> Result<BTreeSet<i32>, Failure> {
+fn brokers(list: &str) -> Result<BTreeSet<i32>, ToolError> {
     let id = |word: &str| {
-        let wrong = |_| Failure::message(format!("For input string: \"{word}\""));
+        let wrong = |_| ToolError::message(format!("For input string: \"{word}\""));
         word.parse().map_err(wrong)
     };
     words(list).map(id).collect()

@@ -41,58 +41,58 @@ use crate::note::note;
     arg_required_else_help = true,
     infer_long_args = true
 )]
-struct Chiplog {
+struct ChiplogArgs {
     #[command(subcommand)]
-    command: Command,
+    command: ChiplogCommand,
 }
 
 /// The same command with `serve` alone: a node needs no memory for the options of the tools.
 #[derive(Parser)]
 #[command(name = "chiplog", version, infer_long_args = true)]
-struct Node {
+struct ServeOnlyArgs {
     #[command(subcommand)]
-    command: NodeCommand,
+    command: ServeOnlyCommand,
 }
 
 #[derive(Subcommand)]
-enum NodeCommand {
+enum ServeOnlyCommand {
     /// Run a node.
-    Serve(serve::Options),
+    Serve(serve::ServeOptions),
 }
 
 #[derive(Subcommand)]
-enum Command {
+enum ChiplogCommand {
     #[command(flatten)]
-    Node(NodeCommand),
+    Node(ServeOnlyCommand),
     /// Print what is in log segments, indexes and snapshots, as kafka-dump-log does.
-    DumpLog(dump_log::Options),
+    DumpLog(dump_log::DumpLogOptions),
     /// Create, list, describe, alter and delete topics, as kafka-topics does.
-    Topics(Box<topics::Options>),
+    Topics(Box<topics::TopicCommandOptions>),
     /// Print offsets of partitions, as kafka-get-offsets does.
-    GetOffsets(get_offsets::Options),
+    GetOffsets(get_offsets::GetOffsetsOptions),
     /// Describe and alter settings, as kafka-configs does.
-    Configs(Box<configs::Options>),
+    Configs(Box<configs::ConfigCommandOptions>),
     /// Print records, as kafka-console-consumer does.
-    ConsoleConsumer(Box<console_consumer::Options>),
+    ConsoleConsumer(Box<console_consumer::ConsoleConsumerOptions>),
     /// List, describe and delete groups and reset their offsets, as kafka-consumer-groups does.
-    ConsumerGroups(Box<consumer_groups::Options>),
+    ConsumerGroups(Box<consumer_groups::ConsumerGroupsOptions>),
     /// Send lines of standard input as records, as kafka-console-producer does.
-    ConsoleProducer(Box<console_producer::Options>),
+    ConsoleProducer(Box<console_producer::ConsoleProducerOptions>),
     /// Delete records before given offsets, as kafka-delete-records does.
-    DeleteRecords(delete_records::Options),
+    DeleteRecords(delete_records::DeleteRecordsOptions),
     /// Print what is in log directories, as kafka-log-dirs does.
-    LogDirs(log_dirs::Options),
+    LogDirs(log_dirs::LogDirsOptions),
     /// List and describe transactions, find and abort hanging ones, as kafka-transactions does.
-    Transactions(transactions::Options),
+    Transactions(transactions::TransactionsOptions),
     /// Measure a broker under load.
     #[command(subcommand)]
-    Bench(bench::Bench),
+    Bench(bench::BenchSubcommand),
     /// Print brokers, leaders, and how far replicas are behind.
-    Cluster(cluster::Options),
+    Cluster(cluster::ClusterCommandOptions),
     /// Rebuild a lost or restored ZooKeeper from the logs of the stopped brokers.
-    RecoverZookeeper(recover_zookeeper::Options),
+    RecoverZookeeper(recover_zookeeper::RecoverZooKeeperOptions),
     /// Print a completion script for a shell.
-    Completion(completion::Options),
+    Completion(completion::CompletionOptions),
 }
 
 fn main() -> ExitCode {
@@ -100,16 +100,16 @@ fn main() -> ExitCode {
         .nth(1)
         .is_some_and(|name| name == "serve");
     let parsed = if is_node {
-        Node::try_parse().map(|parsed| Command::Node(parsed.command))
+        ServeOnlyArgs::try_parse().map(|parsed| ChiplogCommand::Node(parsed.command))
     } else {
-        Chiplog::try_parse().map(|parsed| parsed.command)
+        ChiplogArgs::try_parse().map(|parsed| parsed.command)
     };
     let command = match parsed {
         Ok(command) => command,
-        Err(refused) => {
+        Err(parse_error) => {
             // If standard error is closed, there is no way to report anything.
-            let _ = refused.print();
-            return ExitCode::from(match (refused.use_stderr(), is_node) {
+            let _ = parse_error.print();
+            return ExitCode::from(match (parse_error.use_stderr(), is_node) {
                 (false, _) => 0,
                 // Kafka's tools exit with code 1 if options are invalid.
                 (true, false) => 1,
@@ -120,26 +120,28 @@ fn main() -> ExitCode {
     };
     let catches_signals = matches!(
         command,
-        Command::Node(_) | Command::ConsoleConsumer(_) | Command::ConsoleProducer(_)
+        ChiplogCommand::Node(_)
+            | ChiplogCommand::ConsoleConsumer(_)
+            | ChiplogCommand::ConsoleProducer(_)
     );
     if !catches_signals && let Err(error) = interrupt::end_at_once() {
         note!("WARN Signals may not end this command: {error}");
     }
     match command {
-        Command::Node(NodeCommand::Serve(options)) => serve::run(options),
-        Command::DumpLog(options) => dump_log::run(&options),
-        Command::Topics(options) => topics::run(&options),
-        Command::GetOffsets(options) => get_offsets::run(&options),
-        Command::Configs(options) => configs::run(&options),
-        Command::ConsoleConsumer(options) => console_consumer::run(&options),
-        Command::ConsumerGroups(options) => consumer_groups::run(&options),
-        Command::Transactions(options) => transactions::run(&options),
-        Command::ConsoleProducer(options) => console_producer::run(&options),
-        Command::DeleteRecords(options) => delete_records::run(&options),
-        Command::LogDirs(options) => log_dirs::run(&options),
-        Command::Cluster(options) => cluster::run(&options),
-        Command::RecoverZookeeper(options) => recover_zookeeper::run(options),
-        Command::Bench(bench) => bench::run(bench),
-        Command::Completion(options) => completion::run::<Chiplog>(&options),
+        ChiplogCommand::Node(ServeOnlyCommand::Serve(options)) => serve::run(options),
+        ChiplogCommand::DumpLog(options) => dump_log::run(&options),
+        ChiplogCommand::Topics(options) => topics::run(&options),
+        ChiplogCommand::GetOffsets(options) => get_offsets::run(&options),
+        ChiplogCommand::Configs(options) => configs::run(&options),
+        ChiplogCommand::ConsoleConsumer(options) => console_consumer::run(&options),
+        ChiplogCommand::ConsumerGroups(options) => consumer_groups::run(&options),
+        ChiplogCommand::Transactions(options) => transactions::run(&options),
+        ChiplogCommand::ConsoleProducer(options) => console_producer::run(&options),
+        ChiplogCommand::DeleteRecords(options) => delete_records::run(&options),
+        ChiplogCommand::LogDirs(options) => log_dirs::run(&options),
+        ChiplogCommand::Cluster(options) => cluster::run(&options),
+        ChiplogCommand::RecoverZookeeper(options) => recover_zookeeper::run(options),
+        ChiplogCommand::Bench(bench) => bench::run(bench),
+        ChiplogCommand::Completion(options) => completion::run::<ChiplogArgs>(&options),
     }
 }

@@ -14,9 +14,9 @@ use crate::{log_lines, serve};
 /// The options of `chiplog recover-zookeeper`.
 #[derive(Args)]
 #[group(skip)]
-pub struct Options {
+pub struct RecoverZooKeeperOptions {
     #[command(flatten)]
-    broker: serve::Options,
+    broker: serve::ServeOptions,
     /// All brokers that still have their log directories. Run the command for each, with the same list.
     #[arg(long, value_name = "ID,ID,...", required = true, value_delimiter = ',', value_parser = broker_id)]
     brokers: Vec<BrokerId>,
@@ -28,7 +28,7 @@ fn broker_id(text: &str) -> Result<BrokerId, String> {
         .ok_or_else(|| "it is not the id of a broker".to_owned())
 }
 
-pub fn run(options: Options) -> ExitCode {
+pub fn run(options: RecoverZooKeeperOptions) -> ExitCode {
     log_lines::begin();
     let config = match options.broker.load() {
         Ok(config) => config,

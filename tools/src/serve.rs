@@ -11,7 +11,7 @@ use crate::note::note;
 
 /// The options of `chiplog serve`.
 #[derive(Args)]
-pub struct Options {
+pub struct ServeOptions {
     /// Kafka's server.properties; without it, a local node with its data in ./data.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -29,7 +29,7 @@ fn property(text: &str) -> Result<(String, String), String> {
     }
 }
 
-impl Options {
+impl ServeOptions {
     /// Reads the configuration. Prints an error, and returns the exit code for it.
     pub fn load(self) -> Result<ServerConfig, ExitCode> {
         ServerConfig::load(self.config.as_deref(), self.overrides).map_err(|error| {
@@ -39,7 +39,7 @@ impl Options {
     }
 }
 
-pub fn run(options: Options) -> ExitCode {
+pub fn run(options: ServeOptions) -> ExitCode {
     log_lines::begin();
     let config = match options.load() {
         Ok(config) => config,

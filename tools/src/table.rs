@@ -6,15 +6,15 @@ use std::io::{self, Write};
 use serde_json::{Map, Value, json};
 
 /// A table with a heading.
-pub struct Table {
+pub struct TextTable {
     heading: &'static [&'static str],
     rows: Vec<Vec<String>>,
 }
 
-impl Table {
+impl TextTable {
     /// Creates an empty table.
-    pub fn new(heading: &'static [&'static str]) -> Table {
-        Table {
+    pub fn new(heading: &'static [&'static str]) -> TextTable {
+        TextTable {
             heading,
             rows: Vec::new(),
         }
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     fn printed(as_json: bool) -> String {
-        let mut table = Table::new(&["Topic", "Duration(min)"]);
+        let mut table = TextTable::new(&["Topic", "Duration(min)"]);
         table.push(vec!["a-long-name".to_owned(), "3".to_owned()]);
         table.push(vec!["b".to_owned(), "None".to_owned()]);
         let mut out = Vec::new();

@@ -1,7 +1,7 @@
 //! Selects topics by a regular expression that matches whole names. Commas separate alternatives.
 
-use crate::client::Topic;
-use crate::failure::Failure;
+use crate::client::ClientTopicMetadata;
+use crate::failure::ToolError;
 use crate::java_pattern::JavaPattern;
 
 /// A pattern for names of topics.
@@ -12,7 +12,7 @@ pub struct TopicFilter {
 
 impl TopicFilter {
     /// Creates a filter with this pattern.
-    pub fn new(pattern: &str) -> Result<TopicFilter, Failure> {
+    pub fn new(pattern: &str) -> Result<TopicFilter, ToolError> {
         let text = with_alternatives(&pattern.replace(' ', ""));
         let text = text.trim().trim_matches(['"', '\'']);
         match JavaPattern::whole(text) {
@@ -20,7 +20,7 @@ impl TopicFilter {
                 text: text.to_owned(),
                 pattern,
             }),
-            Err(reason) => Err(Failure::message(format!(
+            Err(reason) => Err(ToolError::message(format!(
                 "{text} is an invalid regex. ({reason})"
             ))),
         }
@@ -32,7 +32,10 @@ impl TopicFilter {
     }
 
     /// Returns the topics whose names match.
-    pub fn choose(&self, topics: Vec<Topic>) -> Result<Vec<Topic>, Failure> {
+    pub fn choose(
+        &self,
+        topics: Vec<ClientTopicMetadata>,
+    ) -> Result<Vec<ClientTopicMetadata>, ToolError> {
         let mut chosen = Vec::new();
         for topic in topics {
             if self.allows(&topic.name)? {
@@ -43,10 +46,10 @@ impl TopicFilter {
     }
 
     /// Returns whether the whole name matches, or an error if matching takes too long.
-    pub fn allows(&self, name: &str) -> Result<bool, Failure> {
+    pub fn allows(&self, name: &str) -> Result<bool, ToolError> {
         let unknown = |reason| {
             let text = &self.text;
-            Failure::message(format!(
+            ToolError::message(format!(
                 "{text} cannot be matched with the topic {name}: {reason}"
             ))
         };
@@ -68,7 +71,7 @@ fn with_alternatives(pattern: &str) -> String {
 }
 
 /// Returns whether this is an internal topic, which `--exclude-internal` omits.
-pub fn is_internal(topic: &Topic) -> bool {
+pub fn is_internal(topic: &ClientTopicMetadata) -> bool {
     let names = [
         "__consumer_offsets",
         "__transaction_state",
@@ -105,10 +108,10 @@ mod tests {
     #[test]
     fn patterns_that_take_too_long_are_errors() {
         let filter = TopicFilter::new("(?!x)(a|aa)+b").unwrap();
-        let refused = filter.allows(&"a".repeat(200)).unwrap_err();
+        let rejected = filter.allows(&"a".repeat(200)).unwrap_err();
         assert!(
-            refused.to_string().contains("cannot be matched"),
-            "{refused}"
+            rejected.to_string().contains("cannot be matched"),
+            "{rejected}"
         );
     }
 }

@@ -15,19 +15,19 @@ use protocol::messages::create_partitions::{
 use protocol::messages::delete_topics::DeleteTopicsRequest;
 use serde_json::json;
 
-use crate::client::{ChangeResult, Client, Error, Topic};
-use crate::connect::{Connect, Output, required};
-use crate::failure::Failure;
+use crate::client::{AdminChangeResult, ClientError, ClientTopicMetadata, ClusterClient};
+use crate::connect::{ConnectionOptions, OutputOptions, required};
+use crate::failure::ToolError;
 use crate::note::note;
 use crate::topic_filter::{TopicFilter, is_internal};
 
 /// kafka-topics' options, under its names.
 #[derive(Args)]
-pub struct Options {
+pub struct TopicCommandOptions {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionOptions,
     #[command(flatten)]
-    action: Action,
+    action: TopicActionFlags,
     /// The topic; a regular expression, except for --create.
     #[arg(long, value_name = "topic")]
     topic: Option<String>,
@@ -74,12 +74,12 @@ pub struct Options {
     #[arg(long, value_name = "number of partitions", default_value_t = 2000)]
     partition_size_limit_per_response: i32,
     #[command(flatten)]
-    output: Output,
+    output: OutputOptions,
 }
 
 /// The action; exactly one is required.
 #[derive(Args)]
-struct Action {
+struct TopicActionFlags {
     /// List all available topics.
     #[arg(long)]
     list: bool,
@@ -98,16 +98,16 @@ struct Action {
 }
 
 /// Runs the command. Errors of the cluster are printed to standard output, as by Kafka's tool.
-pub fn run(options: &Options) -> ExitCode {
+pub fn run(options: &TopicCommandOptions) -> ExitCode {
     let out = &mut io::stdout().lock();
     match act(options, out) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) if failure.is_broken_pipe() => ExitCode::FAILURE,
-        Err(Failure::Usage(text)) => {
+        Err(ToolError::Usage(text)) => {
             note!("{text}");
             ExitCode::FAILURE
         }
-        Err(failure @ (Failure::Incomplete | Failure::Output(_))) => {
+        Err(failure @ (ToolError::Incomplete | ToolError::Output(_))) => {
             note!("{failure}");
             ExitCode::FAILURE
         }
@@ -119,7 +119,7 @@ pub fn run(options: &Options) -> ExitCode {
     }
 }
 
-fn act(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
+fn act(options: &TopicCommandOptions, out: &mut dyn Write) -> Result<(), ToolError> {
     check(options)?;
     let mut client = options.connect.client("chiplog-topics")?;
     let action = &options.action;
@@ -136,12 +136,12 @@ fn act(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
     }
 }
 
-fn check(options: &Options) -> Result<(), Failure> {
+fn check(options: &TopicCommandOptions) -> Result<(), ToolError> {
     let action = &options.action;
     let chosen = chosen_action(action)?;
     if action.describe && options.if_exists && options.topic.is_none() && options.topic_id.is_none()
     {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "--topic or --topic-id is required to describe a topic",
         ));
     }
@@ -149,7 +149,7 @@ fn check(options: &Options) -> Result<(), Failure> {
         required(options.topic.as_deref(), "topic")?;
     }
     if action.alter && !options.config.is_empty() {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "Option combination \"[[bootstrap-server], [config]]\" can't be used with option \
              \"[alter]\" (the kafka-configs CLI supports altering topic configs with a \
              --bootstrap-server option)",
@@ -159,7 +159,7 @@ fn check(options: &Options) -> Result<(), Failure> {
         required(options.partitions.as_ref(), "partitions")?;
     }
     match inapplicable_option(options) {
-        Some(name) => Err(Failure::usage(format!(
+        Some(name) => Err(ToolError::usage(format!(
             "Option \"[{name}]\" can't be used with option \"[{chosen}]\""
         ))),
         None => check_assignment(options),
@@ -167,7 +167,7 @@ fn check(options: &Options) -> Result<(), Failure> {
 }
 
 /// Returns the name of the given action; an error unless there is exactly one.
-fn chosen_action(action: &Action) -> Result<&'static str, Failure> {
+fn chosen_action(action: &TopicActionFlags) -> Result<&'static str, ToolError> {
     let actions = [
         ("list", action.list),
         ("describe", action.describe),
@@ -178,14 +178,14 @@ fn chosen_action(action: &Action) -> Result<&'static str, Failure> {
     let mut chosen = actions.iter().filter(|(_, given)| *given);
     match (chosen.next(), chosen.next()) {
         (Some((name, _)), None) => Ok(*name),
-        _ => Err(Failure::usage(
+        _ => Err(ToolError::usage(
             "Command must include exactly one action: --list, --describe, --create, --alter or --delete",
         )),
     }
 }
 
 /// Returns an option that is given but does not apply to the action.
-fn inapplicable_option(options: &Options) -> Option<&'static str> {
+fn inapplicable_option(options: &TopicCommandOptions) -> Option<&'static str> {
     let action = &options.action;
     let reports = [
         options.under_replicated_partitions,
@@ -237,14 +237,14 @@ fn inapplicable_option(options: &Options) -> Option<&'static str> {
 }
 
 /// Rejects counts of partitions and replicas together with a replica assignment for a new topic.
-fn check_assignment(options: &Options) -> Result<(), Failure> {
+fn check_assignment(options: &TopicCommandOptions) -> Result<(), ToolError> {
     let counts = [
         ("partitions", options.partitions.is_some()),
         ("replication-factor", options.replication_factor.is_some()),
     ];
     let count = counts.iter().find(|(_, is_given)| *is_given);
     match (&options.replica_assignment, count) {
-        (Some(_), Some((name, _))) if options.action.create => Err(Failure::usage(format!(
+        (Some(_), Some((name, _))) if options.action.create => Err(ToolError::usage(format!(
             "Option \"[replica-assignment]\" can't be used with option \"[{name}]\""
         ))),
         _ => Ok(()),
@@ -252,7 +252,10 @@ fn check_assignment(options: &Options) -> Result<(), Failure> {
 }
 
 /// Returns the topics that match `--topic`, sorted by name.
-fn chosen_topics(client: &mut Client, options: &Options) -> Result<Vec<Topic>, Failure> {
+fn chosen_topics(
+    client: &mut ClusterClient,
+    options: &TopicCommandOptions,
+) -> Result<Vec<ClientTopicMetadata>, ToolError> {
     let filter = match &options.topic {
         Some(pattern) => TopicFilter::new(pattern)?,
         None => TopicFilter::all(),
@@ -263,17 +266,24 @@ fn chosen_topics(client: &mut Client, options: &Options) -> Result<Vec<Topic>, F
 }
 
 /// Fails if `--topic` matches no topic.
-fn ensure_topic_exists(found: &[Topic], options: &Options) -> Result<(), Failure> {
+fn ensure_topic_exists(
+    found: &[ClientTopicMetadata],
+    options: &TopicCommandOptions,
+) -> Result<(), ToolError> {
     match options.topic.as_deref().filter(|name| !name.is_empty()) {
         // Kafka's tool prints the word `Optional`.
-        Some(name) if found.is_empty() && !options.if_exists => Err(Failure::message(format!(
+        Some(name) if found.is_empty() && !options.if_exists => Err(ToolError::message(format!(
             "Topic 'Optional[{name}]' does not exist as expected"
         ))),
         _ => Ok(()),
     }
 }
 
-fn list(client: &mut Client, options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
+fn list(
+    client: &mut ClusterClient,
+    options: &TopicCommandOptions,
+    out: &mut dyn Write,
+) -> Result<(), ToolError> {
     let topics = chosen_topics(client, options)?;
     let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
     if options.output.is_json() {
@@ -284,12 +294,12 @@ fn list(client: &mut Client, options: &Options, out: &mut dyn Write) -> Result<(
     Ok(())
 }
 
-fn alter(client: &mut Client, options: &Options) -> Result<(), Failure> {
+fn alter(client: &mut ClusterClient, options: &TopicCommandOptions) -> Result<(), ToolError> {
     let partitions = required(options.partitions.as_ref(), "partitions")?;
     let assignment = create::assignment(options)?;
     let topics = chosen_topics(client, options)?;
     ensure_topic_exists(&topics, options)?;
-    let topic = |topic: &Topic| CreatePartitionsTopic {
+    let topic = |topic: &ClientTopicMetadata| CreatePartitionsTopic {
         name: topic.name.clone().into(),
         count: *partitions,
         assignments: assignment.as_ref().map(|assignment| {
@@ -315,7 +325,7 @@ fn alter(client: &mut Client, options: &Options) -> Result<(), Failure> {
     })
 }
 
-fn delete(client: &mut Client, options: &Options) -> Result<(), Failure> {
+fn delete(client: &mut ClusterClient, options: &TopicCommandOptions) -> Result<(), ToolError> {
     let topics = chosen_topics(client, options)?;
     ensure_topic_exists(&topics, options)?;
     if topics.is_empty() {
@@ -340,21 +350,21 @@ fn delete(client: &mut Client, options: &Options) -> Result<(), Failure> {
 }
 
 /// The result for each topic of a request.
-type Outcomes = Vec<(Cow<'static, str>, ChangeResult)>;
+type ResultsByTopic = Vec<(Cow<'static, str>, AdminChangeResult)>;
 
-/// Like [`Client::change`], whose error is the first one. Of several topics, each that failed is named.
+/// Like [`ClusterClient::change`], whose error is the first one. Of several topics, each that failed is named.
 fn change_topics(
-    client: &mut Client,
-    mut send: impl FnMut(&mut Client) -> Result<Outcomes, Error>,
-) -> Result<(), Failure> {
-    let mut last = Outcomes::new();
+    client: &mut ClusterClient,
+    mut send: impl FnMut(&mut ClusterClient) -> Result<ResultsByTopic, ClientError>,
+) -> Result<(), ToolError> {
+    let mut last = ResultsByTopic::new();
     let changed = client.change(|client| {
         last = send(client)?;
         Ok(last.iter().map(|(_, outcome)| outcome.clone()).collect())
     });
     if last.len() > 1 {
         for (topic, (code, message)) in last {
-            if let Err(error) = Error::check(code, message) {
+            if let Err(error) = ClientError::check(code, message) {
                 note!("WARN The request failed for topic {topic}: {error}");
             }
         }

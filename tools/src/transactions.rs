@@ -10,26 +10,26 @@ use std::time::SystemTime;
 
 use clap::{Args, Subcommand};
 
-use crate::client::{Client, Error, TopicPartition};
-use crate::connect::{Connect, Output};
-use crate::failure::Failure;
+use crate::client::{ClientError, ClientTopicPartition, ClusterClient};
+use crate::connect::{ConnectionOptions, OutputOptions};
+use crate::failure::ToolError;
 use crate::java_order::{java_hash, map_order, partition_hash};
 use crate::note::note;
-use crate::table::Table;
+use crate::table::TextTable;
 
 /// kafka-transactions' options, under its names.
 #[derive(Args)]
-pub struct Options {
+pub struct TransactionsOptions {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectionOptions,
     #[command(flatten)]
-    output: Output,
+    output: OutputOptions,
     #[command(subcommand)]
-    command: Command,
+    command: TransactionsCommand,
 }
 
 #[derive(Subcommand)]
-enum Command {
+enum TransactionsCommand {
     /// List transactions.
     List {
         /// Only transactions that have run for longer than this, in milliseconds.
@@ -55,12 +55,12 @@ enum Command {
         partition: i32,
     },
     /// Abort a hanging transaction.
-    Abort(abort::Options),
+    Abort(abort::AbortTransactionOptions),
     /// Find hanging transactions.
-    FindHanging(find_hanging::Options),
+    FindHanging(find_hanging::FindHangingOptions),
 }
 
-pub fn run(options: &Options) -> ExitCode {
+pub fn run(options: &TransactionsOptions) -> ExitCode {
     match act(options, &mut io::stdout().lock()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) if failure.is_broken_pipe() => ExitCode::FAILURE,
@@ -71,29 +71,33 @@ pub fn run(options: &Options) -> ExitCode {
     }
 }
 
-fn act(options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
+fn act(options: &TransactionsOptions, out: &mut dyn Write) -> Result<(), ToolError> {
     let mut client = options.connect.client("chiplog-transactions")?;
     let table = match &options.command {
-        Command::List { duration_filter } => list(&mut client, duration_filter.unwrap_or(-1))?,
-        Command::Describe { transactional_id } => describe(&mut client, transactional_id)?,
-        Command::DescribeProducers {
+        TransactionsCommand::List { duration_filter } => {
+            list(&mut client, duration_filter.unwrap_or(-1))?
+        }
+        TransactionsCommand::Describe { transactional_id } => {
+            describe(&mut client, transactional_id)?
+        }
+        TransactionsCommand::DescribeProducers {
             broker_id,
             topic,
             partition,
         } => {
-            let at = TopicPartition::new(topic, *partition);
+            let at = ClientTopicPartition::new(topic, *partition);
             describe_producers(&mut client, *broker_id, at)?
         }
-        Command::Abort(options) => return abort::abort(&mut client, options),
-        Command::FindHanging(options) => find_hanging::find(&mut client, options)?,
+        TransactionsCommand::Abort(options) => return abort::abort(&mut client, options),
+        TransactionsCommand::FindHanging(options) => find_hanging::find(&mut client, options)?,
     };
     table.print(options.output.is_json(), out)?;
-    Failure::if_incomplete(&client)
+    ToolError::if_incomplete(&client)
 }
 
 /// Creates an error with the text of Kafka's tool.
-fn failed(what: &str, error: &Error) -> Failure {
-    Failure::message(format!(
+fn failed(what: &str, error: &ClientError) -> ToolError {
+    ToolError::message(format!(
         "{what}: {error}. Enable debug logging for additional detail."
     ))
 }
@@ -104,10 +108,10 @@ fn now_millis() -> i64 {
     now.map_or(0, |since| since.as_millis() as i64)
 }
 
-fn list(client: &mut Client, duration_millis: i64) -> Result<Table, Failure> {
+fn list(client: &mut ClusterClient, duration_millis: i64) -> Result<TextTable, ToolError> {
     let listed = client.list_transactions(&[], duration_millis);
     let listed = listed.map_err(|error| failed("Failed to list transactions", &error))?;
-    let mut table = Table::new(&[
+    let mut table = TextTable::new(&[
         "TransactionalId",
         "Coordinator",
         "ProducerId",
@@ -129,13 +133,13 @@ fn list(client: &mut Client, duration_millis: i64) -> Result<Table, Failure> {
     Ok(table)
 }
 
-fn describe(client: &mut Client, id: &str) -> Result<Table, Failure> {
+fn describe(client: &mut ClusterClient, id: &str) -> Result<TextTable, ToolError> {
     let described = client.describe_transaction(id);
     let (coordinator, transaction) = described.map_err(|error| {
         let what = format!("Failed to describe transaction state of transactional-id `{id}`");
         failed(&what, &error)
     })?;
-    let mut table = Table::new(&[
+    let mut table = TextTable::new(&[
         "CoordinatorId",
         "TransactionalId",
         "ProducerId",
@@ -151,11 +155,14 @@ fn describe(client: &mut Client, id: &str) -> Result<Table, Failure> {
     let mut partitions = Vec::new();
     for topic in &transaction.topics {
         let of_topic = topic.partitions.iter();
-        partitions.extend(of_topic.map(|at| TopicPartition::new(topic.topic.as_ref(), *at)));
+        partitions.extend(of_topic.map(|at| ClientTopicPartition::new(topic.topic.as_ref(), *at)));
     }
     let count = partitions.len();
     let partitions = map_order(partitions, count, partition_hash);
-    let partitions: Vec<String> = partitions.iter().map(TopicPartition::to_string).collect();
+    let partitions: Vec<String> = partitions
+        .iter()
+        .map(ClientTopicPartition::to_string)
+        .collect();
     table.push(vec![
         coordinator.to_string(),
         id.to_owned(),
@@ -171,17 +178,17 @@ fn describe(client: &mut Client, id: &str) -> Result<Table, Failure> {
 }
 
 fn describe_producers(
-    client: &mut Client,
+    client: &mut ClusterClient,
     broker: Option<i32>,
-    at: TopicPartition,
-) -> Result<Table, Failure> {
+    at: ClientTopicPartition,
+) -> Result<TextTable, ToolError> {
     let replica = broker.map_or("leader".to_owned(), |id| format!("broker {id}"));
     let what = format!("Failed to describe producers for partition {at} on {replica}");
     let described = client.describe_producers(broker, std::slice::from_ref(&at));
     let mut described = described.map_err(|error| failed(&what, &error))?;
     let producers = described.remove(&at).unwrap_or(Ok(Vec::new()));
     let producers = producers.map_err(|error| failed(&what, &error))?;
-    let mut table = Table::new(&[
+    let mut table = TextTable::new(&[
         "ProducerId",
         "ProducerEpoch",
         "LatestCoordinatorEpoch",

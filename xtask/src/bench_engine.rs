@@ -10,19 +10,19 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::step::{Failure, succeed, workspace_root};
+use crate::step::{XtaskError, succeed, workspace_root};
 
 const BASELINE: &str = "benches/engine/baseline.json";
 
 /// Medians in nanoseconds by benchmark name.
-type Medians = BTreeMap<String, f64>;
+type BenchmarkMedians = BTreeMap<String, f64>;
 
 /// Runs the benchmarks and prints each median with its baseline; `--save` replaces the baseline.
-pub fn run(arguments: &[&str]) -> Result<(), Failure> {
+pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     let save = match arguments {
         [] => false,
         ["--save"] => true,
-        _ => return Err(Failure::new("usage: cargo xtask bench-engine [--save]")),
+        _ => return Err(XtaskError::new("usage: cargo xtask bench-engine [--save]")),
     };
     let results = workspace_root().join("target/criterion");
     if results.is_dir() {
@@ -51,28 +51,28 @@ pub fn run(arguments: &[&str]) -> Result<(), Failure> {
         println!("{name:<32} {:>14.2} {then:>14} {ratio:>7}", ns / 1e3);
     }
     if save {
-        let rounded: Medians = now
+        let rounded: BenchmarkMedians = now
             .into_iter()
             .map(|(name, ns)| (name, ns.round()))
             .collect();
         let text = serde_json::to_string_pretty(&rounded)
-            .map_err(|error| Failure::new(error.to_string()))?;
+            .map_err(|error| XtaskError::new(error.to_string()))?;
         fs::write(&path, text + "\n").map_err(|error| unreadable(&path, &error))?;
     }
     Ok(())
 }
 
-fn baseline(path: &Path) -> Result<Medians, Failure> {
+fn baseline(path: &Path) -> Result<BenchmarkMedians, XtaskError> {
     let Ok(text) = fs::read_to_string(path) else {
-        return Ok(Medians::new());
+        return Ok(BenchmarkMedians::new());
     };
     serde_json::from_str(&text)
-        .map_err(|error| Failure::new(format!("{}: {error}", path.display())))
+        .map_err(|error| XtaskError::new(format!("{}: {error}", path.display())))
 }
 
 /// Criterion writes `<group>/<name>/new/{benchmark,estimates}.json`.
-fn medians(results: &Path) -> Result<Medians, Failure> {
-    let mut medians = Medians::new();
+fn medians(results: &Path) -> Result<BenchmarkMedians, XtaskError> {
+    let mut medians = BenchmarkMedians::new();
     for group in folders(results)? {
         for benchmark in folders(&group)? {
             let new = benchmark.join("new");
@@ -85,7 +85,7 @@ fn medians(results: &Path) -> Result<Medians, Failure> {
             let median = estimates["median"]["point_estimate"].as_f64();
             let (Some(name), Some(median)) = (name, median) else {
                 let said = format!("{}: not in criterion's format", new.display());
-                return Err(Failure::new(said));
+                return Err(XtaskError::new(said));
             };
             medians.insert(name.to_owned(), median);
         }
@@ -93,18 +93,18 @@ fn medians(results: &Path) -> Result<Medians, Failure> {
     Ok(medians)
 }
 
-fn folders(path: &Path) -> Result<Vec<std::path::PathBuf>, Failure> {
+fn folders(path: &Path) -> Result<Vec<std::path::PathBuf>, XtaskError> {
     let entries = fs::read_dir(path).map_err(|error| unreadable(path, &error))?;
     let paths = entries.filter_map(|entry| Some(entry.ok()?.path()));
     Ok(paths.filter(|path| path.is_dir()).collect())
 }
 
-fn json(path: &Path) -> Result<Value, Failure> {
+fn json(path: &Path) -> Result<Value, XtaskError> {
     let text = fs::read_to_string(path).map_err(|error| unreadable(path, &error))?;
     serde_json::from_str(&text)
-        .map_err(|error| Failure::new(format!("{}: {error}", path.display())))
+        .map_err(|error| XtaskError::new(format!("{}: {error}", path.display())))
 }
 
-fn unreadable(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(format!("{}: {error}", path.display()))
+fn unreadable(path: &Path, error: &std::io::Error) -> XtaskError {
+    XtaskError::new(format!("{}: {error}", path.display()))
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use crate::peers;
-use crate::step::{Failure, Profile, cargo_command, chiplog_command, succeed};
+use crate::step::{CargoProfile, XtaskError, cargo_command, chiplog_command, succeed};
 
 const USAGE: &str = "\
 usage: cargo xtask chaos [options]
@@ -23,7 +23,7 @@ const NUMBERS: [&str; 7] = [
 ];
 
 /// Builds and runs the test.
-pub fn run(arguments: &[&str]) -> Result<(), Failure> {
+pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     let seed = std::process::id().to_string();
     let defaults = [
         ("seed", &*seed),
@@ -37,10 +37,10 @@ pub fn run(arguments: &[&str]) -> Result<(), Failure> {
             (Some("faults"), Some(names)) => options.insert("faults", names),
             (Some(name), value) if NUMBERS.contains(&name) => {
                 let number = value.filter(|value| value.parse::<u64>().is_ok());
-                let invalid = || Failure::new(format!("--{name} needs a whole number"));
+                let invalid = || XtaskError::new(format!("--{name} needs a whole number"));
                 options.insert(name, number.ok_or_else(invalid)?)
             }
-            _ => return Err(Failure::new(USAGE)),
+            _ => return Err(XtaskError::new(USAGE)),
         };
     }
     if !options.contains_key("rounds") {
@@ -51,7 +51,7 @@ pub fn run(arguments: &[&str]) -> Result<(), Failure> {
     command
         .args(["test", "--locked", "--package", "chiplog-chaos-tests", "--"])
         .args(["--exact", "faults_cause_no_anomaly", "--nocapture"])
-        .env("CHIPLOG_COMMAND", chiplog_command(Profile::Debug)?);
+        .env("CHIPLOG_COMMAND", chiplog_command(CargoProfile::Debug)?);
     for (name, value) in options {
         command.env(format!("CHIPLOG_CHAOS_{}", name.to_uppercase()), value);
     }

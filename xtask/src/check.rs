@@ -7,7 +7,7 @@ mod plan;
 use std::thread;
 use std::time::Instant;
 
-use crate::step::{Failure, cargo, timed};
+use crate::step::{XtaskError, cargo, timed};
 use crate::{clients, data, peers};
 
 /// Which tests run.
@@ -49,7 +49,7 @@ const QUICK_TESTS: &[&str] = &[
 
 /// Builds everything once, and runs the test programs and the lints. A failing program does not
 /// stop the others.
-pub fn run(coverage: Coverage) -> Result<(), Failure> {
+pub fn run(coverage: Coverage) -> Result<(), XtaskError> {
     let begin = Instant::now();
     format()?;
     let (downloaded, built) = thread::scope(|scope| {
@@ -67,7 +67,7 @@ pub fn run(coverage: Coverage) -> Result<(), Failure> {
 }
 
 /// Runs the steps that need no Java, downloads or nodes, until one fails.
-pub fn run_quick() -> Result<(), Failure> {
+pub fn run_quick() -> Result<(), XtaskError> {
     let begin = Instant::now();
     format()?;
     cargo_step("lints and documentation of public items", LINTS)?;
@@ -81,11 +81,11 @@ pub fn run_quick() -> Result<(), Failure> {
     Ok(())
 }
 
-fn format() -> Result<(), Failure> {
+fn format() -> Result<(), XtaskError> {
     cargo_step("format", &["fmt", "--all", "--check"])
 }
 
-fn download(coverage: Coverage) -> Result<(), Failure> {
+fn download(coverage: Coverage) -> Result<(), XtaskError> {
     timed("Kafka's jars", "cargo xtask peers", peers::run)?;
     timed("real data", "cargo xtask data", data::run)?;
     match coverage {
@@ -94,7 +94,7 @@ fn download(coverage: Coverage) -> Result<(), Failure> {
     }
 }
 
-fn cargo_step(title: &str, arguments: &[&str]) -> Result<(), Failure> {
+fn cargo_step(title: &str, arguments: &[&str]) -> Result<(), XtaskError> {
     timed(title, &format!("cargo {}", arguments.join(" ")), || {
         cargo(arguments)
     })

@@ -8,7 +8,7 @@ mod fetch;
 use std::ffi::OsString;
 
 use crate::peers;
-use crate::step::{Failure, Profile, cargo_command, chiplog_command, succeed, timed};
+use crate::step::{CargoProfile, XtaskError, cargo_command, chiplog_command, succeed, timed};
 
 const USAGE: &str = "usage: cargo xtask clients [NAME] [--long] [--cluster]";
 
@@ -16,21 +16,24 @@ const USAGE: &str = "usage: cargo xtask clients [NAME] [--long] [--cluster]";
 const CROWD_SECONDS_LONG: &str = "300";
 
 /// Downloads and builds the clients, and runs their tests one by one.
-pub fn run(arguments: &[&str]) -> Result<(), Failure> {
+pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     let (mut name, mut settings) = (None, Vec::<(&str, OsString)>::new());
     for argument in arguments {
         match *argument {
             "--long" => settings.push(("CHIPLOG_CROWD_SECONDS", CROWD_SECONDS_LONG.into())),
             "--cluster" => settings.push(("CHIPLOG_TEST_CLUSTER", "1".into())),
             word if name.is_none() && !word.starts_with('-') => name = Some(word),
-            _ => return Err(Failure::new(USAGE)),
+            _ => return Err(XtaskError::new(USAGE)),
         }
     }
     timed("Kafka's jars", "cargo xtask peers", peers::run)?;
     download()?;
     let again = format!("cargo xtask clients {}", arguments.join(" "));
     timed("build of the chiplog command", &again, || {
-        settings.push(("CHIPLOG_COMMAND", chiplog_command(Profile::Debug)?.into()));
+        settings.push((
+            "CHIPLOG_COMMAND",
+            chiplog_command(CargoProfile::Debug)?.into(),
+        ));
         Ok(())
     })?;
     timed("clients", &again, || {
@@ -42,9 +45,9 @@ pub fn run(arguments: &[&str]) -> Result<(), Failure> {
 }
 
 /// Downloads and builds the clients.
-pub fn download() -> Result<(), Failure> {
+pub fn download() -> Result<(), XtaskError> {
     let fetch =
-        |title, fetch: fn() -> Result<(), Failure>| timed(title, "cargo xtask clients", fetch);
+        |title, fetch: fn() -> Result<(), XtaskError>| timed(title, "cargo xtask clients", fetch);
     fetch("Python clients", fetch::python)?;
     fetch("Node clients", fetch::node)?;
     fetch("Go clients", fetch::go)?;
@@ -54,7 +57,11 @@ pub fn download() -> Result<(), Failure> {
 }
 
 /// Runs tests one by one, because most of them start several programs.
-fn test(package: &str, name: Option<&str>, settings: &[(&str, OsString)]) -> Result<(), Failure> {
+fn test(
+    package: &str,
+    name: Option<&str>,
+    settings: &[(&str, OsString)],
+) -> Result<(), XtaskError> {
     let mut command = cargo_command();
     command
         .args(["test", "--locked", "--package", package, "--"])

@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
-use self::layout::Layout;
-use self::server::{Program, Server};
+use self::layout::LocalClusterLayout;
+use self::server::{LocalClusterServer, LocalServerProgram};
 use crate::peers;
-use crate::step::{Failure, Profile, chiplog_command, target_directory};
+use crate::step::{CargoProfile, XtaskError, chiplog_command, target_directory};
 
 const USAGE: &str = "\
 usage: cargo xtask cluster <command>
@@ -31,14 +31,14 @@ usage: cargo xtask cluster <command>
 /// The file with the options of `up`. It exists as long as the cluster does.
 const LAYOUT_FILE: &str = "cluster-layout";
 
-pub fn run(arguments: &[&str]) -> Result<(), Failure> {
+pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     let directory = std::env::var_os("CHIPLOG_CLUSTER_DIR");
     let directory = directory.map_or_else(|| target_directory().join("cluster"), PathBuf::from);
-    let directory = std::path::absolute(&directory).map_err(Failure::at(&directory))?;
+    let directory = std::path::absolute(&directory).map_err(XtaskError::at(&directory))?;
     let _lock = lock(&directory)?;
-    let open = || Cluster::open(&directory);
+    let open = || LocalCluster::open(&directory);
     match arguments {
-        ["up", options @ ..] => up(&directory, Layout::parse(options)?)?,
+        ["up", options @ ..] => up(&directory, LocalClusterLayout::parse(options)?)?,
         ["down"] => return down(&directory),
         ["status"] => {}
         ["kill", name] => open()?.server(name)?.end(Signal::KILL)?,
@@ -47,41 +47,41 @@ pub fn run(arguments: &[&str]) -> Result<(), Failure> {
         ["resume", name] => open()?.server(name)?.resume()?,
         ["start"] => open()?.start_all()?,
         ["start", name] => open()?.start(name)?,
-        _ => return Err(Failure::new(USAGE)),
+        _ => return Err(XtaskError::new(USAGE)),
     }
-    open()?.servers().for_each(Server::print_status);
+    open()?.servers().for_each(LocalClusterServer::print_status);
     Ok(())
 }
 
 /// Excludes other commands for the same cluster until the result is dropped.
-fn lock(directory: &Path) -> Result<File, Failure> {
-    fs::create_dir_all(directory).map_err(Failure::at(directory))?;
-    let lock = File::open(directory).map_err(Failure::at(directory))?;
+fn lock(directory: &Path) -> Result<File, XtaskError> {
+    fs::create_dir_all(directory).map_err(XtaskError::at(directory))?;
+    let lock = File::open(directory).map_err(XtaskError::at(directory))?;
     if lock.try_lock().is_err() {
         println!("waiting for another `cargo xtask cluster` to finish");
-        lock.lock().map_err(Failure::at(directory))?;
+        lock.lock().map_err(XtaskError::at(directory))?;
     }
     Ok(lock)
 }
 
-fn up(directory: &Path, layout: Layout) -> Result<(), Failure> {
+fn up(directory: &Path, layout: LocalClusterLayout) -> Result<(), XtaskError> {
     require_empty(directory)?;
-    let cluster = Cluster::new(directory, layout);
+    let cluster = LocalCluster::new(directory, layout);
     for server in cluster.servers() {
         server.require_free_port().map_err(|in_use| {
-            Failure::new(format!(
+            XtaskError::new(format!(
                 "{in_use}, or choose other ports with --port and --zookeeper-port"
             ))
         })?;
     }
     peers::run()?;
     let chiplog = match layout.kafka < layout.brokers {
-        true => Some(chiplog_command(Profile::Release)?),
+        true => Some(chiplog_command(CargoProfile::Release)?),
         false => None,
     };
     let file = directory.join(LAYOUT_FILE);
-    fs::write(&file, layout.to_string()).map_err(Failure::at(&file))?;
-    let configure = |server: &Server| server.configure(layout, chiplog.as_deref());
+    fs::write(&file, layout.to_string()).map_err(XtaskError::at(&file))?;
+    let configure = |server: &LocalClusterServer| server.configure(layout, chiplog.as_deref());
     let configured = cluster.servers().try_for_each(configure);
     if let Err(failure) = configured.and_then(|()| cluster.start_all()) {
         down(directory)?;
@@ -90,14 +90,14 @@ fn up(directory: &Path, layout: Layout) -> Result<(), Failure> {
     Ok(())
 }
 
-fn require_empty(directory: &Path) -> Result<(), Failure> {
+fn require_empty(directory: &Path) -> Result<(), XtaskError> {
     let shown = directory.display();
-    let mut entries = fs::read_dir(directory).map_err(Failure::at(directory))?;
+    let mut entries = fs::read_dir(directory).map_err(XtaskError::at(directory))?;
     if entries.next().is_none() {
         return Ok(());
     }
-    Err(Failure::new(match Cluster::open(directory) {
-        Ok(cluster) if cluster.servers().any(Server::is_alive) => {
+    Err(XtaskError::new(match LocalCluster::open(directory) {
+        Ok(cluster) if cluster.servers().any(LocalClusterServer::is_alive) => {
             format!("a cluster is already up in {shown}: `cargo xtask cluster down` deletes it")
         }
         Ok(_) => format!(
@@ -108,68 +108,76 @@ fn require_empty(directory: &Path) -> Result<(), Failure> {
     }))
 }
 
-fn down(directory: &Path) -> Result<(), Failure> {
+fn down(directory: &Path) -> Result<(), XtaskError> {
     let file = directory.join(LAYOUT_FILE);
     if !file.exists() {
         println!("no cluster is up");
         return Ok(());
     }
-    let cluster = Cluster::open(directory)?;
-    cluster.servers().try_for_each(Server::remove)?;
-    fs::remove_file(&file).map_err(Failure::at(&file))?;
+    let cluster = LocalCluster::open(directory)?;
+    cluster.servers().try_for_each(LocalClusterServer::remove)?;
+    fs::remove_file(&file).map_err(XtaskError::at(&file))?;
     println!("the cluster is down, and its data is deleted");
     Ok(())
 }
 
-struct Cluster {
-    zookeeper: Server,
-    brokers: Vec<Server>,
+struct LocalCluster {
+    zookeeper: LocalClusterServer,
+    brokers: Vec<LocalClusterServer>,
 }
 
-impl Cluster {
-    fn new(directory: &Path, layout: Layout) -> Cluster {
+impl LocalCluster {
+    fn new(directory: &Path, layout: LocalClusterLayout) -> LocalCluster {
         let broker = |id: u16| {
             let program = match id > layout.brokers - layout.kafka {
-                true => Program::Kafka,
-                false => Program::Chiplog,
+                true => LocalServerProgram::Kafka,
+                false => LocalServerProgram::Chiplog,
             };
-            Server::new(directory, &id.to_string(), program, layout.port + (id - 1))
+            LocalClusterServer::new(directory, &id.to_string(), program, layout.port + (id - 1))
         };
         let port = layout.zookeeper_port;
-        Cluster {
-            zookeeper: Server::new(directory, "zookeeper", Program::ZooKeeper, port),
+        LocalCluster {
+            zookeeper: LocalClusterServer::new(
+                directory,
+                "zookeeper",
+                LocalServerProgram::ZooKeeper,
+                port,
+            ),
             brokers: (1..=layout.brokers).map(broker).collect(),
         }
     }
 
-    fn open(directory: &Path) -> Result<Cluster, Failure> {
+    fn open(directory: &Path) -> Result<LocalCluster, XtaskError> {
         let file = directory.join(LAYOUT_FILE);
         if !file.exists() {
-            return Err(Failure::new(
+            return Err(XtaskError::new(
                 "no cluster is up: `cargo xtask cluster up` starts one",
             ));
         }
-        let options = fs::read_to_string(&file).map_err(Failure::at(&file))?;
+        let options = fs::read_to_string(&file).map_err(XtaskError::at(&file))?;
         let options: Vec<&str> = options.split_whitespace().collect();
-        Ok(Cluster::new(directory, Layout::parse(&options)?))
+        Ok(LocalCluster::new(
+            directory,
+            LocalClusterLayout::parse(&options)?,
+        ))
     }
 
-    fn servers(&self) -> impl Iterator<Item = &Server> {
+    fn servers(&self) -> impl Iterator<Item = &LocalClusterServer> {
         self.brokers.iter().chain([&self.zookeeper])
     }
 
-    fn server(&self, name: &str) -> Result<&Server, Failure> {
+    fn server(&self, name: &str) -> Result<&LocalClusterServer, XtaskError> {
         self.servers().find(|it| it.name() == name).ok_or_else(|| {
-            let names: Vec<_> = self.servers().map(Server::name).collect();
+            let names: Vec<_> = self.servers().map(LocalClusterServer::name).collect();
             let names = names.join(", ");
-            Failure::new(format!("the cluster has no server {name}, only {names}"))
+            XtaskError::new(format!("the cluster has no server {name}, only {names}"))
         })
     }
 
-    fn start(&self, name: &str) -> Result<(), Failure> {
+    fn start(&self, name: &str) -> Result<(), XtaskError> {
         let server = self.server(name)?;
         if server.is_alive() {
-            return Err(Failure::new(format!("{server} is already started")));
+            return Err(XtaskError::new(format!("{server} is already started")));
         }
         match name == self.zookeeper.name() {
             true => self.start_zookeeper(),
@@ -177,7 +185,7 @@ impl Cluster {
         }
     }
 
-    fn start_all(&self) -> Result<(), Failure> {
+    fn start_all(&self) -> Result<(), XtaskError> {
         if !self.zookeeper.is_alive() {
             self.start_zookeeper()?;
         }
@@ -185,7 +193,7 @@ impl Cluster {
         self.start_brokers(&ended)
     }
 
-    fn start_zookeeper(&self) -> Result<(), Failure> {
+    fn start_zookeeper(&self) -> Result<(), XtaskError> {
         let zookeeper = &self.zookeeper;
         zookeeper.spawn()?;
         zookeeper.wait_until("answer", || {
@@ -193,7 +201,7 @@ impl Cluster {
         })
     }
 
-    fn start_brokers(&self, brokers: &[&Server]) -> Result<(), Failure> {
+    fn start_brokers(&self, brokers: &[&LocalClusterServer]) -> Result<(), XtaskError> {
         let zookeeper = &self.zookeeper;
         zookeeper.require_running()?;
         for broker in brokers {

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::step::{Failure, succeed, timed, workspace_root};
+use crate::step::{XtaskError, succeed, timed, workspace_root};
 
 const MINUTES_DEFAULT: u64 = 10;
 
@@ -15,23 +15,27 @@ const MINUTES_DEFAULT: u64 = 10;
 const FOLDERS: [&str; 2] = ["protocol/fuzz", "engine/fuzz"];
 
 /// Runs the targets one by one, until one finds an error.
-pub fn run(arguments: &[&str]) -> Result<(), Failure> {
+pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     let parse = |minutes: &str| {
         minutes
             .parse::<u64>()
-            .map_err(|_| Failure::new(format!("{minutes} is not a number of minutes")))
+            .map_err(|_| XtaskError::new(format!("{minutes} is not a number of minutes")))
     };
     let (minutes, only) = match arguments {
         [] => (MINUTES_DEFAULT, None),
         [minutes] => (parse(minutes)?, None),
         [minutes, target] => (parse(minutes)?, Some(*target)),
-        _ => return Err(Failure::new("usage: cargo xtask fuzz [MINUTES [TARGET]]")),
+        _ => {
+            return Err(XtaskError::new(
+                "usage: cargo xtask fuzz [MINUTES [TARGET]]",
+            ));
+        }
     };
     let ready = Command::new("cargo")
         .args(["+nightly", "fuzz", "--version"])
         .output();
     if !ready.is_ok_and(|output| output.status.success()) {
-        return Err(Failure::new(
+        return Err(XtaskError::new(
             "cargo-fuzz on a nightly compiler is missing: install them with\n  \
              rustup toolchain install nightly && cargo install cargo-fuzz",
         ));
@@ -41,13 +45,13 @@ pub fn run(arguments: &[&str]) -> Result<(), Failure> {
         ran += run_folder(folder, minutes, only)?;
     }
     match only {
-        Some(target) if ran == 0 => Err(Failure::new(format!("there is no target {target}"))),
+        Some(target) if ran == 0 => Err(XtaskError::new(format!("there is no target {target}"))),
         _ => Ok(()),
     }
 }
 
 /// Returns the number of targets that it ran.
-fn run_folder(folder: &str, minutes: u64, only: Option<&str>) -> Result<usize, Failure> {
+fn run_folder(folder: &str, minutes: u64, only: Option<&str>) -> Result<usize, XtaskError> {
     let mut targets = targets(&workspace_root().join(folder).join("fuzz_targets"))?;
     targets.retain(|target| only.is_none_or(|only| only == target));
     for target in &targets {
@@ -71,8 +75,8 @@ fn run_folder(folder: &str, minutes: u64, only: Option<&str>) -> Result<usize, F
 }
 
 /// The names of the targets, which are those of their files, sorted.
-fn targets(folder: &Path) -> Result<Vec<String>, Failure> {
-    let unreadable = |error| Failure::new(format!("{}: {error}", folder.display()));
+fn targets(folder: &Path) -> Result<Vec<String>, XtaskError> {
+    let unreadable = |error| XtaskError::new(format!("{}: {error}", folder.display()));
     let mut names = Vec::new();
     for entry in fs::read_dir(folder).map_err(unreadable)? {
         let path = entry.map_err(unreadable)?.path();

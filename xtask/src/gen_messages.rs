@@ -19,15 +19,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::peers;
-use crate::step::{Failure, succeed, target_directory, workspace_root};
-use schema::{Kind, Message};
+use crate::step::{XtaskError, succeed, target_directory, workspace_root};
+use schema::{MessageSchema, SchemaMessageKind};
 
 /// The version of Kafka whose messages are generated.
 const KAFKA_VERSION: &str = "3.9.1";
 
 /// Whether to write or to check the generated files.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Purpose {
+pub enum CodegenMode {
     /// Write them to the workspace.
     Write,
     /// Check that those in the workspace are up to date.
@@ -35,7 +35,7 @@ pub enum Purpose {
 }
 
 /// Generates the messages from the jars in `directory`, or from those of `cargo xtask peers`.
-pub fn run(purpose: Purpose, directory: Option<&str>) -> Result<(), Failure> {
+pub fn run(purpose: CodegenMode, directory: Option<&str>) -> Result<(), XtaskError> {
     let directory = match directory {
         Some(directory) => PathBuf::from(directory),
         None => {
@@ -45,18 +45,20 @@ pub fn run(purpose: Purpose, directory: Option<&str>) -> Result<(), Failure> {
     };
     let messages = jars::schemas(&directory, KAFKA_VERSION)?
         .iter()
-        .map(|(path, text)| schema::parse(text).map_err(|e| Failure::new(format!("{path}: {e}"))))
-        .collect::<Result<Vec<Message>, Failure>>()?;
+        .map(|(path, text)| {
+            schema::parse(text).map_err(|e| XtaskError::new(format!("{path}: {e}")))
+        })
+        .collect::<Result<Vec<MessageSchema>, XtaskError>>()?;
     let modules = modules(messages)?;
     let files = files(&modules);
     match purpose {
-        Purpose::Write => {
+        CodegenMode::Write => {
             for folder in ["protocol/src/messages", "protocol/src/records"] {
                 remove_generated(&workspace_root().join(folder))?;
             }
             put(workspace_root(), &files)?;
         }
-        Purpose::Check => {
+        CodegenMode::Check => {
             let place = target_directory().join("gen-messages");
             put(&place, &files)?;
             compare(&place, &files)?;
@@ -67,7 +69,7 @@ pub fn run(purpose: Purpose, directory: Option<&str>) -> Result<(), Failure> {
 }
 
 /// All generated files by their paths in the workspace.
-fn files(modules: &[Module]) -> BTreeMap<PathBuf, String> {
+fn files(modules: &[GeneratedModule]) -> BTreeMap<PathBuf, String> {
     let source = Path::new("protocol/src");
     let mut files = BTreeMap::new();
     for module in modules {
@@ -81,7 +83,7 @@ fn files(modules: &[Module]) -> BTreeMap<PathBuf, String> {
 }
 
 /// Writes the files to `root`, and formats them.
-fn put(root: &Path, files: &BTreeMap<PathBuf, String>) -> Result<(), Failure> {
+fn put(root: &Path, files: &BTreeMap<PathBuf, String>) -> Result<(), XtaskError> {
     for (path, text) in files {
         write(&root.join(path), text)?;
     }
@@ -98,13 +100,13 @@ fn put(root: &Path, files: &BTreeMap<PathBuf, String>) -> Result<(), Failure> {
 }
 
 /// Compares the files in `place` with those of the workspace.
-fn compare(place: &Path, files: &BTreeMap<PathBuf, String>) -> Result<(), Failure> {
+fn compare(place: &Path, files: &BTreeMap<PathBuf, String>) -> Result<(), XtaskError> {
     for path in files.keys() {
-        let made = fs::read(place.join(path)).map_err(|e| failed(path, &e))?;
-        if fs::read(workspace_root().join(path)).is_ok_and(|there| there == made) {
+        let generated = fs::read(place.join(path)).map_err(|e| failed(path, &e))?;
+        if fs::read(workspace_root().join(path)).is_ok_and(|there| there == generated) {
             continue;
         }
-        return Err(Failure::new(format!(
+        return Err(XtaskError::new(format!(
             "{} is not up to date: run cargo xtask gen-messages",
             path.display()
         )));
@@ -113,27 +115,27 @@ fn compare(place: &Path, files: &BTreeMap<PathBuf, String>) -> Result<(), Failur
 }
 
 /// The content of a file: the request and response of an API, or the records of a topic.
-pub struct Module {
+pub struct GeneratedModule {
     /// `messages` or `records`.
     parent: &'static str,
     /// The name of the file without its extension.
     name: String,
-    messages: Vec<Message>,
+    messages: Vec<MessageSchema>,
 }
 
-impl Module {
+impl GeneratedModule {
     fn path(&self) -> PathBuf {
         Path::new(self.parent).join(format!("{}.rs", self.name))
     }
 }
 
-fn total(modules: &[Module]) -> usize {
+fn total(modules: &[GeneratedModule]) -> usize {
     modules.iter().map(|module| module.messages.len()).sum()
 }
 
 /// Assigns the messages to modules.
-fn modules(messages: Vec<Message>) -> Result<Vec<Module>, Failure> {
-    let mut sorted: BTreeMap<(&'static str, String), Vec<Message>> = BTreeMap::new();
+fn modules(messages: Vec<MessageSchema>) -> Result<Vec<GeneratedModule>, XtaskError> {
+    let mut sorted: BTreeMap<(&'static str, String), Vec<MessageSchema>> = BTreeMap::new();
     for message in messages {
         sorted
             .entry(module_of(&message)?)
@@ -143,11 +145,13 @@ fn modules(messages: Vec<Message>) -> Result<Vec<Module>, Failure> {
     let mut modules = Vec::new();
     for ((parent, name), mut messages) in sorted {
         match parent {
-            "messages" => messages.sort_by_key(|message| message.kind == Kind::Response),
+            "messages" => {
+                messages.sort_by_key(|message| message.kind == SchemaMessageKind::Response)
+            }
             _ => messages.sort_by(|a, b| (a.key, &a.name).cmp(&(b.key, &b.name))),
         }
         names::rename_duplicates(&mut messages);
-        modules.push(Module {
+        modules.push(GeneratedModule {
             parent,
             name,
             messages,
@@ -156,17 +160,21 @@ fn modules(messages: Vec<Message>) -> Result<Vec<Module>, Failure> {
     Ok(modules)
 }
 
-fn module_of(message: &Message) -> Result<(&'static str, String), Failure> {
+fn module_of(message: &MessageSchema) -> Result<(&'static str, String), XtaskError> {
     let name = message.name.as_str();
     let records = |module: &str| Ok(("records", module.to_owned()));
     match message.kind {
-        Kind::Request | Kind::Response => Ok(("messages", names::snake(message.api_name()))),
-        Kind::Header => Ok(("messages", "header".to_owned())),
-        Kind::Metadata => records("metadata"),
-        Kind::Data if name.starts_with("ConsumerProtocol") => records("consumer_protocol"),
-        Kind::Data if name.starts_with("TransactionLog") => records("transaction"),
-        Kind::Data if name == "DefaultPrincipalData" => records("principal"),
-        Kind::Data
+        SchemaMessageKind::Request | SchemaMessageKind::Response => {
+            Ok(("messages", names::snake(message.api_name())))
+        }
+        SchemaMessageKind::Header => Ok(("messages", "header".to_owned())),
+        SchemaMessageKind::Metadata => records("metadata"),
+        SchemaMessageKind::Data if name.starts_with("ConsumerProtocol") => {
+            records("consumer_protocol")
+        }
+        SchemaMessageKind::Data if name.starts_with("TransactionLog") => records("transaction"),
+        SchemaMessageKind::Data if name == "DefaultPrincipalData" => records("principal"),
+        SchemaMessageKind::Data
             if name.starts_with("ConsumerGroup")
                 || name.starts_with("ShareGroup")
                 || name.starts_with("GroupMetadata")
@@ -174,7 +182,7 @@ fn module_of(message: &Message) -> Result<(&'static str, String), Failure> {
         {
             records("group")
         }
-        Kind::Data
+        SchemaMessageKind::Data
             if matches!(
                 name,
                 "LeaderChangeMessage"
@@ -187,14 +195,14 @@ fn module_of(message: &Message) -> Result<(&'static str, String), Failure> {
         {
             records("raft")
         }
-        Kind::Data => Err(Failure::new(format!(
+        SchemaMessageKind::Data => Err(XtaskError::new(format!(
             "no module is set for the message {name}"
         ))),
     }
 }
 
 /// Removes the files of an earlier run, so that none remain for removed messages.
-fn remove_generated(folder: &Path) -> Result<(), Failure> {
+fn remove_generated(folder: &Path) -> Result<(), XtaskError> {
     let Ok(entries) = fs::read_dir(folder) else {
         return Ok(());
     };
@@ -207,13 +215,13 @@ fn remove_generated(folder: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-fn write(path: &Path, text: &str) -> Result<(), Failure> {
+fn write(path: &Path, text: &str) -> Result<(), XtaskError> {
     if let Some(folder) = path.parent() {
         fs::create_dir_all(folder).map_err(|e| failed(folder, &e))?;
     }
     fs::write(path, text).map_err(|e| failed(path, &e))
 }
 
-fn failed(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::new(format!("{}: {error}", path.display()))
+fn failed(path: &Path, error: &std::io::Error) -> XtaskError {
+    XtaskError::new(format!("{}: {error}", path.display()))
 }

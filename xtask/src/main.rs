@@ -17,8 +17,8 @@ mod step;
 use std::process::ExitCode;
 
 use check::Coverage;
-use gen_messages::Purpose;
-use step::Failure;
+use gen_messages::CodegenMode;
+use step::XtaskError;
 
 const USAGE: &str = "\
 usage: cargo xtask <chore>
@@ -53,7 +53,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(arguments: &[String]) -> Result<(), Failure> {
+fn run(arguments: &[String]) -> Result<(), XtaskError> {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments.as_slice() {
         ["check"] => check::run(Coverage::Standard),
@@ -64,14 +64,16 @@ fn run(arguments: &[String]) -> Result<(), Failure> {
         ["chaos", arguments @ ..] => chaos::run(arguments),
         ["peers"] => peers::run(),
         ["data"] => data::run(),
-        ["gen-messages"] => gen_messages::run(Purpose::Write, None),
-        ["gen-messages", "--check"] => gen_messages::run(Purpose::Check, None),
-        ["gen-messages", "--jars", directory] => gen_messages::run(Purpose::Write, Some(directory)),
+        ["gen-messages"] => gen_messages::run(CodegenMode::Write, None),
+        ["gen-messages", "--check"] => gen_messages::run(CodegenMode::Check, None),
+        ["gen-messages", "--jars", directory] => {
+            gen_messages::run(CodegenMode::Write, Some(directory))
+        }
         ["gen-messages", "--check", "--jars", directory] => {
-            gen_messages::run(Purpose::Check, Some(directory))
+            gen_messages::run(CodegenMode::Check, Some(directory))
         }
         ["bench-engine", arguments @ ..] => bench_engine::run(arguments),
         ["fuzz", minutes @ ..] => fuzz::run(minutes),
-        _ => Err(Failure::new(USAGE)),
+        _ => Err(XtaskError::new(USAGE)),
     }
 }

@@ -9,10 +9,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::step::{Failure, is_installed, succeed, target_directory, workspace_root};
+use crate::step::{XtaskError, is_installed, succeed, target_directory, workspace_root};
 
 /// Downloads the jars, unless those of the current pom exist.
-pub fn run() -> Result<(), Failure> {
+pub fn run() -> Result<(), XtaskError> {
     let pom = workspace_root().join("tests/peers/pom.xml");
     let peers = target_directory().join("peers");
     let stamp = peers.join("resolved-pom.xml");
@@ -22,21 +22,21 @@ pub fn run() -> Result<(), Failure> {
         // Jars of an earlier pom must not stay on the class path.
         fs::remove_dir_all(&peers).or_else(ignore_missing)?;
         resolve(&pom, &peers.join("libs"))?;
-        fs::write(&stamp, wanted).map_err(Failure::at(&stamp))?;
+        fs::write(&stamp, wanted).map_err(XtaskError::at(&stamp))?;
     }
     archive_classes(&peers)
 }
 
 /// Writes the archive for the JVM's class data sharing, unless it exists. A JVM ignores an archive
 /// of another version or of other jars.
-fn archive_classes(peers: &Path) -> Result<(), Failure> {
+fn archive_classes(peers: &Path) -> Result<(), XtaskError> {
     let archive = peers.join("classes.jsa");
     if archive.exists() {
         return Ok(());
     }
     let scratch = peers.join("archiving");
     fs::remove_dir_all(&scratch).or_else(ignore_missing)?;
-    fs::create_dir(&scratch).map_err(Failure::at(&scratch))?;
+    fs::create_dir(&scratch).map_err(XtaskError::at(&scratch))?;
     let (written, tests) = (scratch.join("classes.jsa"), workspace_root().join("tests"));
     let log4j = tests.join("peers/log4j.properties");
     succeed(
@@ -53,15 +53,15 @@ fn archive_classes(peers: &Path) -> Result<(), Failure> {
             .arg(tests.join("peers/LoadClasses.java"))
             .arg(&scratch),
     )?;
-    fs::rename(&written, &archive).map_err(Failure::at(&written))?;
+    fs::rename(&written, &archive).map_err(XtaskError::at(&written))?;
     fs::remove_dir_all(&scratch).or_else(ignore_missing)
 }
 
 /// Downloads the dependencies of `pom` to `libs`.
-pub fn resolve(pom: &Path, libs: &Path) -> Result<(), Failure> {
+pub fn resolve(pom: &Path, libs: &Path) -> Result<(), XtaskError> {
     require_java()?;
     if !is_installed("mvn", "--version") {
-        return Err(Failure::new(
+        return Err(XtaskError::new(
             "Maven is not installed: install the Debian packages maven and openjdk-17-jdk-headless",
         ));
     }
@@ -78,23 +78,23 @@ pub fn resolve(pom: &Path, libs: &Path) -> Result<(), Failure> {
     )
 }
 
-fn require_java() -> Result<(), Failure> {
+fn require_java() -> Result<(), XtaskError> {
     // The tests compile Java sources, so a JRE is not enough.
     if is_installed("java", "-version") && is_installed("javac", "-version") {
         return Ok(());
     }
-    Err(Failure::new(
+    Err(XtaskError::new(
         "a JDK is not installed: install the Debian package openjdk-17-jdk-headless",
     ))
 }
 
-fn ignore_missing(error: std::io::Error) -> Result<(), Failure> {
+fn ignore_missing(error: std::io::Error) -> Result<(), XtaskError> {
     match error.kind() {
         std::io::ErrorKind::NotFound => Ok(()),
-        _ => Err(Failure::new(format!("cannot remove old files: {error}"))),
+        _ => Err(XtaskError::new(format!("cannot remove old files: {error}"))),
     }
 }
 
-fn read(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path).map_err(|e| Failure::new(format!("{}: {e}", path.display())))
+fn read(path: &Path) -> Result<String, XtaskError> {
+    fs::read_to_string(path).map_err(|e| XtaskError::new(format!("{}: {e}", path.display())))
 }

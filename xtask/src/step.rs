@@ -10,21 +10,21 @@ const TEST_THREADS: &str = "RUST_TEST_THREADS";
 
 /// The reason why a task failed, as a message for its user.
 #[derive(Debug)]
-pub struct Failure(String);
+pub struct XtaskError(String);
 
-impl Failure {
+impl XtaskError {
     /// Creates a failure with this message.
-    pub fn new(why: impl Into<String>) -> Failure {
-        Failure(why.into())
+    pub fn new(why: impl Into<String>) -> XtaskError {
+        XtaskError(why.into())
     }
 
     /// Converts the error of an operation on `path`.
-    pub fn at(path: &Path) -> impl FnOnce(std::io::Error) -> Failure {
-        move |error| Failure(format!("{}: {error}", path.display()))
+    pub fn at(path: &Path) -> impl FnOnce(std::io::Error) -> XtaskError {
+        move |error| XtaskError(format!("{}: {error}", path.display()))
     }
 }
 
-impl fmt::Display for Failure {
+impl fmt::Display for XtaskError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
@@ -34,8 +34,8 @@ impl fmt::Display for Failure {
 pub fn timed<T>(
     title: &str,
     repeat_with: &str,
-    work: impl FnOnce() -> Result<T, Failure>,
-) -> Result<T, Failure> {
+    work: impl FnOnce() -> Result<T, XtaskError>,
+) -> Result<T, XtaskError> {
     println!("==> {title}");
     let begin = Instant::now();
     let result = work();
@@ -45,14 +45,14 @@ pub fn timed<T>(
             println!("    {title}: {seconds:.1} s");
             Ok(value)
         }
-        Err(Failure(why)) => Err(Failure(format!(
+        Err(XtaskError(why)) => Err(XtaskError(format!(
             "{title} failed after {seconds:.1} s: {why}\nrepeat with: {repeat_with}"
         ))),
     }
 }
 
 /// Runs `cargo` with `arguments` in the workspace's root.
-pub fn cargo(arguments: &[&str]) -> Result<(), Failure> {
+pub fn cargo(arguments: &[&str]) -> Result<(), XtaskError> {
     succeed(cargo_command().args(arguments))
 }
 
@@ -65,36 +65,37 @@ pub fn cargo_command() -> Command {
 
 /// A profile of Cargo.
 #[derive(Clone, Copy, Debug)]
-pub enum Profile {
+pub enum CargoProfile {
     Debug,
     Release,
 }
 
 /// The absolute path of `CHIPLOG_COMMAND`. Without that variable the command is built.
-pub fn chiplog_command(profile: Profile) -> Result<PathBuf, Failure> {
+pub fn chiplog_command(profile: CargoProfile) -> Result<PathBuf, XtaskError> {
     if let Some(command) = std::env::var_os("CHIPLOG_COMMAND") {
-        return std::fs::canonicalize(&command)
-            .map_err(|error| Failure(format!("CHIPLOG_COMMAND={}: {error}", command.display())));
+        return std::fs::canonicalize(&command).map_err(|error| {
+            XtaskError(format!("CHIPLOG_COMMAND={}: {error}", command.display()))
+        });
     }
     let (option, path) = match profile {
-        Profile::Debug => ("--profile=dev", "debug/chiplog"),
-        Profile::Release => ("--release", "release/chiplog"),
+        CargoProfile::Debug => ("--profile=dev", "debug/chiplog"),
+        CargoProfile::Release => ("--release", "release/chiplog"),
     };
     cargo(&["build", option, "--package", "chiplog", "--locked"])?;
     Ok(target_directory().join(path))
 }
 
 /// Runs `command` in the workspace's root; a non-zero exit status is a failure.
-pub fn succeed(command: &mut Command) -> Result<(), Failure> {
+pub fn succeed(command: &mut Command) -> Result<(), XtaskError> {
     let program = command.get_program().to_string_lossy().into_owned();
     let status = set_test_threads(command)
         .current_dir(workspace_root())
         .status()
-        .map_err(|error| Failure(format!("cannot start {program}: {error}")))?;
+        .map_err(|error| XtaskError(format!("cannot start {program}: {error}")))?;
     if status.success() {
         Ok(())
     } else {
-        Err(Failure(format!("{program} ended with {status}")))
+        Err(XtaskError(format!("{program} ended with {status}")))
     }
 }
 

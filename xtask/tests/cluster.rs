@@ -31,7 +31,7 @@ impl Cluster {
         );
     }
 
-    fn refuses(&self, arguments: &str, text: &str) {
+    fn rejects(&self, arguments: &str, text: &str) {
         assert_fails(&mut self.command(arguments), text);
     }
 }
@@ -65,9 +65,9 @@ fn clusters_go_up_and_down() {
         return;
     }
     let cluster = Cluster(TempDir::new().expect("a temporary directory can be created"));
-    cluster.refuses("kill 1", "no cluster is up");
+    cluster.rejects("kill 1", "no cluster is up");
     let other_program = TcpListener::bind("127.0.0.1:9093").expect("the network is new");
-    cluster.refuses("up", "cannot listen on port 9093");
+    cluster.rejects("up", "cannot listen on port 9093");
     drop(other_program);
     assert_fails(
         cluster.command("up").env("PATH", cluster.0.path()),
@@ -80,10 +80,10 @@ fn clusters_go_up_and_down() {
     assert!(is_empty(cluster.0.path()));
 
     cluster.prints("up", "localhost:9094  running");
-    cluster.refuses("up", "already up");
-    cluster.refuses("kill 4", "only 1, 2, 3, zookeeper");
-    cluster.refuses("start 1", "already started");
-    cluster.refuses("resume 1", "not paused");
+    cluster.rejects("up", "already up");
+    cluster.rejects("kill 4", "only 1, 2, 3, zookeeper");
+    cluster.rejects("start 1", "already started");
+    cluster.rejects("resume 1", "not paused");
     cluster.prints("pause 1", "localhost:9092  paused");
     cluster.prints("resume 1", "localhost:9092  running");
     cluster.prints("stop 2", "localhost:9093  not running");
@@ -92,8 +92,8 @@ fn clusters_go_up_and_down() {
     for name in ["1", "2", "3", "zookeeper"] {
         cluster.prints(&format!("kill {name}"), "not running");
     }
-    cluster.refuses("up", "no longer runs");
-    cluster.refuses("start 1", "ZooKeeper is not running");
+    cluster.rejects("up", "no longer runs");
+    cluster.rejects("start 1", "ZooKeeper is not running");
     cluster.prints("down", "deleted");
     assert!(is_empty(cluster.0.path()));
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput};
-use engine_bench::{Bench, DirtyLog, Turn, batch};
+use engine_bench::{BenchLog, DirtyLog, OpenDirtyLog, batch};
 use protocol::ids::TimestampMs;
 
 const PARENT: &str = env!("CARGO_TARGET_TMPDIR");
@@ -25,7 +25,7 @@ const COMPACTION_KEYS: u64 = 4_000;
 const APPEND_BYTES: usize = 64 << 20;
 
 fn runtime() -> ring::Runtime {
-    ring::Runtime::new(ring::Options::default()).expect("io_uring")
+    ring::Runtime::new(ring::RuntimeOptions::default()).expect("io_uring")
 }
 
 /// One write of `batches` batches with `records` records: `enqueue`, `start_write`, `Write::run`,
@@ -60,7 +60,7 @@ fn append(criterion: &mut Criterion) {
 
 /// Measures writes to a new log, without the first one, which also stores the leader epoch.
 async fn write(batch: &Bytes, batches: usize, writes: usize) -> Duration {
-    let mut log = Bench::new(Path::new(PARENT), i32::MAX as u32);
+    let mut log = BenchLog::new(Path::new(PARENT), i32::MAX as u32);
     log.append(batch, 1).await;
     let began = Instant::now();
     for _ in 0..writes {
@@ -72,7 +72,7 @@ async fn write(batch: &Bytes, batches: usize, writes: usize) -> Duration {
 /// Finds the file position of an offset or timestamp; every iteration uses another one.
 fn lookup(criterion: &mut Criterion) {
     let mut runtime = runtime();
-    let mut log = Bench::new(Path::new(PARENT), SEGMENT_BYTES);
+    let mut log = BenchLog::new(Path::new(PARENT), SEGMENT_BYTES);
     runtime.block_on(log.fill(LOOKUP_BATCHES));
     assert_eq!(log.end(), LOOKUP_BATCHES * RECORDS_A_BATCH);
     let mut at = 0;
@@ -103,7 +103,7 @@ fn lookup(criterion: &mut Criterion) {
 
 /// Recovery after kill -9 without a recovery point: all batches are read and checked.
 fn recovery(criterion: &mut Criterion) {
-    let mut log = Bench::new(Path::new(PARENT), SEGMENT_BYTES);
+    let mut log = BenchLog::new(Path::new(PARENT), SEGMENT_BYTES);
     runtime().block_on(log.fill(RECOVERY_BATCHES));
     let killed = log.killed();
     let mut group = criterion.benchmark_group("recovery");
@@ -127,7 +127,11 @@ fn compaction(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("compaction");
     group.sample_size(10);
     group.bench_function("40 MB, a tenth stays", |bencher| {
-        bencher.iter_batched(|| log.turn(), Turn::compact, BatchSize::PerIteration);
+        bencher.iter_batched(
+            || log.turn(),
+            OpenDirtyLog::compact,
+            BatchSize::PerIteration,
+        );
     });
     group.finish();
 }

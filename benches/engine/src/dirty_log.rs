@@ -8,10 +8,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::append::{Append, Origin};
-use engine::compact::{Limits, Step, StopSignal, Throttle};
-use engine::config::{Cleanup, LogConfig};
-use engine::directory::{LoadOptions, LogDirectory};
+use engine::append::{AppendOrigin, AppendRequest};
+use engine::compact::{
+    CompactionLimits, CompactionStep, CompactionStopSignal, CompactionThrottler,
+};
+use engine::config::{CleanupPolicy, LogConfig};
+use engine::directory::{LogDirectory, LogLoadOptions};
 use engine::log::Log;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::ids::{LeaderEpoch, TimestampMs, Uuid};
@@ -32,7 +34,7 @@ pub struct DirtyLog {
 }
 
 /// An open copy of the log in its own directory.
-pub struct Turn {
+pub struct OpenDirtyLog {
     _directory: TempDir,
     log: Log,
     keys: u64,
@@ -49,7 +51,7 @@ impl DirtyLog {
         let directory = TempDir::new_in(parent).expect("a directory");
         let config = Arc::new(LogConfig {
             segment_bytes_max,
-            cleanup: Cleanup {
+            cleanup: CleanupPolicy {
                 delete: false,
                 compact: true,
             },
@@ -80,7 +82,7 @@ impl DirtyLog {
     ///
     /// If the log cannot be opened.
     #[must_use]
-    pub fn turn(&self) -> Turn {
+    pub fn turn(&self) -> OpenDirtyLog {
         let directory = TempDir::new_in(&self.parent).expect("a directory");
         let name = partition().to_string();
         fs::create_dir(directory.path().join(&name)).expect("a directory");
@@ -90,14 +92,14 @@ impl DirtyLog {
             fs::hard_link(file.path(), link).expect("on the same file system");
         }
         let opened = LogDirectory::open(directory.path()).expect("a log directory");
-        let loaded = opened.load_logs(&LoadOptions {
+        let loaded = opened.load_logs(&LogLoadOptions {
             threads: 1,
             now: BEGAN,
             config: &|_| self.config.clone(),
         });
         let mut loaded = loaded.expect("the directory can be read");
         assert!(loaded.failed.is_empty(), "{:?}", loaded.failed);
-        Turn {
+        OpenDirtyLog {
             _directory: directory,
             log: loaded.logs.pop().expect("the log"),
             keys: self.keys,
@@ -105,7 +107,7 @@ impl DirtyLog {
     }
 }
 
-impl Turn {
+impl OpenDirtyLog {
     /// Compacts the log: reads the keys, and rewrites, syncs and replaces the segments. The
     /// directory is deleted when the return value is dropped.
     ///
@@ -122,13 +124,13 @@ impl Turn {
         let mut compaction = compaction.expect("it can be compacted");
         loop {
             match compaction.step_blocking().expect("the files can be read") {
-                Step::Group(group) => {
+                CompactionStep::Group(group) => {
                     let swap = self.log.start_swap(group).expect("nothing else changes it");
                     let (swapped, removal) = swap.run_blocking().expect("files can be renamed");
                     self.log.finish_swap(swapped);
                     removal.run_blocking();
                 }
-                Step::Finished(cleaned) => {
+                CompactionStep::Finished(cleaned) => {
                     self.log.finish_compaction(&cleaned);
                     assert_eq!((cleaned.end, cleaned.keys as u64), (end, self.keys));
                     return self;
@@ -139,11 +141,11 @@ impl Turn {
 }
 
 async fn append(log: &mut Log, batches: Bytes) {
-    log.enqueue(Append {
+    log.enqueue(AppendRequest {
         token: 0,
         batches,
         leader_epoch: LeaderEpoch(0),
-        origin: Origin::Client,
+        origin: AppendOrigin::Client,
     })
     .expect("the batch is sound");
     let mut done = Vec::new();
@@ -168,12 +170,12 @@ fn keyed(first: u64, keys: u64) -> Bytes {
 }
 
 /// Kafka's default buffer sizes for one thread.
-fn limits() -> Limits {
-    Limits {
+fn limits() -> CompactionLimits {
+    CompactionLimits {
         key_map_bytes: 128 << 20,
         load_factor: 0.9,
         io_buffer_bytes: 512 << 10,
-        throttle: Arc::new(Throttle::new(f64::MAX)),
-        stop_signal: Arc::new(StopSignal::default()),
+        throttle: Arc::new(CompactionThrottler::new(f64::MAX)),
+        stop_signal: Arc::new(CompactionStopSignal::default()),
     }
 }

@@ -10,23 +10,23 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::append::{Append, Origin};
+use engine::append::{AppendOrigin, AppendRequest};
 use engine::config::LogConfig;
-use engine::directory::{LoadOptions, LogDirectory};
+use engine::directory::{LogDirectory, LogLoadOptions};
 use engine::log::Log;
-use engine::{Done, OffsetQuery, Read, ReadFrom, TopicPartition};
+use engine::{CompletedAppend, ListOffsetsQuery, LogRead, LogReadRange, TopicPartition};
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, TimestampMs, Uuid};
 use tempfile::TempDir;
 
-pub use dirty_log::{DirtyLog, Turn};
+pub use dirty_log::{DirtyLog, OpenDirtyLog};
 
 /// The timestamp of the first record of every log.
 const BEGAN: TimestampMs = TimestampMs(1_700_000_000_000);
 const VALUE: [u8; 1000] = [b'x'; 1000];
 
 /// A log and its temporary directory.
-pub struct Bench {
+pub struct BenchLog {
     directory: TempDir,
     log: Log,
     next: i64,
@@ -46,7 +46,7 @@ pub fn batch(records: usize, timestamp: TimestampMs) -> Bytes {
     batch.finish().into()
 }
 
-impl Bench {
+impl BenchLog {
     /// Creates an empty log in `parent` with segments of up to `segment_bytes_max` bytes.
     ///
     /// # Panics
@@ -79,15 +79,15 @@ impl Bench {
     pub async fn append(&mut self, batch: &Bytes, times: usize) {
         for token in 0..times as u64 {
             self.log
-                .enqueue(Append {
+                .enqueue(AppendRequest {
                     token,
                     batches: batch.clone(),
                     leader_epoch: LeaderEpoch(0),
-                    origin: Origin::Client,
+                    origin: AppendOrigin::Client,
                 })
                 .expect("the batch is sound");
         }
-        let mut done: Vec<Done> = Vec::new();
+        let mut done: Vec<CompletedAppend> = Vec::new();
         while let Some(write) = self.log.start_write(BEGAN) {
             self.log.finish_write(write.run().await, &mut done);
         }
@@ -116,15 +116,15 @@ impl Bench {
     ///
     /// If the offset does not exist.
     pub async fn position_of(&self, offset: i64) -> u64 {
-        let read = self.log.read(ReadFrom {
+        let read = self.log.read(LogReadRange {
             offset: Offset(offset),
             upper_bound: self.log.log_end_offset(),
             bytes_max: 1,
             min_one_batch: true,
         });
         let slice = match read.expect("the offset is in the log") {
-            Read::Ready(slice) => slice,
-            Read::Pending(read) => read.run().await.expect("the file can be read"),
+            LogRead::Ready(slice) => slice,
+            LogRead::Pending(read) => read.run().await.expect("the file can be read"),
         };
         assert!(slice.len > 0);
         slice.position
@@ -136,7 +136,7 @@ impl Bench {
     ///
     /// If there is no such batch.
     pub fn offset_at(&self, seconds: i64) -> i64 {
-        let query = OffsetQuery::At(TimestampMs(BEGAN.0 + seconds * 1000));
+        let query = ListOffsetsQuery::At(TimestampMs(BEGAN.0 + seconds * 1000));
         let lookup = self.log.offset_for_timestamp(query);
         let found = lookup.run_blocking().expect("the files can be read");
         found.expect("a record of that time is in the log").offset.0
@@ -148,7 +148,7 @@ impl Bench {
     ///
     /// If an index cannot be deleted.
     #[must_use]
-    pub fn killed(self) -> Killed {
+    pub fn killed(self) -> CrashedLogDir {
         let Self {
             directory,
             log,
@@ -167,7 +167,7 @@ impl Bench {
                 fs::remove_file(path).expect("it was there");
             }
         }
-        Killed {
+        CrashedLogDir {
             directory,
             segment_bytes_max,
             end,
@@ -176,13 +176,13 @@ impl Bench {
 }
 
 /// The directory of a log after a crash.
-pub struct Killed {
+pub struct CrashedLogDir {
     directory: TempDir,
     segment_bytes_max: u32,
     end: Offset,
 }
 
-impl Killed {
+impl CrashedLogDir {
     /// Recovers the log: checks all batches and builds all indexes.
     ///
     /// # Panics
@@ -192,7 +192,7 @@ impl Killed {
         let directory = LogDirectory::open(self.directory.path()).expect("a log directory");
         let config = config(self.segment_bytes_max);
         let loaded = directory
-            .load_logs(&LoadOptions {
+            .load_logs(&LogLoadOptions {
                 threads: 1,
                 now: BEGAN,
                 config: &|_| config.clone(),

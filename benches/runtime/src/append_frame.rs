@@ -4,7 +4,7 @@
 /// The size of the length field.
 pub const LENGTH_BYTES: usize = 4;
 /// The size of a response.
-pub const ANSWER_BYTES: usize = 4;
+pub const RESPONSE_BYTES: usize = 4;
 
 /// Builds a frame with `bytes` bytes after the length.
 pub fn build(bytes: usize) -> Vec<u8> {
@@ -17,13 +17,13 @@ pub fn build(bytes: usize) -> Vec<u8> {
     frame
 }
 
-/// Checks the CRCs of all complete frames at the start of `bytes` and appends them to `answers`.
+/// Checks the CRCs of all complete frames at the start of `bytes` and appends them to `responses`.
 /// Returns the total length of these frames.
 ///
 /// # Panics
 ///
 /// If a CRC is wrong, which means that the server has confused its buffers.
-pub fn check_complete(bytes: &[u8], answers: &mut Vec<u8>) -> usize {
+pub fn check_complete(bytes: &[u8], responses: &mut Vec<u8>) -> usize {
     let mut done = 0;
     while let Some((length, rest)) = bytes[done..].split_first_chunk::<LENGTH_BYTES>() {
         let length = u32::from_be_bytes(*length) as usize;
@@ -36,7 +36,7 @@ pub fn check_complete(bytes: &[u8], answers: &mut Vec<u8>) -> usize {
             crc,
             "frame was damaged on its way"
         );
-        answers.extend_from_slice(crc);
+        responses.extend_from_slice(crc);
         done += LENGTH_BYTES + length;
     }
     done
@@ -50,9 +50,9 @@ mod tests {
     fn incomplete_frames_are_ignored() {
         let mut two = build(100);
         two.extend(build(50));
-        let mut answers = Vec::new();
-        assert_eq!(check_complete(&two[..two.len() - 1], &mut answers), 104);
-        assert_eq!(answers.len(), 4);
-        assert_eq!(check_complete(&two, &mut answers), two.len());
+        let mut responses = Vec::new();
+        assert_eq!(check_complete(&two[..two.len() - 1], &mut responses), 104);
+        assert_eq!(responses.len(), 4);
+        assert_eq!(check_complete(&two, &mut responses), two.len());
     }
 }

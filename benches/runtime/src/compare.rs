@@ -1,6 +1,6 @@
 //! Runs all servers with all loads, interleaved, and prints medians and ranges.
 
-use crate::{Kind, cpu_time};
+use crate::{AppendServerKind, cpu_time};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::{BufRead, BufReader, Write};
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 const LOOK_FOR_QUIET: Duration = Duration::from_millis(300);
 
 #[derive(Clone, Debug, clap::Args)]
-pub struct CompareOptions {
+pub struct RuntimeCompareOptions {
     /// Directory on the file system to append to.
     #[arg(long)]
     directory: PathBuf,
@@ -21,7 +21,7 @@ pub struct CompareOptions {
     runs: usize,
     /// Servers to compare.
     #[arg(long, value_enum, value_delimiter = ',', default_values = ["ring", "epoll"])]
-    kinds: Vec<Kind>,
+    kinds: Vec<AppendServerKind>,
     /// Loads: 1k, 64k, paced.
     #[arg(long, value_delimiter = ',', default_values = ["1k", "64k", "paced"])]
     loads: Vec<String>,
@@ -34,7 +34,7 @@ pub struct CompareOptions {
     quiet_percent: Option<f64>,
 }
 
-struct Load {
+struct FrameWorkload {
     name: &'static str,
     frame_bytes: usize,
     connections: usize,
@@ -45,8 +45,8 @@ struct Load {
     figure: &'static str,
 }
 
-const LOADS: [Load; 3] = [
-    Load {
+const LOADS: [FrameWorkload; 3] = [
+    FrameWorkload {
         name: "1k",
         frame_bytes: 1 << 10,
         connections: 64,
@@ -55,7 +55,7 @@ const LOADS: [Load; 3] = [
         frames: 25_000,
         figure: "server_us_per_frame",
     },
-    Load {
+    FrameWorkload {
         name: "64k",
         frame_bytes: 64 << 10,
         connections: 8,
@@ -64,7 +64,7 @@ const LOADS: [Load; 3] = [
         frames: 8_000,
         figure: "server_s_per_gb",
     },
-    Load {
+    FrameWorkload {
         name: "paced",
         frame_bytes: 64 << 10,
         connections: 8,
@@ -75,7 +75,7 @@ const LOADS: [Load; 3] = [
     },
 ];
 
-pub fn run(options: &CompareOptions) -> Result<(), Box<dyn Error>> {
+pub fn run(options: &RuntimeCompareOptions) -> Result<(), Box<dyn Error>> {
     let mut figures: BTreeMap<(&str, String), Vec<f64>> = BTreeMap::new();
     for load in LOADS
         .iter()
@@ -137,9 +137,9 @@ fn row(all: &[f64], control: Option<&Vec<f64>>) -> String {
 }
 
 /// A server process that is killed when this is dropped.
-struct Server(Child);
+struct AppendServerProcess(Child);
 
-impl Drop for Server {
+impl Drop for AppendServerProcess {
     fn drop(&mut self) {
         // An error means that it has already ended.
         let _ = self.0.kill();
@@ -149,9 +149,9 @@ impl Drop for Server {
 
 /// Waits until the machine is idle, and repeats the run if it was disturbed.
 fn run_quietly(
-    options: &CompareOptions,
-    load: &Load,
-    kind: Kind,
+    options: &RuntimeCompareOptions,
+    load: &FrameWorkload,
+    kind: AppendServerKind,
     percent: f64,
 ) -> Result<String, Box<dyn Error>> {
     loop {
@@ -167,13 +167,17 @@ fn run_quietly(
     }
 }
 
-fn run_once(options: &CompareOptions, load: &Load, kind: Kind) -> Result<String, Box<dyn Error>> {
+fn run_once(
+    options: &RuntimeCompareOptions,
+    load: &FrameWorkload,
+    kind: AppendServerKind,
+) -> Result<String, Box<dyn Error>> {
     let program = std::env::current_exe()?;
     let file = options.directory.join("runtime-bench.appended");
     let frames = (load.frames / options.shorten).max(1);
     warm_up_memory(&file, frames * load.frame_bytes as u64)?;
     let kind = clap::ValueEnum::to_possible_value(&kind).expect("all kinds have names");
-    let mut server = Server(
+    let mut server = AppendServerProcess(
         Command::new(&program)
             .args(["serve", "--kind", kind.get_name(), "--file"])
             .arg(&file)

@@ -1,12 +1,12 @@
 //! The load generator. Its connections keep a number of frames in flight, or send frames on a fixed
 //! schedule, in which case latencies are measured from the scheduled time.
 
-use crate::append_frame::{ANSWER_BYTES, build};
+use crate::append_frame::{RESPONSE_BYTES, build};
 use crate::cpu_time;
 use bytes::Bytes;
 use hdrhistogram::Histogram;
-use ring::buffer::Buffer;
-use ring::net::{Stream, connect};
+use ring::buffer::PooledBuffer;
+use ring::net::{TcpStream, connect};
 use ring::{spawn, timer};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 #[derive(Clone, Debug, clap::Args)]
-pub struct LoadOptions {
+pub struct FrameLoadOptions {
     /// Address of the server.
     #[arg(long)]
     pub to: SocketAddr,
@@ -43,30 +43,30 @@ pub struct LoadOptions {
     pub frames: u64,
 }
 
-struct Run {
+struct FrameLoadRun {
     frame: Bytes,
-    expected_answer: [u8; ANSWER_BYTES],
+    expected_response: [u8; RESPONSE_BYTES],
     left_to_send: Cell<u64>,
-    left_to_answer: Cell<u64>,
+    responses_left: Cell<u64>,
     latency_ns: RefCell<Histogram<u64>>,
-    done: ring::event::Event,
+    done: ring::event::LocalNotify,
 }
 
-pub fn run(options: &LoadOptions) -> Result<(), Box<dyn Error>> {
+pub fn run(options: &FrameLoadOptions) -> Result<(), Box<dyn Error>> {
     ring::affinity::pin_to_core(options.core)?;
     let frame = build(options.frame_bytes);
-    let run = Rc::new(Run {
-        expected_answer: *frame.last_chunk().expect("a frame ends with its CRC"),
+    let run = Rc::new(FrameLoadRun {
+        expected_response: *frame.last_chunk().expect("a frame ends with its CRC"),
         frame: Bytes::from(frame),
         left_to_send: Cell::new(options.frames),
-        left_to_answer: Cell::new(options.frames),
+        responses_left: Cell::new(options.frames),
         latency_ns: RefCell::new(Histogram::new(3)?),
-        done: ring::event::Event::new(),
+        done: ring::event::LocalNotify::new(),
     });
-    ring::Runtime::new(ring::Options::default())?.block_on(drive(options, run))
+    ring::Runtime::new(ring::RuntimeOptions::default())?.block_on(drive(options, run))
 }
 
-async fn drive(options: &LoadOptions, run: Rc<Run>) -> Result<(), Box<dyn Error>> {
+async fn drive(options: &FrameLoadOptions, run: Rc<FrameLoadRun>) -> Result<(), Box<dyn Error>> {
     let mut streams = Vec::new();
     for _ in 0..options.connections {
         let stream = connect(options.to).await?;
@@ -85,7 +85,7 @@ async fn drive(options: &LoadOptions, run: Rc<Run>) -> Result<(), Box<dyn Error>
                     run.clone()
                         .send_on_schedule(stream.clone(), first, every, sent.clone()),
                 );
-                spawn(run.clone().take_answers(stream, sent));
+                spawn(run.clone().take_responses(stream, sent));
             }
             None => spawn(run.clone().keep_in_flight(stream, options.depth)),
         }
@@ -113,7 +113,7 @@ async fn drive(options: &LoadOptions, run: Rc<Run>) -> Result<(), Box<dyn Error>
         latency.value_at_quantile(0.99) / 1000,
         latency.value_at_quantile(0.999) / 1000,
         (cpu.machine - cpu.server - cpu.load).max(0.0) / seconds * 100.0,
-        u32::from_be_bytes(run.expected_answer),
+        u32::from_be_bytes(run.expected_response),
     );
     Ok(())
 }
@@ -126,7 +126,7 @@ struct CpuTimes {
 }
 
 impl CpuTimes {
-    fn now(options: &LoadOptions) -> std::io::Result<Self> {
+    fn now(options: &FrameLoadOptions) -> std::io::Result<Self> {
         Ok(Self {
             server: cpu_time::of_process(options.server_pid)?.as_secs_f64(),
             load: cpu_time::of_process(std::process::id())?.as_secs_f64(),
@@ -147,15 +147,15 @@ impl std::ops::Sub for CpuTimes {
     }
 }
 
-impl Run {
+impl FrameLoadRun {
     async fn stay_awake(self: Rc<Self>) {
-        while self.left_to_answer.get() > 0 {
+        while self.responses_left.get() > 0 {
             ring::yield_to_end_of_turn().await;
         }
     }
 
-    async fn keep_in_flight(self: Rc<Self>, stream: Stream, depth: usize) {
-        let mut buffer = Buffer::new();
+    async fn keep_in_flight(self: Rc<Self>, stream: TcpStream, depth: usize) {
+        let mut buffer = PooledBuffer::new();
         let mut in_flight = VecDeque::new();
         let mut may_send = depth;
         loop {
@@ -170,19 +170,19 @@ impl Run {
             if in_flight.is_empty() {
                 return;
             }
-            let answers;
-            (answers, buffer) = self.receive_answers(&stream, buffer).await;
-            for _ in 0..answers {
+            let responses;
+            (responses, buffer) = self.receive_responses(&stream, buffer).await;
+            for _ in 0..responses {
                 let sent = in_flight.pop_front().expect("one answer a frame");
-                self.answered(sent);
+                self.record_response(sent);
             }
-            may_send += answers;
+            may_send += responses;
         }
     }
 
     async fn send_on_schedule(
         self: Rc<Self>,
-        stream: Stream,
+        stream: TcpStream,
         first: Instant,
         every: Duration,
         sent: Rc<RefCell<VecDeque<Instant>>>,
@@ -199,30 +199,38 @@ impl Run {
         }
     }
 
-    async fn take_answers(self: Rc<Self>, stream: Stream, sent: Rc<RefCell<VecDeque<Instant>>>) {
-        let mut buffer = Buffer::new();
-        while self.left_to_answer.get() > 0 {
-            let answers;
-            (answers, buffer) = self.receive_answers(&stream, buffer).await;
-            for _ in 0..answers {
+    async fn take_responses(
+        self: Rc<Self>,
+        stream: TcpStream,
+        sent: Rc<RefCell<VecDeque<Instant>>>,
+    ) {
+        let mut buffer = PooledBuffer::new();
+        while self.responses_left.get() > 0 {
+            let responses;
+            (responses, buffer) = self.receive_responses(&stream, buffer).await;
+            for _ in 0..responses {
                 let due = sent.borrow_mut().pop_front().expect("one answer a frame");
-                self.answered(due);
+                self.record_response(due);
             }
         }
     }
 
-    async fn receive_answers(&self, stream: &Stream, buffer: Buffer) -> (usize, Buffer) {
+    async fn receive_responses(
+        &self,
+        stream: &TcpStream,
+        buffer: PooledBuffer,
+    ) -> (usize, PooledBuffer) {
         let (received, mut buffer) = stream.recv(buffer).await;
         assert_ne!(
             received.expect("the server answers"),
             0,
             "the server closed the connection"
         );
-        let whole = buffer.len() / ANSWER_BYTES;
-        for answer in buffer[..whole * ANSWER_BYTES].chunks(ANSWER_BYTES) {
-            assert_eq!(answer, self.expected_answer, "wrong checksum");
+        let whole = buffer.len() / RESPONSE_BYTES;
+        for response in buffer[..whole * RESPONSE_BYTES].chunks(RESPONSE_BYTES) {
+            assert_eq!(response, self.expected_response, "wrong checksum");
         }
-        buffer.consume(whole * ANSWER_BYTES);
+        buffer.consume(whole * RESPONSE_BYTES);
         (whole, buffer)
     }
 
@@ -232,14 +240,14 @@ impl Run {
         left > 0
     }
 
-    fn answered(&self, sent: Instant) {
+    fn record_response(&self, sent: Instant) {
         let nanoseconds = sent.elapsed().as_nanos() as u64;
         self.latency_ns
             .borrow_mut()
             .record(nanoseconds)
             .expect("it grows as needed");
-        self.left_to_answer.set(self.left_to_answer.get() - 1);
-        if self.left_to_answer.get() == 0 {
+        self.responses_left.set(self.responses_left.get() - 1);
+        if self.responses_left.get() == 0 {
             self.done.notify();
         }
     }

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Instant;
 
 #[derive(Clone, Debug, clap::Args)]
-pub struct MailboxOptions {
+pub struct MailboxBenchOptions {
     /// Number of round trips.
     #[arg(long, default_value_t = 200_000)]
     round_trips: u64,
@@ -16,20 +16,20 @@ pub struct MailboxOptions {
     outstanding: u64,
 }
 
-pub fn run(options: &MailboxOptions) -> Result<(), Box<dyn Error>> {
-    let (ask, questions) = channel(1024);
-    let (answer, answers) = channel(1024);
-    let answering = thread::spawn(move || {
-        on_core(1, async move { echo(questions, answer).await }).expect("a runtime")
+pub fn run(options: &MailboxBenchOptions) -> Result<(), Box<dyn Error>> {
+    let (requests, incoming_requests) = channel(1024);
+    let (response, responses) = channel(1024);
+    let responder = thread::spawn(move || {
+        on_core(1, async move { echo(incoming_requests, response).await }).expect("a runtime")
     });
     let (cpu, start) = (cpu_time::of_process(std::process::id())?, Instant::now());
     let (round_trips, outstanding) = (options.round_trips, options.outstanding);
     let sum = on_core(0, async move {
-        ask_all(ask, answers, round_trips, outstanding).await
+        send_requests(requests, responses, round_trips, outstanding).await
     })?;
     let seconds = start.elapsed().as_secs_f64();
     let cpu = cpu_time::of_process(std::process::id())? - cpu;
-    answering
+    responder
         .join()
         .map_err(|_| "the answering thread panicked")?;
     println!(
@@ -42,37 +42,38 @@ pub fn run(options: &MailboxOptions) -> Result<(), Box<dyn Error>> {
 
 fn on_core<T>(core: usize, future: impl Future<Output = T>) -> Result<T, Box<dyn Error>> {
     ring::affinity::pin_to_core(core)?;
-    Ok(ring::Runtime::new(ring::Options::default())?.block_on(future))
+    Ok(ring::Runtime::new(ring::RuntimeOptions::default())?.block_on(future))
 }
 
-async fn echo(mut questions: Receiver<u64>, answer: Sender<u64>) {
+async fn echo(mut incoming_requests: Receiver<u64>, response: Sender<u64>) {
     let mut batch = Vec::new();
-    while questions.recv_batch(&mut batch).await > 0 {
-        for question in batch.drain(..) {
-            answer
-                .try_send(question + 1)
+    while incoming_requests.recv_batch(&mut batch).await > 0 {
+        for request in batch.drain(..) {
+            response
+                .try_send(request + 1)
                 .expect("room for all that are under way");
         }
     }
 }
 
-async fn ask_all(
-    ask: Sender<u64>,
-    mut answers: Receiver<u64>,
+async fn send_requests(
+    requests: Sender<u64>,
+    mut responses: Receiver<u64>,
     round_trips: u64,
     outstanding: u64,
 ) -> u64 {
-    let mut asked = 0;
+    let mut sent = 0;
     let mut sum = 0;
     let mut batch = Vec::new();
     let mut done = 0;
     while done < round_trips {
-        while asked < round_trips && asked - done < outstanding {
-            ask.try_send(asked)
+        while sent < round_trips && sent - done < outstanding {
+            requests
+                .try_send(sent)
                 .expect("room for all that are under way");
-            asked += 1;
+            sent += 1;
         }
-        done += answers.recv_batch(&mut batch).await as u64;
+        done += responses.recv_batch(&mut batch).await as u64;
         sum += batch.drain(..).sum::<u64>();
     }
     sum

@@ -5,7 +5,7 @@
 //! `serve` and `load`. `write` measures file writes, and `mailbox` measures messages between cores.
 
 use clap::{Parser, Subcommand};
-use serve_epoll::Gather;
+use serve_epoll::WriteCoalescing;
 use std::error::Error;
 
 mod append_frame;
@@ -21,28 +21,28 @@ mod write;
 
 #[derive(Parser)]
 #[command(about = "Compares runtimes by the CPU time of an append server")]
-struct Arguments {
+struct RuntimeBenchArgs {
     #[command(subcommand)]
-    command: Command,
+    command: RuntimeBenchCommand,
 }
 
 #[derive(Subcommand)]
-enum Command {
+enum RuntimeBenchCommand {
     /// Run an append server until it is killed.
-    Serve(ServeOptions),
+    Serve(AppendServerOptions),
     /// Send load to a server and print its CPU time and latencies.
-    Load(load::LoadOptions),
+    Load(load::FrameLoadOptions),
     /// Run all servers with all loads, interleaved, and print medians.
-    Compare(compare::CompareOptions),
+    Compare(compare::RuntimeCompareOptions),
     /// Send messages between two cores and print their cost.
-    Mailbox(mailbox::MailboxOptions),
+    Mailbox(mailbox::MailboxBenchOptions),
     /// Append to files at a fixed rate and print write latency and CPU time.
-    Write(write::WriteOptions),
+    Write(write::WriteBenchOptions),
 }
 
 /// The server to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Kind {
+enum AppendServerKind {
     /// This repository's runtime.
     Ring,
     /// A hand-written loop of epoll, read, pwritev and write.
@@ -54,10 +54,10 @@ enum Kind {
 }
 
 #[derive(Clone, Debug, clap::Args)]
-struct ServeOptions {
+struct AppendServerOptions {
     /// The server to run.
     #[arg(long, value_enum)]
-    kind: Kind,
+    kind: AppendServerKind,
     /// Core to run on.
     #[arg(long, default_value_t = 0)]
     core: usize,
@@ -73,23 +73,27 @@ struct ServeOptions {
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
-    match Arguments::parse().command {
-        Command::Serve(options) => {
+    match RuntimeBenchArgs::parse().command {
+        RuntimeBenchCommand::Serve(options) => {
             ring::affinity::pin_to_core(options.core)?;
             match options.kind {
-                Kind::Ring => serve_ring::serve(&options, announce),
-                Kind::Epoll => serve_epoll::serve(&options, Gather::No, announce),
-                Kind::EpollGathering => serve_epoll::serve(&options, Gather::WakeUp, announce),
+                AppendServerKind::Ring => serve_ring::serve(&options, announce),
+                AppendServerKind::Epoll => {
+                    serve_epoll::serve(&options, WriteCoalescing::No, announce)
+                }
+                AppendServerKind::EpollGathering => {
+                    serve_epoll::serve(&options, WriteCoalescing::WakeUp, announce)
+                }
                 #[cfg(feature = "tokio-uring")]
-                Kind::TokioUring => serve_tokio_uring::serve(&options, announce),
+                AppendServerKind::TokioUring => serve_tokio_uring::serve(&options, announce),
                 #[cfg(not(feature = "tokio-uring"))]
-                Kind::TokioUring => Err("built without the feature tokio-uring".into()),
+                AppendServerKind::TokioUring => Err("built without the feature tokio-uring".into()),
             }
         }
-        Command::Load(options) => load::run(&options),
-        Command::Compare(options) => compare::run(&options),
-        Command::Mailbox(options) => mailbox::run(&options),
-        Command::Write(options) => write::run(&options),
+        RuntimeBenchCommand::Load(options) => load::run(&options),
+        RuntimeBenchCommand::Compare(options) => compare::run(&options),
+        RuntimeBenchCommand::Mailbox(options) => mailbox::run(&options),
+        RuntimeBenchCommand::Write(options) => write::run(&options),
     }
 }
 

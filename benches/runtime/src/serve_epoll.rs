@@ -4,7 +4,7 @@
 //! gathering server reads from all ready connections, writes all complete frames with one
 //! `pwritev`, and then responds. This is the minimum number of system calls.
 
-use crate::ServeOptions;
+use crate::AppendServerOptions;
 use crate::append_frame::check_complete;
 use std::collections::HashMap;
 use std::error::Error;
@@ -18,18 +18,18 @@ const LISTENER: u64 = u64::MAX;
 /// `IOV_MAX`.
 const VECTORS_MAX: usize = 1024;
 
-struct Connection {
+struct EpollAppendConnection {
     stream: TcpStream,
     buffer: Vec<u8>,
     filled: usize,
     /// The size of the complete frames at the start of the buffer.
     complete: usize,
-    answers: Vec<u8>,
+    responses: Vec<u8>,
 }
 
 /// Which frames are written together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Gather {
+pub enum WriteCoalescing {
     /// The frames of one connection.
     No,
     /// All frames received after a wake-up.
@@ -37,8 +37,8 @@ pub enum Gather {
 }
 
 pub fn serve(
-    options: &ServeOptions,
-    gather: Gather,
+    options: &AppendServerOptions,
+    gather: WriteCoalescing,
     announce: fn(SocketAddr),
 ) -> Result<(), Box<dyn Error>> {
     let file = File::create(&options.file)?;
@@ -46,14 +46,14 @@ pub fn serve(
     listener.set_nonblocking(true)?;
     announce(listener.local_addr()?);
     // SAFETY: epoll_create1 takes no pointers.
-    let made = unsafe { libc::epoll_create1(libc::EPOLL_CLOEXEC) };
-    if made < 0 {
+    let epoll_fd = unsafe { libc::epoll_create1(libc::EPOLL_CLOEXEC) };
+    if epoll_fd < 0 {
         return Err(io::Error::last_os_error().into());
     }
     // SAFETY: the descriptor was just created and has no other owner.
-    let epoll = unsafe { OwnedFd::from_raw_fd(made) };
+    let epoll = unsafe { OwnedFd::from_raw_fd(epoll_fd) };
     watch(&epoll, &listener, LISTENER)?;
-    let mut connections = HashMap::<u64, Connection>::new();
+    let mut connections = HashMap::<u64, EpollAppendConnection>::new();
     let mut events = [libc::epoll_event { events: 0, u64: 0 }; EVENTS_MAX];
     let mut ready = Vec::new();
     let mut position = 0;
@@ -66,7 +66,7 @@ pub fn serve(
                 stream.set_nonblocking(true)?;
                 let key = stream.as_raw_fd() as u64;
                 watch(&epoll, &stream, key)?;
-                connections.insert(key, Connection::new(stream, receive_bytes));
+                connections.insert(key, EpollAppendConnection::new(stream, receive_bytes));
                 continue;
             }
             let connection = connections
@@ -77,17 +77,17 @@ pub fn serve(
                 Ok(false) => {}
                 Err(_) => drop(connections.remove(&key)),
             }
-            if gather == Gather::No {
-                position += write_and_answer(&file, &mut connections, &mut ready, position)?;
+            if gather == WriteCoalescing::No {
+                position += write_and_respond(&file, &mut connections, &mut ready, position)?;
             }
         }
-        position += write_and_answer(&file, &mut connections, &mut ready, position)?;
+        position += write_and_respond(&file, &mut connections, &mut ready, position)?;
     }
 }
 
-fn write_and_answer(
+fn write_and_respond(
     file: &File,
-    connections: &mut HashMap<u64, Connection>,
+    connections: &mut HashMap<u64, EpollAppendConnection>,
     ready: &mut Vec<u64>,
     position: u64,
 ) -> io::Result<u64> {
@@ -96,12 +96,12 @@ fn write_and_answer(
         connections
             .get_mut(&key)
             .expect("it was just read from")
-            .answer()?;
+            .respond()?;
     }
     Ok(written)
 }
 
-impl Connection {
+impl EpollAppendConnection {
     fn new(stream: TcpStream, receive_bytes: usize) -> Self {
         let buffer = vec![0; receive_bytes];
         Self {
@@ -109,7 +109,7 @@ impl Connection {
             buffer,
             filled: 0,
             complete: 0,
-            answers: Vec::new(),
+            responses: Vec::new(),
         }
     }
 
@@ -123,24 +123,24 @@ impl Connection {
             0 => return Err(io::ErrorKind::UnexpectedEof.into()),
             bytes => self.filled += bytes,
         }
-        self.complete = check_complete(&self.buffer[..self.filled], &mut self.answers);
+        self.complete = check_complete(&self.buffer[..self.filled], &mut self.responses);
         Ok(self.complete > 0)
     }
 
-    fn answer(&mut self) -> io::Result<()> {
+    fn respond(&mut self) -> io::Result<()> {
         self.buffer.copy_within(self.complete..self.filled, 0);
         self.filled -= self.complete;
         self.complete = 0;
         // The client waits for these responses, so the send buffer has space for them.
-        self.stream.write_all(&self.answers)?;
-        self.answers.clear();
+        self.stream.write_all(&self.responses)?;
+        self.responses.clear();
         Ok(())
     }
 }
 
 fn write_frames(
     file: &File,
-    connections: &HashMap<u64, Connection>,
+    connections: &HashMap<u64, EpollAppendConnection>,
     ready: &[u64],
     position: u64,
 ) -> io::Result<u64> {

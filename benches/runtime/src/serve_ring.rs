@@ -1,13 +1,13 @@
 //! The append server on `ring`, structured like chiplog: one task per connection, and one writer
 //! that combines the frames of all connections.
 
-use crate::ServeOptions;
-use crate::append_frame::{ANSWER_BYTES, check_complete};
+use crate::AppendServerOptions;
+use crate::append_frame::{RESPONSE_BYTES, check_complete};
 use bytes::Bytes;
-use ring::buffer::Buffer;
-use ring::event::Event;
-use ring::file::{File, WritePath};
-use ring::net::{Listener, ReusePort, Stream};
+use ring::buffer::PooledBuffer;
+use ring::event::LocalNotify;
+use ring::file::{File, FileWritePath};
+use ring::net::{ReusePort, TcpListener, TcpStream};
 use std::cell::{Cell, RefCell};
 use std::error::Error;
 use std::net::SocketAddr;
@@ -15,27 +15,30 @@ use std::rc::Rc;
 
 /// The queue of the writer, and its progress.
 #[derive(Default)]
-struct Appends {
+struct RingAppendQueue {
     queue: RefCell<Vec<Bytes>>,
     queued: Cell<u64>,
     written: Cell<u64>,
-    wake_writer: Event,
-    wake_writers_clients: Event,
+    wake_writer: LocalNotify,
+    wake_writers_clients: LocalNotify,
 }
 
-pub fn serve(options: &ServeOptions, announce: fn(SocketAddr)) -> Result<(), Box<dyn Error>> {
-    let mut runtime = ring::Runtime::new(ring::Options::default())?;
+pub fn serve(
+    options: &AppendServerOptions,
+    announce: fn(SocketAddr),
+) -> Result<(), Box<dyn Error>> {
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default())?;
     let mut file = File::from_std(std::fs::File::create(&options.file)?);
     match options.write_path.as_str() {
-        "ring" => file = file.with_write_path(WritePath::Ring),
-        "inline" => file = file.with_write_path(WritePath::Inline),
+        "ring" => file = file.with_write_path(FileWritePath::Ring),
+        "inline" => file = file.with_write_path(FileWritePath::Inline),
         _ => {}
     }
     let receive_bytes = (options.frame_bytes * 4).max(4096);
     runtime.block_on(async move {
-        let listener = Listener::bind("127.0.0.1:0".parse()?, ReusePort::No, 1024)?;
+        let listener = TcpListener::bind("127.0.0.1:0".parse()?, ReusePort::No, 1024)?;
         announce(listener.local_addr()?);
-        let appends = Rc::new(Appends::default());
+        let appends = Rc::new(RingAppendQueue::default());
         ring::spawn(write(file, appends.clone()));
         loop {
             let (stream, _) = listener.accept().await?;
@@ -45,31 +48,31 @@ pub fn serve(options: &ServeOptions, announce: fn(SocketAddr)) -> Result<(), Box
     })
 }
 
-async fn connection(stream: Stream, appends: Rc<Appends>, receive_bytes: usize) {
-    let mut buffer = Buffer::with_capacity(receive_bytes);
+async fn connection(stream: TcpStream, appends: Rc<RingAppendQueue>, receive_bytes: usize) {
+    let mut buffer = PooledBuffer::with_capacity(receive_bytes);
     loop {
         let received;
         (received, buffer) = stream.recv(buffer).await;
         if !matches!(received, Ok(1..)) {
             return;
         }
-        let mut answers = Vec::with_capacity(ANSWER_BYTES);
-        let complete = check_complete(&buffer, &mut answers);
+        let mut responses = Vec::with_capacity(RESPONSE_BYTES);
+        let complete = check_complete(&buffer, &mut responses);
         if complete == 0 {
             continue;
         }
-        let rest = Buffer::with_capacity(receive_bytes);
+        let rest = PooledBuffer::with_capacity(receive_bytes);
         let mut full = std::mem::replace(&mut buffer, rest);
         buffer.extend_from_slice(&full[complete..]);
         full.truncate(complete);
         appends.append(full.freeze()).await;
-        if stream.send(Bytes::from(answers)).await.is_err() {
+        if stream.send(Bytes::from(responses)).await.is_err() {
             return;
         }
     }
 }
 
-impl Appends {
+impl RingAppendQueue {
     async fn append(&self, frames: Bytes) {
         self.queue.borrow_mut().push(frames);
         let ticket = self.queued.get() + 1;
@@ -83,7 +86,7 @@ impl Appends {
     }
 }
 
-async fn write(file: File, appends: Rc<Appends>) {
+async fn write(file: File, appends: Rc<RingAppendQueue>) {
     let mut position = 0;
     loop {
         appends.wake_writer.wait().await;

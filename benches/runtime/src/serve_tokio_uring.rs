@@ -1,7 +1,7 @@
 //! The append server on tokio-uring 0.5, with one task per connection and one writer. It writes
 //! with `pwritev` on its own thread, which is cheaper than tokio-uring's write operation.
 
-use crate::ServeOptions;
+use crate::AppendServerOptions;
 use crate::append_frame::check_complete;
 use std::cell::{Cell, RefCell};
 use std::error::Error;
@@ -14,7 +14,7 @@ use tokio_uring::buf::BoundedBuf;
 use tokio_uring::net::{TcpListener, TcpStream};
 
 #[derive(Default)]
-struct Appends {
+struct TokioAppendQueue {
     queue: RefCell<Vec<Vec<u8>>>,
     queued: Cell<u64>,
     written: Cell<u64>,
@@ -24,13 +24,16 @@ struct Appends {
     spare: RefCell<Vec<Vec<u8>>>,
 }
 
-pub fn serve(options: &ServeOptions, announce: fn(SocketAddr)) -> Result<(), Box<dyn Error>> {
+pub fn serve(
+    options: &AppendServerOptions,
+    announce: fn(SocketAddr),
+) -> Result<(), Box<dyn Error>> {
     let file = File::create(&options.file)?;
     let receive_bytes = (options.frame_bytes * 4).max(4096);
     tokio_uring::start(async move {
         let listener = TcpListener::bind("127.0.0.1:0".parse()?)?;
         announce(listener.local_addr()?);
-        let appends = Rc::new(Appends::default());
+        let appends = Rc::new(TokioAppendQueue::default());
         tokio_uring::spawn(write(file, appends.clone()));
         loop {
             let (stream, _) = listener.accept().await?;
@@ -40,9 +43,9 @@ pub fn serve(options: &ServeOptions, announce: fn(SocketAddr)) -> Result<(), Box
     })
 }
 
-async fn connection(stream: TcpStream, appends: Rc<Appends>, receive_bytes: usize) {
+async fn connection(stream: TcpStream, appends: Rc<TokioAppendQueue>, receive_bytes: usize) {
     let mut buffer = Vec::with_capacity(receive_bytes);
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     loop {
         let filled = buffer.len();
         if filled == buffer.capacity() {
@@ -53,7 +56,7 @@ async fn connection(stream: TcpStream, appends: Rc<Appends>, receive_bytes: usiz
         if !matches!(received, Ok(1..)) {
             return;
         }
-        let complete = check_complete(&buffer, &mut answers);
+        let complete = check_complete(&buffer, &mut responses);
         if complete == 0 {
             continue;
         }
@@ -63,16 +66,16 @@ async fn connection(stream: TcpStream, appends: Rc<Appends>, receive_bytes: usiz
         buffer.truncate(complete);
         appends.append(buffer).await;
         buffer = next;
-        let (sent, mut returned) = stream.write_all(answers).await;
+        let (sent, mut returned) = stream.write_all(responses).await;
         if sent.is_err() {
             return;
         }
         returned.clear();
-        answers = returned;
+        responses = returned;
     }
 }
 
-impl Appends {
+impl TokioAppendQueue {
     async fn append(&self, frames: Vec<u8>) {
         self.queue.borrow_mut().push(frames);
         let ticket = self.queued.get() + 1;
@@ -86,7 +89,7 @@ impl Appends {
     }
 }
 
-async fn write(file: File, appends: Rc<Appends>) {
+async fn write(file: File, appends: Rc<TokioAppendQueue>) {
     let mut position = 0;
     loop {
         appends.wake_writer.notified().await;

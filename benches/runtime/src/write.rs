@@ -4,8 +4,8 @@
 use crate::cpu_time;
 use bytes::Bytes;
 use hdrhistogram::Histogram;
-use ring::event::Event;
-use ring::file::{Allocate, File, WritePath};
+use ring::event::LocalNotify;
+use ring::file::{FallocateMode, File, FileWritePath};
 use ring::timer;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -21,13 +21,13 @@ use std::time::{Duration, Instant};
 const WRITEBACK_BYTES: u64 = 1 << 20;
 
 #[derive(Clone, Debug, clap::Args)]
-pub struct WriteOptions {
+pub struct WriteBenchOptions {
     /// Directory on the file system to measure.
     #[arg(long)]
     directory: PathBuf,
     /// How to write.
     #[arg(long, value_enum, default_value = "ring")]
-    path: Path,
+    path: FileWriteMethod,
     /// Size of a write in bytes.
     #[arg(long, default_value_t = 128 << 10)]
     piece_bytes: u64,
@@ -45,47 +45,47 @@ pub struct WriteOptions {
     writeback: bool,
     /// Allocate the blocks of each file in advance.
     #[arg(long, value_enum, default_value = "no")]
-    allocate: Ahead,
+    allocate: PreallocationMode,
     /// Run all combinations this many times, interleaved, and print medians.
     #[arg(long)]
     matrix: Option<usize>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Path {
+enum FileWriteMethod {
     Ring,
     Inline,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-enum Ahead {
+enum PreallocationMode {
     No,
     Extend,
     KeepSize,
 }
 
-pub fn run(options: &WriteOptions) -> Result<(), Box<dyn Error>> {
+pub fn run(options: &WriteBenchOptions) -> Result<(), Box<dyn Error>> {
     if let Some(runs) = options.matrix {
         return matrix(options, runs);
     }
     ring::affinity::pin_to_core(0)?;
-    ring::Runtime::new(ring::Options::default())?.block_on(drive(options))
+    ring::Runtime::new(ring::RuntimeOptions::default())?.block_on(drive(options))
 }
 
-struct Run {
+struct WriteBenchRun {
     write_ns: RefCell<Histogram<u64>>,
     /// How long each poll of a write blocked the thread.
     stop_ns: RefCell<Histogram<u64>>,
     left: Cell<u64>,
-    done: Event,
+    done: LocalNotify,
 }
 
-async fn drive(options: &WriteOptions) -> Result<(), Box<dyn Error>> {
-    let run = Rc::new(Run {
+async fn drive(options: &WriteBenchOptions) -> Result<(), Box<dyn Error>> {
+    let run = Rc::new(WriteBenchRun {
         write_ns: RefCell::new(Histogram::new(3)?),
         stop_ns: RefCell::new(Histogram::new(3)?),
         left: Cell::new(options.files),
-        done: Event::new(),
+        done: LocalNotify::new(),
     });
     let bytes = (options.mebibytes << 20) / options.files;
     let mut files = Vec::new();
@@ -93,13 +93,15 @@ async fn drive(options: &WriteOptions) -> Result<(), Box<dyn Error>> {
         let path = options.directory.join(format!("runtime-bench.written.{i}"));
         let file =
             File::from_std(std::fs::File::create(&path)?).with_write_path(match options.path {
-                Path::Ring => WritePath::Ring,
-                Path::Inline => WritePath::Inline,
+                FileWriteMethod::Ring => FileWritePath::Ring,
+                FileWriteMethod::Inline => FileWritePath::Inline,
             });
         match options.allocate {
-            Ahead::No => {}
-            Ahead::Extend => file.fallocate(Allocate::Extend, 0, bytes).await?,
-            Ahead::KeepSize => file.fallocate(Allocate::KeepSize, 0, bytes).await?,
+            PreallocationMode::No => {}
+            PreallocationMode::Extend => file.fallocate(FallocateMode::Extend, 0, bytes).await?,
+            PreallocationMode::KeepSize => {
+                file.fallocate(FallocateMode::KeepSize, 0, bytes).await?
+            }
         }
         files.push((path, file));
     }
@@ -133,8 +135,14 @@ async fn drive(options: &WriteOptions) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-impl Run {
-    async fn append(self: Rc<Self>, options: WriteOptions, file: File, number: u64, bytes: u64) {
+impl WriteBenchRun {
+    async fn append(
+        self: Rc<Self>,
+        options: WriteBenchOptions,
+        file: File,
+        number: u64,
+        bytes: u64,
+    ) {
         let piece = Bytes::from(vec![number as u8; options.piece_bytes as usize]);
         let every = options.rate.map(|rate| {
             let seconds = (options.piece_bytes * options.files) as f64 / (rate * 1_000_000) as f64;
@@ -183,7 +191,7 @@ impl Run {
 }
 
 /// Runs every combination in its own process.
-fn matrix(options: &WriteOptions, runs: usize) -> Result<(), Box<dyn Error>> {
+fn matrix(options: &WriteBenchOptions, runs: usize) -> Result<(), Box<dyn Error>> {
     let mut figures: BTreeMap<String, Vec<Vec<f64>>> = BTreeMap::new();
     let mut combinations = Vec::new();
     for rate in [Some("50"), None] {

@@ -10,15 +10,15 @@ use protocol::messages::produce::{
 };
 use protocol::wire::Records;
 
-use super::{ANSWER_WITHIN, Cluster};
-use crate::Error;
+use super::{BenchAdminClient, RESPONSE_TIMEOUT};
+use crate::BenchError;
 
 /// A topic's name and the index of a partition.
 pub type PartitionName = (String, i32);
 
 /// What a broker knows about the brokers of its cluster.
 #[derive(Clone, Debug)]
-pub struct Membership {
+pub struct LiveBrokersView {
     /// The ids of the brokers that are alive.
     pub brokers: Vec<i32>,
     /// The id of the controller, or -1.
@@ -27,7 +27,7 @@ pub struct Membership {
 
 /// What a broker knows about a partition.
 #[derive(Clone, Debug)]
-pub struct Leadership {
+pub struct LeaderAndIsrView {
     /// The partition.
     pub partition: PartitionName,
     /// The id of the leader, or -1.
@@ -38,11 +38,11 @@ pub struct Leadership {
     pub is_in_sync: bool,
 }
 
-impl Cluster {
+impl BenchAdminClient {
     /// The brokers and the controller.
-    pub fn membership(&mut self) -> Result<Membership, Error> {
+    pub fn membership(&mut self) -> Result<LiveBrokersView, BenchError> {
         let response = self.brokers()?;
-        Ok(Membership {
+        Ok(LiveBrokersView {
             brokers: response.brokers.iter().map(|it| it.node_id).collect(),
             controller: response.controller_id,
         })
@@ -50,16 +50,16 @@ impl Cluster {
 
     /// Connects to the controller: in a cluster with ZooKeeper no other broker creates topics. Without a known
     /// controller it is this broker again.
-    pub fn controller(&mut self) -> Result<Cluster, Error> {
+    pub fn controller(&mut self) -> Result<BenchAdminClient, BenchError> {
         let response = self.brokers()?;
         let mut brokers = response.brokers.iter();
         match brokers.find(|it| it.node_id == response.controller_id) {
-            Some(it) => Cluster::connect(&format!("{}:{}", it.host, it.port)),
-            None => Cluster::connect_to(self.address),
+            Some(it) => BenchAdminClient::connect(&format!("{}:{}", it.host, it.port)),
+            None => BenchAdminClient::connect_to(self.address),
         }
     }
 
-    fn brokers(&mut self) -> Result<MetadataResponse<'static>, Error> {
+    fn brokers(&mut self) -> Result<MetadataResponse<'static>, BenchError> {
         self.metadata(&MetadataRequest {
             topics: Some(Vec::new()),
             ..MetadataRequest::default()
@@ -67,7 +67,7 @@ impl Cluster {
     }
 
     /// The partitions of all topics.
-    pub fn leaderships(&mut self) -> Result<Vec<Leadership>, Error> {
+    pub fn leaderships(&mut self) -> Result<Vec<LeaderAndIsrView>, BenchError> {
         let request = MetadataRequest {
             topics: None,
             ..MetadataRequest::default()
@@ -75,7 +75,7 @@ impl Cluster {
         let mut all = Vec::new();
         for topic in self.metadata(&request)?.topics {
             let name = topic.name.unwrap_or_default();
-            all.extend(topic.partitions.iter().map(|it| Leadership {
+            all.extend(topic.partitions.iter().map(|it| LeaderAndIsrView {
                 partition: (name.to_string(), it.partition_index),
                 leader: it.leader_id,
                 is_preferred: it.replica_nodes.first() == Some(&it.leader_id),
@@ -86,20 +86,20 @@ impl Cluster {
     }
 
     /// Requests an election of the preferred leader of each partition where that is possible.
-    pub fn elect_preferred_leaders(&mut self) -> Result<(), Error> {
+    pub fn elect_preferred_leaders(&mut self) -> Result<(), BenchError> {
         const PREFERRED: i8 = 0;
         let request = ElectLeadersRequest {
             election_type: PREFERRED,
             topic_partitions: None,
-            timeout_ms: ANSWER_WITHIN.as_millis() as i32,
+            timeout_ms: RESPONSE_TIMEOUT.as_millis() as i32,
         };
         let key = ApiKey::ElectLeaders;
         let version = self.version_of(key, 1, 2)?;
-        let frame = self.ask(key, version, |out| request.encode(out, version))?;
+        let frame = self.send_request(key, version, |out| request.encode(out, version))?;
         let response = self.read(&frame, key, version, |decoder| {
             ElectLeadersResponse::decode(decoder, version)
         })?;
-        Error::refused(|| "electing leaders".to_owned(), response.error_code)
+        BenchError::rejected(|| "electing leaders".to_owned(), response.error_code)
     }
 
     /// Writes a record of 100 bytes to each of the sorted partitions with acks=all, in one request. Returns the
@@ -107,7 +107,7 @@ impl Cluster {
     pub fn write_once(
         &mut self,
         partitions: &[&PartitionName],
-    ) -> Result<Vec<PartitionName>, Error> {
+    ) -> Result<Vec<PartitionName>, BenchError> {
         let mut batch = BatchBuilder::new(BatchOptions::default());
         batch.append(&NewRecord {
             value: Some(&[0; 100]),
@@ -125,13 +125,13 @@ impl Cluster {
         });
         let request = ProduceRequest {
             acks: -1,
-            timeout_ms: ANSWER_WITHIN.as_millis() as i32,
+            timeout_ms: RESPONSE_TIMEOUT.as_millis() as i32,
             topic_data: topics.collect(),
             ..ProduceRequest::default()
         };
         let key = ApiKey::Produce;
         let version = self.version_of(key, 3, 9)?;
-        let frame = self.ask(key, version, |out| request.encode(out, version))?;
+        let frame = self.send_request(key, version, |out| request.encode(out, version))?;
         let response = self.read(&frame, key, version, |decoder| {
             ProduceResponse::decode(decoder, version)
         })?;
@@ -147,7 +147,7 @@ impl Cluster {
     }
 
     /// Fetches the first batch of each of the sorted partitions, in one request.
-    pub fn read_first_batches(&mut self, partitions: &[&PartitionName]) -> Result<(), Error> {
+    pub fn read_first_batches(&mut self, partitions: &[&PartitionName]) -> Result<(), BenchError> {
         /// Before topics were named by their ids.
         const VERSION_MAX: i16 = 12;
         let first = |(_, index): &&PartitionName| FetchPartition {
@@ -167,19 +167,19 @@ impl Cluster {
         };
         let key = ApiKey::Fetch;
         let version = self.version_of(key, 4, VERSION_MAX)?;
-        let frame = self.ask(key, version, |out| request.encode(out, version))?;
+        let frame = self.send_request(key, version, |out| request.encode(out, version))?;
         let response = self.read(&frame, key, version, |decoder| {
             FetchResponse::decode(decoder, version)
         })?;
-        let answered = response
+        let partition_results = response
             .responses
             .iter()
             .flat_map(|topic| &topic.partitions);
-        let with_records = answered
+        let with_records = partition_results
             .filter(|it| matches!(&it.records, Some(Records::Bytes(bytes)) if !bytes.is_empty()));
         match partitions.len() - with_records.count() {
             0 => Ok(()),
-            missing => Err(Error::Broken(format!(
+            missing => Err(BenchError::Broken(format!(
                 "{missing} partitions returned no records"
             ))),
         }
@@ -188,10 +188,10 @@ impl Cluster {
     pub(super) fn metadata(
         &mut self,
         request: &MetadataRequest<'_>,
-    ) -> Result<MetadataResponse<'static>, Error> {
+    ) -> Result<MetadataResponse<'static>, BenchError> {
         let key = ApiKey::Metadata;
         let version = self.version_of(key, 1, 12)?;
-        let frame = self.ask(key, version, |out| request.encode(out, version))?;
+        let frame = self.send_request(key, version, |out| request.encode(out, version))?;
         self.read(&frame, key, version, |decoder| {
             MetadataResponse::decode(decoder, version).map(MetadataResponse::into_owned)
         })

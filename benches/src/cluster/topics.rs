@@ -13,8 +13,8 @@ use protocol::messages::incremental_alter_configs::{
     IncrementalAlterConfigsResponse,
 };
 
-use super::{ANSWER_WITHIN, Cluster};
-use crate::Error;
+use super::{BenchAdminClient, RESPONSE_TIMEOUT};
+use crate::BenchError;
 
 /// The resource type of topics.
 const RESOURCE_TOPIC: i8 = 2;
@@ -23,7 +23,7 @@ const OPERATION_SET: i8 = 0;
 
 /// A topic to create.
 #[derive(Clone, Debug)]
-pub struct NewTopic {
+pub struct BenchTopicSpec {
     /// Its name.
     pub name: String,
     /// The number of partitions.
@@ -37,9 +37,9 @@ pub struct NewTopic {
     pub settings: Vec<(String, String)>,
 }
 
-impl Cluster {
+impl BenchAdminClient {
     /// Creates a topic. `topic` waits until it can be used.
-    pub fn create_topic(&mut self, topic: &NewTopic) -> Result<(), Error> {
+    pub fn create_topic(&mut self, topic: &BenchTopicSpec) -> Result<(), BenchError> {
         let setting = |(name, value): &(String, String)| CreatableTopicConfig {
             name: name.clone().into(),
             value: Some(value.clone().into()),
@@ -65,27 +65,32 @@ impl Cluster {
                 assignments: topic.replicas.iter().enumerate().map(assignment).collect(),
                 configs: topic.settings.iter().map(setting).collect(),
             }],
-            timeout_ms: ANSWER_WITHIN.as_millis() as i32,
+            timeout_ms: RESPONSE_TIMEOUT.as_millis() as i32,
             ..CreateTopicsRequest::default()
         };
         let version = self.version_of(ApiKey::CreateTopics, 2, 7)?;
-        let frame = self.ask(ApiKey::CreateTopics, version, |out| {
+        let frame = self.send_request(ApiKey::CreateTopics, version, |out| {
             request.encode(out, version)
         })?;
         let response = self.read(&frame, ApiKey::CreateTopics, version, |decoder| {
             CreateTopicsResponse::decode(decoder, version)
         })?;
-        for answer in &response.topics {
-            Error::refused(
+        for result in &response.topics {
+            BenchError::rejected(
                 || format!("creating the topic {}", topic.name),
-                answer.error_code,
+                result.error_code,
             )?;
         }
         Ok(())
     }
 
     /// Changes the configuration of a topic.
-    pub fn set_topic_config(&mut self, topic: &str, name: &str, value: &str) -> Result<(), Error> {
+    pub fn set_topic_config(
+        &mut self,
+        topic: &str,
+        name: &str,
+        value: &str,
+    ) -> Result<(), BenchError> {
         let version = self.version_of(ApiKey::IncrementalAlterConfigs, 0, 1)?;
         let request = IncrementalAlterConfigsRequest {
             resources: vec![AlterConfigsResource {
@@ -100,18 +105,18 @@ impl Cluster {
             validate_only: false,
         };
         let key = ApiKey::IncrementalAlterConfigs;
-        let frame = self.ask(key, version, |out| request.encode(out, version))?;
+        let frame = self.send_request(key, version, |out| request.encode(out, version))?;
         let response = self.read(&frame, key, version, |decoder| {
             IncrementalAlterConfigsResponse::decode(decoder, version)
         })?;
-        for answer in &response.responses {
-            Error::refused(|| format!("setting {name} of {topic}"), answer.error_code)?;
+        for result in &response.responses {
+            BenchError::rejected(|| format!("setting {name} of {topic}"), result.error_code)?;
         }
         Ok(())
     }
 
     /// Deletes a topic.
-    pub fn delete_topic(&mut self, name: &str) -> Result<(), Error> {
+    pub fn delete_topic(&mut self, name: &str) -> Result<(), BenchError> {
         let version = self.version_of(ApiKey::DeleteTopics, 1, 6)?;
         let by_name = || DeleteTopicState {
             name: Some(name.into()),
@@ -128,16 +133,16 @@ impl Cluster {
             } else {
                 vec![name.into()]
             },
-            timeout_ms: ANSWER_WITHIN.as_millis() as i32,
+            timeout_ms: RESPONSE_TIMEOUT.as_millis() as i32,
         };
-        let frame = self.ask(ApiKey::DeleteTopics, version, |out| {
+        let frame = self.send_request(ApiKey::DeleteTopics, version, |out| {
             request.encode(out, version)
         })?;
         let response = self.read(&frame, ApiKey::DeleteTopics, version, |decoder| {
             DeleteTopicsResponse::decode(decoder, version)
         })?;
-        for answer in &response.responses {
-            Error::refused(|| format!("deleting the topic {name}"), answer.error_code)?;
+        for result in &response.responses {
+            BenchError::rejected(|| format!("deleting the topic {name}"), result.error_code)?;
         }
         Ok(())
     }

@@ -8,16 +8,16 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use benches::Error;
+use benches::BenchError;
 use benches::clock::Nanos;
-use benches::cluster::Cluster;
+use benches::cluster::BenchAdminClient;
 
-use crate::child::{Placement, Process};
+use crate::child_process::{BenchChildProcess, CpuAffinity};
 
 /// The timeout for the start of a broker.
 const START_WITHIN: Nanos = Nanos(300_000_000_000);
 /// The delay between attempts, which limits the precision of the start-up time.
-const ASK_AGAIN_AFTER: Nanos = Nanos(500_000);
+const POLL_INTERVAL: Nanos = Nanos(500_000);
 /// The timeout for deleting the files of a topic. Kafka first does this 30 seconds after its start.
 const REMOVED_WITHIN: Nanos = Nanos(120_000_000_000);
 const LOOK_AGAIN_AFTER: Nanos = Nanos(50_000_000);
@@ -28,7 +28,7 @@ const CLUSTER_ID: &str = "Y2hpcGxvZy1iZW5jaGVzMQ";
 
 /// A type of broker with its settings.
 #[derive(Clone, Debug)]
-pub enum BrokerType {
+pub enum BrokerImplementation {
     /// chiplog: the path of its binary, and additional settings.
     Chiplog {
         binary: PathBuf,
@@ -42,7 +42,7 @@ pub enum BrokerType {
 }
 
 /// A broker's place in a cluster with ZooKeeper.
-pub struct Member {
+pub struct ZkBrokerPlacement {
     pub id: i32,
     /// The address of ZooKeeper.
     pub zookeeper: SocketAddr,
@@ -51,50 +51,56 @@ pub struct Member {
 }
 
 /// A chiplog or Kafka broker process that the comparison started.
-pub struct Broker {
-    process: Process,
+pub struct BenchBroker {
+    process: BenchChildProcess,
     name: &'static str,
     command: Command,
-    placement: Placement,
+    placement: CpuAffinity,
     address: SocketAddr,
     started_within: Nanos,
     dir: PathBuf,
 }
 
-impl Broker {
+impl BenchBroker {
     /// Starts a broker with all data in `dir`, which must not exist, and waits for its first
     /// response.
-    pub fn start(make: &BrokerType, dir: &Path, placement: Placement) -> Result<Broker, Error> {
-        Broker::start_as(make, None, dir, placement)
+    pub fn start(
+        make: &BrokerImplementation,
+        dir: &Path,
+        placement: CpuAffinity,
+    ) -> Result<BenchBroker, BenchError> {
+        BenchBroker::start_as(make, None, dir, placement)
     }
 
-    /// Starts a broker of a cluster, like [`Broker::start`].
-    pub fn start_member(
-        make: &BrokerType,
-        member: &Member,
+    /// Starts a broker of a cluster, like [`BenchBroker::start`].
+    pub fn start_zk_broker(
+        make: &BrokerImplementation,
+        zk_placement: &ZkBrokerPlacement,
         dir: &Path,
-        placement: Placement,
-    ) -> Result<Broker, Error> {
-        Broker::start_as(make, Some(member), dir, placement)
+        placement: CpuAffinity,
+    ) -> Result<BenchBroker, BenchError> {
+        BenchBroker::start_as(make, Some(zk_placement), dir, placement)
     }
 
     fn start_as(
-        make: &BrokerType,
-        member: Option<&Member>,
+        make: &BrokerImplementation,
+        zk_placement: Option<&ZkBrokerPlacement>,
         dir: &Path,
-        placement: Placement,
-    ) -> Result<Broker, Error> {
-        fs::create_dir_all(dir).map_err(Error::io(format!("creating {}", dir.display())))?;
+        placement: CpuAffinity,
+    ) -> Result<BenchBroker, BenchError> {
+        fs::create_dir_all(dir).map_err(BenchError::io(format!("creating {}", dir.display())))?;
         let address = free_address()?;
         let mut command = match make {
-            BrokerType::Chiplog { binary, settings } => {
-                chiplog(binary, settings, member, dir, address)?
+            BrokerImplementation::Chiplog { binary, settings } => {
+                chiplog(binary, settings, zk_placement, dir, address)?
             }
-            BrokerType::Kafka { libs, settings } => kafka(libs, settings, member, dir, address)?,
+            BrokerImplementation::Kafka { libs, settings } => {
+                kafka(libs, settings, zk_placement, dir, address)?
+            }
         };
         let (name, begun) = (make.name(), Nanos::now());
-        let mut broker = Broker {
-            process: Process::start(name, &mut command, &dir.join(OUTPUT), placement)?,
+        let mut broker = BenchBroker {
+            process: BenchChildProcess::start(name, &mut command, &dir.join(OUTPUT), placement)?,
             name,
             command,
             placement,
@@ -102,36 +108,37 @@ impl Broker {
             started_within: Nanos(0),
             dir: dir.to_owned(),
         };
-        broker.wait_for_answer()?;
+        broker.wait_for_response()?;
         broker.started_within = Nanos::now().since(begun);
         Ok(broker)
     }
 
     /// Starts a broker that has ended with its address and data, and does not wait for it.
-    pub fn spawn_again(&mut self) -> Result<(), Error> {
+    pub fn spawn_again(&mut self) -> Result<(), BenchError> {
         let output = self.dir.join(OUTPUT);
-        self.process = Process::start(self.name, &mut self.command, &output, self.placement)?;
+        self.process =
+            BenchChildProcess::start(self.name, &mut self.command, &output, self.placement)?;
         Ok(())
     }
 
     /// Waits for the first response after a start.
-    pub fn wait_for_answer(&mut self) -> Result<(), Error> {
+    pub fn wait_for_response(&mut self) -> Result<(), BenchError> {
         let begun = Nanos::now();
-        while Cluster::ping(self.address).is_err() {
+        while BenchAdminClient::ping(self.address).is_err() {
             self.process.require_alive()?;
             if Nanos::now().since(begun) > START_WITHIN {
-                return Err(Error::TimedOut {
+                return Err(BenchError::TimedOut {
                     doing: format!("starting {}", self.name),
                     seconds: START_WITHIN.seconds(),
                 });
             }
-            ASK_AGAIN_AFTER.pause();
+            POLL_INTERVAL.pause();
         }
         Ok(())
     }
 
     /// The process, for ending it.
-    pub fn process(&mut self) -> &mut Process {
+    pub fn process(&mut self) -> &mut BenchChildProcess {
         &mut self.process
     }
 
@@ -151,12 +158,12 @@ impl Broker {
 
     /// Waits until the files of a deleted topic are removed, because their removal would affect the
     /// next measurement.
-    pub fn wait_for_removal(&self, topic: &str) -> Result<(), Error> {
+    pub fn wait_for_removal(&self, topic: &str) -> Result<(), BenchError> {
         let prefix = format!("{topic}-");
         let begun = Nanos::now();
         while has_entry(&data_of(&self.dir), &prefix)? {
             if Nanos::now().since(begun) > REMOVED_WITHIN {
-                return Err(Error::TimedOut {
+                return Err(BenchError::TimedOut {
                     doing: format!("waiting until the files of {topic} are removed"),
                     seconds: REMOVED_WITHIN.seconds(),
                 });
@@ -167,27 +174,28 @@ impl Broker {
     }
 
     /// Stops the broker and deletes its data.
-    pub fn remove(self) -> Result<(), Error> {
+    pub fn remove(self) -> Result<(), BenchError> {
         drop(self.process);
-        fs::remove_dir_all(&self.dir).map_err(Error::io(format!("removing {}", self.dir.display())))
+        fs::remove_dir_all(&self.dir)
+            .map_err(BenchError::io(format!("removing {}", self.dir.display())))
     }
 }
 
-impl BrokerType {
+impl BrokerImplementation {
     /// The name in tables.
     pub fn name(&self) -> &'static str {
         match self {
-            BrokerType::Chiplog { .. } => "chiplog",
-            BrokerType::Kafka { .. } => "Kafka",
+            BrokerImplementation::Chiplog { .. } => "chiplog",
+            BrokerImplementation::Kafka { .. } => "Kafka",
         }
     }
 }
 
 /// A free port of the loopback interface.
-pub fn free_address() -> Result<SocketAddr, Error> {
+pub fn free_address() -> Result<SocketAddr, BenchError> {
     let doing = "looking for a free port";
-    let probe = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(Error::io(doing))?;
-    probe.local_addr().map_err(Error::io(doing))
+    let probe = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(BenchError::io(doing))?;
+    probe.local_addr().map_err(BenchError::io(doing))
 }
 
 /// The log directory of a broker with its files in `dir`.
@@ -195,8 +203,8 @@ fn data_of(dir: &Path) -> PathBuf {
     dir.join("data")
 }
 
-fn has_entry(dir: &Path, prefix: &str) -> Result<bool, Error> {
-    let reading = || Error::io(format!("reading {}", dir.display()));
+fn has_entry(dir: &Path, prefix: &str) -> Result<bool, BenchError> {
+    let reading = || BenchError::io(format!("reading {}", dir.display()));
     for entry in fs::read_dir(dir).map_err(reading())? {
         let name = entry.map_err(reading())?.file_name();
         if name.as_encoded_bytes().starts_with(prefix.as_bytes()) {
@@ -221,24 +229,24 @@ fn common_settings(dir: &Path, address: SocketAddr) -> String {
 }
 
 /// The settings of a broker in ZooKeeper mode.
-fn member_settings(member: &Member) -> String {
-    let Member {
+fn zk_settings(zk_placement: &ZkBrokerPlacement) -> String {
+    let ZkBrokerPlacement {
         id,
         zookeeper,
         settings,
-    } = member;
+    } = zk_placement;
     format!("broker.id={id}\nzookeeper.connect={zookeeper}\n{settings}")
 }
 
 fn chiplog(
     binary: &Path,
     settings: &[String],
-    member: Option<&Member>,
+    zk_placement: Option<&ZkBrokerPlacement>,
     dir: &Path,
     address: SocketAddr,
-) -> Result<Command, Error> {
+) -> Result<Command, BenchError> {
     let listener = format!("listeners=PLAINTEXT://{address}\n");
-    let own = listener + &member.map(member_settings).unwrap_or_default();
+    let own = listener + &zk_placement.map(zk_settings).unwrap_or_default();
     let config = write_settings(dir, common_settings(dir, address) + &own)?;
     let mut command = Command::new(binary);
     command.arg("serve").arg("--config").arg(config);
@@ -251,14 +259,14 @@ fn chiplog(
 fn kafka(
     libs: &Path,
     overrides: &[String],
-    member: Option<&Member>,
+    zk_placement: Option<&ZkBrokerPlacement>,
     dir: &Path,
     address: SocketAddr,
-) -> Result<Command, Error> {
-    let settings = match member {
-        Some(member) => format!(
+) -> Result<Command, BenchError> {
+    let settings = match zk_placement {
+        Some(zk_placement) => format!(
             "{}listeners=PLAINTEXT://{address}\n",
-            member_settings(member)
+            zk_settings(zk_placement)
         ),
         None => {
             let controller = free_address()?;
@@ -284,7 +292,7 @@ fn kafka(
     let settings = settings + &overrides.join("\n") + "\n";
     let config = write_settings(dir, common_settings(dir, address) + &settings)?;
     let log4j = write_logging(dir)?;
-    if member.is_none() {
+    if zk_placement.is_none() {
         format_storage(libs, dir, &config)?;
     }
     let mut command = java(libs, &log4j);
@@ -309,28 +317,28 @@ fn kafka(
 }
 
 /// Writes the logging settings of a JVM to `dir`, and returns their path.
-pub fn write_logging(dir: &Path) -> Result<PathBuf, Error> {
+pub fn write_logging(dir: &Path) -> Result<PathBuf, BenchError> {
     let path = dir.join("log4j.properties");
     let logging = "log4j.rootLogger=INFO, out\n\
          log4j.appender.out=org.apache.log4j.ConsoleAppender\n\
          log4j.appender.out.layout=org.apache.log4j.PatternLayout\n\
          log4j.appender.out.layout.ConversionPattern=[%d] %p %m (%c)%n\n";
-    fs::write(&path, logging).map_err(Error::io("writing Kafka's logging settings"))?;
+    fs::write(&path, logging).map_err(BenchError::io("writing Kafka's logging settings"))?;
     Ok(path)
 }
 
 /// `kafka-storage.sh format`, which a KRaft broker needs once before its first start.
-fn format_storage(libs: &Path, dir: &Path, config: &Path) -> Result<(), Error> {
+fn format_storage(libs: &Path, dir: &Path, config: &Path) -> Result<(), BenchError> {
     let mut command = java(libs, &dir.join("log4j.properties"));
     command.args(["-Xmx256M", "kafka.tools.StorageTool", "format"]);
     command
         .args(["--cluster-id", CLUSTER_ID, "--config"])
         .arg(config);
-    let output = command.output().map_err(Error::io("running java"))?;
+    let output = command.output().map_err(BenchError::io("running java"))?;
     if !output.status.success() {
         let said = String::from_utf8_lossy(&output.stdout).into_owned()
             + &String::from_utf8_lossy(&output.stderr);
-        return Err(Error::Unusable(format!(
+        return Err(BenchError::Unusable(format!(
             "Kafka's storage cannot be formatted: {said}"
         )));
     }
@@ -345,8 +353,8 @@ pub fn java(libs: &Path, log4j: &Path) -> Command {
     command
 }
 
-fn write_settings(dir: &Path, settings: String) -> Result<PathBuf, Error> {
+fn write_settings(dir: &Path, settings: String) -> Result<PathBuf, BenchError> {
     let path = dir.join("server.properties");
-    fs::write(&path, settings).map_err(Error::io(format!("writing {}", path.display())))?;
+    fs::write(&path, settings).map_err(BenchError::io(format!("writing {}", path.display())))?;
     Ok(path)
 }

@@ -5,15 +5,15 @@
 
 use std::path::Path;
 
-use benches::Error;
+use benches::BenchError;
 use benches::clock::Nanos;
 use rustix::process::Signal;
 
-use crate::broker::Broker;
-use crate::loads::Figures;
-use crate::members::{BROKERS, Leaders, Members, reach};
-use crate::options::{Options, Side};
-use crate::probe::Probe;
+use crate::availability_probe::AvailabilityProbe;
+use crate::broker::BenchBroker;
+use crate::options::{ComparisonOptions, ComparisonSide};
+use crate::workloads::NamedMetrics;
+use crate::zk_cluster::{BROKERS, LeaderPlacement, ZkBenchCluster, reach};
 
 /// The roles in the fail-over scenario.
 const CONTROLLER: i32 = BROKERS[0];
@@ -26,20 +26,20 @@ const LOOK_AGAIN_AFTER: Nanos = Nanos(10_000_000);
 
 /// Kills and stops the leader of more and more partitions. Each side keeps its cluster for all runs.
 pub fn of_leaders(
-    options: &Options,
+    options: &ComparisonOptions,
     dir: &Path,
-    mut keep: impl FnMut(Side, usize, Figures),
-) -> Result<(), Error> {
+    mut keep: impl FnMut(ComparisonSide, usize, NamedMetrics),
+) -> Result<(), BenchError> {
     let clusters = options
         .broker_sides()
         .map(|side| Ok((side, start(side, options, dir)?)));
-    let mut clusters = clusters.collect::<Result<Vec<_>, Error>>()?;
+    let mut clusters = clusters.collect::<Result<Vec<_>, BenchError>>()?;
     let mut counts = options.led_partitions.clone();
     counts.sort_unstable();
     let mut existing = 0;
     for count in counts {
-        for (_, members) in &clusters {
-            grow(members, existing, count, Leaders::Only(LEADER))?;
+        for (_, zk_cluster) in &clusters {
+            grow(zk_cluster, existing, count, LeaderPlacement::Only(LEADER))?;
         }
         existing = count;
         let names = [
@@ -50,8 +50,8 @@ pub fn of_leaders(
         ];
         let names = names.map(|name| &*format!("leader of {count}: {name}").leak());
         for run in 0..options.runs {
-            for (side, members) in &mut clusters {
-                let times = [kill_leader(members)?, stop_leader(members)?];
+            for (side, zk_cluster) in &mut clusters {
+                let times = [kill_leader(zk_cluster)?, stop_leader(zk_cluster)?];
                 let millis = times.as_flattened().iter().map(|it| it.seconds() * 1e3);
                 keep(*side, run, names.into_iter().zip(millis).collect());
             }
@@ -59,25 +59,38 @@ pub fn of_leaders(
     }
     clusters
         .into_iter()
-        .try_for_each(|(_, members)| members.remove())
+        .try_for_each(|(_, zk_cluster)| zk_cluster.remove())
 }
 
 /// Restarts a new cluster with many partitions, and kills its controller. Such a cluster is busy even without
 /// clients, so only one runs at a time.
-pub fn of_large_cluster(side: Side, options: &Options, dir: &Path) -> Result<Figures, Error> {
-    let mut members = start(side, options, dir)?;
+pub fn of_large_cluster(
+    side: ComparisonSide,
+    options: &ComparisonOptions,
+    dir: &Path,
+) -> Result<NamedMetrics, BenchError> {
+    let mut zk_cluster = start(side, options, dir)?;
     let begun = Nanos::now();
-    grow(&members, 0, options.cluster_partitions, Leaders::InTurn)?;
-    let probe = Probe::start(&members, BYSTANDER)?;
+    grow(
+        &zk_cluster,
+        0,
+        options.cluster_partitions,
+        LeaderPlacement::InTurn,
+    )?;
+    let probe = AvailabilityProbe::start(&zk_cluster, BYSTANDER)?;
     let mut figures = vec![("creation to writes in all, s", seconds_since(begun))];
-    figures.extend(restart_all(&mut members, probe)?);
-    members.restore_leaders()?;
-    figures.extend(kill_controller(&mut members)?);
-    members.remove()?;
+    figures.extend(restart_all(&mut zk_cluster, probe)?);
+    zk_cluster.restore_leaders()?;
+    figures.extend(kill_controller(&mut zk_cluster)?);
+    zk_cluster.remove()?;
     Ok(figures)
 }
 
-fn start(side: Side, options: &Options, dir: &Path) -> Result<Members, Error> {
+fn start(
+    side: ComparisonSide,
+    options: &ComparisonOptions,
+    dir: &Path,
+) -> Result<ZkBenchCluster, BenchError> {
     let settings = format!(
         "zookeeper.session.timeout.ms={}\n\
          zookeeper.connection.timeout.ms=18000\n\
@@ -85,89 +98,102 @@ fn start(side: Side, options: &Options, dir: &Path) -> Result<Members, Error> {
          auto.leader.rebalance.enable=false\n",
         options.session_ms
     );
-    Members::start(side, options, dir, &settings)
+    ZkBenchCluster::start(side, options, dir, &settings)
 }
 
 /// Creates topics until the cluster has `wanted` partitions.
-fn grow(members: &Members, existing: u32, wanted: u32, leaders: Leaders) -> Result<(), Error> {
+fn grow(
+    zk_cluster: &ZkBenchCluster,
+    existing: u32,
+    wanted: u32,
+    leaders: LeaderPlacement,
+) -> Result<(), BenchError> {
     for first in (existing..wanted).step_by(TOPIC_PARTITIONS_MAX as usize) {
         let partitions = TOPIC_PARTITIONS_MAX.min(wanted - first);
-        members.create(&format!("from-{first}"), partitions, leaders)?;
+        zk_cluster.create(&format!("from-{first}"), partitions, leaders)?;
     }
     Ok(())
 }
 
 /// The times until all partitions have acknowledged a write: from the signal, and from the session's end.
-fn kill_leader(members: &mut Members) -> Result<[Nanos; 2], Error> {
-    let mut probe = Probe::start(members, BYSTANDER)?;
-    let (killed, expired) = kill(members, LEADER)?;
+fn kill_leader(zk_cluster: &mut ZkBenchCluster) -> Result<[Nanos; 2], BenchError> {
+    let mut probe = AvailabilityProbe::start(zk_cluster, BYSTANDER)?;
+    let (killed, expired) = kill(zk_cluster, LEADER)?;
     let written = probe.write_to_all()?;
-    restore_leader(members)?;
+    restore_leader(zk_cluster)?;
     Ok([written.since(killed), written.since(expired)])
 }
 
 /// The longest time without an acknowledgement, and the time until the process has ended.
-fn stop_leader(members: &mut Members) -> Result<[Nanos; 2], Error> {
-    let mut probe = Probe::start(members, BYSTANDER)?;
-    let process = members.broker_mut(LEADER).process();
+fn stop_leader(zk_cluster: &mut ZkBenchCluster) -> Result<[Nanos; 2], BenchError> {
+    let mut probe = AvailabilityProbe::start(zk_cluster, BYSTANDER)?;
+    let process = zk_cluster.broker_mut(LEADER).process();
     let (begun, mut took) = (Nanos::now(), None);
     process.signal(Signal::TERM);
     let gap = probe.longest_gap(|| {
         took = took.or_else(|| process.has_ended().then(|| Nanos::now().since(begun)));
         took.is_some()
     })?;
-    restore_leader(members)?;
+    restore_leader(zk_cluster)?;
     Ok([gap, took.expect("the probe ends after the process")])
 }
 
-fn restore_leader(members: &mut Members) -> Result<(), Error> {
-    let leader = members.broker_mut(LEADER);
+fn restore_leader(zk_cluster: &mut ZkBenchCluster) -> Result<(), BenchError> {
+    let leader = zk_cluster.broker_mut(LEADER);
     leader.spawn_again()?;
-    leader.wait_for_answer()?;
-    members.restore_leaders()?;
-    match members.controller()? {
+    leader.wait_for_response()?;
+    zk_cluster.restore_leaders()?;
+    match zk_cluster.controller()? {
         CONTROLLER => Ok(()),
-        _ => Err(Error::Unusable(
+        _ => Err(BenchError::Unusable(
             "the controller lost its session: raise --session-ms".to_owned(),
         )),
     }
 }
 
 /// Stops all brokers at once with SIGTERM, and starts them at once.
-fn restart_all(members: &mut Members, mut probe: Probe) -> Result<Figures, Error> {
+fn restart_all(
+    zk_cluster: &mut ZkBenchCluster,
+    mut probe: AvailabilityProbe,
+) -> Result<NamedMetrics, BenchError> {
     let begun = Nanos::now();
-    for broker in &mut members.brokers {
+    for broker in &mut zk_cluster.brokers {
         broker.process().signal(Signal::TERM);
     }
     reach("all brokers have ended", LOOK_AGAIN_AFTER, || {
-        let mut brokers = members.brokers.iter_mut();
+        let mut brokers = zk_cluster.brokers.iter_mut();
         brokers.all(|it| it.process().has_ended()).then_some(())
     })?;
     let mut figures = vec![("restart: SIGTERM to the last exit, s", seconds_since(begun))];
     let begun = Nanos::now();
-    members
+    zk_cluster
         .brokers
         .iter_mut()
-        .try_for_each(Broker::spawn_again)?;
-    members
+        .try_for_each(BenchBroker::spawn_again)?;
+    zk_cluster
         .brokers
         .iter_mut()
-        .try_for_each(Broker::wait_for_answer)?;
+        .try_for_each(BenchBroker::wait_for_response)?;
     probe.write_to_all()?;
     figures.push(("restart: start to writes in all, s", seconds_since(begun)));
-    members.wait_until_in_sync()?;
+    zk_cluster.wait_until_in_sync()?;
     figures.push(("restart: start to all in sync, s", seconds_since(begun)));
     Ok(figures)
 }
 
 /// Kills the controller, which also leads a third of the partitions and follows the others.
-fn kill_controller(members: &mut Members) -> Result<Figures, Error> {
-    let controller = members.controller()?;
+fn kill_controller(zk_cluster: &mut ZkBenchCluster) -> Result<NamedMetrics, BenchError> {
+    let controller = zk_cluster.controller()?;
     let other = controller % BROKERS.len() as i32 + 1;
-    let mut probe = Probe::start(members, other)?;
-    let (killed, expired) = kill(members, controller)?;
+    let mut probe = AvailabilityProbe::start(zk_cluster, other)?;
+    let (killed, expired) = kill(zk_cluster, controller)?;
     let announced = reach("another controller is known", LOOK_AGAIN_AFTER, || {
-        let known = members.connect(other).ok()?.membership().ok()?.controller;
+        let known = zk_cluster
+            .connect(other)
+            .ok()?
+            .membership()
+            .ok()?
+            .controller;
         (known >= 0 && known != controller).then(|| seconds_since(expired))
     })?;
     probe.write_to_all()?;
@@ -185,10 +211,10 @@ fn kill_controller(members: &mut Members) -> Result<Figures, Error> {
 }
 
 /// Kills a broker and waits for the end of its session. Returns the times of both.
-fn kill(members: &mut Members, id: i32) -> Result<(Nanos, Nanos), Error> {
-    let watch = members.zookeeper.watch(id)?;
+fn kill(zk_cluster: &mut ZkBenchCluster, id: i32) -> Result<(Nanos, Nanos), BenchError> {
+    let watch = zk_cluster.zookeeper.watch(id)?;
     let killed = Nanos::now();
-    members.broker_mut(id).process().signal(Signal::KILL);
+    zk_cluster.broker_mut(id).process().signal(Signal::KILL);
     Ok((killed, watch.wait_for_deletion()?))
 }
 

@@ -5,19 +5,19 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use benches::Error;
+use benches::BenchError;
 use benches::clock::Nanos;
-use benches::cluster::Cluster;
+use benches::cluster::BenchAdminClient;
 
 use crate::broker::free_address;
-use crate::child::{Placement, Process};
+use crate::child_process::{BenchChildProcess, CpuAffinity};
 
 /// The delay between attempts to connect.
-const ASK_AGAIN_AFTER: Nanos = Nanos(1_000_000);
+const POLL_INTERVAL: Nanos = Nanos(1_000_000);
 
 /// The bare loop to run.
 #[derive(Clone, Copy, Debug)]
-pub enum Loop {
+pub enum BareLoopKind {
     /// Receive, CRC-32C, write; to a directory that is created and deleted.
     Receive,
     /// sendfile from a directory that `prepare` has filled.
@@ -25,22 +25,26 @@ pub enum Loop {
 }
 
 /// A running bare loop.
-pub struct FloorProcess {
-    process: Process,
+pub struct BareLoopProcess {
+    process: BenchChildProcess,
     address: SocketAddr,
     removes: Option<PathBuf>,
 }
 
-impl FloorProcess {
+impl BareLoopProcess {
     /// Starts a bare loop and waits for its first response.
-    pub fn start(which: Loop, dir: &Path, placement: Placement) -> Result<FloorProcess, Error> {
+    pub fn start(
+        which: BareLoopKind,
+        dir: &Path,
+        placement: CpuAffinity,
+    ) -> Result<BareLoopProcess, BenchError> {
         let address = free_address()?;
-        let own = std::env::current_exe().map_err(Error::io("looking for the own program"))?;
-        fs::create_dir_all(dir).map_err(Error::io(format!("creating {}", dir.display())))?;
+        let own = std::env::current_exe().map_err(BenchError::io("looking for the own program"))?;
+        fs::create_dir_all(dir).map_err(BenchError::io(format!("creating {}", dir.display())))?;
         let mut command = Command::new(own);
         let (name, removes) = match which {
-            Loop::Receive => ("floor-receive", Some(dir.to_owned())),
-            Loop::Sendfile => ("floor-sendfile", None),
+            BareLoopKind::Receive => ("floor-receive", Some(dir.to_owned())),
+            BareLoopKind::Sendfile => ("floor-sendfile", None),
         };
         command
             .arg(name)
@@ -49,12 +53,12 @@ impl FloorProcess {
             .arg("--dir")
             .arg(dir);
         let output = dir.join("output.log");
-        let mut process = Process::start(name, &mut command, &output, placement)?;
-        while Cluster::ping(address).is_err() {
+        let mut process = BenchChildProcess::start(name, &mut command, &output, placement)?;
+        while BenchAdminClient::ping(address).is_err() {
             process.require_alive()?;
-            ASK_AGAIN_AFTER.pause();
+            POLL_INTERVAL.pause();
         }
-        Ok(FloorProcess {
+        Ok(BareLoopProcess {
             process,
             address,
             removes,
@@ -71,13 +75,12 @@ impl FloorProcess {
     }
 
     /// Stops the loop and deletes its files.
-    pub fn remove(self) -> Result<(), Error> {
+    pub fn remove(self) -> Result<(), BenchError> {
         drop(self.process);
         match self.removes {
             None => Ok(()),
-            Some(dir) => {
-                fs::remove_dir_all(&dir).map_err(Error::io(format!("removing {}", dir.display())))
-            }
+            Some(dir) => fs::remove_dir_all(&dir)
+                .map_err(BenchError::io(format!("removing {}", dir.display()))),
         }
     }
 }

@@ -7,15 +7,15 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use benches::Error;
+use benches::BenchError;
 use benches::clock::Nanos;
-use benches::cluster::{Cluster, End, NewTopic, PartitionName};
+use benches::cluster::{BenchAdminClient, BenchOffsetSpec, BenchTopicSpec, PartitionName};
 use clap::{Args, value_parser};
 
-use crate::broker::{Broker, BrokerType};
+use crate::broker::{BenchBroker, BrokerImplementation};
 use crate::loop_disk::LoopDisk;
-use crate::options::{Options, Side};
-use crate::summary::Spread;
+use crate::options::{ComparisonOptions, ComparisonSide};
+use crate::summary::MetricSpread;
 
 const TOPIC: &str = "frozen-disk";
 /// The pause of each client between two requests.
@@ -46,15 +46,15 @@ pub struct FrozenDiskOptions {
     freeze_ms: u32,
     /// Of these, --side, --runs, --data-dir and those of the brokers apply.
     #[command(flatten)]
-    common: Options,
+    common: ComparisonOptions,
 }
 
 /// Runs all tries and prints a table.
-pub fn run(options: &FrozenDiskOptions) -> Result<(), Error> {
+pub fn run(options: &FrozenDiskOptions) -> Result<(), BenchError> {
     let name = format!("bench-compare-{}", std::process::id());
     let dir = std::path::absolute(options.common.data_dir.join(name));
-    let dir = dir.map_err(Error::io("looking for the data directory"))?;
-    fs::create_dir_all(&dir).map_err(Error::io(format!("creating {}", dir.display())))?;
+    let dir = dir.map_err(BenchError::io("looking for the data directory"))?;
+    fs::create_dir_all(&dir).map_err(BenchError::io(format!("creating {}", dir.display())))?;
     println!("The longest wait of a try in ms: median and maximum of all tries.\n");
     println!(
         "| file system | broker | tries below {WAIT_MAX_MS} ms | {} |",
@@ -63,11 +63,11 @@ pub fn run(options: &FrozenDiskOptions) -> Result<(), Error> {
     println!("|{}", "---|".repeat(3 + CLIENTS.len()));
     let mut file_systems = options.file_systems.iter();
     let outcome = file_systems.try_for_each(|file_system| measure(options, file_system, &dir));
-    let removed = fs::remove_dir_all(&dir).map_err(Error::io("removing the data"));
+    let removed = fs::remove_dir_all(&dir).map_err(BenchError::io("removing the data"));
     outcome.and(removed)
 }
 
-fn measure(options: &FrozenDiskOptions, file_system: &str, dir: &Path) -> Result<(), Error> {
+fn measure(options: &FrozenDiskOptions, file_system: &str, dir: &Path) -> Result<(), BenchError> {
     let mut frozen = LoopDisk::mount(file_system, &dir.join("frozen"))?;
     let healthy = LoopDisk::mount(file_system, &dir.join("healthy"))?;
     for side in options.common.broker_sides() {
@@ -79,7 +79,8 @@ fn measure(options: &FrozenDiskOptions, file_system: &str, dir: &Path) -> Result
         }
         let is_good = |waits: &&Vec<f64>| waits.iter().rev().skip(1).all(|ms| *ms < WAIT_MAX_MS);
         let good = tries.iter().filter(is_good).count();
-        let spread = |client: usize| Spread::of(tries.iter().map(|waits| waits[client]).collect());
+        let spread =
+            |client: usize| MetricSpread::of(tries.iter().map(|waits| waits[client]).collect());
         let cells = (0..CLIENTS.len()).filter_map(spread);
         let cells: Vec<_> = cells
             .map(|it| format!("{:.1}, {:.1}", it.median, it.max))
@@ -93,14 +94,15 @@ fn measure(options: &FrozenDiskOptions, file_system: &str, dir: &Path) -> Result
 /// Returns the longest wait of each of [`CLIENTS`] in milliseconds.
 fn try_once(
     options: &FrozenDiskOptions,
-    side: Side,
+    side: ComparisonSide,
     dir: &Path,
     frozen: &mut LoopDisk,
     healthy: &LoopDisk,
-) -> Result<Vec<f64>, Error> {
+) -> Result<Vec<f64>, BenchError> {
     let log_dirs = [frozen.path().join("data"), healthy.path().join("data")];
     let mut make = options.common.make(side)?.expect("the side has a broker");
-    let (BrokerType::Chiplog { settings, .. } | BrokerType::Kafka { settings, .. }) = &mut make;
+    let (BrokerImplementation::Chiplog { settings, .. }
+    | BrokerImplementation::Kafka { settings, .. }) = &mut make;
     settings.push(format!(
         "log.dirs={},{}",
         log_dirs[0].display(),
@@ -108,7 +110,7 @@ fn try_once(
     ));
     // Checkpoints are due during each freeze.
     settings.push("replica.high.watermark.checkpoint.interval.ms=500".to_owned());
-    let broker = Broker::start(
+    let broker = BenchBroker::start(
         &make,
         &dir.join("broker"),
         options.common.server_placement(),
@@ -118,7 +120,7 @@ fn try_once(
     let is_frozen =
         |(topic, index): &&PartitionName| log_dirs[0].join(format!("{topic}-{index}")).exists();
     let (on_frozen, on_healthy): (Vec<_>, Vec<_>) = all.iter().copied().partition(is_frozen);
-    let requests: [&Request; CLIENTS.len()] = [
+    let requests: [&TimedRequestFn; CLIENTS.len()] = [
         &|broker| append(broker, &on_healthy),
         &|broker| broker.leaderships().map(drop),
         &|broker| broker.read_first_batches(&all),
@@ -128,7 +130,9 @@ fn try_once(
     let waits = thread::scope(|scope| {
         let (address, is_over) = (broker.address(), &is_over);
         let clients = requests.map(|request| {
-            scope.spawn(move || longest_wait_ms(Cluster::connect_to(address)?, request, is_over))
+            scope.spawn(move || {
+                longest_wait_ms(BenchAdminClient::connect_to(address)?, request, is_over)
+            })
         });
         MARGIN.pause();
         let outcome = frozen.freeze_during(|| Nanos::from_millis(options.freeze_ms.into()).pause());
@@ -139,17 +143,17 @@ fn try_once(
     });
     broker.remove()?;
     for log_dir in log_dirs {
-        fs::remove_dir_all(log_dir).map_err(Error::io("removing the logs"))?;
+        fs::remove_dir_all(log_dir).map_err(BenchError::io("removing the logs"))?;
     }
     waits
 }
 
-type Request<'a> = dyn Fn(&mut Cluster) -> Result<(), Error> + Sync + 'a;
+type TimedRequestFn<'a> = dyn Fn(&mut BenchAdminClient) -> Result<(), BenchError> + Sync + 'a;
 
 /// Creates partitions, each with a record.
-fn create_partitions(broker: &Broker, count: u32) -> Result<Vec<PartitionName>, Error> {
-    let mut cluster = Cluster::connect_to(broker.address())?;
-    cluster.create_topic(&NewTopic {
+fn create_partitions(broker: &BenchBroker, count: u32) -> Result<Vec<PartitionName>, BenchError> {
+    let mut cluster = BenchAdminClient::connect_to(broker.address())?;
+    cluster.create_topic(&BenchTopicSpec {
         name: TOPIC.to_owned(),
         partitions: count,
         replication_factor: 1,
@@ -157,7 +161,7 @@ fn create_partitions(broker: &Broker, count: u32) -> Result<Vec<PartitionName>, 
         settings: Vec::new(),
     })?;
     // Waits until the logs exist.
-    Cluster::offsets(&cluster.topic(TOPIC)?, End::Latest)?;
+    BenchAdminClient::offsets(&cluster.topic(TOPIC)?, BenchOffsetSpec::Latest)?;
     let all: Vec<_> = (0..count as i32)
         .map(|index| (TOPIC.to_owned(), index))
         .collect();
@@ -165,18 +169,20 @@ fn create_partitions(broker: &Broker, count: u32) -> Result<Vec<PartitionName>, 
     Ok(all)
 }
 
-fn append(broker: &mut Cluster, partitions: &[&PartitionName]) -> Result<(), Error> {
+fn append(broker: &mut BenchAdminClient, partitions: &[&PartitionName]) -> Result<(), BenchError> {
     match partitions.len() - broker.write_once(partitions)?.len() {
         0 => Ok(()),
-        refused => Err(Error::Broken(format!("{refused} appends were refused"))),
+        rejected => Err(BenchError::Broken(format!(
+            "{rejected} appends were refused"
+        ))),
     }
 }
 
 fn longest_wait_ms(
-    mut broker: Cluster,
-    request: &Request,
+    mut broker: BenchAdminClient,
+    request: &TimedRequestFn,
     is_over: &AtomicBool,
-) -> Result<f64, Error> {
+) -> Result<f64, BenchError> {
     let mut longest = Nanos(0);
     while !is_over.load(Ordering::Relaxed) {
         let begun = Nanos::now();

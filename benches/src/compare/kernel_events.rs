@@ -5,36 +5,36 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use benches::Error;
+use benches::BenchError;
 use benches::clock::Nanos;
 use rustix::process::{Pid, Signal, kill_process};
 
 const SYSTEM_CALL: &str = "raw_syscalls:sys_enter";
-const GIVEN_TO_WORKER: &str = "io_uring:io_uring_queue_async_work";
+const WORKER_OPERATION: &str = "io_uring:io_uring_queue_async_work";
 /// The time that perf needs to attach to all threads.
 const ATTACH_WITHIN: Nanos = Nanos(500_000_000);
 
 /// A measurement in progress.
-pub struct Counter {
+pub struct KernelEventCounter {
     perf: Child,
     output: PathBuf,
 }
 
 /// The results of a measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Counts {
+pub struct KernelEventCounts {
     /// The system calls of all threads.
     pub system_calls: u64,
     /// The io_uring operations that worker threads executed.
-    pub given_to_workers: u64,
+    pub worker_operations: u64,
 }
 
-impl Counter {
+impl KernelEventCounter {
     /// Starts counting; perf writes its output to `dir`.
-    pub fn start(pid: u32, dir: &Path) -> Result<Counter, Error> {
+    pub fn start(pid: u32, dir: &Path) -> Result<KernelEventCounter, BenchError> {
         let output = dir.join("perf-stat.csv");
         let perf = Command::new("perf")
-            .args(["stat", "-x", ",", "-e", SYSTEM_CALL, "-e", GIVEN_TO_WORKER])
+            .args(["stat", "-x", ",", "-e", SYSTEM_CALL, "-e", WORKER_OPERATION])
             .arg("-p")
             .arg(pid.to_string())
             .arg("-o")
@@ -43,26 +43,27 @@ impl Counter {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
-            .map_err(Error::io("starting perf, which counts system calls"))?;
+            .map_err(BenchError::io("starting perf, which counts system calls"))?;
         ATTACH_WITHIN.pause();
-        Ok(Counter { perf, output })
+        Ok(KernelEventCounter { perf, output })
     }
 
-    pub fn stop(mut self) -> Result<Counts, Error> {
+    pub fn stop(mut self) -> Result<KernelEventCounts, BenchError> {
         let pid = i32::try_from(self.perf.id()).ok().and_then(Pid::from_raw);
         let doing = "ending perf";
         if let Some(pid) = pid {
-            kill_process(pid, Signal::INT).map_err(|errno| Error::io(doing)(errno.into()))?;
+            kill_process(pid, Signal::INT).map_err(|errno| BenchError::io(doing)(errno.into()))?;
         }
-        self.perf.wait().map_err(Error::io(doing))?;
-        let csv = fs::read_to_string(&self.output).map_err(Error::io("reading perf's counts"))?;
+        self.perf.wait().map_err(BenchError::io(doing))?;
+        let csv =
+            fs::read_to_string(&self.output).map_err(BenchError::io("reading perf's counts"))?;
         let count = |event| {
             count_of(&csv, event)
-                .ok_or_else(|| Error::Unusable(format!("perf cannot count {event} here")))
+                .ok_or_else(|| BenchError::Unusable(format!("perf cannot count {event} here")))
         };
-        Ok(Counts {
+        Ok(KernelEventCounts {
             system_calls: count(SYSTEM_CALL)?,
-            given_to_workers: count(GIVEN_TO_WORKER)?,
+            worker_operations: count(WORKER_OPERATION)?,
         })
     }
 }
@@ -82,6 +83,6 @@ mod tests {
         let csv = "# started on x\n\n1234,,raw_syscalls:sys_enter,5,100.00,,\n\
                    <not counted>,,io_uring:io_uring_queue_async_work,0,100.00,,\n";
         assert_eq!(count_of(csv, SYSTEM_CALL), Some(1234));
-        assert_eq!(count_of(csv, GIVEN_TO_WORKER), None);
+        assert_eq!(count_of(csv, WORKER_OPERATION), None);
     }
 }

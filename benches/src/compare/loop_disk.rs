@@ -7,7 +7,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use benches::Error;
+use benches::BenchError;
 
 const SCRIPT: &str = r#"
 trap '' INT TERM HUP PIPE
@@ -27,14 +27,14 @@ pub struct LoopDisk {
 
 impl LoopDisk {
     /// Creates a file system of this type, and mounts it at `path`, which must not exist.
-    pub fn mount(file_system: &str, path: &Path) -> Result<LoopDisk, Error> {
+    pub fn mount(file_system: &str, path: &Path) -> Result<LoopDisk, BenchError> {
         let mut command = Command::new("sh");
         command
             .args(["-c", SCRIPT, "sh"])
             .arg(path)
             .arg(file_system);
         let started = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut shell = started.map_err(Error::io("starting sh"))?;
+        let mut shell = started.map_err(BenchError::io("starting sh"))?;
         let mut disk = LoopDisk {
             output: BufReader::new(shell.stdout.take().expect("a pipe")),
             shell,
@@ -52,25 +52,27 @@ impl LoopDisk {
     }
 
     /// Blocks all changes of the file system while `meanwhile` runs.
-    pub fn freeze_during(&mut self, meanwhile: impl FnOnce()) -> Result<(), Error> {
+    pub fn freeze_during(&mut self, meanwhile: impl FnOnce()) -> Result<(), BenchError> {
         self.fsfreeze("--freeze")?;
         meanwhile();
         self.fsfreeze("--unfreeze")
     }
 
-    fn fsfreeze(&mut self, option: &str) -> Result<(), Error> {
+    fn fsfreeze(&mut self, option: &str) -> Result<(), BenchError> {
         let doing = format!("fsfreeze {option}");
         let input = self.shell.stdin.as_mut().expect("a pipe");
-        writeln!(input, "{option}").map_err(Error::io(&doing))?;
+        writeln!(input, "{option}").map_err(BenchError::io(&doing))?;
         self.wait(&doing)
     }
 
-    fn wait(&mut self, doing: &str) -> Result<(), Error> {
+    fn wait(&mut self, doing: &str) -> Result<(), BenchError> {
         let mut line = String::new();
-        self.output.read_line(&mut line).map_err(Error::io(doing))?;
+        self.output
+            .read_line(&mut line)
+            .map_err(BenchError::io(doing))?;
         match line == "done\n" {
             true => Ok(()),
-            false => Err(Error::Unusable(format!("{doing} failed"))),
+            false => Err(BenchError::Unusable(format!("{doing} failed"))),
         }
     }
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 /// The properties of a machine that affect the results.
 #[derive(Clone, Debug, Serialize)]
-pub struct Machine {
+pub struct MachineDescription {
     pub processor: String,
     /// The number of cores that this process can use.
     pub cores: usize,
@@ -23,9 +23,9 @@ pub struct Machine {
     pub date: String,
 }
 
-impl Machine {
+impl MachineDescription {
     /// Returns the properties of this machine and of the file system of `dir`.
-    pub fn describe(dir: &Path) -> Machine {
+    pub fn describe(dir: &Path) -> MachineDescription {
         let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
         let processor = field(&read("/proc/cpuinfo"), "model name");
         let memory_kib: f64 = field(&read("/proc/meminfo"), "MemTotal")
@@ -33,7 +33,7 @@ impl Machine {
             .next()
             .and_then(|kib| kib.parse().ok())
             .unwrap_or(0.0);
-        Machine {
+        MachineDescription {
             processor,
             cores: std::thread::available_parallelism().map_or(0, usize::from),
             memory_gib: (memory_kib / 1024.0 / 1024.0).round(),

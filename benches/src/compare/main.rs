@@ -4,50 +4,50 @@
 //! scenario then runs several times, alternating between the participants, so that disturbances
 //! affect all of them. The program only stops processes and deletes data of its own.
 
+mod availability_probe;
 mod broker;
-mod child;
-mod cleaning;
-mod contestant;
+mod child_process;
+mod cleaner_impact;
+mod compared_server;
 mod fail_over;
 mod floor_process;
 mod frozen_disk;
 mod kernel_events;
-mod loads;
 mod loop_disk;
 mod machine;
 mod markdown;
-mod members;
-mod memory;
+mod memory_warm_up;
 mod options;
-mod probe;
-mod replicated;
+mod replicated_workloads;
 mod scenario;
 mod summary;
+mod workloads;
+mod zk_cluster;
 mod zookeeper;
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use benches::Error;
-use benches::floor::receive::Receive;
-use benches::floor::sendfile::Sendfile;
+use benches::BenchError;
+use benches::floor::receive::BareProduceLoop;
+use benches::floor::sendfile::BareFetchLoop;
 use clap::{Parser, Subcommand};
 
 use frozen_disk::FrozenDiskOptions;
-use options::Options;
+use options::ComparisonOptions;
 
 #[derive(Parser)]
 #[command(about = "Measures chiplog, Apache Kafka and the bare loops side by side")]
-struct CommandLine {
+struct CompareArgs {
     #[command(subcommand)]
-    command: Command,
+    command: CompareCommand,
 }
 
 #[derive(Subcommand)]
-enum Command {
+enum CompareCommand {
     /// Run the comparison.
-    Run(Box<Options>),
+    Run(Box<ComparisonOptions>),
     /// Measure how long clients wait while one of a broker's two disks is frozen; needs root.
     FrozenDisk(Box<FrozenDiskOptions>),
     /// Run the bare loop for produce requests: receive, CRC-32C, write.
@@ -74,7 +74,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    match run(CommandLine::parse().command) {
+    match run(CompareArgs::parse().command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("bench-compare: {error}");
@@ -83,22 +83,23 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(command: Command) -> Result<(), Error> {
-    let listen_at =
-        |address| TcpListener::bind(address).map_err(Error::io(format!("listening at {address}")));
+fn run(command: CompareCommand) -> Result<(), BenchError> {
+    let listen_at = |address| {
+        TcpListener::bind(address).map_err(BenchError::io(format!("listening at {address}")))
+    };
     match command {
-        Command::Run(options) => scenario::run(&options),
-        Command::FrozenDisk(options) => frozen_disk::run(&options),
-        Command::FloorReceive {
+        CompareCommand::Run(options) => scenario::run(&options),
+        CompareCommand::FrozenDisk(options) => frozen_disk::run(&options),
+        CompareCommand::FloorReceive {
             listen,
             dir,
             partitions,
         } => {
-            let never = Receive::new(listen_at(listen)?, &dir, partitions)?.serve()?;
+            let never = BareProduceLoop::new(listen_at(listen)?, &dir, partitions)?.serve()?;
             match never {}
         }
-        Command::FloorSendfile { listen, dir } => {
-            let never = Sendfile::new(listen_at(listen)?, &dir)?.serve()?;
+        CompareCommand::FloorSendfile { listen, dir } => {
+            let never = BareFetchLoop::new(listen_at(listen)?, &dir)?.serve()?;
             match never {}
         }
     }

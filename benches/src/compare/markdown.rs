@@ -4,17 +4,17 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-use benches::Error;
+use benches::BenchError;
 
-use crate::machine::Machine;
-use crate::summary::{Line, Spread, short};
+use crate::machine::MachineDescription;
+use crate::summary::{MetricSpread, SummaryRow, short};
 
 /// The lines between which a file's tables are replaced.
 const BEGIN: &str = "<!-- bench-compare: begin -->";
 const END: &str = "<!-- bench-compare: end -->";
 
 /// A table with one line per metric.
-pub fn text(lines: &[Line]) -> String {
+pub fn text(lines: &[SummaryRow]) -> String {
     let rows: Vec<[String; HEADS.len()]> = lines.iter().map(cells).collect();
     let heads = HEADS.map(str::to_owned);
     let width = |column: usize| {
@@ -37,9 +37,14 @@ pub fn text(lines: &[Line]) -> String {
 }
 
 /// A Markdown table, preceded by a description of the machine and the command.
-pub fn markdown(lines: &[Line], machine: &Machine, command: &str, runs: usize) -> String {
+pub fn markdown(
+    lines: &[SummaryRow],
+    machine: &MachineDescription,
+    command: &str,
+    runs: usize,
+) -> String {
     let mut out = String::new();
-    let Machine {
+    let MachineDescription {
         processor,
         cores,
         memory_gib,
@@ -64,11 +69,11 @@ pub fn markdown(lines: &[Line], machine: &Machine, command: &str, runs: usize) -
 }
 
 /// Replaces the text between the marker lines of a file, or the whole file if it has none.
-pub fn write(path: &Path, tables: &str) -> Result<(), Error> {
+pub fn write(path: &Path, tables: &str) -> Result<(), BenchError> {
     let doing = || format!("writing {}", path.display());
     let old = fs::read_to_string(path).unwrap_or_default();
     let new = between_markers(&old, tables).unwrap_or_else(|| tables.to_owned());
-    fs::write(path, new).map_err(Error::io(doing()))
+    fs::write(path, new).map_err(BenchError::io(doing()))
 }
 
 fn between_markers(old: &str, tables: &str) -> Option<String> {
@@ -92,15 +97,16 @@ const HEADS: [&str; 11] = [
 ];
 
 /// The number of columns: the last two are left out without a baseline.
-fn columns(lines: &[Line]) -> usize {
+fn columns(lines: &[SummaryRow]) -> usize {
     match lines.iter().any(|line| line.baseline.is_some()) {
         true => HEADS.len(),
         false => HEADS.len() - 2,
     }
 }
 
-fn cells(line: &Line) -> [String; HEADS.len()] {
-    let spread = |spread: Option<Spread>| spread.map_or_else(String::new, |it| it.to_string());
+fn cells(line: &SummaryRow) -> [String; HEADS.len()] {
+    let spread =
+        |spread: Option<MetricSpread>| spread.map_or_else(String::new, |it| it.to_string());
     let ratio = |ratio: Option<f64>| ratio.map_or_else(String::new, short);
     [
         line.scenario.to_owned(),

@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use benches::Error;
+use benches::BenchError;
 use clap::{Args, ValueEnum, value_parser};
 
-use crate::broker::BrokerType;
-use crate::child::Placement;
+use crate::broker::BrokerImplementation;
+use crate::child_process::CpuAffinity;
 
 /// The directory to which `cargo xtask peers` downloads Kafka's jars.
 const KAFKA_LIBS_DEFAULT: &str = "target/peers/libs";
@@ -15,13 +15,13 @@ const KAFKA_LIBS_VARIABLE: &str = "CHIPLOG_KAFKA_LIBS";
 
 /// The options of a comparison.
 #[derive(Args, Clone, Debug)]
-pub struct Options {
+pub struct ComparisonOptions {
     /// Scenario to measure; startup to open-loop by default.
     #[arg(long = "scenario", value_enum)]
-    pub scenarios: Vec<Scenario>,
+    pub scenarios: Vec<BenchScenario>,
     /// Participant to measure; all but chiplog-epoll and baseline by default.
     #[arg(long = "side", value_enum)]
-    pub sides: Vec<Side>,
+    pub sides: Vec<ComparisonSide>,
     /// Number of runs of each scenario for each participant.
     #[arg(long, default_value_t = 5)]
     pub runs: usize,
@@ -98,7 +98,7 @@ pub struct Options {
 
 /// The scenarios.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Scenario {
+pub enum BenchScenario {
     /// Time to the first response, and memory and CPU time of an idle broker.
     Startup,
     /// Records of 1,000 bytes in batches of up to 128 KiB, as fast as possible, with acks=all.
@@ -131,7 +131,7 @@ pub enum Scenario {
 
 /// The participants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Side {
+pub enum ComparisonSide {
     /// chiplog.
     Chiplog,
     /// chiplog without io_uring; not measured by default.
@@ -144,173 +144,178 @@ pub enum Side {
     Floor,
 }
 
-impl Scenario {
-    pub const ALL: [Scenario; 14] = [
-        Scenario::Startup,
-        Scenario::ProduceMax,
-        Scenario::Consume,
-        Scenario::Small,
-        Scenario::SmallPaced,
-        Scenario::OpenLoop,
-        Scenario::GroupCommit,
-        Scenario::SystemCalls,
-        Scenario::Cleaning,
-        Scenario::ReplicatedMax,
-        Scenario::ReplicatedPaced,
-        Scenario::ManyPartitions,
-        Scenario::FailOver,
-        Scenario::LargeCluster,
+impl BenchScenario {
+    pub const ALL: [BenchScenario; 14] = [
+        BenchScenario::Startup,
+        BenchScenario::ProduceMax,
+        BenchScenario::Consume,
+        BenchScenario::Small,
+        BenchScenario::SmallPaced,
+        BenchScenario::OpenLoop,
+        BenchScenario::GroupCommit,
+        BenchScenario::SystemCalls,
+        BenchScenario::Cleaning,
+        BenchScenario::ReplicatedMax,
+        BenchScenario::ReplicatedPaced,
+        BenchScenario::ManyPartitions,
+        BenchScenario::FailOver,
+        BenchScenario::LargeCluster,
     ];
 
     /// The scenarios that send load to a running broker.
-    pub const LOADS: [Scenario; 5] = [
-        Scenario::ProduceMax,
-        Scenario::Consume,
-        Scenario::Small,
-        Scenario::SmallPaced,
-        Scenario::OpenLoop,
+    pub const LOADS: [BenchScenario; 5] = [
+        BenchScenario::ProduceMax,
+        BenchScenario::Consume,
+        BenchScenario::Small,
+        BenchScenario::SmallPaced,
+        BenchScenario::OpenLoop,
     ];
 
     /// Whether it is a load for a cluster of several brokers.
     pub fn is_replicated(self) -> bool {
         matches!(
             self,
-            Scenario::ReplicatedMax | Scenario::ReplicatedPaced | Scenario::ManyPartitions
+            BenchScenario::ReplicatedMax
+                | BenchScenario::ReplicatedPaced
+                | BenchScenario::ManyPartitions
         )
     }
 
     /// The name in tables.
     pub fn name(self) -> &'static str {
         match self {
-            Scenario::Startup => "startup",
-            Scenario::ProduceMax => "produce-max",
-            Scenario::Consume => "consume",
-            Scenario::Small => "small",
-            Scenario::SmallPaced => "small-paced",
-            Scenario::OpenLoop => "open-loop",
-            Scenario::GroupCommit => "group commit",
-            Scenario::SystemCalls => "system calls",
-            Scenario::Cleaning => "cleaning",
-            Scenario::ReplicatedMax => "replicated-max",
-            Scenario::ReplicatedPaced => "replicated-paced",
-            Scenario::ManyPartitions => "many-partitions",
-            Scenario::FailOver => "fail-over",
-            Scenario::LargeCluster => "large-cluster",
+            BenchScenario::Startup => "startup",
+            BenchScenario::ProduceMax => "produce-max",
+            BenchScenario::Consume => "consume",
+            BenchScenario::Small => "small",
+            BenchScenario::SmallPaced => "small-paced",
+            BenchScenario::OpenLoop => "open-loop",
+            BenchScenario::GroupCommit => "group commit",
+            BenchScenario::SystemCalls => "system calls",
+            BenchScenario::Cleaning => "cleaning",
+            BenchScenario::ReplicatedMax => "replicated-max",
+            BenchScenario::ReplicatedPaced => "replicated-paced",
+            BenchScenario::ManyPartitions => "many-partitions",
+            BenchScenario::FailOver => "fail-over",
+            BenchScenario::LargeCluster => "large-cluster",
         }
     }
 }
 
-impl Side {
+impl ComparisonSide {
     /// All participants, in the order in which they run.
-    pub const ALL: [Side; 5] = [
-        Side::Chiplog,
-        Side::ChiplogEpoll,
-        Side::Baseline,
-        Side::Kafka,
-        Side::Floor,
+    pub const ALL: [ComparisonSide; 5] = [
+        ComparisonSide::Chiplog,
+        ComparisonSide::ChiplogEpoll,
+        ComparisonSide::Baseline,
+        ComparisonSide::Kafka,
+        ComparisonSide::Floor,
     ];
 
     /// The name in tables.
     pub fn name(self) -> &'static str {
         match self {
-            Side::Chiplog => "chiplog",
-            Side::ChiplogEpoll => "chiplog-epoll",
-            Side::Baseline => "baseline",
-            Side::Kafka => "Kafka",
-            Side::Floor => "bare loop",
+            ComparisonSide::Chiplog => "chiplog",
+            ComparisonSide::ChiplogEpoll => "chiplog-epoll",
+            ComparisonSide::Baseline => "baseline",
+            ComparisonSide::Kafka => "Kafka",
+            ComparisonSide::Floor => "bare loop",
         }
     }
 }
 
-impl Options {
+impl ComparisonOptions {
     /// Whether a scenario is selected.
-    pub fn wants(&self, scenario: Scenario) -> bool {
+    pub fn wants(&self, scenario: BenchScenario) -> bool {
         match self.scenarios.is_empty() {
             true => !matches!(
                 scenario,
-                Scenario::GroupCommit
-                    | Scenario::SystemCalls
-                    | Scenario::Cleaning
-                    | Scenario::ReplicatedMax
-                    | Scenario::ReplicatedPaced
-                    | Scenario::ManyPartitions
-                    | Scenario::FailOver
-                    | Scenario::LargeCluster
+                BenchScenario::GroupCommit
+                    | BenchScenario::SystemCalls
+                    | BenchScenario::Cleaning
+                    | BenchScenario::ReplicatedMax
+                    | BenchScenario::ReplicatedPaced
+                    | BenchScenario::ManyPartitions
+                    | BenchScenario::FailOver
+                    | BenchScenario::LargeCluster
             ),
             false => self.scenarios.contains(&scenario),
         }
     }
 
     /// The selected participants.
-    pub fn sides(&self) -> impl Iterator<Item = Side> {
-        let asked_for = |side: &Side| match self.sides.is_empty() {
-            true => !matches!(side, Side::ChiplogEpoll | Side::Baseline),
+    pub fn sides(&self) -> impl Iterator<Item = ComparisonSide> {
+        let asked_for = |side: &ComparisonSide| match self.sides.is_empty() {
+            true => !matches!(
+                side,
+                ComparisonSide::ChiplogEpoll | ComparisonSide::Baseline
+            ),
             false => self.sides.contains(side),
         };
-        Side::ALL.into_iter().filter(asked_for)
+        ComparisonSide::ALL.into_iter().filter(asked_for)
     }
 
     /// The selected participants without the bare loops.
-    pub fn broker_sides(&self) -> impl Iterator<Item = Side> {
-        self.sides().filter(|side| *side != Side::Floor)
+    pub fn broker_sides(&self) -> impl Iterator<Item = ComparisonSide> {
+        self.sides().filter(|side| *side != ComparisonSide::Floor)
     }
 
     /// The broker of a participant; `None` for the bare loops.
-    pub fn make(&self, side: Side) -> Result<Option<BrokerType>, Error> {
+    pub fn make(&self, side: ComparisonSide) -> Result<Option<BrokerImplementation>, BenchError> {
         match side {
-            Side::Floor => Ok(None),
-            Side::Baseline => Ok(Some(BrokerType::Chiplog {
+            ComparisonSide::Floor => Ok(None),
+            ComparisonSide::Baseline => Ok(Some(BrokerImplementation::Chiplog {
                 binary: self.baseline.clone().expect("required with this side"),
                 settings: Vec::new(),
             })),
-            Side::Chiplog | Side::ChiplogEpoll => {
+            ComparisonSide::Chiplog | ComparisonSide::ChiplogEpoll => {
                 let binary = match &self.chiplog {
                     Some(binary) => binary.clone(),
                     None => std::env::current_exe()
-                        .map_err(|error| Error::Unusable(error.to_string()))?
+                        .map_err(|error| BenchError::Unusable(error.to_string()))?
                         .with_file_name("chiplog"),
                 };
                 if !binary.is_file() {
                     let path = binary.display();
                     let said = format!("{path} does not exist: run cargo build --profile dist");
-                    return Err(Error::Unusable(said));
+                    return Err(BenchError::Unusable(said));
                 }
                 let mut settings = self.chiplog_overrides.clone();
-                if side == Side::ChiplogEpoll {
+                if side == ComparisonSide::ChiplogEpoll {
                     settings.push("chiplog.io=epoll".to_owned());
                 }
-                Ok(Some(BrokerType::Chiplog { binary, settings }))
+                Ok(Some(BrokerImplementation::Chiplog { binary, settings }))
             }
-            Side::Kafka => {
+            ComparisonSide::Kafka => {
                 let from_variable = std::env::var_os(KAFKA_LIBS_VARIABLE).map(PathBuf::from);
                 let libs = self.kafka_libs.clone().or(from_variable);
                 let libs = libs.unwrap_or_else(|| PathBuf::from(KAFKA_LIBS_DEFAULT));
                 if !libs.is_dir() {
                     let path = libs.display();
                     let said = format!("{path} does not exist: run cargo xtask peers");
-                    return Err(Error::Unusable(said));
+                    return Err(BenchError::Unusable(said));
                 }
                 let settings = self.kafka_overrides.clone();
-                Ok(Some(BrokerType::Kafka { libs, settings }))
+                Ok(Some(BrokerImplementation::Kafka { libs, settings }))
             }
         }
     }
 
     /// The CPU affinity of servers.
-    pub fn server_placement(&self) -> Placement {
+    pub fn server_placement(&self) -> CpuAffinity {
         if self.pin {
-            Placement::Core(0)
+            CpuAffinity::Core(0)
         } else {
-            Placement::Free
+            CpuAffinity::Free
         }
     }
 
     /// The CPU affinity of the load generator.
-    pub fn load_placement(&self) -> Placement {
+    pub fn load_placement(&self) -> CpuAffinity {
         if self.pin {
-            Placement::Core(1)
+            CpuAffinity::Core(1)
         } else {
-            Placement::Free
+            CpuAffinity::Free
         }
     }
 }

@@ -3,25 +3,25 @@
 use std::fs;
 use std::path::PathBuf;
 
-use benches::Error;
+use benches::BenchError;
 use benches::clock::Nanos;
 use benches::process_cost::{ProcessCost, WorkCost};
 use benches::produce;
 use serde::Serialize;
 
-use crate::broker::{Broker, BrokerType};
-use crate::child;
-use crate::cleaning;
-use crate::contestant::Contestant;
+use crate::broker::{BenchBroker, BrokerImplementation};
+use crate::child_process;
+use crate::cleaner_impact;
+use crate::compared_server::ComparedServer;
 use crate::fail_over;
-use crate::kernel_events::Counter;
-use crate::loads::{self, Figures, FlushLoad};
-use crate::machine::Machine;
+use crate::kernel_events::KernelEventCounter;
+use crate::machine::MachineDescription;
 use crate::markdown;
-use crate::memory;
-use crate::options::{Options, Scenario, Side};
-use crate::replicated::ReplicatedCluster;
-use crate::summary::{Line, Samples};
+use crate::memory_warm_up;
+use crate::options::{BenchScenario, ComparisonOptions, ComparisonSide};
+use crate::replicated_workloads::ReplicatedCluster;
+use crate::summary::{RunSamples, SummaryRow};
+use crate::workloads::{self, FlushLoad, NamedMetrics};
 
 /// The time between the start of a broker and the measurement of its idle memory.
 const IDLE: Nanos = Nanos(3_000_000_000);
@@ -32,26 +32,26 @@ const WARM_MAX_SECONDS: f64 = 15.0;
 const FLUSH_LOAD_BYTES_PER_S: f64 = 1.5e9;
 
 /// Runs the comparison and prints its tables.
-pub fn run(options: &Options) -> Result<(), Error> {
+pub fn run(options: &ComparisonOptions) -> Result<(), BenchError> {
     let dir = options
         .data_dir
         .join(format!("bench-compare-{}", std::process::id()));
-    fs::create_dir_all(&dir).map_err(Error::io(format!("creating {}", dir.display())))?;
+    fs::create_dir_all(&dir).map_err(BenchError::io(format!("creating {}", dir.display())))?;
     let dir = dir
         .canonicalize()
-        .map_err(Error::io("looking for the data directory"))?;
+        .map_err(BenchError::io("looking for the data directory"))?;
     if !options.skip_memory_touch {
-        memory::touch_free();
+        memory_warm_up::touch_free();
     }
-    child::set_affinity(options.load_placement())?;
-    let machine = Machine::describe(&dir);
-    let mut contest = Contest {
+    child_process::set_affinity(options.load_placement())?;
+    let machine = MachineDescription::describe(&dir);
+    let mut contest = ScenarioRunner {
         options,
         dir: dir.clone(),
-        samples: Samples::default(),
+        samples: RunSamples::default(),
     };
     let outcome = contest.run();
-    let removed = fs::remove_dir_all(&dir).map_err(Error::io("removing the data"));
+    let removed = fs::remove_dir_all(&dir).map_err(BenchError::io("removing the data"));
     outcome?;
     removed?;
     print(options, &machine, &contest.samples)
@@ -59,14 +59,18 @@ pub fn run(options: &Options) -> Result<(), Error> {
 
 /// The results in JSON.
 #[derive(Serialize)]
-struct Outcome<'a> {
+struct ComparisonReport<'a> {
     command: &'a str,
-    machine: &'a Machine,
-    lines: &'a [Line],
-    samples: &'a Samples,
+    machine: &'a MachineDescription,
+    lines: &'a [SummaryRow],
+    samples: &'a RunSamples,
 }
 
-fn print(options: &Options, machine: &Machine, samples: &Samples) -> Result<(), Error> {
+fn print(
+    options: &ComparisonOptions,
+    machine: &MachineDescription,
+    samples: &RunSamples,
+) -> Result<(), BenchError> {
     let lines = samples.lines();
     let arguments = std::env::args().skip(1).collect::<Vec<_>>().join(" ");
     let command =
@@ -77,105 +81,113 @@ fn print(options: &Options, machine: &Machine, samples: &Samples) -> Result<(), 
         markdown::write(path, &tables)?;
     }
     if let Some(path) = &options.json {
-        let outcome = Outcome {
+        let outcome = ComparisonReport {
             command: &command,
             machine,
             lines: &lines,
             samples,
         };
         let json = serde_json::to_string_pretty(&outcome)
-            .map_err(|error| Error::Unusable(error.to_string()))?;
-        fs::write(path, json).map_err(Error::io(format!("writing {}", path.display())))?;
+            .map_err(|error| BenchError::Unusable(error.to_string()))?;
+        fs::write(path, json).map_err(BenchError::io(format!("writing {}", path.display())))?;
     }
     Ok(())
 }
 
-struct Contest<'a> {
-    options: &'a Options,
+struct ScenarioRunner<'a> {
+    options: &'a ComparisonOptions,
     dir: PathBuf,
-    samples: Samples,
+    samples: RunSamples,
 }
 
-impl Contest<'_> {
-    fn run(&mut self) -> Result<(), Error> {
-        if self.options.wants(Scenario::Startup) {
+impl ScenarioRunner<'_> {
+    fn run(&mut self) -> Result<(), BenchError> {
+        if self.options.wants(BenchScenario::Startup) {
             self.startup()?;
         }
         self.replicated()?;
         self.fail_over()?;
         let measured = [
-            Scenario::Startup,
-            Scenario::FailOver,
-            Scenario::LargeCluster,
+            BenchScenario::Startup,
+            BenchScenario::FailOver,
+            BenchScenario::LargeCluster,
         ];
-        let starts_brokers = |it: &Scenario| !measured.contains(it) && !it.is_replicated();
-        if !Scenario::ALL
+        let starts_brokers = |it: &BenchScenario| !measured.contains(it) && !it.is_replicated();
+        if !BenchScenario::ALL
             .into_iter()
             .filter(starts_brokers)
             .any(|scenario| self.options.wants(scenario))
         {
             return Ok(());
         }
-        let contestants: Vec<Contestant> = self
+        let contestants: Vec<ComparedServer> = self
             .options
             .sides()
-            .map(|side| Contestant::start(side, self.options, &self.dir))
-            .collect::<Result<_, Error>>()?;
+            .map(|side| ComparedServer::start(side, self.options, &self.dir))
+            .collect::<Result<_, BenchError>>()?;
         self.warm_up(&contestants)?;
-        if self.options.wants(Scenario::ProduceMax) || self.options.wants(Scenario::Consume) {
+        if self.options.wants(BenchScenario::ProduceMax)
+            || self.options.wants(BenchScenario::Consume)
+        {
             self.prepare_sendfile()?;
             self.take_turns(&contestants, Self::produce_and_consume)?;
         }
-        for scenario in [Scenario::Small, Scenario::SmallPaced, Scenario::OpenLoop] {
+        for scenario in [
+            BenchScenario::Small,
+            BenchScenario::SmallPaced,
+            BenchScenario::OpenLoop,
+        ] {
             if self.options.wants(scenario) {
                 self.take_turns(&contestants, |contest, contestant, run| {
                     contest.produce(scenario, contestant, run)
                 })?;
             }
         }
-        if self.options.wants(Scenario::GroupCommit) {
+        if self.options.wants(BenchScenario::GroupCommit) {
             self.take_turns(&contestants, Self::group_commit)?;
         }
-        if self.options.wants(Scenario::SystemCalls) {
+        if self.options.wants(BenchScenario::SystemCalls) {
             self.take_turns(&contestants, Self::count_system_calls)?;
         }
-        if self.options.wants(Scenario::Cleaning) {
+        if self.options.wants(BenchScenario::Cleaning) {
             self.take_turns(&contestants, |contest, contestant, run| {
-                let figures = cleaning::measure(contest.options, contestant, run)?;
+                let figures = cleaner_impact::measure(contest.options, contestant, run)?;
                 if let Some(figures) = figures {
-                    contest.keep(Scenario::Cleaning, contestant.side(), run, figures);
+                    contest.keep(BenchScenario::Cleaning, contestant.side(), run, figures);
                 }
                 Ok(())
             })?;
         }
-        contestants.into_iter().try_for_each(Contestant::remove)
+        contestants.into_iter().try_for_each(ComparedServer::remove)
     }
 
     /// Compares clusters of three brokers.
-    fn replicated(&mut self) -> Result<(), Error> {
-        let mut replicated = Scenario::ALL.into_iter().filter(|it| it.is_replicated());
+    fn replicated(&mut self) -> Result<(), BenchError> {
+        let mut replicated = BenchScenario::ALL
+            .into_iter()
+            .filter(|it| it.is_replicated());
         if !replicated.any(|it| self.options.wants(it)) {
             return Ok(());
         }
         let options = self.options;
-        let clusters: Vec<(Side, ReplicatedCluster)> = options
+        let clusters: Vec<(ComparisonSide, ReplicatedCluster)> = options
             .broker_sides()
             .map(|side| {
                 let cluster = ReplicatedCluster::start(side, options, &self.dir);
                 cluster.map(|cluster| (side, cluster))
             })
-            .collect::<Result<_, Error>>()?;
-        let load = |scenario, seconds| loads::load(scenario, options, seconds);
-        if options.wants(Scenario::ManyPartitions) {
+            .collect::<Result<_, BenchError>>()?;
+        let load = |scenario, seconds| workloads::load(scenario, options, seconds);
+        if options.wants(BenchScenario::ManyPartitions) {
             for (side, cluster) in &clusters {
-                let load = load(Scenario::ManyPartitions, options.seconds);
+                let load = load(BenchScenario::ManyPartitions, options.seconds);
                 let all = cluster.many_partitions(options.many_partitions, options.runs, &load)?;
                 for (run, figures) in all.into_iter().enumerate() {
-                    self.keep(Scenario::ManyPartitions, *side, run, figures);
+                    self.keep(BenchScenario::ManyPartitions, *side, run, figures);
                 }
             }
         }
-        for scenario in [Scenario::ReplicatedMax, Scenario::ReplicatedPaced] {
+        for scenario in [BenchScenario::ReplicatedMax, BenchScenario::ReplicatedPaced] {
             if !options.wants(scenario) {
                 continue;
             }
@@ -190,11 +202,11 @@ impl Contest<'_> {
                 for (side, cluster) in &clusters {
                     self.settle((options.produce_gb * 4e9) as u64);
                     let report = cluster.produce("load", load(scenario, options.seconds))?;
-                    let figures = loads::produce_figures(scenario, &report);
+                    let figures = workloads::produce_figures(scenario, &report);
                     self.keep(scenario, *side, run, figures);
                 }
-                if scenario == Scenario::ReplicatedMax
-                    && options.sides().any(|it| it == Side::Floor)
+                if scenario == BenchScenario::ReplicatedMax
+                    && options.sides().any(|it| it == ComparisonSide::Floor)
                 {
                     self.replicated_floor(run)?;
                 }
@@ -205,19 +217,19 @@ impl Contest<'_> {
     }
 
     /// Compares clusters whose brokers end.
-    fn fail_over(&mut self) -> Result<(), Error> {
+    fn fail_over(&mut self) -> Result<(), BenchError> {
         let (options, dir) = (self.options, self.dir.clone());
-        if options.wants(Scenario::FailOver) {
+        if options.wants(BenchScenario::FailOver) {
             fail_over::of_leaders(options, &dir, |side, run, figures| {
-                self.keep(Scenario::FailOver, side, run, figures);
+                self.keep(BenchScenario::FailOver, side, run, figures);
             })?;
         }
-        if options.wants(Scenario::LargeCluster) {
+        if options.wants(BenchScenario::LargeCluster) {
             for run in 0..options.runs {
                 for side in options.broker_sides() {
                     rustix::fs::sync();
                     let figures = fail_over::of_large_cluster(side, options, &dir)?;
-                    self.keep(Scenario::LargeCluster, side, run, figures);
+                    self.keep(BenchScenario::LargeCluster, side, run, figures);
                 }
             }
         }
@@ -225,38 +237,48 @@ impl Contest<'_> {
     }
 
     /// The sum of the bare loops for three replicas: each is received and written, and two are sent.
-    fn replicated_floor(&mut self, run: usize) -> Result<(), Error> {
+    fn replicated_floor(&mut self, run: usize) -> Result<(), BenchError> {
         if run == 0 {
             self.prepare_sendfile()?;
         }
         self.settle((self.options.produce_gb * 1.5e9) as u64);
-        let floor = Contestant::start(Side::Floor, self.options, &self.dir)?;
-        let load = loads::load(Scenario::ReplicatedMax, self.options, 0.0);
+        let floor = ComparedServer::start(ComparisonSide::Floor, self.options, &self.dir)?;
+        let load = workloads::load(BenchScenario::ReplicatedMax, self.options, 0.0);
         let per_gb = |cost: Option<WorkCost>| cost.map_or(0.0, |cost| cost.cpu_seconds_per_gb);
         let received = per_gb(floor.produce("load", load)?.broker);
         let sent = per_gb(floor.consume("load")?.broker);
         let figures = vec![("broker CPU-s/GB", 3.0 * received + 2.0 * sent)];
-        self.keep(Scenario::ReplicatedMax, Side::Floor, run, figures);
+        self.keep(
+            BenchScenario::ReplicatedMax,
+            ComparisonSide::Floor,
+            run,
+            figures,
+        );
         Ok(())
     }
 
     /// Measures the start of each broker several times, with empty directories.
-    fn startup(&mut self) -> Result<(), Error> {
+    fn startup(&mut self) -> Result<(), BenchError> {
         for run in 0..self.options.runs {
             for side in self.options.sides() {
                 if let Some(make) = self.options.make(side)? {
                     let figures = self.start_and_idle(&make, run)?;
-                    self.keep(Scenario::Startup, side, run, figures);
+                    self.keep(BenchScenario::Startup, side, run, figures);
                 }
             }
         }
         Ok(())
     }
 
-    fn start_and_idle(&self, make: &BrokerType, run: usize) -> Result<Figures, Error> {
+    fn start_and_idle(
+        &self,
+        make: &BrokerImplementation,
+        run: usize,
+    ) -> Result<NamedMetrics, BenchError> {
         let dir = self.dir.join(format!("startup-{}-{run}", make.name()));
-        let broker = Broker::start(make, &dir, self.options.server_placement())?;
-        let cost = || ProcessCost::of(broker.pid()).map_err(Error::io("reading a broker's cost"));
+        let broker = BenchBroker::start(make, &dir, self.options.server_placement())?;
+        let cost =
+            || ProcessCost::of(broker.pid()).map_err(BenchError::io("reading a broker's cost"));
         let started = cost()?;
         IDLE.pause();
         let idle = cost()?;
@@ -276,18 +298,18 @@ impl Contest<'_> {
 
     /// Runs each load for some seconds without measuring it, because a JVM compiles code that runs
     /// often.
-    fn warm_up(&mut self, contestants: &[Contestant]) -> Result<(), Error> {
+    fn warm_up(&mut self, contestants: &[ComparedServer]) -> Result<(), BenchError> {
         let seconds = self.options.warmup;
         if seconds <= 0.0 {
             return Ok(());
         }
         for contestant in contestants.iter().filter(|it| it.pid().is_some()) {
             eprintln!("warming up {}", contestant.side().name());
-            for scenario in Scenario::LOADS {
-                let load = loads::load(scenario, self.options, seconds);
+            for scenario in BenchScenario::LOADS {
+                let load = workloads::load(scenario, self.options, seconds);
                 let load = match scenario {
-                    Scenario::Consume => continue,
-                    Scenario::ProduceMax => produce::Options {
+                    BenchScenario::Consume => continue,
+                    BenchScenario::ProduceMax => produce::ProduceBenchOptions {
                         duration: Some(seconds.min(WARM_MAX_SECONDS)),
                         ..load
                     },
@@ -302,20 +324,24 @@ impl Contest<'_> {
         Ok(())
     }
 
-    fn prepare_sendfile(&self) -> Result<(), Error> {
+    fn prepare_sendfile(&self) -> Result<(), BenchError> {
         let dir = self.dir.join("floor-sendfile");
-        fs::create_dir_all(&dir).map_err(Error::io(format!("creating {}", dir.display())))?;
-        match self.options.sides().any(|side| side == Side::Floor) {
-            true => loads::prepare_sendfile(&dir, self.options),
+        fs::create_dir_all(&dir).map_err(BenchError::io(format!("creating {}", dir.display())))?;
+        match self
+            .options
+            .sides()
+            .any(|side| side == ComparisonSide::Floor)
+        {
+            true => workloads::prepare_sendfile(&dir, self.options),
             false => Ok(()),
         }
     }
 
     fn take_turns(
         &mut self,
-        contestants: &[Contestant],
-        mut turn: impl FnMut(&mut Self, &Contestant, usize) -> Result<(), Error>,
-    ) -> Result<(), Error> {
+        contestants: &[ComparedServer],
+        mut turn: impl FnMut(&mut Self, &ComparedServer, usize) -> Result<(), BenchError>,
+    ) -> Result<(), BenchError> {
         for run in 0..self.options.runs {
             for contestant in contestants {
                 self.settle((self.options.produce_gb * 1.5e9) as u64);
@@ -330,36 +356,41 @@ impl Contest<'_> {
     fn settle(&self, memory_bytes: u64) {
         rustix::fs::sync();
         if !self.options.skip_memory_touch {
-            memory::touch_again(memory_bytes);
+            memory_warm_up::touch_again(memory_bytes);
         }
     }
 
-    fn produce_and_consume(&mut self, who: &Contestant, run: usize) -> Result<(), Error> {
+    fn produce_and_consume(&mut self, who: &ComparedServer, run: usize) -> Result<(), BenchError> {
         let topic = format!("max-{run}");
-        let load = loads::load(Scenario::ProduceMax, self.options, 0.0);
+        let load = workloads::load(BenchScenario::ProduceMax, self.options, 0.0);
         let produced = who.produce(&topic, load)?;
-        let figures = loads::produce_figures(Scenario::ProduceMax, &produced);
-        self.keep(Scenario::ProduceMax, who.side(), run, figures);
-        if self.options.wants(Scenario::Consume) {
+        let figures = workloads::produce_figures(BenchScenario::ProduceMax, &produced);
+        self.keep(BenchScenario::ProduceMax, who.side(), run, figures);
+        if self.options.wants(BenchScenario::Consume) {
             let consumed = who.consume(&topic)?;
-            let figures = loads::consume_figures(&consumed);
-            self.keep(Scenario::Consume, who.side(), run, figures);
+            let figures = workloads::consume_figures(&consumed);
+            self.keep(BenchScenario::Consume, who.side(), run, figures);
         }
         who.delete(&topic)
     }
 
-    fn produce(&mut self, scenario: Scenario, who: &Contestant, run: usize) -> Result<(), Error> {
+    fn produce(
+        &mut self,
+        scenario: BenchScenario,
+        who: &ComparedServer,
+        run: usize,
+    ) -> Result<(), BenchError> {
         let topic = format!("{}-{run}", scenario.name());
-        let load = loads::load(scenario, self.options, self.options.seconds);
+        let load = workloads::load(scenario, self.options, self.options.seconds);
         let produced = who.produce(&topic, load)?;
         who.delete(&topic)?;
-        let figures = loads::produce_figures(scenario, &produced);
+        let figures = workloads::produce_figures(scenario, &produced);
         self.keep(scenario, who.side(), run, figures);
         Ok(())
     }
 
     /// Measures the cost of flushing each append. The bare loops do not flush and are skipped.
-    fn group_commit(&mut self, who: &Contestant, run: usize) -> Result<(), Error> {
+    fn group_commit(&mut self, who: &ComparedServer, run: usize) -> Result<(), BenchError> {
         if who.pid().is_none() {
             return Ok(());
         }
@@ -378,42 +409,55 @@ impl Contest<'_> {
                 who.delete(&topic)?;
             }
         }
-        self.keep(Scenario::GroupCommit, who.side(), run, figures);
+        self.keep(BenchScenario::GroupCommit, who.side(), run, figures);
         Ok(())
     }
 
     /// Runs the loads again and counts system calls. Their times are not recorded.
-    fn count_system_calls(&mut self, who: &Contestant, run: usize) -> Result<(), Error> {
+    fn count_system_calls(&mut self, who: &ComparedServer, run: usize) -> Result<(), BenchError> {
         let Some(pid) = who.pid() else {
             return Ok(());
         };
         let mut all = Vec::new();
-        for scenario in [Scenario::ProduceMax, Scenario::Small, Scenario::OpenLoop] {
+        for scenario in [
+            BenchScenario::ProduceMax,
+            BenchScenario::Small,
+            BenchScenario::OpenLoop,
+        ] {
             let topic = format!("calls-{}-{run}", scenario.name());
-            let load = loads::load(scenario, self.options, self.options.seconds);
-            let counter = Counter::start(pid, &self.dir)?;
+            let load = workloads::load(scenario, self.options, self.options.seconds);
+            let counter = KernelEventCounter::start(pid, &self.dir)?;
             // The counts include the warm-up, so the report must include it too.
             let produced = who.produce(
                 &topic,
-                produce::Options {
+                produce::ProduceBenchOptions {
                     warmup: 0.0,
                     ..load
                 },
             )?;
             let counts = counter.stop()?;
-            all.extend(loads::kernel_figures(scenario, &produced, counts).unwrap_or_default());
-            if scenario == Scenario::ProduceMax {
-                let counter = Counter::start(pid, &self.dir)?;
+            all.extend(workloads::kernel_figures(scenario, &produced, counts).unwrap_or_default());
+            if scenario == BenchScenario::ProduceMax {
+                let counter = KernelEventCounter::start(pid, &self.dir)?;
                 let consumed = who.consume(&topic)?;
-                all.extend(loads::kernel_consume_figures(&consumed, counter.stop()?));
+                all.extend(workloads::kernel_consume_figures(
+                    &consumed,
+                    counter.stop()?,
+                ));
             }
             who.delete(&topic)?;
         }
-        self.keep(Scenario::SystemCalls, who.side(), run, all);
+        self.keep(BenchScenario::SystemCalls, who.side(), run, all);
         Ok(())
     }
 
-    fn keep(&mut self, scenario: Scenario, side: Side, run: usize, figures: Figures) {
+    fn keep(
+        &mut self,
+        scenario: BenchScenario,
+        side: ComparisonSide,
+        run: usize,
+        figures: NamedMetrics,
+    ) {
         let text: Vec<String> = figures
             .iter()
             .map(|(name, value)| format!("{name} {value:.3}"))

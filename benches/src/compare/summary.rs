@@ -4,11 +4,11 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::options::{Scenario, Side};
+use crate::options::{BenchScenario, ComparisonSide};
 
 /// The results of one run.
 #[derive(Clone, Debug, Serialize)]
-pub struct Sample {
+pub struct RunSample {
     /// The name of the scenario.
     pub scenario: &'static str,
     /// The name of the participant.
@@ -21,11 +21,11 @@ pub struct Sample {
 
 /// The results of all runs, for every scenario and participant.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Samples(Vec<Sample>);
+pub struct RunSamples(Vec<RunSample>);
 
 /// The median and range of a metric for one participant.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub struct Spread {
+pub struct MetricSpread {
     pub median: f64,
     pub min: f64,
     pub max: f64,
@@ -33,42 +33,42 @@ pub struct Spread {
 
 /// A line of the tables.
 #[derive(Clone, Debug, Serialize)]
-pub struct Line {
+pub struct SummaryRow {
     /// The name of the scenario.
     pub scenario: &'static str,
     /// The name of the metric, including its unit.
     pub metric: &'static str,
     /// The result of chiplog.
-    pub chiplog: Option<Spread>,
+    pub chiplog: Option<MetricSpread>,
     /// The result of Kafka.
-    pub kafka: Option<Spread>,
+    pub kafka: Option<MetricSpread>,
     /// The result of the bare loop.
-    pub floor: Option<Spread>,
+    pub floor: Option<MetricSpread>,
     /// Kafka's median divided by chiplog's.
     pub kafka_over_chiplog: Option<f64>,
     /// chiplog's median divided by the bare loop's.
     pub chiplog_over_floor: Option<f64>,
     /// The result of chiplog without io_uring.
-    pub epoll: Option<Spread>,
+    pub epoll: Option<MetricSpread>,
     /// The median without io_uring divided by chiplog's.
     pub epoll_over_chiplog: Option<f64>,
     /// The result of another build of chiplog.
-    pub baseline: Option<Spread>,
+    pub baseline: Option<MetricSpread>,
     /// chiplog's median divided by that build's.
     pub chiplog_over_baseline: Option<f64>,
 }
 
-impl Samples {
+impl RunSamples {
     /// Adds the results of a run.
     pub fn add(
         &mut self,
-        scenario: Scenario,
-        side: Side,
+        scenario: BenchScenario,
+        side: ComparisonSide,
         run: usize,
         figures: Vec<(&'static str, f64)>,
     ) {
         let (scenario, side) = (scenario.name(), side.name());
-        self.0.push(Sample {
+        self.0.push(RunSample {
             scenario,
             side,
             run,
@@ -77,7 +77,7 @@ impl Samples {
     }
 
     /// One line for each scenario and metric, in the order of their first results.
-    pub fn lines(&self) -> Vec<Line> {
+    pub fn lines(&self) -> Vec<SummaryRow> {
         let mut names: Vec<(&'static str, &'static str)> = Vec::new();
         for sample in &self.0 {
             for (metric, _) in &sample.figures {
@@ -87,7 +87,7 @@ impl Samples {
             }
         }
         names.sort_by_key(|(scenario, _)| {
-            Scenario::ALL
+            BenchScenario::ALL
                 .iter()
                 .position(|known| known.name() == *scenario)
         });
@@ -97,8 +97,8 @@ impl Samples {
             .collect()
     }
 
-    fn line(&self, scenario: &'static str, metric: &'static str) -> Line {
-        let spread = |side: Side| {
+    fn line(&self, scenario: &'static str, metric: &'static str) -> SummaryRow {
+        let spread = |side: ComparisonSide| {
             let samples = self.0.iter();
             let samples =
                 samples.filter(|sample| sample.scenario == scenario && sample.side == side.name());
@@ -106,14 +106,20 @@ impl Samples {
             let values = figures
                 .filter(|(name, _)| *name == metric)
                 .map(|(_, value)| *value);
-            Spread::of(values.collect())
+            MetricSpread::of(values.collect())
         };
-        let (chiplog, kafka) = (spread(Side::Chiplog), spread(Side::Kafka));
-        let (floor, epoll) = (spread(Side::Floor), spread(Side::ChiplogEpoll));
-        let ratio = |above: Option<Spread>, below: Option<Spread>| {
+        let (chiplog, kafka) = (
+            spread(ComparisonSide::Chiplog),
+            spread(ComparisonSide::Kafka),
+        );
+        let (floor, epoll) = (
+            spread(ComparisonSide::Floor),
+            spread(ComparisonSide::ChiplogEpoll),
+        );
+        let ratio = |above: Option<MetricSpread>, below: Option<MetricSpread>| {
             Some(above?.median / below?.median).filter(|ratio| ratio.is_finite())
         };
-        Line {
+        SummaryRow {
             scenario,
             metric,
             chiplog,
@@ -123,15 +129,15 @@ impl Samples {
             chiplog_over_floor: ratio(chiplog, floor),
             epoll,
             epoll_over_chiplog: ratio(epoll, chiplog),
-            baseline: spread(Side::Baseline),
-            chiplog_over_baseline: ratio(chiplog, spread(Side::Baseline)),
+            baseline: spread(ComparisonSide::Baseline),
+            chiplog_over_baseline: ratio(chiplog, spread(ComparisonSide::Baseline)),
         }
     }
 }
 
-impl Spread {
+impl MetricSpread {
     /// The median and range of the values; `None` if there are none.
-    pub fn of(mut values: Vec<f64>) -> Option<Spread> {
+    pub fn of(mut values: Vec<f64>) -> Option<MetricSpread> {
         values.sort_by(f64::total_cmp);
         let (min, max) = (*values.first()?, *values.last()?);
         let half = values.len() / 2;
@@ -139,11 +145,11 @@ impl Spread {
             0 => (values[half - 1] + values[half]) / 2.0,
             _ => values[half],
         };
-        Some(Spread { median, min, max })
+        Some(MetricSpread { median, min, max })
     }
 }
 
-impl fmt::Display for Spread {
+impl fmt::Display for MetricSpread {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [median, min, max] = [self.median, self.min, self.max].map(short);
         write!(f, "{median} ({min} to {max})")
@@ -180,15 +186,25 @@ mod tests {
 
     #[test]
     fn medians_and_ratios() {
-        let mut samples = Samples::default();
+        let mut samples = RunSamples::default();
         for (run, value) in [4.0, 1.0, 2.0].into_iter().enumerate() {
-            samples.add(Scenario::Small, Side::Chiplog, run, vec![("x", value)]);
-            samples.add(Scenario::Small, Side::Kafka, run, vec![("x", value * 10.0)]);
+            samples.add(
+                BenchScenario::Small,
+                ComparisonSide::Chiplog,
+                run,
+                vec![("x", value)],
+            );
+            samples.add(
+                BenchScenario::Small,
+                ComparisonSide::Kafka,
+                run,
+                vec![("x", value * 10.0)],
+            );
         }
         let lines = samples.lines();
         assert_eq!(
             lines[0].chiplog,
-            Some(Spread {
+            Some(MetricSpread {
                 median: 2.0,
                 min: 1.0,
                 max: 4.0
@@ -199,7 +215,7 @@ mod tests {
             (Some(10.0), None)
         );
         assert_eq!(
-            Spread::of(vec![1.0, 2.0]).map(|spread| spread.median),
+            MetricSpread::of(vec![1.0, 2.0]).map(|spread| spread.median),
             Some(1.5)
         );
     }

@@ -6,11 +6,11 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-use benches::Error;
+use benches::BenchError;
 use benches::clock::Nanos;
 
-use crate::broker::{BrokerType, free_address, java, write_logging};
-use crate::child::{Placement, Process};
+use crate::broker::{BrokerImplementation, free_address, java, write_logging};
+use crate::child_process::{BenchChildProcess, CpuAffinity};
 
 /// Sessions expire at multiples of this time.
 const TICK_MS: u32 = 100;
@@ -19,21 +19,21 @@ const WATCH_TIMEOUT_MS: u32 = 120_000;
 const LOOK_AGAIN_AFTER: Nanos = Nanos(50_000_000);
 
 /// A ZooKeeper process, started from Kafka's jars.
-pub struct ZooKeeper {
-    _process: Process,
+pub struct BenchZooKeeper {
+    _process: BenchChildProcess,
     address: SocketAddr,
 }
 
 /// A session that watches the registration of a broker.
 pub struct RegistrationWatch(TcpStream);
 
-impl ZooKeeper {
+impl BenchZooKeeper {
     /// Starts a server with its data in `dir`, and waits until it accepts connections.
-    pub fn start(kafka: &BrokerType, dir: &Path) -> Result<ZooKeeper, Error> {
-        let BrokerType::Kafka { libs, .. } = kafka else {
+    pub fn start(kafka: &BrokerImplementation, dir: &Path) -> Result<BenchZooKeeper, BenchError> {
+        let BrokerImplementation::Kafka { libs, .. } = kafka else {
             unreachable!("ZooKeeper is started from Kafka's jars");
         };
-        fs::create_dir_all(dir).map_err(Error::io(format!("creating {}", dir.display())))?;
+        fs::create_dir_all(dir).map_err(BenchError::io(format!("creating {}", dir.display())))?;
         let address = free_address()?;
         let settings = format!(
             "clientPortAddress={}\nclientPort={}\ndataDir={}\n\
@@ -43,19 +43,20 @@ impl ZooKeeper {
             dir.display()
         );
         let config = dir.join("zoo.cfg");
-        fs::write(&config, settings).map_err(Error::io("writing ZooKeeper's settings"))?;
+        fs::write(&config, settings).map_err(BenchError::io("writing ZooKeeper's settings"))?;
         let mut command = java(libs, &write_logging(dir)?);
         command
             .args(["-Xmx512M", "-Dzookeeper.admin.enableServer=false"])
             .arg("org.apache.zookeeper.server.ZooKeeperServerMain")
             .arg(config);
         let output = dir.join("output.log");
-        let mut process = Process::start("ZooKeeper", &mut command, &output, Placement::Free)?;
+        let mut process =
+            BenchChildProcess::start("ZooKeeper", &mut command, &output, CpuAffinity::Free)?;
         while TcpStream::connect(address).is_err() {
             process.require_alive()?;
             LOOK_AGAIN_AFTER.pause();
         }
-        Ok(ZooKeeper {
+        Ok(BenchZooKeeper {
             _process: process,
             address,
         })
@@ -67,9 +68,10 @@ impl ZooKeeper {
     }
 
     /// Watches the znode of a registered broker, as the controller does.
-    pub fn watch(&self, broker: i32) -> Result<RegistrationWatch, Error> {
+    pub fn watch(&self, broker: i32) -> Result<RegistrationWatch, BenchError> {
         let path = format!("/brokers/ids/{broker}");
-        RegistrationWatch::set(self.address, &path).map_err(Error::io(format!("watching {path}")))
+        RegistrationWatch::set(self.address, &path)
+            .map_err(BenchError::io(format!("watching {path}")))
     }
 }
 
@@ -94,10 +96,10 @@ impl RegistrationWatch {
     }
 
     /// Waits until the znode is deleted, and returns that time.
-    pub fn wait_for_deletion(mut self) -> Result<Nanos, Error> {
+    pub fn wait_for_deletion(mut self) -> Result<Nanos, BenchError> {
         const NODE_DELETED: u32 = 2;
         let deleted = self.expect_field(Self::EVENT_AT, NODE_DELETED);
-        deleted.map_err(Error::io("waiting for the end of a broker's session"))?;
+        deleted.map_err(BenchError::io("waiting for the end of a broker's session"))?;
         Ok(Nanos::now())
     }
 

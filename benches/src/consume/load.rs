@@ -6,23 +6,25 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use protocol::batch::BatchView;
 
-use crate::Error;
+use crate::BenchError;
 use crate::clock::Nanos;
-use crate::connection::{Connection, Piece, Received};
-use crate::consume::request::{self, Cursor, FetchedRecords, Session, Wire};
-use crate::latency::Latencies;
-use crate::poller::{Interest, Poller};
-use crate::window::Window;
+use crate::connection::{BenchConnection, BenchSendChunk, SocketReadStatus};
+use crate::consume::request::{
+    self, ConsumerFetchSession, ConsumerPosition, FetchRequestFormat, FetchedRecordCount,
+};
+use crate::latency::LatencyHistogram;
+use crate::measurement_window::MeasurementWindow;
+use crate::poller::{EpollPoller, PollInterest};
 
 /// The maximum time between checks for the end of the run and for timeouts.
 const WAKE_AT_LEAST: Nanos = Nanos(100_000_000);
 
 /// The parameters and counters that all threads share.
-pub struct Plan<'a> {
+pub struct ConsumeRunContext<'a> {
     /// The properties of requests.
-    pub wire: Wire,
+    pub wire: FetchRequestFormat,
     /// The measured part of the run.
-    pub window: &'a Window,
+    pub window: &'a MeasurementWindow,
     /// The timeout of a response.
     pub timeout: Nanos,
     /// The number of records at which all threads stop. They also stop at the end of the topic.
@@ -33,27 +35,27 @@ pub struct Plan<'a> {
 
 /// The results of a thread in the measured time.
 #[derive(Clone, Default)]
-pub struct Tally {
+pub struct ConsumeThreadStats {
     /// The fetched records.
-    pub fetched: FetchedRecords,
+    pub fetched: FetchedRecordCount,
     /// The number of responses.
     pub fetches: u64,
     /// The latencies of responses with records.
-    pub from_sent: Latencies,
+    pub from_sent: LatencyHistogram,
     /// The time of the last response with records.
     pub last_at: Nanos,
 }
 
-impl Tally {
+impl ConsumeThreadStats {
     /// Adds the results of another thread.
-    pub fn merge(&mut self, other: &Tally) {
+    pub fn merge(&mut self, other: &ConsumeThreadStats) {
         self.add(&other.fetched);
         self.fetches += other.fetches;
         self.from_sent.merge(&other.from_sent);
         self.last_at = self.last_at.max(other.last_at);
     }
 
-    fn add(&mut self, fetched: &FetchedRecords) {
+    fn add(&mut self, fetched: &FetchedRecordCount) {
         self.fetched.records += fetched.records;
         self.fetched.batches += fetched.batches;
         self.fetched.bytes += fetched.bytes;
@@ -62,30 +64,30 @@ impl Tally {
 }
 
 /// The consumers of a thread.
-pub struct Load<'a> {
-    plan: &'a Plan<'a>,
-    links: Vec<Link>,
-    poller: Poller,
-    tally: Tally,
+pub struct ConsumerThread<'a> {
+    plan: &'a ConsumeRunContext<'a>,
+    links: Vec<ConsumerConnection>,
+    poller: EpollPoller,
+    tally: ConsumeThreadStats,
 }
 
-struct Link {
-    connection: Connection,
+struct ConsumerConnection {
+    connection: BenchConnection,
     address: SocketAddr,
-    cursors: Vec<Cursor>,
-    session: Session,
+    cursors: Vec<ConsumerPosition>,
+    session: ConsumerFetchSession,
     correlation: i32,
     sent_at: Option<Nanos>,
 }
 
-impl<'a> Load<'a> {
+impl<'a> ConsumerThread<'a> {
     /// Creates a thread without consumers.
-    pub fn new(plan: &'a Plan<'a>) -> Result<Load<'a>, Error> {
-        Ok(Load {
+    pub fn new(plan: &'a ConsumeRunContext<'a>) -> Result<ConsumerThread<'a>, BenchError> {
+        Ok(ConsumerThread {
             plan,
             links: Vec::new(),
-            poller: Poller::new().map_err(Error::io("creating an epoll instance"))?,
-            tally: Tally::default(),
+            poller: EpollPoller::new().map_err(BenchError::io("creating an epoll instance"))?,
+            tally: ConsumeThreadStats::default(),
         })
     }
 
@@ -93,16 +95,16 @@ impl<'a> Load<'a> {
     pub fn add(
         &mut self,
         address: SocketAddr,
-        cursors: Vec<Cursor>,
-        session: Session,
-    ) -> Result<(), Error> {
+        cursors: Vec<ConsumerPosition>,
+        session: ConsumerFetchSession,
+    ) -> Result<(), BenchError> {
         let connecting = || format!("connecting to {address}");
-        let connection = Connection::open(address).map_err(Error::io(connecting()))?;
+        let connection = BenchConnection::open(address).map_err(BenchError::io(connecting()))?;
         let token = self.links.len() as u64;
         self.poller
-            .add(&connection, token, Interest::Read)
-            .map_err(Error::io(connecting()))?;
-        self.links.push(Link {
+            .add(&connection, token, PollInterest::Read)
+            .map_err(BenchError::io(connecting()))?;
+        self.links.push(ConsumerConnection {
             connection,
             address,
             cursors,
@@ -117,15 +119,15 @@ impl<'a> Load<'a> {
     /// with each batch and the time at which it was received.
     pub fn run(
         mut self,
-        mut seen: impl FnMut(&BatchView<'_>, Nanos) -> Result<(), Error>,
-    ) -> Result<Tally, Error> {
+        mut seen: impl FnMut(&BatchView<'_>, Nanos) -> Result<(), BenchError>,
+    ) -> Result<ConsumeThreadStats, BenchError> {
         let mut ready = Vec::new();
         for link in 0..self.links.len() {
             self.fetch(link)?;
         }
         while !self.is_done() {
             let waiting = self.poller.wait(Some(WAKE_AT_LEAST), &mut ready);
-            waiting.map_err(Error::io("waiting for answers"))?;
+            waiting.map_err(BenchError::io("waiting for answers"))?;
             for event in &ready {
                 self.receive(event.token as usize, &mut seen)?;
             }
@@ -141,7 +143,7 @@ impl<'a> Load<'a> {
     }
 
     /// Sends the next request of a connection, unless its cursors are at their ends.
-    fn fetch(&mut self, at: usize) -> Result<(), Error> {
+    fn fetch(&mut self, at: usize) -> Result<(), BenchError> {
         let link = &mut self.links[at];
         if link.cursors.iter().all(|cursor| cursor.next >= cursor.end) {
             return Ok(());
@@ -153,10 +155,10 @@ impl<'a> Load<'a> {
             &mut link.session,
             link.correlation,
         )?;
-        link.connection.queue(Piece::Owned(frame.bytes));
+        link.connection.queue(BenchSendChunk::Owned(frame.bytes));
         // Requests are small and only one is in flight, so the send buffer has room.
         let sending = || format!("sending to {}", link.address);
-        link.connection.flush().map_err(Error::io(sending()))?;
+        link.connection.flush().map_err(BenchError::io(sending()))?;
         link.sent_at = Some(Nanos::now());
         Ok(())
     }
@@ -164,15 +166,19 @@ impl<'a> Load<'a> {
     fn receive(
         &mut self,
         at: usize,
-        seen: &mut impl FnMut(&BatchView<'_>, Nanos) -> Result<(), Error>,
-    ) -> Result<(), Error> {
+        seen: &mut impl FnMut(&BatchView<'_>, Nanos) -> Result<(), BenchError>,
+    ) -> Result<(), BenchError> {
         let link = &mut self.links[at];
         let receiving = || format!("receiving from {}", link.address);
-        match link.connection.receive().map_err(Error::io(receiving()))? {
-            Received::Some => {}
-            Received::Nothing => return Ok(()),
-            Received::Closed => {
-                return Err(Error::Broken(format!(
+        match link
+            .connection
+            .receive()
+            .map_err(BenchError::io(receiving()))?
+        {
+            SocketReadStatus::Some => {}
+            SocketReadStatus::Nothing => return Ok(()),
+            SocketReadStatus::Closed => {
+                return Err(BenchError::Broken(format!(
                     "{} closed the connection",
                     link.address
                 )));
@@ -181,18 +187,18 @@ impl<'a> Load<'a> {
         let Some(frame) = link
             .connection
             .next_frame()
-            .map_err(Error::io(receiving()))?
+            .map_err(BenchError::io(receiving()))?
         else {
             return Ok(());
         };
         let now = Nanos::now();
         let sent_at = link.sent_at.take().ok_or_else(|| {
-            Error::Broken(format!("{} sent an unexpected response", link.address))
+            BenchError::Broken(format!("{} sent an unexpected response", link.address))
         })?;
         let (cursors, session) = (&mut link.cursors, &mut link.session);
         let wire = &self.plan.wire;
         let fetched =
-            request::read_answer(frame, wire, link.correlation, cursors, session, |batch| {
+            request::read_response(frame, wire, link.correlation, cursors, session, |batch| {
                 seen(batch, now)
             })?;
         // The next request begins with another partition, in case the size limit excludes the last
@@ -212,7 +218,7 @@ impl<'a> Load<'a> {
         self.fetch(at)
     }
 
-    fn look_for_silence(&self) -> Result<(), Error> {
+    fn look_for_silence(&self) -> Result<(), BenchError> {
         let now = Nanos::now();
         for link in &self.links {
             if link
@@ -220,7 +226,7 @@ impl<'a> Load<'a> {
                 .is_some_and(|sent_at| now.since(sent_at) > self.plan.timeout)
             {
                 let doing = format!("fetching from {}", link.address);
-                return Err(Error::TimedOut {
+                return Err(BenchError::TimedOut {
                     doing,
                     seconds: self.plan.timeout.seconds(),
                 });

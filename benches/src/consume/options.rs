@@ -2,14 +2,14 @@
 
 use clap::{Args, Parser};
 
-use crate::Error;
+use crate::BenchError;
 
 /// Consumes the records that a topic contains at the start of the run, as fast as possible.
 ///
 /// GB (10^9 bytes) and MB (10^6 bytes) are the sizes of complete record batches, since only their
 /// headers are read. This is about 1% more than the size of values of 1,000 bytes.
 #[derive(Args, Clone, Debug)]
-pub struct Options {
+pub struct ConsumeBenchOptions {
     /// Brokers to connect to first, as host:port,host:port.
     #[arg(long, default_value = "127.0.0.1:9092")]
     pub bootstrap_server: String,
@@ -59,23 +59,23 @@ pub struct Options {
 
 /// The options as a separate command, to get their defaults.
 #[derive(Parser)]
-struct Alone {
+struct ConsumeDefaultsParser {
     #[command(flatten)]
-    options: Options,
+    options: ConsumeBenchOptions,
 }
 
-impl Default for Options {
-    fn default() -> Options {
-        Alone::parse_from(["consume"]).options
+impl Default for ConsumeBenchOptions {
+    fn default() -> ConsumeBenchOptions {
+        ConsumeDefaultsParser::parse_from(["consume"]).options
     }
 }
 
-impl Options {
+impl ConsumeBenchOptions {
     /// Checks that the options are consistent.
-    pub fn check(&self) -> Result<(), Error> {
+    pub fn check(&self) -> Result<(), BenchError> {
         if self.connections == 0 || self.threads == 0 || self.passes == 0 {
             let said = "--connections, --threads and --passes must be at least 1";
-            return Err(Error::Unusable(said.to_owned()));
+            return Err(BenchError::Unusable(said.to_owned()));
         }
         Ok(())
     }

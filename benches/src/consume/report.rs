@@ -4,16 +4,16 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::cluster::Topic;
-use crate::consume::Options;
-use crate::consume::load::Tally;
-use crate::latency::Summary;
+use crate::cluster::BenchTopic;
+use crate::consume::ConsumeBenchOptions;
+use crate::consume::load::ConsumeThreadStats;
+use crate::latency::LatencyPercentiles;
+use crate::measurement_window::WindowCosts;
 use crate::process_cost::WorkCost;
-use crate::window::Costs;
 
 /// The result of a run.
 #[derive(Clone, Debug, Serialize)]
-pub struct Report {
+pub struct ConsumeReport {
     /// The name of the topic that was read.
     pub topic: String,
     /// The number of partitions.
@@ -35,7 +35,7 @@ pub struct Report {
     /// The number of batches.
     pub batches: u64,
     /// Latencies between request and response.
-    pub latency_from_sent: Summary,
+    pub latency_from_sent: LatencyPercentiles,
     /// The resource usage of the broker processes, if it was measured.
     pub broker: Option<WorkCost>,
     /// The load generator's cost.
@@ -46,10 +46,15 @@ pub struct Report {
     json: bool,
 }
 
-impl Report {
-    pub(super) fn new(options: &Options, topic: &Topic, tally: &Tally, costs: Costs) -> Report {
+impl ConsumeReport {
+    pub(super) fn new(
+        options: &ConsumeBenchOptions,
+        topic: &BenchTopic,
+        tally: &ConsumeThreadStats,
+        costs: WindowCosts,
+    ) -> ConsumeReport {
         let fetched = &tally.fetched;
-        Report {
+        ConsumeReport {
             topic: topic.name.clone(),
             partitions: topic.leaders.len(),
             connections: options.connections,
@@ -69,13 +74,13 @@ impl Report {
     }
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for ConsumeReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.json {
             let json = serde_json::to_string_pretty(self).map_err(|_| fmt::Error)?;
             return f.write_str(&json);
         }
-        let Report {
+        let ConsumeReport {
             records,
             seconds,
             partitions,

@@ -1,21 +1,21 @@
 //! Encodes Fetch requests, and reads the batch headers of their responses.
 
 use protocol::api::ApiKey;
-use protocol::batch::{BatchError, BatchView, Batches};
+use protocol::batch::{BatchError, BatchIter, BatchView};
 use protocol::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, PartitionData,
 };
-use protocol::wire::{Encoded, Records};
+use protocol::wire::{EncodedFrame, Records};
 
-use crate::Error;
-use crate::cluster::Topic;
+use crate::BenchError;
+use crate::cluster::BenchTopic;
 use crate::frames;
 
 /// The properties of requests, and how responses are checked.
 #[derive(Clone, Debug)]
-pub struct Wire {
+pub struct FetchRequestFormat {
     /// The topic that is fetched.
-    pub topic: Topic,
+    pub topic: BenchTopic,
     /// The version of Fetch.
     pub version: i16,
     /// The maximum size of a response.
@@ -27,12 +27,12 @@ pub struct Wire {
     /// The number of bytes for which the broker may wait.
     pub min_bytes: i32,
     /// Whether CRCs are checked.
-    pub crc: Crc,
+    pub crc: CrcCheckMode,
 }
 
 /// Whether CRCs are checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Crc {
+pub enum CrcCheckMode {
     /// Only headers are read.
     Ignore,
     /// The CRC of every batch is verified.
@@ -43,7 +43,7 @@ pub enum Crc {
 ///
 /// Invariant: every record below `next` was received once.
 #[derive(Clone, Copy, Debug)]
-pub struct Cursor {
+pub struct ConsumerPosition {
     /// The index of the partition.
     pub partition: usize,
     /// The next offset to fetch.
@@ -54,7 +54,7 @@ pub struct Cursor {
 
 /// A fetch session (KIP-227), with which requests contain only changes.
 #[derive(Clone, Debug)]
-pub enum Session {
+pub enum ConsumerFetchSession {
     /// No session: every request contains all partitions.
     None,
     /// A session: its id (0 before the first response), the epoch of the next request, and the
@@ -71,7 +71,7 @@ pub enum Session {
 
 /// The number of records in a response.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct FetchedRecords {
+pub struct FetchedRecordCount {
     /// The number of records, according to batch headers.
     pub records: u64,
     /// The number of batches.
@@ -84,16 +84,16 @@ pub struct FetchedRecords {
 
 /// Encodes the request for all cursors that are not at their ends.
 pub fn write(
-    wire: &Wire,
-    cursors: &[Cursor],
-    session: &mut Session,
+    wire: &FetchRequestFormat,
+    cursors: &[ConsumerPosition],
+    session: &mut ConsumerFetchSession,
     correlation: i32,
-) -> Result<Encoded, Error> {
+) -> Result<EncodedFrame, BenchError> {
     let wanted = cursors.iter().filter(|cursor| cursor.next < cursor.end);
     let (session_id, session_epoch, named, forgotten) = match session {
-        Session::None => (0, -1, wanted.copied().collect(), Vec::new()),
-        Session::Open { id, epoch, known } => {
-            let wanted: Vec<Cursor> = wanted.copied().collect();
+        ConsumerFetchSession::None => (0, -1, wanted.copied().collect(), Vec::new()),
+        ConsumerFetchSession::Open { id, epoch, known } => {
+            let wanted: Vec<ConsumerPosition> = wanted.copied().collect();
             let (named, forgotten) = difference(known, &wanted);
             *known = wanted
                 .iter()
@@ -143,23 +143,23 @@ pub fn write(
 
 /// Reads the response to the request `correlation`, updates the cursors, and calls `seen` with each
 /// batch.
-pub fn read_answer(
+pub fn read_response(
     frame: &[u8],
-    wire: &Wire,
+    wire: &FetchRequestFormat,
     correlation: i32,
-    cursors: &mut [Cursor],
-    session: &mut Session,
-    mut seen: impl FnMut(&BatchView<'_>) -> Result<(), Error>,
-) -> Result<FetchedRecords, Error> {
+    cursors: &mut [ConsumerPosition],
+    session: &mut ConsumerFetchSession,
+    mut seen: impl FnMut(&BatchView<'_>) -> Result<(), BenchError>,
+) -> Result<FetchedRecordCount, BenchError> {
     let version = wire.version;
-    let response = frames::read_answer(frame, ApiKey::Fetch, version, correlation, |decoder| {
+    let response = frames::read_response(frame, ApiKey::Fetch, version, correlation, |decoder| {
         FetchResponse::decode(decoder, version)
     })?;
-    Error::refused(
+    BenchError::rejected(
         || format!("fetching from {}", wire.topic.name),
         response.error_code,
     )?;
-    if let Session::Open { id, epoch, known } = session {
+    if let ConsumerFetchSession::Open { id, epoch, known } = session {
         *id = response.session_id;
         *epoch = (*epoch + 1) & i32::MAX;
         if *id == 0 {
@@ -168,7 +168,7 @@ pub fn read_answer(
             known.clear();
         }
     }
-    let mut brought = FetchedRecords::default();
+    let mut brought = FetchedRecordCount::default();
     for data in response
         .responses
         .iter()
@@ -176,11 +176,11 @@ pub fn read_answer(
     {
         let index = data.partition_index;
         let Some(cursor) = cursors.iter_mut().find(|at| at.partition as i32 == index) else {
-            return Err(Error::Broken(format!(
+            return Err(BenchError::Broken(format!(
                 "partition {index} was not asked for"
             )));
         };
-        Error::refused(|| format!("fetching partition {index}"), data.error_code)?;
+        BenchError::rejected(|| format!("fetching partition {index}"), data.error_code)?;
         walk(data, wire, cursor, &mut brought, &mut seen)?;
     }
     Ok(brought)
@@ -189,17 +189,17 @@ pub fn read_answer(
 /// Reads the batches of a partition, whose offsets must be consecutive.
 fn walk(
     data: &PartitionData<'_>,
-    wire: &Wire,
-    cursor: &mut Cursor,
-    brought: &mut FetchedRecords,
-    seen: &mut impl FnMut(&BatchView<'_>) -> Result<(), Error>,
-) -> Result<(), Error> {
+    wire: &FetchRequestFormat,
+    cursor: &mut ConsumerPosition,
+    brought: &mut FetchedRecordCount,
+    seen: &mut impl FnMut(&BatchView<'_>) -> Result<(), BenchError>,
+) -> Result<(), BenchError> {
     let Some(Records::Bytes(bytes)) = &data.records else {
         return Ok(());
     };
     let index = cursor.partition;
-    let broken = |said: String| Error::Broken(format!("partition {index}: {said}"));
-    for (whole, batch) in Batches::new(bytes).enumerate() {
+    let broken = |said: String| BenchError::Broken(format!("partition {index}: {said}"));
+    for (whole, batch) in BatchIter::new(bytes).enumerate() {
         let batch = match batch {
             Ok(batch) => batch,
             Err(BatchError::Truncated { .. }) if whole > 0 => break,
@@ -208,14 +208,14 @@ fn walk(
         let header = &batch.header;
         let (base, next) = (header.base_offset.0, header.next_offset().0);
         // The first batch may begin before the requested offset.
-        let goes_on = base == cursor.next || (whole == 0 && base < cursor.next);
-        if !goes_on || next <= cursor.next {
+        let is_contiguous = base == cursor.next || (whole == 0 && base < cursor.next);
+        if !is_contiguous || next <= cursor.next {
             let wanted = cursor.next;
             return Err(broken(format!(
                 "offsets {base} to {next} came where {wanted} was next"
             )));
         }
-        if wire.crc == Crc::Check {
+        if wire.crc == CrcCheckMode::Check {
             batch
                 .validate_relaxed()
                 .map_err(|error| broken(error.to_string()))?;
@@ -233,8 +233,11 @@ fn walk(
 }
 
 /// The partitions to add or update in a session, and those to remove.
-fn difference(known: &[(usize, i64)], wanted: &[Cursor]) -> (Vec<Cursor>, Vec<i32>) {
-    let is_known = |cursor: &&Cursor| known.contains(&(cursor.partition, cursor.next));
+fn difference(
+    known: &[(usize, i64)],
+    wanted: &[ConsumerPosition],
+) -> (Vec<ConsumerPosition>, Vec<i32>) {
+    let is_known = |cursor: &&ConsumerPosition| known.contains(&(cursor.partition, cursor.next));
     let named = wanted
         .iter()
         .filter(|cursor| !is_known(cursor))
@@ -252,7 +255,7 @@ mod tests {
 
     #[test]
     fn session_requests_contain_only_changes() {
-        let cursor = |partition, next| Cursor {
+        let cursor = |partition, next| ConsumerPosition {
             partition,
             next,
             end: 100,

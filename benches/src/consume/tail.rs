@@ -6,67 +6,70 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use protocol::api::ApiKey;
 use protocol::batch::BatchView;
 
-use crate::Error;
+use crate::BenchError;
 use crate::clock::Nanos;
-use crate::cluster::{Cluster, Topic};
-use crate::consume::load::{Load, Plan};
-use crate::consume::request::{Crc, Cursor, Session, Wire};
-use crate::latency::Latencies;
-use crate::window::Window;
+use crate::cluster::{BenchAdminClient, BenchTopic};
+use crate::consume::load::{ConsumeRunContext, ConsumerThread};
+use crate::consume::request::{
+    ConsumerFetchSession, ConsumerPosition, CrcCheckMode, FetchRequestFormat,
+};
+use crate::latency::LatencyHistogram;
+use crate::measurement_window::MeasurementWindow;
 
 /// Consumes from `first_offsets` on until `expected` records were received. Measures those with an
 /// intended send time of `opens_at` or later.
 pub fn follow(
-    topic: &Topic,
+    topic: &BenchTopic,
     first_offsets: &[i64],
     opens_at: Nanos,
     expected: &AtomicU64,
     timeout: Nanos,
-) -> Result<Latencies, Error> {
-    let lanes = topic.by_leader();
-    let any = lanes.first().map(|(address, _)| *address);
-    let any = any.ok_or_else(|| Error::Unusable(format!("{} has no partition", topic.name)))?;
-    let wire = Wire {
+) -> Result<LatencyHistogram, BenchError> {
+    let partitions_by_leader = topic.by_leader();
+    let any = partitions_by_leader.first().map(|(address, _)| *address);
+    let any =
+        any.ok_or_else(|| BenchError::Unusable(format!("{} has no partition", topic.name)))?;
+    let wire = FetchRequestFormat {
         topic: topic.clone(),
-        version: Cluster::connect_to(any)?.version_of(ApiKey::Fetch, 4, 17)?,
+        version: BenchAdminClient::connect_to(any)?.version_of(ApiKey::Fetch, 4, 17)?,
         max_bytes: 52_428_800,
         partition_max_bytes: 1_048_576,
         max_wait_ms: 500,
         min_bytes: 1,
-        crc: Crc::Ignore,
+        crc: CrcCheckMode::Ignore,
     };
-    let window = Window::new(opens_at, Vec::new());
+    let window = MeasurementWindow::new(opens_at, Vec::new());
     let so_far = AtomicU64::new(0);
-    let plan = Plan {
+    let plan = ConsumeRunContext {
         wire,
         window: &window,
         timeout,
         enough: expected,
         so_far: &so_far,
     };
-    let mut load = Load::new(&plan)?;
-    for (leader, partitions) in lanes {
-        let cursor = |partition| Cursor {
+    let mut load = ConsumerThread::new(&plan)?;
+    for (leader, partitions) in partitions_by_leader {
+        let cursor = |partition| ConsumerPosition {
             partition,
             next: first_offsets[partition],
             end: i64::MAX,
         };
         let cursors = partitions.into_iter().map(cursor).collect();
-        let session = Session::Open {
+        let session = ConsumerFetchSession::Open {
             id: 0,
             epoch: 0,
             known: Vec::new(),
         };
         load.add(leader, cursors, session)?;
     }
-    let mut latencies = Latencies::default();
+    let mut latencies = LatencyHistogram::default();
     load.run(|batch, now| count(batch, now, opens_at, &mut latencies))?;
     let (came, wanted) = (
         so_far.load(Ordering::Acquire),
         expected.load(Ordering::Acquire),
     );
     if came > wanted && wanted > 0 {
-        return Err(Error::Broken(format!(
+        return Err(BenchError::Broken(format!(
             "{came} records came where {wanted} were sent"
         )));
     }
@@ -77,9 +80,9 @@ fn count(
     batch: &BatchView<'_>,
     now: Nanos,
     opens_at: Nanos,
-    latencies: &mut Latencies,
-) -> Result<(), Error> {
-    let broken = |said: String| Error::Broken(format!("a batch that was fetched: {said}"));
+    latencies: &mut LatencyHistogram,
+) -> Result<(), BenchError> {
+    let broken = |said: String| BenchError::Broken(format!("a batch that was fetched: {said}"));
     for record in batch.records().map_err(|error| broken(error.to_string()))? {
         let record = record.map_err(|error| broken(error.to_string()))?;
         let stamp = record.value.and_then(|value| value.first_chunk::<8>());

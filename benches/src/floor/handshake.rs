@@ -13,9 +13,9 @@ use protocol::messages::metadata::{
     MetadataRequest, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
     MetadataResponseTopic,
 };
-use protocol::wire::{DecodeError, Decoder, EncodeError, Encoded, Encoder};
+use protocol::wire::{DecodeError, Decoder, EncodeError, EncodedFrame, Encoder};
 
-use crate::Error;
+use crate::BenchError;
 
 /// The supported APIs, each with its only version.
 const SUPPORTED: [(ApiKey, i16); 5] = [
@@ -48,9 +48,9 @@ pub struct FakeCluster {
 
 impl Head {
     /// Reads the API key, version and correlation id of a request.
-    pub fn of(frame: &[u8]) -> Result<Head, Error> {
+    pub fn of(frame: &[u8]) -> Result<Head, BenchError> {
         let [k0, k1, v0, v1, c0, c1, c2, c3, ..] = *frame else {
-            return Err(Error::Broken(
+            return Err(BenchError::Broken(
                 "a request is shorter than its header".to_owned(),
             ));
         };
@@ -68,7 +68,7 @@ impl Head {
 }
 
 /// Returns the response to ApiVersions, Metadata or ListOffsets as a frame.
-pub fn answer(frame: &[u8], cluster: &FakeCluster) -> Result<Vec<u8>, Error> {
+pub fn respond(frame: &[u8], cluster: &FakeCluster) -> Result<Vec<u8>, BenchError> {
     let head = Head::of(frame)?;
     let known = SUPPORTED.into_iter().find(|&(key, _)| head.is(key));
     let encoded = match known {
@@ -94,7 +94,11 @@ pub fn answer(frame: &[u8], cluster: &FakeCluster) -> Result<Vec<u8>, Error> {
                 response.encode(out, version)
             })
         }
-        _ => return Err(Error::Broken(format!("a bare loop cannot answer {head:?}"))),
+        _ => {
+            return Err(BenchError::Broken(format!(
+                "a bare loop cannot answer {head:?}"
+            )));
+        }
     };
     Ok(encoded?.bytes)
 }
@@ -105,8 +109,8 @@ pub fn body<'a, T>(
     key: ApiKey,
     version: i16,
     read: impl FnOnce(&mut Decoder<'a>) -> Result<T, DecodeError>,
-) -> Result<T, Error> {
-    let wrap = |source| Error::Decode {
+) -> Result<T, BenchError> {
+    let wrap = |source| BenchError::Decode {
         doing: format!("reading {key:?} v{version}"),
         source,
     };
@@ -121,8 +125,8 @@ pub fn write(
     key: ApiKey,
     head: Head,
     body: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>,
-) -> Result<Encoded, Error> {
-    let wrap = |source| Error::Encode {
+) -> Result<EncodedFrame, BenchError> {
+    let wrap = |source| BenchError::Encode {
         doing: format!("answering {key:?}"),
         source,
     };
@@ -194,11 +198,14 @@ fn list_offsets<'a>(
         partitions: topic
             .partitions
             .iter()
-            .map(|asked| {
-                let records = cluster.records.get(asked.partition_index as usize).copied();
+            .map(|requested| {
+                let records = cluster
+                    .records
+                    .get(requested.partition_index as usize)
+                    .copied();
                 ListOffsetsPartitionResponse {
-                    partition_index: asked.partition_index,
-                    offset: if asked.timestamp == -2 {
+                    partition_index: requested.partition_index,
+                    offset: if requested.timestamp == -2 {
                         0
                     } else {
                         records.unwrap_or(-1)

@@ -9,50 +9,56 @@ use std::path::Path;
 use protocol::api::ApiKey;
 use protocol::checksum::crc32c;
 
-use crate::Error;
-use crate::connection::{Connection, Flushed, Piece, Received};
+use crate::BenchError;
+use crate::connection::{BenchConnection, BenchSendChunk, SocketFlushStatus, SocketReadStatus};
 use crate::floor::handshake::{self, FakeCluster, Head};
-use crate::poller::{Interest, Poller, Ready};
+use crate::poller::{EpollPoller, PollInterest, ReadySocket};
 
 /// The token of the listener; connections have tokens from 0.
 const LISTENER: u64 = u64::MAX;
 
 /// A bare loop that serves Produce requests.
-pub struct Receive {
+pub struct BareProduceLoop {
     listener: TcpListener,
     cluster: FakeCluster,
-    poller: Poller,
-    clients: Vec<Option<Connection>>,
+    poller: EpollPoller,
+    clients: Vec<Option<BenchConnection>>,
     files: Vec<(File, u64)>,
     file_next: usize,
     /// Prevents the compiler from removing the CRC computation.
     crc_sum: u32,
 }
 
-impl Receive {
+impl BareProduceLoop {
     /// Creates a loop that appends to one file per partition in `dir`.
-    pub fn new(listener: TcpListener, dir: &Path, partitions: usize) -> Result<Receive, Error> {
+    pub fn new(
+        listener: TcpListener,
+        dir: &Path,
+        partitions: usize,
+    ) -> Result<BareProduceLoop, BenchError> {
         let listening = || "listening".to_owned();
-        let address = listener.local_addr().map_err(Error::io(listening()))?;
+        let address = listener.local_addr().map_err(BenchError::io(listening()))?;
         listener
             .set_nonblocking(true)
-            .map_err(Error::io(listening()))?;
-        let poller = Poller::new().map_err(Error::io(listening()))?;
+            .map_err(BenchError::io(listening()))?;
+        let poller = EpollPoller::new().map_err(BenchError::io(listening()))?;
         poller
-            .add(&listener, LISTENER, Interest::Read)
-            .map_err(Error::io(listening()))?;
+            .add(&listener, LISTENER, PollInterest::Read)
+            .map_err(BenchError::io(listening()))?;
         let create = |at: usize| {
             let path = dir.join(format!("{at}.frames"));
-            let file = File::create(&path).map_err(Error::io(format!("creating {path:?}")))?;
+            let file = File::create(&path).map_err(BenchError::io(format!("creating {path:?}")))?;
             Ok((file, 0))
         };
-        let files = (0..partitions).map(create).collect::<Result<_, Error>>()?;
+        let files = (0..partitions)
+            .map(create)
+            .collect::<Result<_, BenchError>>()?;
         let cluster = FakeCluster {
             address,
             records: vec![0; partitions],
         };
         let (clients, file_next, crc_sum) = (Vec::new(), 0, 0);
-        Ok(Receive {
+        Ok(BareProduceLoop {
             listener,
             cluster,
             poller,
@@ -64,12 +70,12 @@ impl Receive {
     }
 
     /// Runs until an error affects more than one client.
-    pub fn serve(mut self) -> Result<Infallible, Error> {
+    pub fn serve(mut self) -> Result<Infallible, BenchError> {
         let mut ready = Vec::new();
         loop {
             self.poller
                 .wait(None, &mut ready)
-                .map_err(Error::io("waiting for clients"))?;
+                .map_err(BenchError::io("waiting for clients"))?;
             for event in &ready {
                 if event.token == LISTENER {
                     self.accept()?;
@@ -80,52 +86,57 @@ impl Receive {
         }
     }
 
-    fn accept(&mut self) -> Result<(), Error> {
+    fn accept(&mut self) -> Result<(), BenchError> {
         let Ok((stream, _)) = self.listener.accept() else {
             return Ok(());
         };
-        let connection = Connection::over(stream).map_err(Error::io("accepting"))?;
+        let connection = BenchConnection::over(stream).map_err(BenchError::io("accepting"))?;
         let token = self.clients.len() as u64;
         self.poller
-            .add(&connection, token, Interest::Read)
-            .map_err(Error::io("accepting"))?;
+            .add(&connection, token, PollInterest::Read)
+            .map_err(BenchError::io("accepting"))?;
         self.clients.push(Some(connection));
         Ok(())
     }
 
     /// Handles an event of a client. Errors of its connection only close the connection.
-    fn attend(&mut self, event: Ready) -> Result<(), Error> {
+    fn attend(&mut self, event: ReadySocket) -> Result<(), BenchError> {
         let at = event.token as usize;
         let Some(client) = self.clients[at].as_mut() else {
             return Ok(());
         };
-        if event.readable && !matches!(client.receive(), Ok(Received::Some | Received::Nothing)) {
+        if event.readable
+            && !matches!(
+                client.receive(),
+                Ok(SocketReadStatus::Some | SocketReadStatus::Nothing)
+            )
+        {
             self.clients[at] = None;
             return Ok(());
         }
-        let mut answers = Vec::new();
-        while let Some(frame) = client.next_frame().map_err(Error::io("receiving"))? {
+        let mut responses = Vec::new();
+        while let Some(frame) = client.next_frame().map_err(BenchError::io("receiving"))? {
             let head = Head::of(frame)?;
             if !head.is(ApiKey::Produce) {
-                answers.extend(handshake::answer(frame, &self.cluster)?);
+                responses.extend(handshake::respond(frame, &self.cluster)?);
                 continue;
             }
             self.crc_sum ^= crc32c(frame);
             let (file, end) = &mut self.files[self.file_next];
             file.write_all_at(frame, *end)
-                .map_err(Error::io("writing"))?;
+                .map_err(BenchError::io("writing"))?;
             *end += frame.len() as u64;
             self.file_next = (self.file_next + 1) % self.files.len();
             // Length, correlation id, no tagged fields, no body.
-            answers.extend(5u32.to_be_bytes());
-            answers.extend(head.correlation.to_be_bytes());
-            answers.push(0);
+            responses.extend(5u32.to_be_bytes());
+            responses.extend(head.correlation.to_be_bytes());
+            responses.push(0);
         }
-        client.queue(Piece::Owned(answers));
+        client.queue(BenchSendChunk::Owned(responses));
         match client.flush() {
-            Ok(Flushed::All) => {}
+            Ok(SocketFlushStatus::All) => {}
             // Responses have a few bytes, so only a broken client fills its receive buffer.
-            Ok(Flushed::Partly) | Err(_) => self.clients[at] = None,
+            Ok(SocketFlushStatus::Partly) | Err(_) => self.clients[at] = None,
         }
         Ok(())
     }

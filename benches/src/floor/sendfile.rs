@@ -21,11 +21,11 @@ use rustix::io::Errno;
 use rustix::net::sockopt::set_socket_send_buffer_size;
 use rustix::net::{SendFlags, send};
 
-use crate::Error;
-use crate::batch_template::{BatchTemplate, Sender};
-use crate::connection::{Connection, Received};
+use crate::BenchError;
+use crate::batch_template::{BatchTemplate, ProducerSequencer};
+use crate::connection::{BenchConnection, SocketReadStatus};
 use crate::floor::handshake::{self, FakeCluster, Head};
-use crate::poller::{Interest, Poller, Ready};
+use crate::poller::{EpollPoller, PollInterest, ReadySocket};
 
 /// The token of the listener; connections have tokens from 0.
 const LISTENER: u64 = u64::MAX;
@@ -43,31 +43,32 @@ pub fn prepare(
     partitions: usize,
     batches: u64,
     template: &BatchTemplate,
-) -> Result<(), Error> {
+) -> Result<(), BenchError> {
     for partition in 0..partitions {
         let path = dir.join(format!("{partition}.batches"));
         let doing = || format!("writing {}", path.display());
-        let mut out = BufWriter::new(File::create(&path).map_err(Error::io(doing()))?);
+        let mut out = BufWriter::new(File::create(&path).map_err(BenchError::io(doing()))?);
         for at in 0..batches {
             let records = template.records_max();
-            let mut batch = template.batch(records, &mut Sender::plain(), partition);
+            let mut batch = template.batch(records, &mut ProducerSequencer::plain(), partition);
             let base_offset = (at * u64::from(records)) as i64;
             batch.header[BASE_OFFSET_AT..][..8].copy_from_slice(&base_offset.to_be_bytes());
-            out.write_all(&batch.header).map_err(Error::io(doing()))?;
+            out.write_all(&batch.header)
+                .map_err(BenchError::io(doing()))?;
             let records = &batch.records[..batch.records_bytes];
-            out.write_all(records).map_err(Error::io(doing()))?;
+            out.write_all(records).map_err(BenchError::io(doing()))?;
         }
-        out.flush().map_err(Error::io(doing()))?;
+        out.flush().map_err(BenchError::io(doing()))?;
     }
     Ok(())
 }
 
 /// A bare loop that serves Fetch requests.
-pub struct Sendfile {
+pub struct BareFetchLoop {
     listener: TcpListener,
     cluster: FakeCluster,
-    poller: Poller,
-    clients: Vec<Option<Client>>,
+    poller: EpollPoller,
+    clients: Vec<Option<SendfileConnection>>,
     files: Vec<BatchFile>,
 }
 
@@ -79,14 +80,14 @@ struct BatchFile {
     batch_records: u64,
 }
 
-struct Client {
-    connection: Connection,
-    unsent: VecDeque<Part>,
-    watches_for: Interest,
+struct SendfileConnection {
+    connection: BenchConnection,
+    unsent: VecDeque<UnsentResponseChunk>,
+    watches_for: PollInterest,
 }
 
 /// A part of a response that was not sent yet.
-enum Part {
+enum UnsentResponseChunk {
     Bytes(Vec<u8>, usize),
     Slice {
         file: usize,
@@ -95,25 +96,25 @@ enum Part {
     },
 }
 
-impl Sendfile {
+impl BareFetchLoop {
     /// Creates a loop for the files that `prepare` has written to `dir`.
-    pub fn new(listener: TcpListener, dir: &Path) -> Result<Sendfile, Error> {
+    pub fn new(listener: TcpListener, dir: &Path) -> Result<BareFetchLoop, BenchError> {
         let listening = || "listening".to_owned();
-        let address = listener.local_addr().map_err(Error::io(listening()))?;
+        let address = listener.local_addr().map_err(BenchError::io(listening()))?;
         listener
             .set_nonblocking(true)
-            .map_err(Error::io(listening()))?;
-        let poller = Poller::new().map_err(Error::io(listening()))?;
+            .map_err(BenchError::io(listening()))?;
+        let poller = EpollPoller::new().map_err(BenchError::io(listening()))?;
         poller
-            .add(&listener, LISTENER, Interest::Read)
-            .map_err(Error::io(listening()))?;
+            .add(&listener, LISTENER, PollInterest::Read)
+            .map_err(BenchError::io(listening()))?;
         let mut files = Vec::new();
         while let Ok(file) = File::open(dir.join(format!("{}.batches", files.len()))) {
             files.push(BatchFile::new(file)?);
         }
         let records = files.iter().map(BatchFile::records).collect();
         let cluster = FakeCluster { address, records };
-        Ok(Sendfile {
+        Ok(BareFetchLoop {
             listener,
             cluster,
             poller,
@@ -123,12 +124,12 @@ impl Sendfile {
     }
 
     /// Runs until an error affects more than one client.
-    pub fn serve(mut self) -> Result<Infallible, Error> {
+    pub fn serve(mut self) -> Result<Infallible, BenchError> {
         let mut ready = Vec::new();
         loop {
             self.poller
                 .wait(None, &mut ready)
-                .map_err(Error::io("waiting for clients"))?;
+                .map_err(BenchError::io("waiting for clients"))?;
             for event in &ready {
                 if event.token == LISTENER {
                     self.accept()?;
@@ -139,19 +140,19 @@ impl Sendfile {
         }
     }
 
-    fn accept(&mut self) -> Result<(), Error> {
+    fn accept(&mut self) -> Result<(), BenchError> {
         let Ok((stream, _)) = self.listener.accept() else {
             return Ok(());
         };
         set_socket_send_buffer_size(&stream, SEND_BUFFER_BYTES)
-            .map_err(|errno| Error::io("accepting")(errno.into()))?;
-        let connection = Connection::over(stream).map_err(Error::io("accepting"))?;
+            .map_err(|errno| BenchError::io("accepting")(errno.into()))?;
+        let connection = BenchConnection::over(stream).map_err(BenchError::io("accepting"))?;
         let token = self.clients.len() as u64;
         self.poller
-            .add(&connection, token, Interest::Read)
-            .map_err(Error::io("accepting"))?;
-        let (unsent, watches_for) = (VecDeque::new(), Interest::Read);
-        self.clients.push(Some(Client {
+            .add(&connection, token, PollInterest::Read)
+            .map_err(BenchError::io("accepting"))?;
+        let (unsent, watches_for) = (VecDeque::new(), PollInterest::Read);
+        self.clients.push(Some(SendfileConnection {
             connection,
             unsent,
             watches_for,
@@ -160,16 +161,22 @@ impl Sendfile {
     }
 
     /// Handles an event of a client. Errors of its connection only close the connection.
-    fn attend(&mut self, event: Ready) -> Result<(), Error> {
+    fn attend(&mut self, event: ReadySocket) -> Result<(), BenchError> {
         let at = event.token as usize;
         let Some(client) = self.clients[at].as_mut() else {
             return Ok(());
         };
         let connection = &mut client.connection;
         let heard = !event.readable
-            || matches!(connection.receive(), Ok(Received::Some | Received::Nothing));
-        while let Some(frame) = connection.next_frame().map_err(Error::io("receiving"))? {
-            answer(frame, &self.cluster, &self.files, &mut client.unsent)?;
+            || matches!(
+                connection.receive(),
+                Ok(SocketReadStatus::Some | SocketReadStatus::Nothing)
+            );
+        while let Some(frame) = connection
+            .next_frame()
+            .map_err(BenchError::io("receiving"))?
+        {
+            respond(frame, &self.cluster, &self.files, &mut client.unsent)?;
         }
         let sent = client.send(&self.files);
         let Ok(wants) = sent.and_then(|wants| heard.then_some(wants).ok_or(Errno::CONNRESET))
@@ -180,29 +187,29 @@ impl Sendfile {
         if wants != client.watches_for {
             client.watches_for = wants;
             let changed = self.poller.change(&client.connection, event.token, wants);
-            changed.map_err(Error::io("changing what is waited for"))?;
+            changed.map_err(BenchError::io("changing what is waited for"))?;
         }
         Ok(())
     }
 }
 
-impl Client {
+impl SendfileConnection {
     /// Sends until the send buffer is full, and returns the events to wait for.
-    fn send(&mut self, files: &[BatchFile]) -> Result<Interest, Errno> {
+    fn send(&mut self, files: &[BatchFile]) -> Result<PollInterest, Errno> {
         let socket = self.connection.socket();
         loop {
             // Sends all but the last part of a response with MSG_MORE, to fill TCP segments.
             let flags = match self.unsent.len() {
-                0 => return Ok(Interest::Read),
+                0 => return Ok(PollInterest::Read),
                 1 => SendFlags::empty(),
                 _ => SendFlags::MORE,
             };
-            let part = &mut self.unsent[0];
-            let sent = match part {
-                Part::Bytes(bytes, at) => {
+            let chunk = &mut self.unsent[0];
+            let sent = match chunk {
+                UnsentResponseChunk::Bytes(bytes, at) => {
                     send(socket, &bytes[*at..], flags).inspect(|count| *at += count)
                 }
-                Part::Slice {
+                UnsentResponseChunk::Slice {
                     file,
                     position,
                     left,
@@ -212,13 +219,13 @@ impl Client {
             match sent {
                 Ok(0) => return Err(Errno::IO),
                 Ok(_) => {}
-                Err(Errno::AGAIN) => return Ok(Interest::ReadWrite),
+                Err(Errno::AGAIN) => return Ok(PollInterest::ReadWrite),
                 Err(Errno::INTR) => {}
                 Err(error) => return Err(error),
             }
-            let done = match part {
-                Part::Bytes(bytes, at) => *at == bytes.len(),
-                Part::Slice { left, .. } => *left == 0,
+            let done = match chunk {
+                UnsentResponseChunk::Bytes(bytes, at) => *at == bytes.len(),
+                UnsentResponseChunk::Slice { left, .. } => *left == 0,
             };
             if done {
                 self.unsent.pop_front();
@@ -228,14 +235,14 @@ impl Client {
 }
 
 impl BatchFile {
-    fn new(file: File) -> Result<BatchFile, Error> {
+    fn new(file: File) -> Result<BatchFile, BenchError> {
         let doing = || "reading a file of batches".to_owned();
         let mut header = [0; BATCH_OVERHEAD];
         std::os::unix::fs::FileExt::read_exact_at(&file, &mut header, 0)
-            .map_err(Error::io(doing()))?;
+            .map_err(BenchError::io(doing()))?;
         let header = BatchHeader::parse(&header)
-            .map_err(|error| Error::io(doing())(io::Error::other(error.to_string())))?;
-        let bytes = file.metadata().map_err(Error::io(doing()))?.len();
+            .map_err(|error| BenchError::io(doing())(io::Error::other(error.to_string())))?;
+        let bytes = file.metadata().map_err(BenchError::io(doing()))?.len();
         let (batch_bytes, batch_records) = (header.size() as u64, header.records_count as u64);
         Ok(BatchFile {
             file,
@@ -261,15 +268,18 @@ impl BatchFile {
     }
 }
 
-fn answer(
+fn respond(
     frame: &[u8],
     cluster: &FakeCluster,
     files: &[BatchFile],
-    unsent: &mut VecDeque<Part>,
-) -> Result<(), Error> {
+    unsent: &mut VecDeque<UnsentResponseChunk>,
+) -> Result<(), BenchError> {
     let head = Head::of(frame)?;
     if !head.is(ApiKey::Fetch) {
-        unsent.push_back(Part::Bytes(handshake::answer(frame, cluster)?, 0));
+        unsent.push_back(UnsentResponseChunk::Bytes(
+            handshake::respond(frame, cluster)?,
+            0,
+        ));
         return Ok(());
     }
     let request = handshake::body(frame, ApiKey::Fetch, FETCH_VERSION, |decoder| {
@@ -280,19 +290,19 @@ fn answer(
     let mut topics = Vec::new();
     for topic in &request.topics {
         let mut partitions = Vec::new();
-        for asked in &topic.partitions {
-            let file = asked.partition as usize;
-            let max_bytes = room.min(asked.partition_max_bytes as usize);
-            let (position, left) = files[file].slice(asked.fetch_offset, max_bytes);
+        for requested in &topic.partitions {
+            let file = requested.partition as usize;
+            let max_bytes = room.min(requested.partition_max_bytes as usize);
+            let (position, left) = files[file].slice(requested.fetch_offset, max_bytes);
             room = room.saturating_sub(left);
             let (token, len) = (slices.len() as u64, left as u32);
-            slices.push(Part::Slice {
+            slices.push(UnsentResponseChunk::Slice {
                 file,
                 position,
                 left,
             });
             partitions.push(PartitionData {
-                partition_index: asked.partition,
+                partition_index: requested.partition,
                 high_watermark: files[file].records(),
                 last_stable_offset: files[file].records(),
                 records: Some(Records::External { token, len }),
@@ -315,13 +325,19 @@ fn answer(
     })?;
     let mut written = 0;
     for (splice, slice) in encoded.splices.iter().zip(slices) {
-        unsent.push_back(Part::Bytes(encoded.bytes[written..splice.at].to_vec(), 0));
+        unsent.push_back(UnsentResponseChunk::Bytes(
+            encoded.bytes[written..splice.at].to_vec(),
+            0,
+        ));
         written = splice.at;
         if splice.len > 0 {
             unsent.push_back(slice);
         }
     }
     // A frame ends with tagged fields, so bytes follow the last slice.
-    unsent.push_back(Part::Bytes(encoded.bytes[written..].to_vec(), 0));
+    unsent.push_back(UnsentResponseChunk::Bytes(
+        encoded.bytes[written..].to_vec(),
+        0,
+    ));
     Ok(())
 }

@@ -6,15 +6,15 @@
 //! producer, it adds the batches of other partitions with the same leader to the request.
 
 use crate::clock::Nanos;
-use crate::schedule::Schedule;
+use crate::schedule::OpenLoopSchedule;
 
 /// The limits of a request.
 #[derive(Clone, Copy, Debug)]
-pub struct Limits {
+pub struct ProduceRequestLimits {
     /// The maximum number of records in a batch.
     pub batch_records_max: u32,
     /// The maximum number of partitions in a request.
-    pub portions_max: usize,
+    pub batches_max: usize,
     /// The maximum size of all batches in a request; one batch is always allowed.
     pub request_bytes_max: usize,
     /// The size of an empty batch.
@@ -25,16 +25,16 @@ pub struct Limits {
 
 /// The partitions of one leader, in the order in which they are served.
 #[derive(Clone, Debug)]
-pub struct Lane {
+pub struct LeaderPartitions {
     partitions: Vec<usize>,
     cursor: usize,
 }
 
-impl Lane {
+impl LeaderPartitions {
     /// Creates a rotation that starts with the partition at the index `first`, modulo their number.
-    pub fn new(partitions: Vec<usize>, first: usize) -> Lane {
+    pub fn new(partitions: Vec<usize>, first: usize) -> LeaderPartitions {
         let cursor = first % partitions.len().max(1);
-        Lane { partitions, cursor }
+        LeaderPartitions { partitions, cursor }
     }
 
     fn advance(&mut self) -> usize {
@@ -46,7 +46,7 @@ impl Lane {
 
 /// The batch of one partition in a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Portion {
+pub struct PartitionBatchSpec {
     /// The index of the partition.
     pub partition: usize,
     /// The number of records.
@@ -59,7 +59,7 @@ pub struct Portion {
 
 /// The distribution of records over partitions in a paced feed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Partitioner {
+pub enum FeedPartitioner {
     /// Each record goes to the next partition, as with keys.
     RoundRobin,
     /// All records of a batch go to one partition, and the next batch to the next partition.
@@ -67,42 +67,52 @@ pub enum Partitioner {
 }
 
 /// The records of a producer.
-pub enum Feed {
+pub enum RecordFeed {
     /// As many as the broker accepts.
-    Flood(Flood),
+    Flood(UnthrottledFeed),
     /// Those of the schedule.
-    Paced(Paced),
+    Paced(PacedFeed),
 }
 
-impl Feed {
+impl RecordFeed {
     /// Writes the batches of the next request to this leader to `out`; none if nothing is due.
-    pub fn take(&mut self, lane: &mut Lane, now: Nanos, limits: &Limits, out: &mut Vec<Portion>) {
+    pub fn take(
+        &mut self,
+        leader_partitions: &mut LeaderPartitions,
+        now: Nanos,
+        limits: &ProduceRequestLimits,
+        out: &mut Vec<PartitionBatchSpec>,
+    ) {
         match self {
-            Feed::Flood(flood) => flood.take(lane, limits, out),
-            Feed::Paced(paced) => paced.take(lane, now, limits, out),
+            RecordFeed::Flood(flood) => flood.take(leader_partitions, limits, out),
+            RecordFeed::Paced(paced) => paced.take(leader_partitions, now, limits, out),
         }
     }
 
     /// Whether all records were taken.
     pub fn used_up(&self) -> bool {
         match self {
-            Feed::Flood(flood) => flood.left == 0,
-            Feed::Paced(paced) => paced.taken == paced.schedule.records(),
+            RecordFeed::Flood(flood) => flood.left == 0,
+            RecordFeed::Paced(paced) => paced.taken == paced.schedule.records(),
         }
     }
 
     /// The time at which `take` will return batches for this leader. `None` if this is unknown,
     /// because all records were taken or another leader is next.
-    pub fn ready_at(&self, lane: &Lane, limits: &Limits) -> Option<Nanos> {
+    pub fn ready_at(
+        &self,
+        leader_partitions: &LeaderPartitions,
+        limits: &ProduceRequestLimits,
+    ) -> Option<Nanos> {
         match self {
-            Feed::Flood(flood) => (flood.left > 0).then_some(Nanos(0)),
-            Feed::Paced(paced) => paced.ready_at(lane, limits),
+            RecordFeed::Flood(flood) => (flood.left > 0).then_some(Nanos(0)),
+            RecordFeed::Paced(paced) => paced.ready_at(leader_partitions, limits),
         }
     }
 
     /// Ends the feed.
     pub fn stop(&mut self) {
-        if let Feed::Flood(flood) = self {
+        if let RecordFeed::Flood(flood) = self {
             flood.left = 0;
         }
     }
@@ -110,33 +120,38 @@ impl Feed {
     /// The intended send time of a record; `None` in an unthrottled feed.
     pub fn intended(&self, local: u64) -> Option<Nanos> {
         match self {
-            Feed::Flood(_) => None,
-            Feed::Paced(paced) => Some(paced.schedule.intended(local)),
+            RecordFeed::Flood(_) => None,
+            RecordFeed::Paced(paced) => Some(paced.schedule.intended(local)),
         }
     }
 }
 
 /// Full batches, up to a number of records.
-pub struct Flood {
+pub struct UnthrottledFeed {
     left: u64,
 }
 
-impl Flood {
+impl UnthrottledFeed {
     /// Creates an unthrottled feed of `records` records.
-    pub fn new(records: u64) -> Flood {
-        Flood { left: records }
+    pub fn new(records: u64) -> UnthrottledFeed {
+        UnthrottledFeed { left: records }
     }
 
-    fn take(&mut self, lane: &mut Lane, limits: &Limits, out: &mut Vec<Portion>) {
-        let mut budget = Budget::new(limits);
-        for _ in 0..lane.partitions.len() {
+    fn take(
+        &mut self,
+        leader_partitions: &mut LeaderPartitions,
+        limits: &ProduceRequestLimits,
+        out: &mut Vec<PartitionBatchSpec>,
+    ) {
+        let mut budget = ProduceRequestBudget::new(limits);
+        for _ in 0..leader_partitions.partitions.len() {
             let records = u64::from(limits.batch_records_max).min(self.left) as u32;
             if records == 0 || !budget.allows(records) {
                 return;
             }
             self.left -= u64::from(records);
-            let partition = lane.advance();
-            out.push(Portion {
+            let partition = leader_partitions.advance();
+            out.push(PartitionBatchSpec {
                 partition,
                 records,
                 first_local: 0,
@@ -150,9 +165,9 @@ impl Flood {
 ///
 /// Invariant: the earliest records were taken first, `sent[p]` of partition `p` (round robin) or
 /// `sent_in_turn` of all partitions (sticky).
-pub struct Paced {
-    schedule: Schedule,
-    partitioner: Partitioner,
+pub struct PacedFeed {
+    schedule: OpenLoopSchedule,
+    partitioner: FeedPartitioner,
     linger: Nanos,
     first_partition: usize,
     sent: Vec<u64>,
@@ -161,17 +176,17 @@ pub struct Paced {
     taken: u64,
 }
 
-impl Paced {
+impl PacedFeed {
     /// Creates a feed for `partitions` partitions; the first record goes to `first_partition`.
     pub fn new(
-        schedule: Schedule,
-        partitioner: Partitioner,
+        schedule: OpenLoopSchedule,
+        partitioner: FeedPartitioner,
         linger: Nanos,
         partitions: usize,
         first_partition: usize,
-    ) -> Paced {
+    ) -> PacedFeed {
         let first_partition = first_partition % partitions;
-        Paced {
+        PacedFeed {
             schedule,
             partitioner,
             linger,
@@ -183,39 +198,50 @@ impl Paced {
         }
     }
 
-    fn take(&mut self, lane: &mut Lane, now: Nanos, limits: &Limits, out: &mut Vec<Portion>) {
-        if self.ready_at(lane, limits).is_none_or(|at| at > now) {
+    fn take(
+        &mut self,
+        leader_partitions: &mut LeaderPartitions,
+        now: Nanos,
+        limits: &ProduceRequestLimits,
+        out: &mut Vec<PartitionBatchSpec>,
+    ) {
+        if self
+            .ready_at(leader_partitions, limits)
+            .is_none_or(|at| at > now)
+        {
             return;
         }
         match self.partitioner {
-            Partitioner::RoundRobin => self.take_round_robin(lane, now, limits, out),
-            Partitioner::Sticky => self.take_sticky(lane, now, limits, out),
+            FeedPartitioner::RoundRobin => {
+                self.take_round_robin(leader_partitions, now, limits, out)
+            }
+            FeedPartitioner::Sticky => self.take_sticky(leader_partitions, now, limits, out),
         }
     }
 
     fn take_round_robin(
         &mut self,
-        lane: &mut Lane,
+        leader_partitions: &mut LeaderPartitions,
         now: Nanos,
-        limits: &Limits,
-        out: &mut Vec<Portion>,
+        limits: &ProduceRequestLimits,
+        out: &mut Vec<PartitionBatchSpec>,
     ) {
-        let mut budget = Budget::new(limits);
+        let mut budget = ProduceRequestBudget::new(limits);
         let due = self.schedule.due(now);
-        for _ in 0..lane.partitions.len() {
-            let partition = lane.partitions[lane.cursor];
+        for _ in 0..leader_partitions.partitions.len() {
+            let partition = leader_partitions.partitions[leader_partitions.cursor];
             let waiting = self.count_of(partition, due) - self.sent[partition];
             let records = waiting.min(u64::from(limits.batch_records_max)) as u32;
             if records > 0 && !budget.allows(records) {
                 return;
             }
-            lane.advance();
+            leader_partitions.advance();
             if records > 0 {
                 let first_local = self.local_of(partition, self.sent[partition]);
                 self.sent[partition] += u64::from(records);
                 self.taken += u64::from(records);
                 let stride = self.sent.len() as u64;
-                out.push(Portion {
+                out.push(PartitionBatchSpec {
                     partition,
                     records,
                     first_local,
@@ -227,18 +253,20 @@ impl Paced {
 
     fn take_sticky(
         &mut self,
-        lane: &mut Lane,
+        leader_partitions: &mut LeaderPartitions,
         now: Nanos,
-        limits: &Limits,
-        out: &mut Vec<Portion>,
+        limits: &ProduceRequestLimits,
+        out: &mut Vec<PartitionBatchSpec>,
     ) {
-        let mut budget = Budget::new(limits);
+        let mut budget = ProduceRequestBudget::new(limits);
         let due = self.schedule.due(now);
         while due > self.sent_in_turn
-            && lane.partitions.contains(&self.sticky_partition)
+            && leader_partitions
+                .partitions
+                .contains(&self.sticky_partition)
             && out
                 .iter()
-                .all(|portion| portion.partition != self.sticky_partition)
+                .all(|batch_spec| batch_spec.partition != self.sticky_partition)
         {
             let waiting = due - self.sent_in_turn;
             let records = waiting.min(u64::from(limits.batch_records_max)) as u32;
@@ -246,7 +274,7 @@ impl Paced {
                 return;
             }
             let (partition, first_local) = (self.sticky_partition, self.sent_in_turn);
-            out.push(Portion {
+            out.push(PartitionBatchSpec {
                 partition,
                 records,
                 first_local,
@@ -259,10 +287,14 @@ impl Paced {
     }
 
     /// A batch is ready when it is full or its first record has lingered.
-    fn ready_at(&self, lane: &Lane, limits: &Limits) -> Option<Nanos> {
+    fn ready_at(
+        &self,
+        leader_partitions: &LeaderPartitions,
+        limits: &ProduceRequestLimits,
+    ) -> Option<Nanos> {
         let batch_records_max = u64::from(limits.batch_records_max);
         match self.partitioner {
-            Partitioner::RoundRobin => lane
+            FeedPartitioner::RoundRobin => leader_partitions
                 .partitions
                 .iter()
                 .filter_map(|&partition| {
@@ -271,8 +303,11 @@ impl Paced {
                     self.batch_ready_at(local(sent), local(sent + batch_records_max - 1))
                 })
                 .min(),
-            Partitioner::Sticky => {
-                if !lane.partitions.contains(&self.sticky_partition) {
+            FeedPartitioner::Sticky => {
+                if !leader_partitions
+                    .partitions
+                    .contains(&self.sticky_partition)
+                {
                     return None;
                 }
                 let first = self.sent_in_turn;
@@ -307,17 +342,17 @@ impl Paced {
 }
 
 /// The remaining limits of a request.
-struct Budget<'a> {
-    limits: &'a Limits,
-    portions: usize,
+struct ProduceRequestBudget<'a> {
+    limits: &'a ProduceRequestLimits,
+    batch_specs: usize,
     bytes: usize,
 }
 
-impl Budget<'_> {
-    fn new(limits: &Limits) -> Budget<'_> {
-        Budget {
+impl ProduceRequestBudget<'_> {
+    fn new(limits: &ProduceRequestLimits) -> ProduceRequestBudget<'_> {
+        ProduceRequestBudget {
             limits,
-            portions: 0,
+            batch_specs: 0,
             bytes: 0,
         }
     }
@@ -326,10 +361,10 @@ impl Budget<'_> {
     fn allows(&mut self, records: u32) -> bool {
         let records_bytes = records as usize * self.limits.record_bytes_max;
         let bytes = self.bytes + self.limits.batch_overhead_bytes + records_bytes;
-        let fits = self.portions < self.limits.portions_max
-            && (self.portions == 0 || bytes <= self.limits.request_bytes_max);
+        let fits = self.batch_specs < self.limits.batches_max
+            && (self.batch_specs == 0 || bytes <= self.limits.request_bytes_max);
         if fits {
-            self.portions += 1;
+            self.batch_specs += 1;
             self.bytes = bytes;
         }
         fits
@@ -340,52 +375,62 @@ impl Budget<'_> {
 mod tests {
     use super::*;
 
-    const LIMITS: Limits = Limits {
+    const LIMITS: ProduceRequestLimits = ProduceRequestLimits {
         batch_records_max: 10,
-        portions_max: usize::MAX,
+        batches_max: usize::MAX,
         request_bytes_max: 2_200,
         batch_overhead_bytes: 61,
         record_bytes_max: 100,
     };
 
-    fn take(feed: &mut Feed, lane: &mut Lane, now: u64) -> Vec<Portion> {
+    fn take(
+        feed: &mut RecordFeed,
+        leader_partitions: &mut LeaderPartitions,
+        now: u64,
+    ) -> Vec<PartitionBatchSpec> {
         let mut out = Vec::new();
-        feed.take(lane, Nanos(now), &LIMITS, &mut out);
+        feed.take(leader_partitions, Nanos(now), &LIMITS, &mut out);
         out
     }
 
     #[test]
     fn floods_alternate_partitions_within_the_request_limit() {
-        let mut lane = Lane::new(vec![0, 1, 2, 3], 0);
-        let mut feed = Feed::Flood(Flood::new(45));
-        let taken = |portions: Vec<Portion>| -> Vec<(usize, u32)> {
-            portions
+        let mut leader_partitions = LeaderPartitions::new(vec![0, 1, 2, 3], 0);
+        let mut feed = RecordFeed::Flood(UnthrottledFeed::new(45));
+        let taken = |batch_specs: Vec<PartitionBatchSpec>| -> Vec<(usize, u32)> {
+            batch_specs
                 .iter()
-                .map(|portion| (portion.partition, portion.records))
+                .map(|batch_spec| (batch_spec.partition, batch_spec.records))
                 .collect()
         };
-        assert_eq!(taken(take(&mut feed, &mut lane, 0)), [(0, 10), (1, 10)]);
-        assert_eq!(taken(take(&mut feed, &mut lane, 0)), [(2, 10), (3, 10)]);
-        assert_eq!(taken(take(&mut feed, &mut lane, 0)), [(0, 5)]);
-        assert_eq!(feed.ready_at(&lane, &LIMITS), None);
+        assert_eq!(
+            taken(take(&mut feed, &mut leader_partitions, 0)),
+            [(0, 10), (1, 10)]
+        );
+        assert_eq!(
+            taken(take(&mut feed, &mut leader_partitions, 0)),
+            [(2, 10), (3, 10)]
+        );
+        assert_eq!(taken(take(&mut feed, &mut leader_partitions, 0)), [(0, 5)]);
+        assert_eq!(feed.ready_at(&leader_partitions, &LIMITS), None);
     }
 
     /// 1,000 records/s with 5 ms of linger and two partitions, polled at random times: every record
     /// is taken once, in order and not before it is due.
     #[test]
     fn paced_feeds_take_each_record_once_when_due() {
-        for partitioner in [Partitioner::RoundRobin, Partitioner::Sticky] {
-            let schedule = Schedule::new(Nanos(0), 1_000, 1_000, 0, 1);
+        for partitioner in [FeedPartitioner::RoundRobin, FeedPartitioner::Sticky] {
+            let schedule = OpenLoopSchedule::new(Nanos(0), 1_000, 1_000, 0, 1);
             let linger = Nanos::from_millis(5.0);
-            let mut feed = Feed::Paced(Paced::new(schedule, partitioner, linger, 2, 1));
-            let mut lane = Lane::new(vec![0, 1], 1);
+            let mut feed = RecordFeed::Paced(PacedFeed::new(schedule, partitioner, linger, 2, 1));
+            let mut leader_partitions = LeaderPartitions::new(vec![0, 1], 1);
             let mut seen = vec![false; 1_000];
             let mut now = 0;
-            while let Some(ready) = feed.ready_at(&lane, &LIMITS) {
+            while let Some(ready) = feed.ready_at(&leader_partitions, &LIMITS) {
                 now = ready.0.max(now + 700_000);
-                for portion in take(&mut feed, &mut lane, now) {
-                    for at in 0..u64::from(portion.records) {
-                        let local = portion.first_local + at * portion.stride;
+                for batch_spec in take(&mut feed, &mut leader_partitions, now) {
+                    for at in 0..u64::from(batch_spec.records) {
+                        let local = batch_spec.first_local + at * batch_spec.stride;
                         assert!(schedule.intended(local).0 <= now);
                         assert!(!std::mem::replace(&mut seen[local as usize], true));
                     }
@@ -400,18 +445,27 @@ mod tests {
 
     #[test]
     fn batches_are_sent_when_full_or_lingered() {
-        let schedule = Schedule::new(Nanos(0), 1_000, 1_000, 0, 1);
+        let schedule = OpenLoopSchedule::new(Nanos(0), 1_000, 1_000, 0, 1);
         let linger = Nanos::from_millis(5.0);
-        let paced = Paced::new(schedule, Partitioner::Sticky, linger, 1, 0);
-        let mut feed = Feed::Paced(paced);
-        let mut lane = Lane::new(vec![0], 0);
-        assert_eq!(take(&mut feed, &mut lane, 4_999_999), []);
-        assert_eq!(take(&mut feed, &mut lane, 5_000_000)[0].records, 6);
-        assert_eq!(feed.ready_at(&lane, &LIMITS), Some(Nanos(11_000_000)));
-        let full = Limits {
+        let paced = PacedFeed::new(schedule, FeedPartitioner::Sticky, linger, 1, 0);
+        let mut feed = RecordFeed::Paced(paced);
+        let mut leader_partitions = LeaderPartitions::new(vec![0], 0);
+        assert_eq!(take(&mut feed, &mut leader_partitions, 4_999_999), []);
+        assert_eq!(
+            take(&mut feed, &mut leader_partitions, 5_000_000)[0].records,
+            6
+        );
+        assert_eq!(
+            feed.ready_at(&leader_partitions, &LIMITS),
+            Some(Nanos(11_000_000))
+        );
+        let full = ProduceRequestLimits {
             batch_records_max: 3,
             ..LIMITS
         };
-        assert_eq!(feed.ready_at(&lane, &full), Some(Nanos(8_000_000)));
+        assert_eq!(
+            feed.ready_at(&leader_partitions, &full),
+            Some(Nanos(8_000_000))
+        );
     }
 }

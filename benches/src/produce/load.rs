@@ -8,28 +8,30 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 
-use crate::Error;
-use crate::acknowledged::AcknowledgedOffsets;
-use crate::batch_template::{BatchTemplate, Sender};
+use crate::BenchError;
+use crate::acknowledged_offsets::AcknowledgedOffsets;
+use crate::batch_template::{BatchTemplate, ProducerSequencer};
 use crate::clock::Nanos;
-use crate::connection::{Connection, Flushed, Received};
-use crate::latency::Latencies;
-use crate::poller::{Interest, Poller};
-use crate::produce::feed::{Feed, Lane, Limits, Portion};
-use crate::produce::request::{self, Answer, Wire};
-use crate::window::Window;
+use crate::connection::{BenchConnection, SocketFlushStatus, SocketReadStatus};
+use crate::latency::LatencyHistogram;
+use crate::measurement_window::MeasurementWindow;
+use crate::poller::{EpollPoller, PollInterest};
+use crate::produce::feed::{
+    LeaderPartitions, PartitionBatchSpec, ProduceRequestLimits, RecordFeed,
+};
+use crate::produce::request::{self, PartitionAck, ProduceRequestFormat};
 
 /// The maximum time between checks for timeouts.
 const WAKE_AT_LEAST: Nanos = Nanos(500_000_000);
 
 /// The parameters and counters that all threads share.
-pub struct Plan {
+pub struct ProduceRunContext {
     /// The properties of requests.
-    pub wire: Wire,
+    pub wire: ProduceRequestFormat,
     /// The source of batches.
     pub template: BatchTemplate,
     /// The limits of a request.
-    pub limits: Limits,
+    pub limits: ProduceRequestLimits,
     /// The maximum number of requests in flight on each connection.
     pub in_flight_max: usize,
     /// The acknowledged offsets of each partition.
@@ -39,22 +41,22 @@ pub struct Plan {
     /// The time at which an unthrottled feed ends.
     pub stop_at: Nanos,
     /// The measured time.
-    pub window: Window,
+    pub window: MeasurementWindow,
     /// The timeout of a response.
     pub timeout: Nanos,
 }
 
 /// One simulated producer of the benchmark.
-pub struct Producer {
+pub struct BenchProducer {
     /// The records to send.
-    pub feed: Feed,
+    pub feed: RecordFeed,
     /// The producer id, the epoch, and the next sequence number of each partition.
-    pub sender: Sender,
+    pub sender: ProducerSequencer,
 }
 
 /// The results of a thread in the measured time.
 #[derive(Clone, Default)]
-pub struct Tally {
+pub struct ProduceThreadStats {
     /// The number of acknowledged records.
     pub records: u64,
     /// The number of acknowledged batches.
@@ -66,18 +68,18 @@ pub struct Tally {
     /// The number of acknowledged records including the warm-up.
     pub records_ever: u64,
     /// Latencies from the intended send time of a record to its acknowledgement.
-    pub from_intended: Latencies,
+    pub from_intended: LatencyHistogram,
     /// Latencies from sending the request to its acknowledgement.
-    pub from_sent: Latencies,
+    pub from_sent: LatencyHistogram,
     /// The time of the last acknowledgement.
     pub last_ack: Nanos,
     /// A sum over all acknowledged batches.
     pub checksum: u64,
 }
 
-impl Tally {
+impl ProduceThreadStats {
     /// Adds the results of another thread.
-    pub fn merge(&mut self, other: &Tally) {
+    pub fn merge(&mut self, other: &ProduceThreadStats) {
         self.records += other.records;
         self.batches += other.batches;
         self.requests += other.requests;
@@ -91,68 +93,68 @@ impl Tally {
 }
 
 /// The producers of a thread.
-pub struct Load<'a> {
-    plan: &'a Plan,
-    producers: Vec<Producer>,
-    links: Vec<Link>,
-    poller: Poller,
-    tally: Tally,
-    answers: Vec<Answer>,
+pub struct ProducerThread<'a> {
+    plan: &'a ProduceRunContext,
+    producers: Vec<BenchProducer>,
+    links: Vec<ProducerConnection>,
+    poller: EpollPoller,
+    tally: ProduceThreadStats,
+    responses: Vec<PartitionAck>,
 }
 
 /// A connection of a producer to a leader.
 ///
 /// Invariant: `in_flight` contains all unanswered requests, oldest first.
-struct Link {
-    connection: Connection,
+struct ProducerConnection {
+    connection: BenchConnection,
     address: SocketAddr,
     producer: usize,
-    lane: Lane,
-    in_flight: VecDeque<InFlight>,
+    leader_partitions: LeaderPartitions,
+    in_flight: VecDeque<InFlightProduceRequest>,
     correlation_next: i32,
-    flushed: Flushed,
+    flushed: SocketFlushStatus,
 }
 
-struct InFlight {
+struct InFlightProduceRequest {
     correlation: i32,
     sent_at: Nanos,
     wire_bytes: u64,
-    portions: Vec<Portion>,
+    batch_specs: Vec<PartitionBatchSpec>,
 }
 
-impl<'a> Load<'a> {
+impl<'a> ProducerThread<'a> {
     /// Creates a thread without producers.
-    pub fn new(plan: &'a Plan) -> Result<Load<'a>, Error> {
-        Ok(Load {
+    pub fn new(plan: &'a ProduceRunContext) -> Result<ProducerThread<'a>, BenchError> {
+        Ok(ProducerThread {
             plan,
             producers: Vec::new(),
             links: Vec::new(),
-            poller: Poller::new().map_err(Error::io("creating an epoll instance"))?,
-            tally: Tally::default(),
-            answers: Vec::new(),
+            poller: EpollPoller::new().map_err(BenchError::io("creating an epoll instance"))?,
+            tally: ProduceThreadStats::default(),
+            responses: Vec::new(),
         })
     }
 
     /// Adds a producer with a connection to each leader.
     pub fn add(
         &mut self,
-        producer: Producer,
-        lanes: impl IntoIterator<Item = (SocketAddr, Connection, Lane)>,
-    ) -> Result<(), Error> {
-        for (address, connection, lane) in lanes {
+        producer: BenchProducer,
+        partitions_by_leader: impl IntoIterator<Item = (SocketAddr, BenchConnection, LeaderPartitions)>,
+    ) -> Result<(), BenchError> {
+        for (address, connection, leader_partitions) in partitions_by_leader {
             let connecting = || format!("connecting to {address}");
             let token = self.links.len() as u64;
             self.poller
-                .add(&connection, token, Interest::Read)
-                .map_err(Error::io(connecting()))?;
-            self.links.push(Link {
+                .add(&connection, token, PollInterest::Read)
+                .map_err(BenchError::io(connecting()))?;
+            self.links.push(ProducerConnection {
                 connection,
                 address,
                 producer: self.producers.len(),
-                lane,
+                leader_partitions,
                 in_flight: VecDeque::new(),
                 correlation_next: 0,
-                flushed: Flushed::All,
+                flushed: SocketFlushStatus::All,
             });
         }
         self.producers.push(producer);
@@ -160,7 +162,7 @@ impl<'a> Load<'a> {
     }
 
     /// Sends all records, and waits for the responses.
-    pub fn run(mut self) -> Result<Tally, Error> {
+    pub fn run(mut self) -> Result<ProduceThreadStats, BenchError> {
         let mut ready = Vec::new();
         self.plan.begin.since(Nanos::now()).pause();
         loop {
@@ -178,7 +180,7 @@ impl<'a> Load<'a> {
                 return Ok(self.tally);
             };
             let waiting = self.poller.wait(Some(timeout), &mut ready);
-            waiting.map_err(Error::io("waiting for answers"))?;
+            waiting.map_err(BenchError::io("waiting for answers"))?;
             for event in &ready {
                 let link = event.token as usize;
                 if event.writable {
@@ -192,7 +194,7 @@ impl<'a> Load<'a> {
     }
 
     /// Sends the requests that are due on a connection.
-    fn send_due(&mut self, at: usize, now: Nanos) -> Result<(), Error> {
+    fn send_due(&mut self, at: usize, now: Nanos) -> Result<(), BenchError> {
         while self.queue_due(at, now)? {
             self.flush(at)?;
         }
@@ -200,17 +202,20 @@ impl<'a> Load<'a> {
     }
 
     /// Builds the requests that are due on a connection. Returns whether there were any.
-    fn queue_due(&mut self, at: usize, now: Nanos) -> Result<bool, Error> {
+    fn queue_due(&mut self, at: usize, now: Nanos) -> Result<bool, BenchError> {
         let plan = self.plan;
         let link = &mut self.links[at];
         let producer = &mut self.producers[link.producer];
         let mut any = false;
-        while link.flushed == Flushed::All && link.in_flight.len() < plan.in_flight_max {
-            let mut portions = Vec::new();
-            producer
-                .feed
-                .take(&mut link.lane, now, &plan.limits, &mut portions);
-            if portions.is_empty() {
+        while link.flushed == SocketFlushStatus::All && link.in_flight.len() < plan.in_flight_max {
+            let mut batch_specs = Vec::new();
+            producer.feed.take(
+                &mut link.leader_partitions,
+                now,
+                &plan.limits,
+                &mut batch_specs,
+            );
+            if batch_specs.is_empty() {
                 break;
             }
             any = true;
@@ -221,35 +226,35 @@ impl<'a> Load<'a> {
                 &plan.wire,
                 &plan.template,
                 producer,
-                &portions,
+                &batch_specs,
                 correlation,
             )?;
             let wire_bytes = wire_bytes as u64;
-            link.in_flight.push_back(InFlight {
+            link.in_flight.push_back(InFlightProduceRequest {
                 correlation,
                 sent_at: now,
                 wire_bytes,
-                portions,
+                batch_specs,
             });
         }
         Ok(any)
     }
 
     /// Sends queued bytes. If the send buffer is full, waits for an event to continue.
-    fn flush(&mut self, at: usize) -> Result<(), Error> {
+    fn flush(&mut self, at: usize) -> Result<(), BenchError> {
         let link = &mut self.links[at];
-        let failed = |error| Error::io(format!("sending to {}", link.address))(error);
+        let failed = |error| BenchError::io(format!("sending to {}", link.address))(error);
         let flushed = link.connection.flush().map_err(failed)?;
         if flushed != link.flushed {
             link.flushed = flushed;
             let interest = match flushed {
-                Flushed::All => Interest::Read,
-                Flushed::Partly => Interest::ReadWrite,
+                SocketFlushStatus::All => PollInterest::Read,
+                SocketFlushStatus::Partly => PollInterest::ReadWrite,
             };
             let changed = self.poller.change(&link.connection, at as u64, interest);
-            changed.map_err(Error::io("changing what is waited for"))?;
+            changed.map_err(BenchError::io("changing what is waited for"))?;
         }
-        if flushed == Flushed::All && self.plan.wire.acks == 0 {
+        if flushed == SocketFlushStatus::All && self.plan.wire.acks == 0 {
             let now = Nanos::now();
             while let Some(sent) = self.links[at].in_flight.pop_front() {
                 self.count(&sent, at, now);
@@ -258,14 +263,16 @@ impl<'a> Load<'a> {
         Ok(())
     }
 
-    fn receive(&mut self, at: usize) -> Result<(), Error> {
+    fn receive(&mut self, at: usize) -> Result<(), BenchError> {
         let address = self.links[at].address;
-        let failed = |error| Error::io(format!("receiving from {address}"))(error);
+        let failed = |error| BenchError::io(format!("receiving from {address}"))(error);
         match self.links[at].connection.receive().map_err(failed)? {
-            Received::Some => {}
-            Received::Nothing => return Ok(()),
-            Received::Closed => {
-                return Err(Error::Broken(format!("{address} closed the connection")));
+            SocketReadStatus::Some => {}
+            SocketReadStatus::Nothing => return Ok(()),
+            SocketReadStatus::Closed => {
+                return Err(BenchError::Broken(format!(
+                    "{address} closed the connection"
+                )));
             }
         }
         let now = Nanos::now();
@@ -275,40 +282,45 @@ impl<'a> Load<'a> {
                 return self.send_due(at, now);
             };
             let Some(sent) = link.in_flight.pop_front() else {
-                return Err(Error::Broken(format!(
+                return Err(BenchError::Broken(format!(
                     "{address} sent an unexpected response"
                 )));
             };
-            request::read_answer(frame, &self.plan.wire, sent.correlation, &mut self.answers)?;
+            request::read_response(
+                frame,
+                &self.plan.wire,
+                sent.correlation,
+                &mut self.responses,
+            )?;
             self.check(&sent)?;
             self.count(&sent, at, now);
         }
     }
 
     /// Checks that all batches were acknowledged, with offsets that no other batch has.
-    fn check(&self, sent: &InFlight) -> Result<(), Error> {
+    fn check(&self, sent: &InFlightProduceRequest) -> Result<(), BenchError> {
         if self.plan.wire.is_raw() {
             return Ok(());
         }
-        for portion in &sent.portions {
-            let partition = portion.partition;
-            let answer = self
-                .answers
+        for batch_spec in &sent.batch_specs {
+            let partition = batch_spec.partition;
+            let response = self
+                .responses
                 .iter()
-                .find(|answer| answer.partition == partition);
-            let Some(answer) = answer else {
+                .find(|response| response.partition == partition);
+            let Some(response) = response else {
                 let said = format!("partition {partition} is missing in a Produce answer");
-                return Err(Error::Broken(said));
+                return Err(BenchError::Broken(said));
             };
-            Error::refused(
+            BenchError::rejected(
                 || format!("producing to partition {partition}"),
-                answer.error_code,
+                response.error_code,
             )?;
             let mut acknowledged = self.plan.acknowledged[partition]
                 .lock()
                 .expect("no thread panicked");
-            if let Err(overlap) = acknowledged.place(answer.base_offset, portion.records) {
-                return Err(Error::Broken(format!(
+            if let Err(overlap) = acknowledged.place(response.base_offset, batch_spec.records) {
+                return Err(BenchError::Broken(format!(
                     "partition {partition} acknowledged offset {} after all below {}",
                     overlap.base, overlap.expected_at_least
                 )));
@@ -317,7 +329,7 @@ impl<'a> Load<'a> {
         Ok(())
     }
 
-    fn count(&mut self, sent: &InFlight, at: usize, now: Nanos) {
+    fn count(&mut self, sent: &InFlightProduceRequest, at: usize, now: Nanos) {
         let tally = &mut self.tally;
         tally.last_ack = now;
         let opens_at = self.plan.window.opens_at();
@@ -325,15 +337,15 @@ impl<'a> Load<'a> {
         if within {
             tally.requests += 1;
             tally.wire_bytes += sent.wire_bytes;
-            tally.batches += sent.portions.len() as u64;
+            tally.batches += sent.batch_specs.len() as u64;
         }
         let feed = &self.producers[self.links[at].producer].feed;
-        for portion in &sent.portions {
-            let records = u64::from(portion.records);
+        for batch_spec in &sent.batch_specs {
+            let records = u64::from(batch_spec.records);
             tally.records_ever += records;
             tally.checksum = tally
                 .checksum
-                .wrapping_add(checksum_of(&self.plan.template, portion));
+                .wrapping_add(checksum_of(&self.plan.template, batch_spec));
             if within {
                 tally.records += records;
             }
@@ -343,7 +355,7 @@ impl<'a> Load<'a> {
                     .record_many(now.since(sent.sent_at), records);
             }
             for record in 0..records {
-                match feed.intended(portion.first_local + record * portion.stride) {
+                match feed.intended(batch_spec.first_local + record * batch_spec.stride) {
                     None => break,
                     Some(intended) if intended < opens_at => {}
                     Some(intended) => tally.from_intended.record(now.since(intended)),
@@ -353,7 +365,7 @@ impl<'a> Load<'a> {
     }
 
     /// The maximum time to wait for events; `None` if the run is complete.
-    fn sleep_for(&self) -> Result<Option<Nanos>, Error> {
+    fn sleep_for(&self) -> Result<Option<Nanos>, BenchError> {
         let now = Nanos::now();
         let mut wake_at = now.plus(WAKE_AT_LEAST);
         let mut all_done = self
@@ -366,12 +378,14 @@ impl<'a> Load<'a> {
                 if now.since(oldest.sent_at) > self.plan.timeout {
                     let doing = format!("producing to {}", link.address);
                     let seconds = self.plan.timeout.seconds();
-                    return Err(Error::TimedOut { doing, seconds });
+                    return Err(BenchError::TimedOut { doing, seconds });
                 }
             }
-            if link.flushed == Flushed::All && link.in_flight.len() < self.plan.in_flight_max {
+            if link.flushed == SocketFlushStatus::All
+                && link.in_flight.len() < self.plan.in_flight_max
+            {
                 let feed = &self.producers[link.producer].feed;
-                let ready_at = feed.ready_at(&link.lane, &self.plan.limits);
+                let ready_at = feed.ready_at(&link.leader_partitions, &self.plan.limits);
                 wake_at = wake_at.min(ready_at.unwrap_or(wake_at));
             }
         }
@@ -380,8 +394,8 @@ impl<'a> Load<'a> {
 }
 
 /// The contribution of a batch to the checksum, which does not depend on the order of batches.
-fn checksum_of(template: &BatchTemplate, portion: &Portion) -> u64 {
-    let payload = u64::from(template.payload_crc(portion.records));
-    let place = (portion.partition as u64) << 32 | u64::from(portion.records);
+fn checksum_of(template: &BatchTemplate, batch_spec: &PartitionBatchSpec) -> u64 {
+    let payload = u64::from(template.payload_crc(batch_spec.records));
+    let place = (batch_spec.partition as u64) << 32 | u64::from(batch_spec.records);
     (payload << 32 | payload).wrapping_mul(place | 1)
 }

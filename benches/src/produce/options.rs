@@ -3,9 +3,9 @@
 use clap::{Args, Parser};
 use protocol::batch::Compression;
 
-use crate::Error;
+use crate::BenchError;
 use crate::clock::Nanos;
-use crate::produce::feed::Partitioner;
+use crate::produce::feed::FeedPartitioner;
 
 /// The default duration of a run in seconds.
 const DURATION_SECONDS_DEFAULT: f64 = 10.0;
@@ -16,7 +16,7 @@ const DURATION_SECONDS_DEFAULT: f64 = 10.0;
 /// acknowledgement, and start at the intended send time of a record (only with --rate) or when its
 /// request was sent. The warm-up is not measured.
 #[derive(Args, Clone, Debug)]
-pub struct Options {
+pub struct ProduceBenchOptions {
     /// Brokers to connect to first, as host:port,host:port.
     #[arg(long, default_value = "127.0.0.1:9092")]
     pub bootstrap_server: String,
@@ -82,7 +82,7 @@ pub struct Options {
     pub warmup: f64,
     /// Distribution of records over partitions; only with --rate.
     #[arg(long, value_enum, default_value = "round-robin")]
-    pub partitioner: Partitioner,
+    pub partitioner: FeedPartitioner,
     /// Use idempotent producers.
     #[arg(long)]
     pub idempotent: bool,
@@ -114,21 +114,21 @@ pub struct Options {
 
 /// The options as a separate command, to get their defaults.
 #[derive(Parser)]
-struct Alone {
+struct ProduceDefaultsParser {
     #[command(flatten)]
-    options: Options,
+    options: ProduceBenchOptions,
 }
 
-impl Default for Options {
-    fn default() -> Options {
-        Alone::parse_from(["produce"]).options
+impl Default for ProduceBenchOptions {
+    fn default() -> ProduceBenchOptions {
+        ProduceDefaultsParser::parse_from(["produce"]).options
     }
 }
 
-impl Options {
+impl ProduceBenchOptions {
     /// Checks that the options are consistent.
-    pub fn check(&self) -> Result<(), Error> {
-        let unusable = |said: &str| Err(Error::Unusable(said.to_owned()));
+    pub fn check(&self) -> Result<(), BenchError> {
+        let unusable = |said: &str| Err(BenchError::Unusable(said.to_owned()));
         if self.connections == 0 || self.threads == 0 || self.in_flight == 0 {
             return unusable("--connections, --threads and --in-flight must be at least 1");
         }
@@ -155,33 +155,33 @@ impl Options {
     }
 
     /// The value of acks in requests.
-    pub fn acks(&self) -> Result<i16, Error> {
+    pub fn acks(&self) -> Result<i16, BenchError> {
         match self.acks.as_str() {
             "all" | "-1" => Ok(-1),
             "0" => Ok(0),
             "1" => Ok(1),
-            other => Err(Error::Unusable(format!(
+            other => Err(BenchError::Unusable(format!(
                 "--acks is 0, 1 or all, not {other}"
             ))),
         }
     }
 
     /// The compression type.
-    pub fn compression(&self) -> Result<Compression, Error> {
+    pub fn compression(&self) -> Result<Compression, BenchError> {
         let known = Compression::ALL
             .into_iter()
             .find(|known| known.name() == self.compression);
-        known.ok_or_else(|| Error::Unusable(format!("no compression {}", self.compression)))
+        known.ok_or_else(|| BenchError::Unusable(format!("no compression {}", self.compression)))
     }
 
     /// The configuration of the topic as (key, value).
-    pub fn settings(&self) -> Result<Vec<(String, String)>, Error> {
+    pub fn settings(&self) -> Result<Vec<(String, String)>, BenchError> {
         let split = |setting: &String| {
             let pair = setting
                 .split_once('=')
                 .map(|(k, v)| (k.to_owned(), v.to_owned()));
             pair.ok_or_else(|| {
-                Error::Unusable(format!("--topic-config {setting} is not KEY=VALUE"))
+                BenchError::Unusable(format!("--topic-config {setting} is not KEY=VALUE"))
             })
         };
         self.topic_config.iter().map(split).collect()

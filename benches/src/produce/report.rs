@@ -4,16 +4,16 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::cluster::Topic;
-use crate::latency::{Latencies, Summary};
+use crate::cluster::BenchTopic;
+use crate::latency::{LatencyHistogram, LatencyPercentiles};
+use crate::measurement_window::WindowCosts;
 use crate::process_cost::WorkCost;
-use crate::produce::Options;
-use crate::produce::load::Tally;
-use crate::window::Costs;
+use crate::produce::ProduceBenchOptions;
+use crate::produce::load::ProduceThreadStats;
 
 /// The results of a run, without the warm-up.
 #[derive(Clone, Debug, Serialize)]
-pub struct Report {
+pub struct ProduceReport {
     /// The name of the topic that was written.
     pub topic: String,
     /// The number of partitions.
@@ -39,11 +39,11 @@ pub struct Report {
     /// The size of these requests on the wire.
     pub wire_bytes: u64,
     /// Latencies from the intended send time; only with a rate.
-    pub latency_from_intended: Option<Summary>,
+    pub latency_from_intended: Option<LatencyPercentiles>,
     /// Latencies from sending the request.
-    pub latency_from_sent: Summary,
+    pub latency_from_sent: LatencyPercentiles,
     /// Latencies from the intended send time to receipt by a consumer.
-    pub latency_end_to_end: Option<Summary>,
+    pub latency_end_to_end: Option<LatencyPercentiles>,
     /// The resource usage of the broker processes, if it was measured.
     pub broker: Option<WorkCost>,
     /// The load generator's cost.
@@ -54,16 +54,16 @@ pub struct Report {
     json: bool,
 }
 
-impl Report {
+impl ProduceReport {
     pub(super) fn new(
-        options: &Options,
-        topic: &Topic,
-        tally: &Tally,
-        costs: Costs,
-        end_to_end: Option<&Latencies>,
-    ) -> Report {
+        options: &ProduceBenchOptions,
+        topic: &BenchTopic,
+        tally: &ProduceThreadStats,
+        costs: WindowCosts,
+        end_to_end: Option<&LatencyHistogram>,
+    ) -> ProduceReport {
         let payload_bytes = tally.records * options.record_size as u64;
-        Report {
+        ProduceReport {
             topic: topic.name.clone(),
             partitions: topic.leaders.len(),
             connections: options.connections,
@@ -78,7 +78,7 @@ impl Report {
             wire_bytes: tally.wire_bytes,
             latency_from_intended: options.rate.map(|_| tally.from_intended.summary()),
             latency_from_sent: tally.from_sent.summary(),
-            latency_end_to_end: end_to_end.map(Latencies::summary),
+            latency_end_to_end: end_to_end.map(LatencyHistogram::summary),
             broker: costs.broker,
             generator: costs.generator,
             checksum: format!("{:016x}", tally.checksum),
@@ -87,13 +87,13 @@ impl Report {
     }
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for ProduceReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.json {
             let json = serde_json::to_string_pretty(self).map_err(|_| fmt::Error)?;
             return f.write_str(&json);
         }
-        let Report {
+        let ProduceReport {
             records,
             seconds,
             partitions,

@@ -6,19 +6,19 @@ use protocol::messages::produce::{
 };
 use protocol::wire::Records;
 
-use crate::Error;
+use crate::BenchError;
 use crate::batch_template::{BatchTemplate, ReadyBatch};
-use crate::connection::{Connection, Piece};
+use crate::connection::{BenchConnection, BenchSendChunk};
 use crate::frames;
-use crate::produce::feed::Portion;
-use crate::produce::load::Producer;
+use crate::produce::feed::PartitionBatchSpec;
+use crate::produce::load::BenchProducer;
 
 /// Records of smaller batches are copied to the frame, because this is cheaper than an additional
 /// piece.
 const COPY_BELOW_BYTES: usize = 4096;
 
 /// The properties of requests.
-pub struct Wire {
+pub struct ProduceRequestFormat {
     /// The name of the topic that is written.
     pub topic: String,
     /// -1, 0 or 1.
@@ -28,14 +28,14 @@ pub struct Wire {
     /// The version of Produce.
     pub version: i16,
     /// The content of responses.
-    pub answers: Answers,
+    pub responses: ProduceResponseFormat,
     /// Whether values begin with their intended send time.
-    pub stamps: Stamps,
+    pub stamps: SendTimeStamping,
 }
 
 /// The content of responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answers {
+pub enum ProduceResponseFormat {
     /// A broker's response, with the base offset of every partition.
     Full,
     /// A bare loop's response, with only the correlation id.
@@ -44,7 +44,7 @@ pub enum Answers {
 
 /// Whether values contain a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stamps {
+pub enum SendTimeStamping {
     /// Values are those of the template.
     None,
     /// Values begin with the intended send time.
@@ -53,7 +53,7 @@ pub enum Stamps {
 
 /// The response for one partition.
 #[derive(Clone, Copy, Debug)]
-pub struct Answer {
+pub struct PartitionAck {
     /// The index of the partition.
     pub partition: usize,
     /// The error code; 0 if there is none.
@@ -62,43 +62,45 @@ pub struct Answer {
     pub base_offset: i64,
 }
 
-impl Wire {
+impl ProduceRequestFormat {
     /// Whether the server is a bare loop.
     pub fn is_raw(&self) -> bool {
-        self.answers == Answers::Bare
+        self.responses == ProduceResponseFormat::Bare
     }
 }
 
 /// Queues a request on a connection, and returns its size on the wire.
 pub fn queue(
-    connection: &mut Connection,
-    wire: &Wire,
+    connection: &mut BenchConnection,
+    wire: &ProduceRequestFormat,
     template: &BatchTemplate,
-    producer: &mut Producer,
-    portions: &[Portion],
+    producer: &mut BenchProducer,
+    batch_specs: &[PartitionBatchSpec],
     correlation: i32,
-) -> Result<usize, Error> {
-    let Producer { feed, sender } = producer;
-    let mut batches: Vec<ReadyBatch> = Vec::with_capacity(portions.len());
-    for portion in portions {
-        let (records, partition) = (portion.records, portion.partition);
+) -> Result<usize, BenchError> {
+    let BenchProducer { feed, sender } = producer;
+    let mut batches: Vec<ReadyBatch> = Vec::with_capacity(batch_specs.len());
+    for batch_spec in batch_specs {
+        let (records, partition) = (batch_spec.records, batch_spec.partition);
         batches.push(match wire.stamps {
-            Stamps::None => template.batch(records, sender, partition),
-            Stamps::Intended => template.stamped_batch(records, sender, partition, |record| {
-                let local = portion.first_local + record * portion.stride;
-                feed.intended(local).unwrap_or_default()
-            }),
+            SendTimeStamping::None => template.batch(records, sender, partition),
+            SendTimeStamping::Intended => {
+                template.stamped_batch(records, sender, partition, |record| {
+                    let local = batch_spec.first_local + record * batch_spec.stride;
+                    feed.intended(local).unwrap_or_default()
+                })
+            }
         });
     }
     let partition_data =
-        portions
+        batch_specs
             .iter()
             .zip(&batches)
             .enumerate()
-            .map(|(token, (portion, batch))| {
+            .map(|(token, (batch_spec, batch))| {
                 let (token, len) = (token as u64, batch.bytes() as u32);
                 PartitionProduceData {
-                    index: portion.partition as i32,
+                    index: batch_spec.partition as i32,
                     records: Some(Records::External { token, len }),
                 }
             });
@@ -126,26 +128,29 @@ pub fn queue(
         if batch.records_bytes < COPY_BELOW_BYTES {
             piece.extend_from_slice(&batch.records[..batch.records_bytes]);
         } else {
-            connection.queue(Piece::Owned(std::mem::take(&mut piece)));
-            connection.queue(Piece::Shared(batch.records.clone(), 0..batch.records_bytes));
+            connection.queue(BenchSendChunk::Owned(std::mem::take(&mut piece)));
+            connection.queue(BenchSendChunk::Shared(
+                batch.records.clone(),
+                0..batch.records_bytes,
+            ));
         }
     }
     piece.extend_from_slice(&frame.bytes[written..]);
-    connection.queue(Piece::Owned(piece));
+    connection.queue(BenchSendChunk::Owned(piece));
     Ok(wire_bytes)
 }
 
-/// Decodes the response to the request `correlation`, and replaces the content of `answers`.
-pub fn read_answer(
+/// Decodes the response to the request `correlation`, and replaces the content of `responses`.
+pub fn read_response(
     frame: &[u8],
-    wire: &Wire,
+    wire: &ProduceRequestFormat,
     correlation: i32,
-    answers: &mut Vec<Answer>,
-) -> Result<(), Error> {
-    answers.clear();
+    responses: &mut Vec<PartitionAck>,
+) -> Result<(), BenchError> {
+    responses.clear();
     let version = wire.version;
-    frames::read_answer(frame, ApiKey::Produce, version, correlation, |decoder| {
-        if wire.answers == Answers::Bare {
+    frames::read_response(frame, ApiKey::Produce, version, correlation, |decoder| {
+        if wire.responses == ProduceResponseFormat::Bare {
             return Ok(());
         }
         let response = ProduceResponse::decode(decoder, version)?;
@@ -154,7 +159,7 @@ pub fn read_answer(
             .iter()
             .flat_map(|topic| &topic.partition_responses)
         {
-            answers.push(Answer {
+            responses.push(PartitionAck {
                 partition: partition.index as usize,
                 error_code: partition.error_code,
                 base_offset: partition.base_offset,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use benches::floor::handshake::{self, FakeCluster, Head};
 use protocol::api::ApiKey;
-use protocol::batch::{BASE_OFFSET_AT, Batches};
+use protocol::batch::{BASE_OFFSET_AT, BatchIter};
 use protocol::messages::fetch::{
     FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData,
 };
@@ -23,7 +23,7 @@ use protocol::wire::Records;
 pub enum Fault {
     None,
     /// Every batch is rejected with this error code.
-    Refuse(i16),
+    Reject(i16),
     /// Every batch is acknowledged with the offset 0.
     SameOffsetTwice,
     /// One offset is skipped between batches.
@@ -81,7 +81,7 @@ fn attend(mut stream: TcpStream, address: SocketAddr, partitions: &Partitions) {
         let mut frame = vec![0; u32::from_be_bytes(length) as usize];
         stream.read_exact(&mut frame).expect("the rest of a frame");
         let head = Head::of(&frame).expect("a header");
-        let answer = if head.is(ApiKey::Produce) {
+        let response = if head.is(ApiKey::Produce) {
             if partitions.fault == Fault::HangUp {
                 return;
             }
@@ -91,9 +91,9 @@ fn attend(mut stream: TcpStream, address: SocketAddr, partitions: &Partitions) {
         } else {
             let logs = partitions.logs.lock().expect("logs");
             let records = logs.iter().map(|log| log.end).collect();
-            handshake::answer(&frame, &FakeCluster { address, records }).expect("handshake")
+            handshake::respond(&frame, &FakeCluster { address, records }).expect("handshake")
         };
-        if stream.write_all(&answer).is_err() {
+        if stream.write_all(&response).is_err() {
             return;
         }
     }
@@ -106,22 +106,22 @@ fn produce(frame: &[u8], head: Head, partitions: &Partitions) -> Vec<u8> {
     let mut logs = partitions.logs.lock().expect("logs");
     let mut responses = Vec::new();
     for topic in &request.expect("a Produce request").topic_data {
-        let mut answers = Vec::new();
+        let mut results = Vec::new();
         for data in &topic.partition_data {
             let Some(Records::Bytes(bytes)) = &data.records else {
                 panic!("a partition without records");
             };
             let log = &mut logs[data.index as usize];
             let (error_code, base_offset) = match partitions.fault {
-                Fault::Refuse(code) => (code, -1),
+                Fault::Reject(code) => (code, -1),
                 Fault::SameOffsetTwice => (0, 0),
                 _ => (0, log.end),
             };
-            for batch in Batches::new(bytes) {
+            for batch in BatchIter::new(bytes) {
                 log.append(batch.expect("a batch"), partitions.fault);
             }
             let index = data.index;
-            answers.push(PartitionProduceResponse {
+            results.push(PartitionProduceResponse {
                 index,
                 error_code,
                 base_offset,
@@ -129,12 +129,12 @@ fn produce(frame: &[u8], head: Head, partitions: &Partitions) -> Vec<u8> {
             });
         }
         if partitions.fault == Fault::LeaveOut {
-            answers.pop();
+            results.pop();
         }
         let name = topic.name.clone();
         responses.push(TopicProduceResponse {
             name,
-            partition_responses: answers,
+            partition_responses: results,
         });
     }
     partitions.grown.notify_all();
@@ -180,9 +180,10 @@ fn fetch(frame: &[u8], head: Head, partitions: &Partitions) -> Vec<u8> {
         FetchRequest::decode(decoder, head.version)
     });
     let request = request.expect("a Fetch request");
-    let asked = || request.topics.iter().flat_map(|topic| &topic.partitions);
+    let requested = || request.topics.iter().flat_map(|topic| &topic.partitions);
     let nothing_new = |logs: &mut Vec<Log>| {
-        asked().all(|asked| logs[asked.partition as usize].end <= asked.fetch_offset)
+        requested()
+            .all(|requested| logs[requested.partition as usize].end <= requested.fetch_offset)
     };
     let logs = partitions.logs.lock().expect("logs");
     let wait = Duration::from_millis(request.max_wait_ms as u64);
@@ -193,17 +194,17 @@ fn fetch(frame: &[u8], head: Head, partitions: &Partitions) -> Vec<u8> {
     let mut room = request.max_bytes as usize;
     let mut responses = Vec::new();
     for topic in &request.topics {
-        let mut answers = Vec::new();
-        for asked in &topic.partitions {
-            let log = &logs[asked.partition as usize];
-            let bytes_max = room.min(asked.partition_max_bytes as usize);
+        let mut results = Vec::new();
+        for requested in &topic.partitions {
+            let log = &logs[requested.partition as usize];
+            let bytes_max = room.min(requested.partition_max_bytes as usize);
             let bytes = match room {
                 0 => Vec::new(),
-                _ => log.read(asked.fetch_offset, bytes_max),
+                _ => log.read(requested.fetch_offset, bytes_max),
             };
             room = room.saturating_sub(bytes.len());
-            answers.push(PartitionData {
-                partition_index: asked.partition,
+            results.push(PartitionData {
+                partition_index: requested.partition,
                 high_watermark: log.end,
                 last_stable_offset: log.end,
                 records: Some(Records::Bytes(bytes.into())),
@@ -213,7 +214,7 @@ fn fetch(frame: &[u8], head: Head, partitions: &Partitions) -> Vec<u8> {
         let topic = topic.topic.clone();
         responses.push(FetchableTopicResponse {
             topic,
-            partitions: answers,
+            partitions: results,
             ..Default::default()
         });
     }

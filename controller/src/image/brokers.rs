@@ -4,7 +4,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
 /// An advertised listener of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Endpoint {
+pub struct AdvertisedEndpoint {
     /// The name of the listener, for example `PLAINTEXT`.
     pub name: String,
     /// The advertised host name or address.
@@ -28,7 +28,7 @@ pub struct SupportedFeature {
 
 /// A broker as its registration records in the metadata log describe it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Broker {
+pub struct RegisteredBroker {
     /// The configured id.
     pub id: BrokerId,
     /// The epoch of the registration; every start has a new one.
@@ -36,7 +36,7 @@ pub struct Broker {
     /// A random id of the process.
     pub incarnation: Uuid,
     /// The advertised listeners.
-    pub endpoints: Vec<Endpoint>,
+    pub endpoints: Vec<AdvertisedEndpoint>,
     /// The supported features.
     pub features: Vec<SupportedFeature>,
     /// `broker.rack`, if set.
@@ -51,14 +51,14 @@ pub struct Broker {
     pub is_migrating_zk_broker: bool,
 }
 
-impl Broker {
+impl RegisteredBroker {
     /// Whether it can be a leader and in the ISR.
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
 
     /// The endpoint of a listener.
-    pub fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
+    pub fn endpoint(&self, listener: &str) -> Option<&AdvertisedEndpoint> {
         self.endpoints
             .iter()
             .find(|endpoint| endpoint.name == listener)
@@ -86,7 +86,7 @@ pub const DIRECTORY_LOST: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
 
 /// A KRaft controller as its registration record describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Controller {
+pub struct RegisteredController {
     /// The configured id.
     pub id: i32,
     /// A random id of the process.
@@ -94,7 +94,7 @@ pub struct Controller {
     /// Whether it can take part in a migration from ZooKeeper.
     pub zk_migration_ready: bool,
     /// The advertised listeners.
-    pub endpoints: Vec<Endpoint>,
+    pub endpoints: Vec<AdvertisedEndpoint>,
     /// The supported features.
     pub features: Vec<SupportedFeature>,
 }

@@ -3,19 +3,19 @@
 //!
 //! Invariant: `image()` never contains part of a transaction.
 
-use super::{Image, KRAFT_VERSION, ReplayError};
-use crate::record::Record;
+use super::{ImageReplayError, KRAFT_VERSION, MetadataImage};
+use crate::record::MetadataRecord;
 
 /// An image and the transaction in progress, if there is one.
 #[derive(Clone, Debug)]
-pub struct Loader {
-    image: Image,
-    before_transaction: Option<Image>,
+pub struct MetadataLoader {
+    image: MetadataImage,
+    before_transaction: Option<MetadataImage>,
 }
 
-impl Loader {
+impl MetadataLoader {
     /// Creates a loader for an image, usually an empty one.
-    pub fn new(image: Image) -> Self {
+    pub fn new(image: MetadataImage) -> Self {
         Self {
             image,
             before_transaction: None,
@@ -23,25 +23,25 @@ impl Loader {
     }
 
     /// Applies a record. After an error the image is unchanged.
-    pub fn apply(&mut self, record: &Record) -> Result<(), ReplayError> {
+    pub fn apply(&mut self, record: &MetadataRecord) -> Result<(), ImageReplayError> {
         match record {
-            Record::BeginTransaction(_) if self.before_transaction.is_some() => {
-                Err(ReplayError::NestedTransaction)
+            MetadataRecord::BeginTransaction(_) if self.before_transaction.is_some() => {
+                Err(ImageReplayError::NestedTransaction)
             }
-            Record::BeginTransaction(_) => {
+            MetadataRecord::BeginTransaction(_) => {
                 self.before_transaction = Some(self.image.clone());
                 Ok(())
             }
-            Record::EndTransaction(_) => match self.before_transaction.take() {
+            MetadataRecord::EndTransaction(_) => match self.before_transaction.take() {
                 Some(_) => Ok(()),
-                None => Err(ReplayError::NoTransaction),
+                None => Err(ImageReplayError::NoTransaction),
             },
-            Record::AbortTransaction(_) => match self.before_transaction.take() {
+            MetadataRecord::AbortTransaction(_) => match self.before_transaction.take() {
                 Some(before) => {
                     self.image = before;
                     Ok(())
                 }
-                None => Err(ReplayError::NoTransaction),
+                None => Err(ImageReplayError::NoTransaction),
             },
             record => self.image.apply(record),
         }
@@ -61,7 +61,7 @@ impl Loader {
     }
 
     /// The image without records of the open transaction.
-    pub fn image(&self) -> &Image {
+    pub fn image(&self) -> &MetadataImage {
         self.before_transaction.as_ref().unwrap_or(&self.image)
     }
 }

@@ -9,17 +9,18 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, Producer
 
 use super::brokers::DIRECTORY_MIGRATING;
 use super::{
-    Broker, Controller, Endpoint, Image, Partition, PartitionEpoch, RecoveryState, ResourceType,
-    SharedMap, SupportedFeature, Topic,
+    AdvertisedEndpoint, ConfigResourceType, LeaderRecoveryState, MetadataImage, PartitionEpoch,
+    PartitionImage, RegisteredBroker, RegisteredController, SharedMap, SupportedFeature,
+    TopicImage,
 };
 use crate::record::{
-    BrokerRegistrationChangeRecord, ConfigRecord, PartitionChangeRecord, PartitionRecord, Record,
-    RegisterBrokerRecord, RegisterControllerRecord,
+    BrokerRegistrationChangeRecord, ConfigRecord, MetadataRecord, PartitionChangeRecord,
+    PartitionRecord, RegisterBrokerRecord, RegisterControllerRecord,
 };
 
 /// The reason why a record does not fit the image.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ReplayError {
+pub enum ImageReplayError {
     /// The topic does not exist.
     #[error("no topic has the id {0}")]
     UnknownTopic(Uuid),
@@ -68,67 +69,73 @@ pub enum ReplayError {
 const NO_LEADER: i32 = -1;
 const NO_LEADER_CHANGE: i32 = -2;
 
-impl Image {
+impl MetadataImage {
     /// Applies a record. After an error the image is unchanged. Begin, end and abort of a
-    /// transaction have no effect here: see [`super::Loader`].
-    pub fn apply(&mut self, record: &Record) -> Result<(), ReplayError> {
+    /// transaction have no effect here: see [`super::MetadataLoader`].
+    pub fn apply(&mut self, record: &MetadataRecord) -> Result<(), ImageReplayError> {
         match record {
-            Record::RegisterBroker(record) => self.register_broker(record),
-            Record::UnregisterBroker(record) => {
+            MetadataRecord::RegisterBroker(record) => self.register_broker(record),
+            MetadataRecord::UnregisterBroker(record) => {
                 let broker = BrokerId(record.broker_id);
                 self.registered(broker, BrokerEpoch(record.broker_epoch))?;
                 Arc::make_mut(&mut self.brokers).remove(&broker);
             }
-            Record::FenceBroker(record) => {
+            MetadataRecord::FenceBroker(record) => {
                 self.change_broker(record.id, record.epoch, |broker| broker.fenced = true)?;
             }
-            Record::UnfenceBroker(record) => {
+            MetadataRecord::UnfenceBroker(record) => {
                 self.change_broker(record.id, record.epoch, |broker| broker.fenced = false)?;
             }
-            Record::BrokerRegistrationChange(record) => self.change_registration(record)?,
-            Record::RegisterController(record) => self.register_controller(record),
-            Record::Topic(record) => {
+            MetadataRecord::BrokerRegistrationChange(record) => self.change_registration(record)?,
+            MetadataRecord::RegisterController(record) => self.register_controller(record),
+            MetadataRecord::Topic(record) => {
                 let (name, id) = (Arc::from(&*record.name), record.topic_id);
-                let topic = Topic {
+                let topic = TopicImage {
                     name,
                     id,
                     partitions: SharedMap::default(),
                 };
                 Arc::make_mut(&mut self.topics).insert(topic);
             }
-            Record::Partition(record) => self.set_partition(record)?,
-            Record::PartitionChange(record) => self.change_partition(record)?,
-            Record::RemoveTopic(record) => self.remove_topic(record.topic_id)?,
-            Record::Config(record) => self.set_config(record)?,
+            MetadataRecord::Partition(record) => self.set_partition(record)?,
+            MetadataRecord::PartitionChange(record) => self.change_partition(record)?,
+            MetadataRecord::RemoveTopic(record) => self.remove_topic(record.topic_id)?,
+            MetadataRecord::Config(record) => self.set_config(record)?,
             // Kafka 3.9 and earlier releases of chiplog wrote it, without changing the quorum.
-            Record::FeatureLevel(record) if record.name == super::KRAFT_VERSION => {}
-            Record::FeatureLevel(record) => self.set_feature(&record.name, record.feature_level),
-            Record::ProducerIds(record) => {
+            MetadataRecord::FeatureLevel(record) if record.name == super::KRAFT_VERSION => {}
+            MetadataRecord::FeatureLevel(record) => {
+                self.set_feature(&record.name, record.feature_level)
+            }
+            MetadataRecord::ProducerIds(record) => {
                 let (current, given) =
                     (self.next_producer_id(), ProducerId(record.next_producer_id));
                 if self.next_producer_id.is_some() && given <= current {
-                    return Err(ReplayError::ProducerIds { current, given });
+                    return Err(ImageReplayError::ProducerIds { current, given });
                 }
                 self.next_producer_id = Some(given);
             }
-            Record::ZkMigrationState(record) => self.migration_state = record.zk_migration_state,
-            Record::ClientQuota(_)
-            | Record::AccessControlEntry(_)
-            | Record::RemoveAccessControlEntry(_)
-            | Record::UserScramCredential(_)
-            | Record::RemoveUserScramCredential(_)
-            | Record::DelegationToken(_)
-            | Record::RemoveDelegationToken(_) => Arc::make_mut(&mut self.preserved).apply(record),
-            Record::NoOp(_)
-            | Record::BeginTransaction(_)
-            | Record::EndTransaction(_)
-            | Record::AbortTransaction(_) => {}
+            MetadataRecord::ZkMigrationState(record) => {
+                self.migration_state = record.zk_migration_state
+            }
+            MetadataRecord::ClientQuota(_)
+            | MetadataRecord::AccessControlEntry(_)
+            | MetadataRecord::RemoveAccessControlEntry(_)
+            | MetadataRecord::UserScramCredential(_)
+            | MetadataRecord::RemoveUserScramCredential(_)
+            | MetadataRecord::DelegationToken(_)
+            | MetadataRecord::RemoveDelegationToken(_) => {
+                Arc::make_mut(&mut self.preserved).apply(record)
+            }
+            MetadataRecord::NoOp(_)
+            | MetadataRecord::BeginTransaction(_)
+            | MetadataRecord::EndTransaction(_)
+            | MetadataRecord::AbortTransaction(_) => {}
         }
         Ok(())
     }
 
     fn register_broker(&mut self, record: &RegisterBrokerRecord) {
-        let endpoints = record.end_points.iter().map(|given| Endpoint {
+        let endpoints = record.end_points.iter().map(|given| AdvertisedEndpoint {
             name: given.name.to_string(),
             host: given.host.to_string(),
             port: given.port,
@@ -139,7 +146,7 @@ impl Image {
             min: given.min_supported_version,
             max: given.max_supported_version,
         });
-        let broker = Broker {
+        let broker = RegisteredBroker {
             id: BrokerId(record.broker_id),
             epoch: BrokerEpoch(record.broker_epoch),
             incarnation: record.incarnation_id,
@@ -155,7 +162,7 @@ impl Image {
     }
 
     fn register_controller(&mut self, record: &RegisterControllerRecord) {
-        let endpoints = record.end_points.iter().map(|given| Endpoint {
+        let endpoints = record.end_points.iter().map(|given| AdvertisedEndpoint {
             name: given.name.to_string(),
             host: given.host.to_string(),
             port: given.port,
@@ -166,7 +173,7 @@ impl Image {
             min: given.min_supported_version,
             max: given.max_supported_version,
         });
-        let controller = Controller {
+        let controller = RegisteredController {
             id: record.controller_id,
             incarnation: record.incarnation_id,
             zk_migration_ready: record.zk_migration_ready,
@@ -176,12 +183,16 @@ impl Image {
         Arc::make_mut(&mut self.controllers).insert(controller.id, Arc::new(controller));
     }
 
-    fn registered(&self, id: BrokerId, epoch: BrokerEpoch) -> Result<&Arc<Broker>, ReplayError> {
-        let broker = self.broker(id).ok_or(ReplayError::UnknownBroker(id))?;
+    fn registered(
+        &self,
+        id: BrokerId,
+        epoch: BrokerEpoch,
+    ) -> Result<&Arc<RegisteredBroker>, ImageReplayError> {
+        let broker = self.broker(id).ok_or(ImageReplayError::UnknownBroker(id))?;
         if broker.epoch == epoch {
             Ok(broker)
         } else {
-            Err(ReplayError::BrokerEpoch {
+            Err(ImageReplayError::BrokerEpoch {
                 broker: id,
                 registered: broker.epoch,
                 given: epoch,
@@ -193,8 +204,8 @@ impl Image {
         &mut self,
         id: i32,
         epoch: i64,
-        change: impl FnOnce(&mut Broker),
-    ) -> Result<(), ReplayError> {
+        change: impl FnOnce(&mut RegisteredBroker),
+    ) -> Result<(), ImageReplayError> {
         let mut broker = self.registered(BrokerId(id), BrokerEpoch(epoch))?.clone();
         change(Arc::make_mut(&mut broker));
         Arc::make_mut(&mut self.brokers).insert(broker.id, broker);
@@ -204,10 +215,10 @@ impl Image {
     fn change_registration(
         &mut self,
         record: &BrokerRegistrationChangeRecord,
-    ) -> Result<(), ReplayError> {
+    ) -> Result<(), ImageReplayError> {
         let name = "BrokerRegistrationChangeRecord";
-        let refuse = |field, value: i8| {
-            Err(ReplayError::Field {
+        let reject = |field, value: i8| {
+            Err(ImageReplayError::Field {
                 record: name,
                 field,
                 value: value.into(),
@@ -217,12 +228,12 @@ impl Image {
             0 => None,
             1 => Some(true),
             -1 => Some(false),
-            other => return refuse("fenced", other),
+            other => return reject("fenced", other),
         };
         let shutdown = match record.in_controlled_shutdown {
             0 => None,
             1 => Some(true),
-            other => return refuse("inControlledShutdown", other),
+            other => return reject("inControlledShutdown", other),
         };
         self.change_broker(record.broker_id, record.broker_epoch, |broker| {
             broker.fenced = fenced.unwrap_or(broker.fenced);
@@ -233,15 +244,15 @@ impl Image {
         })
     }
 
-    fn set_partition(&mut self, record: &PartitionRecord) -> Result<(), ReplayError> {
-        let recovery = RecoveryState::from_wire(record.leader_recovery_state).ok_or({
-            ReplayError::Field {
+    fn set_partition(&mut self, record: &PartitionRecord) -> Result<(), ImageReplayError> {
+        let recovery = LeaderRecoveryState::from_wire(record.leader_recovery_state).ok_or({
+            ImageReplayError::Field {
                 record: "PartitionRecord",
                 field: "leaderRecoveryState",
                 value: record.leader_recovery_state.into(),
             }
         })?;
-        let partition = Partition {
+        let partition = PartitionImage {
             replicas: brokers(&record.replicas),
             directories: per_replica(&record.directories, record.replicas.len()),
             isr: brokers(&record.isr),
@@ -261,12 +272,14 @@ impl Image {
         )
     }
 
-    fn change_partition(&mut self, record: &PartitionChangeRecord) -> Result<(), ReplayError> {
+    fn change_partition(&mut self, record: &PartitionChangeRecord) -> Result<(), ImageReplayError> {
         let (id, index) = (record.topic_id, PartitionIndex(record.partition_id));
-        let topic = self.topic_by_id(id).ok_or(ReplayError::UnknownTopic(id))?;
+        let topic = self
+            .topic_by_id(id)
+            .ok_or(ImageReplayError::UnknownTopic(id))?;
         let mut next = topic
             .partition(index)
-            .ok_or(ReplayError::UnknownPartition(id, index))?
+            .ok_or(ImageReplayError::UnknownPartition(id, index))?
             .clone();
         let change = |list: &mut Vec<BrokerId>, to: &Option<Vec<i32>>| {
             if let Some(to) = to {
@@ -286,13 +299,14 @@ impl Image {
             next.leader_epoch = LeaderEpoch(next.leader_epoch.0.wrapping_add(1));
         }
         if record.leader_recovery_state != -1 {
-            next.recovery = RecoveryState::from_wire(record.leader_recovery_state).ok_or({
-                ReplayError::Field {
-                    record: "PartitionChangeRecord",
-                    field: "leaderRecoveryState",
-                    value: record.leader_recovery_state.into(),
-                }
-            })?;
+            next.recovery =
+                LeaderRecoveryState::from_wire(record.leader_recovery_state).ok_or({
+                    ImageReplayError::Field {
+                        record: "PartitionChangeRecord",
+                        field: "leaderRecoveryState",
+                        value: record.leader_recovery_state.into(),
+                    }
+                })?;
         }
         next.partition_epoch = PartitionEpoch(next.partition_epoch.0.wrapping_add(1));
         self.put_partition(id, index, next)
@@ -302,31 +316,32 @@ impl Image {
         &mut self,
         id: Uuid,
         index: PartitionIndex,
-        partition: Partition,
-    ) -> Result<(), ReplayError> {
+        partition: PartitionImage,
+    ) -> Result<(), ImageReplayError> {
         match Arc::make_mut(&mut self.topics).set_partition(id, index, partition) {
             true => Ok(()),
-            false => Err(ReplayError::UnknownTopic(id)),
+            false => Err(ImageReplayError::UnknownTopic(id)),
         }
     }
 
-    fn remove_topic(&mut self, id: Uuid) -> Result<(), ReplayError> {
+    fn remove_topic(&mut self, id: Uuid) -> Result<(), ImageReplayError> {
         let removed = Arc::make_mut(&mut self.topics)
             .remove(id)
-            .ok_or(ReplayError::UnknownTopic(id))?;
-        let resource = (ResourceType::Topic, removed.name.to_string());
+            .ok_or(ImageReplayError::UnknownTopic(id))?;
+        let resource = (ConfigResourceType::Topic, removed.name.to_string());
         if self.configs.contains_key(&resource) {
             Arc::make_mut(&mut self.configs).remove(&resource);
         }
         Ok(())
     }
 
-    fn set_config(&mut self, record: &ConfigRecord) -> Result<(), ReplayError> {
-        let kind = ResourceType::from_wire(record.resource_type).ok_or(ReplayError::Field {
-            record: "ConfigRecord",
-            field: "resourceType",
-            value: record.resource_type.into(),
-        })?;
+    fn set_config(&mut self, record: &ConfigRecord) -> Result<(), ImageReplayError> {
+        let kind =
+            ConfigResourceType::from_wire(record.resource_type).ok_or(ImageReplayError::Field {
+                record: "ConfigRecord",
+                field: "resourceType",
+                value: record.resource_type.into(),
+            })?;
         let resource = (kind, record.resource_name.to_string());
         let configs = Arc::make_mut(&mut self.configs);
         let mut overrides = configs.get(&resource).cloned().unwrap_or_default();

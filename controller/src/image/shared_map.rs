@@ -16,18 +16,18 @@ use std::sync::Arc;
 /// The maximum number of entries in a chunk. More make a change slower, fewer make a clone slower.
 const CHUNK_MAX: usize = 128;
 
-type Chunk<K, V> = Vec<(K, V)>;
+type SharedMapChunk<K, V> = Vec<(K, V)>;
 
 /// An ordered map with cheap clones.
 #[derive(Clone)]
 pub struct SharedMap<K, V> {
-    chunks: Vec<Arc<Chunk<K, V>>>,
+    chunks: Vec<Arc<SharedMapChunk<K, V>>>,
     len: usize,
 }
 
 /// A key whose entries differ between two maps.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Difference<'a, K, V> {
+pub struct SharedMapDifference<'a, K, V> {
     /// Present in at least one of the two maps.
     pub key: &'a K,
     /// The value in the earlier map.
@@ -123,8 +123,8 @@ impl<K: Ord, V> SharedMap<K, V> {
     }
 
     /// All entries, sorted by key.
-    pub fn iter(&self) -> Iter<'_, K, V> {
-        Iter {
+    pub fn iter(&self) -> SharedMapIter<'_, K, V> {
+        SharedMapIter {
             chunks: &self.chunks,
             slot: 0,
             left: self.len,
@@ -132,7 +132,7 @@ impl<K: Ord, V> SharedMap<K, V> {
     }
 
     /// All entries from a key on, sorted by key.
-    pub fn iter_from<Q: Ord + ?Sized>(&self, key: &Q) -> Iter<'_, K, V>
+    pub fn iter_from<Q: Ord + ?Sized>(&self, key: &Q) -> SharedMapIter<'_, K, V>
     where
         K: Borrow<Q>,
     {
@@ -142,7 +142,7 @@ impl<K: Ord, V> SharedMap<K, V> {
             chunk.partition_point(|(other, _)| other.borrow() < key)
         });
         let before: usize = self.chunks[..at].iter().map(|chunk| chunk.len()).sum();
-        let mut iter = Iter {
+        let mut iter = SharedMapIter {
             chunks,
             slot,
             left: self.len - before - slot,
@@ -163,7 +163,7 @@ impl<K: Ord, V> SharedMap<K, V> {
 
     /// The entries that differ from those of an earlier map, sorted by key. Shared chunks are
     /// skipped.
-    pub fn differences<'a>(&'a self, before: &'a Self) -> Vec<Difference<'a, K, V>>
+    pub fn differences<'a>(&'a self, before: &'a Self) -> Vec<SharedMapDifference<'a, K, V>>
     where
         V: PartialEq,
     {
@@ -182,7 +182,7 @@ impl<K: Ord, V> SharedMap<K, V> {
             let (key, _) = before.or(after).expect("the key is in one of the maps");
             let (before, after) = (before.map(|(_, v)| v), after.map(|(_, v)| v));
             if before != after {
-                differences.push(Difference { key, before, after });
+                differences.push(SharedMapDifference { key, before, after });
             }
         }
     }
@@ -210,15 +210,15 @@ impl<K: Ord, V> SharedMap<K, V> {
 }
 
 /// An iterator over the entries of a [`SharedMap`], sorted by key.
-pub struct Iter<'a, K, V> {
+pub struct SharedMapIter<'a, K, V> {
     /// The chunks with remaining entries.
-    chunks: &'a [Arc<Chunk<K, V>>],
+    chunks: &'a [Arc<SharedMapChunk<K, V>>],
     /// The index of the next entry in the first chunk.
     slot: usize,
     left: usize,
 }
 
-impl<'a, K, V> Iter<'a, K, V> {
+impl<'a, K, V> SharedMapIter<'a, K, V> {
     fn peek(&self) -> Option<(&'a K, &'a V)> {
         let (key, value) = self.chunks.first()?.get(self.slot)?;
         Some((key, value))
@@ -252,7 +252,7 @@ impl<'a, K, V> Iter<'a, K, V> {
     }
 }
 
-impl<'a, K, V> Iterator for Iter<'a, K, V> {
+impl<'a, K, V> Iterator for SharedMapIter<'a, K, V> {
     type Item = (&'a K, &'a V);
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -268,11 +268,11 @@ impl<'a, K, V> Iterator for Iter<'a, K, V> {
     }
 }
 
-impl<K, V> ExactSizeIterator for Iter<'_, K, V> {}
+impl<K, V> ExactSizeIterator for SharedMapIter<'_, K, V> {}
 
 impl<'a, K: Ord, V> IntoIterator for &'a SharedMap<K, V> {
     type Item = (&'a K, &'a V);
-    type IntoIter = Iter<'a, K, V>;
+    type IntoIter = SharedMapIter<'a, K, V>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.iter()

@@ -4,21 +4,24 @@
 
 use protocol::ids::{BrokerId, PartitionIndex, ProducerId, Uuid};
 
-use super::{Broker, Controller, Image, METADATA_VERSION, Partition, Topic};
+use super::{
+    METADATA_VERSION, MetadataImage, PartitionImage, RegisteredBroker, RegisteredController,
+    TopicImage,
+};
 use crate::record::{
     BrokerEndpoint, BrokerFeature, ConfigRecord, ControllerEndpoint, ControllerFeature,
-    FeatureLevelRecord, PartitionRecord, ProducerIdsRecord, Record, RegisterBrokerRecord,
+    FeatureLevelRecord, MetadataRecord, PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord,
     RegisterControllerRecord, TopicRecord, ZkMigrationStateRecord,
 };
 
-impl Image {
+impl MetadataImage {
     /// The records that produce this image.
-    pub fn records(&self) -> Vec<Record> {
+    pub fn records(&self) -> Vec<MetadataRecord> {
         let mut records = self.feature_records();
         records.extend(self.brokers().map(|broker| broker_record(broker)));
         records.extend(self.controllers().map(|c| controller_record(c)));
         for topic in self.topics() {
-            records.push(Record::Topic(TopicRecord {
+            records.push(MetadataRecord::Topic(TopicRecord {
                 name: topic.name.to_string().into(),
                 topic_id: topic.id,
             }));
@@ -26,7 +29,7 @@ impl Image {
         }
         for ((kind, name), overrides) in &*self.configs {
             records.extend(overrides.iter().map(|(key, value)| {
-                Record::Config(ConfigRecord {
+                MetadataRecord::Config(ConfigRecord {
                     resource_type: *kind as i8,
                     resource_name: name.clone().into(),
                     name: key.clone().into(),
@@ -41,9 +44,9 @@ impl Image {
     }
 
     /// The metadata.version comes first, because it determines the format of the records after it.
-    fn feature_records(&self) -> Vec<Record> {
+    fn feature_records(&self) -> Vec<MetadataRecord> {
         let level = |name: &str, feature_level| {
-            Record::FeatureLevel(FeatureLevelRecord {
+            MetadataRecord::FeatureLevel(FeatureLevelRecord {
                 name: name.to_owned().into(),
                 feature_level,
             })
@@ -57,14 +60,14 @@ impl Image {
             .features()
             .filter(|(name, _)| ![METADATA_VERSION, super::KRAFT_VERSION].contains(name));
         records.extend(others.map(|(name, at)| level(name, at)));
-        records.push(Record::ZkMigrationState(ZkMigrationStateRecord {
+        records.push(MetadataRecord::ZkMigrationState(ZkMigrationStateRecord {
             zk_migration_state: self.migration_state,
         }));
         records
     }
 }
 
-pub(crate) fn broker_record(broker: &Broker) -> Record {
+pub(crate) fn broker_record(broker: &RegisteredBroker) -> MetadataRecord {
     let endpoints = broker.endpoints.iter().map(|endpoint| BrokerEndpoint {
         name: endpoint.name.clone().into(),
         host: endpoint.host.clone().into(),
@@ -76,7 +79,7 @@ pub(crate) fn broker_record(broker: &Broker) -> Record {
         min_supported_version: feature.min,
         max_supported_version: feature.max,
     });
-    Record::RegisterBroker(RegisterBrokerRecord {
+    MetadataRecord::RegisterBroker(RegisterBrokerRecord {
         broker_id: broker.id.0,
         is_migrating_zk_broker: broker.is_migrating_zk_broker,
         incarnation_id: broker.incarnation,
@@ -90,7 +93,7 @@ pub(crate) fn broker_record(broker: &Broker) -> Record {
     })
 }
 
-fn controller_record(controller: &Controller) -> Record {
+fn controller_record(controller: &RegisteredController) -> MetadataRecord {
     let endpoints = controller
         .endpoints
         .iter()
@@ -105,7 +108,7 @@ fn controller_record(controller: &Controller) -> Record {
         min_supported_version: feature.min,
         max_supported_version: feature.max,
     });
-    Record::RegisterController(RegisterControllerRecord {
+    MetadataRecord::RegisterController(RegisterControllerRecord {
         controller_id: controller.id,
         incarnation_id: controller.incarnation,
         zk_migration_ready: controller.zk_migration_ready,
@@ -114,7 +117,7 @@ fn controller_record(controller: &Controller) -> Record {
     })
 }
 
-fn partition_records(topic: &Topic) -> impl Iterator<Item = Record> {
+fn partition_records(topic: &TopicImage) -> impl Iterator<Item = MetadataRecord> {
     let partitions = topic.partitions.iter();
     partitions.map(|(index, partition)| partition_record(topic.id, *index, partition))
 }
@@ -122,10 +125,10 @@ fn partition_records(topic: &Topic) -> impl Iterator<Item = Record> {
 pub(crate) fn partition_record(
     topic_id: Uuid,
     index: PartitionIndex,
-    partition: &Partition,
-) -> Record {
+    partition: &PartitionImage,
+) -> MetadataRecord {
     let ids = |brokers: &[BrokerId]| brokers.iter().map(|id| id.0).collect::<Vec<_>>();
-    let Partition {
+    let PartitionImage {
         replicas,
         directories,
         isr,
@@ -138,7 +141,7 @@ pub(crate) fn partition_record(
         eligible_leaders: _,
         last_eligible_leaders: _,
     } = partition;
-    Record::Partition(PartitionRecord {
+    MetadataRecord::Partition(PartitionRecord {
         partition_id: index.0,
         topic_id,
         replicas: ids(replicas),
@@ -157,8 +160,8 @@ pub(crate) fn partition_record(
 }
 
 /// A snapshot does not record which broker got the last block.
-fn producer_ids_record(next: ProducerId) -> Record {
-    Record::ProducerIds(ProducerIdsRecord {
+fn producer_ids_record(next: ProducerId) -> MetadataRecord {
+    MetadataRecord::ProducerIds(ProducerIdsRecord {
         broker_id: -1,
         broker_epoch: -1,
         next_producer_id: next.0,

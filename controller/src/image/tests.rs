@@ -4,15 +4,15 @@
 use proptest::prelude::*;
 use protocol::ids::{BrokerId, PartitionIndex, ProducerId, Uuid};
 
-use super::{Image, Loader, ReplayError, ResourceType};
-use crate::alter_configs::{Change, alter_topic};
+use super::{ConfigResourceType, ImageReplayError, MetadataImage, MetadataLoader};
+use crate::alter_configs::{AlterConfigOp, alter_topic};
 use crate::record::*;
 use crate::testing::{apply, counted, image_with, topic, with_defaults};
-use crate::topics::Mode;
+use crate::topics::ExecutionMode;
 use crate::topics::create::create;
+use crate::topics::create_partitions::{PartitionIncrease, grow};
 use crate::topics::delete::{TopicToDelete, delete};
-use crate::topics::grow::{PartitionIncrease, grow};
-use crate::{bootstrap, producer_ids, record_codec};
+use crate::{producer_ids, record_codec, standalone_bootstrap};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -42,12 +42,16 @@ fn name(of: u8) -> String {
 }
 
 /// The records of a step, decided on the image.
-fn records(image: &Image, step: &Step, draw: &mut dyn crate::Draw) -> Vec<Record> {
+fn records(
+    image: &MetadataImage,
+    step: &Step,
+    draw: &mut dyn crate::RandomSource,
+) -> Vec<MetadataRecord> {
     let name_of = name;
     match step {
         Step::Create(of, count) => with_defaults(|defaults| {
             let topics = [topic(&name_of(*of), *count, 1)];
-            create(image, defaults, &topics, Mode::Commit, draw)
+            create(image, defaults, &topics, ExecutionMode::Commit, draw)
                 .unwrap()
                 .records
         }),
@@ -67,14 +71,14 @@ fn records(image: &Image, step: &Step, draw: &mut dyn crate::Draw) -> Vec<Record
                 count: *count,
                 assignments: None,
             };
-            grow(image, &[increase], Mode::Commit, draw)
+            grow(image, &[increase], ExecutionMode::Commit, draw)
                 .unwrap()
                 .records
         }
         Step::Alter(of, value) => with_defaults(|defaults| {
             let change = match value {
-                0 => Change::Delete,
-                more => Change::Set(format!("{}000", more)),
+                0 => AlterConfigOp::Delete,
+                more => AlterConfigOp::Set(format!("{}000", more)),
             };
             let changes = [("retention.ms".to_owned(), change)];
             alter_topic(image, &defaults.sources, &name_of(*of), &changes).unwrap_or_default()
@@ -90,12 +94,12 @@ fn records(image: &Image, step: &Step, draw: &mut dyn crate::Draw) -> Vec<Record
     }
 }
 
-fn leader_lost(image: &Image, topic: &str) -> Vec<Record> {
+fn leader_lost(image: &MetadataImage, topic: &str) -> Vec<MetadataRecord> {
     let Some(topic) = image.topic(topic) else {
         return Vec::new();
     };
     let changes = topic.partitions.keys().map(|index| {
-        Record::PartitionChange(PartitionChangeRecord {
+        MetadataRecord::PartitionChange(PartitionChangeRecord {
             partition_id: index.0,
             topic_id: topic.id,
             isr: Some(vec![]),
@@ -107,10 +111,10 @@ fn leader_lost(image: &Image, topic: &str) -> Vec<Record> {
 }
 
 /// Writes a log as a node does, and returns it with the final image.
-fn write_log(steps: &[Step]) -> (Vec<Record>, Image) {
-    let mut loader = Loader::new(Image::new("cluster"));
+fn write_log(steps: &[Step]) -> (Vec<MetadataRecord>, MetadataImage) {
+    let mut loader = MetadataLoader::new(MetadataImage::new("cluster"));
     let mut log = Vec::new();
-    let mut commit = |loader: &mut Loader, records: Vec<Record>| {
+    let mut commit = |loader: &mut MetadataLoader, records: Vec<MetadataRecord>| {
         for record in records {
             loader
                 .apply(&record)
@@ -118,9 +122,12 @@ fn write_log(steps: &[Step]) -> (Vec<Record>, Image) {
             log.push(record);
         }
     };
-    commit(&mut loader, bootstrap::first_records(&Image::default()));
+    commit(
+        &mut loader,
+        standalone_bootstrap::first_records(&MetadataImage::default()),
+    );
     let broker = image_with(1).broker(BrokerId(0)).unwrap().clone();
-    let registration = bootstrap::Registration {
+    let registration = standalone_bootstrap::NodeRegistration {
         id: broker.id,
         epoch: broker.epoch,
         incarnation: broker.incarnation,
@@ -128,22 +135,29 @@ fn write_log(steps: &[Step]) -> (Vec<Record>, Image) {
         rack: None,
         log_dirs: broker.log_dirs.clone(),
     };
-    commit(&mut loader, vec![bootstrap::register(&registration)]);
-    let ready = bootstrap::advance(broker.id, broker.epoch, bootstrap::Stage::Ready);
+    commit(
+        &mut loader,
+        vec![standalone_bootstrap::register(&registration)],
+    );
+    let ready = standalone_bootstrap::advance(
+        broker.id,
+        broker.epoch,
+        standalone_bootstrap::NodeLifecycleStage::Ready,
+    );
     commit(&mut loader, vec![ready]);
     let mut draw = counted();
     for step in steps {
         if let Step::Transaction(ends) = step {
             commit(
                 &mut loader,
-                vec![Record::BeginTransaction(Default::default())],
+                vec![MetadataRecord::BeginTransaction(Default::default())],
             );
-            commit(&mut loader, vec![Record::NoOp(NoOpRecord {})]);
+            commit(&mut loader, vec![MetadataRecord::NoOp(NoOpRecord {})]);
             commit(
                 &mut loader,
                 vec![match ends {
-                    true => Record::EndTransaction(EndTransactionRecord {}),
-                    false => Record::AbortTransaction(Default::default()),
+                    true => MetadataRecord::EndTransaction(EndTransactionRecord {}),
+                    false => MetadataRecord::AbortTransaction(Default::default()),
                 }],
             );
         }
@@ -158,7 +172,7 @@ proptest! {
     #[test]
     fn replaying_a_log_restores_its_image(steps in prop::collection::vec(step(), 0..40)) {
         let (log, image) = write_log(&steps);
-        let mut loader = Loader::new(Image::new("cluster"));
+        let mut loader = MetadataLoader::new(MetadataImage::new("cluster"));
         for record in &log {
             let read = record_codec::decode(&record_codec::encode(record)).unwrap();
             prop_assert_eq!(&read, record);
@@ -170,7 +184,7 @@ proptest! {
     #[test]
     fn snapshot_records_restore_the_image(steps in prop::collection::vec(step(), 0..40)) {
         let (_, image) = write_log(&steps);
-        let mut again = Image::new("cluster");
+        let mut again = MetadataImage::new("cluster");
         for record in image.records() {
             let read = record_codec::decode(&record_codec::encode(&record)).unwrap();
             again.apply(&read).unwrap();
@@ -185,15 +199,15 @@ proptest! {
         skip in 0..20usize,
     ) {
         let (log, _) = write_log(&steps);
-        let mut loader = Loader::new(Image::new("cluster"));
+        let mut loader = MetadataLoader::new(MetadataImage::new("cluster"));
         for record in log.iter().take(cut) {
             loader.apply(record).unwrap();
         }
         if loader.in_transaction() {
-            loader.apply(&Record::AbortTransaction(Default::default())).unwrap();
+            loader.apply(&MetadataRecord::AbortTransaction(Default::default())).unwrap();
         }
         // Records are missing: errors are expected, but the image must stay consistent.
-        let mut image = Image::new("cluster");
+        let mut image = MetadataImage::new("cluster");
         for record in log.iter().skip(skip) {
             let before = image.clone();
             if image.apply(record).is_err() {
@@ -216,10 +230,10 @@ proptest! {
 
 #[test]
 fn open_transactions_are_invisible() {
-    let mut loader = Loader::new(image_with(1));
-    let begin = Record::BeginTransaction(Default::default());
+    let mut loader = MetadataLoader::new(image_with(1));
+    let begin = MetadataRecord::BeginTransaction(Default::default());
     let block = |next| {
-        Record::ProducerIds(ProducerIdsRecord {
+        MetadataRecord::ProducerIds(ProducerIdsRecord {
             next_producer_id: next,
             ..Default::default()
         })
@@ -227,21 +241,24 @@ fn open_transactions_are_invisible() {
     loader.apply(&begin).unwrap();
     loader.apply(&block(1000)).unwrap();
     assert_eq!(loader.image().next_producer_id(), ProducerId(0));
-    assert_eq!(loader.apply(&begin), Err(ReplayError::NestedTransaction));
+    assert_eq!(
+        loader.apply(&begin),
+        Err(ImageReplayError::NestedTransaction)
+    );
     assert!(loader.in_transaction());
     loader
-        .apply(&Record::AbortTransaction(Default::default()))
+        .apply(&MetadataRecord::AbortTransaction(Default::default()))
         .unwrap();
     assert_eq!(loader.image().next_producer_id(), ProducerId(0));
     loader.apply(&begin).unwrap();
     loader.apply(&block(1000)).unwrap();
     loader
-        .apply(&Record::EndTransaction(EndTransactionRecord {}))
+        .apply(&MetadataRecord::EndTransaction(EndTransactionRecord {}))
         .unwrap();
     assert_eq!(loader.image().next_producer_id(), ProducerId(1000));
     assert!(matches!(
         loader.apply(&block(1000)),
-        Err(ReplayError::ProducerIds { .. })
+        Err(ImageReplayError::ProducerIds { .. })
     ));
 }
 
@@ -253,7 +270,7 @@ fn a_clone_does_not_see_later_changes() {
             &image,
             defaults,
             &[topic("t", 3, 1)],
-            Mode::Commit,
+            ExecutionMode::Commit,
             &mut counted(),
         )
         .unwrap()
@@ -262,7 +279,7 @@ fn a_clone_does_not_see_later_changes() {
     let before = image.clone();
     let removed = leader_lost(&image, "t");
     apply(&mut image, &removed);
-    let leader = |image: &Image| {
+    let leader = |image: &MetadataImage| {
         image
             .topic("t")
             .unwrap()
@@ -277,7 +294,7 @@ fn a_clone_does_not_see_later_changes() {
 fn records_of_another_registration_do_not_apply() {
     let mut image = image_with(1);
     let change = |broker_epoch| {
-        Record::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
+        MetadataRecord::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
             broker_id: 0,
             broker_epoch,
             in_controlled_shutdown: 1,
@@ -286,24 +303,24 @@ fn records_of_another_registration_do_not_apply() {
     };
     assert!(matches!(
         image.apply(&change(77)),
-        Err(ReplayError::BrokerEpoch { .. })
+        Err(ImageReplayError::BrokerEpoch { .. })
     ));
     image.apply(&change(0)).unwrap();
     assert!(!image.broker(BrokerId(0)).unwrap().is_active());
-    let config = Record::Config(ConfigRecord {
-        resource_type: ResourceType::Broker as i8,
+    let config = MetadataRecord::Config(ConfigRecord {
+        resource_type: ConfigResourceType::Broker as i8,
         name: "k".into(),
         value: Some("v".into()),
         ..Default::default()
     });
     image.apply(&config).unwrap();
-    assert_eq!(image.overrides(ResourceType::Broker, "")["k"], "v");
+    assert_eq!(image.overrides(ConfigResourceType::Broker, "")["k"], "v");
 }
 
 #[test]
 fn unused_records_are_preserved() {
     let quota = |remove, value| {
-        Record::ClientQuota(ClientQuotaRecord {
+        MetadataRecord::ClientQuota(ClientQuotaRecord {
             entity: vec![EntityData {
                 entity_type: "user".into(),
                 entity_name: None,
@@ -313,37 +330,39 @@ fn unused_records_are_preserved() {
             remove,
         })
     };
-    let scram = Record::UserScramCredential(UserScramCredentialRecord {
+    let scram = MetadataRecord::UserScramCredential(UserScramCredentialRecord {
         name: "alice".into(),
         mechanism: 1,
         iterations: 4096,
         ..Default::default()
     });
-    let acl = Record::AccessControlEntry(AccessControlEntryRecord {
+    let acl = MetadataRecord::AccessControlEntry(AccessControlEntryRecord {
         id: Uuid([5; 16]),
         principal: "User:alice".into(),
         ..Default::default()
     });
-    let token = Record::DelegationToken(DelegationTokenRecord {
+    let token = MetadataRecord::DelegationToken(DelegationTokenRecord {
         token_id: "t".into(),
         ..Default::default()
     });
-    let mut image = Image::new("cluster");
+    let mut image = MetadataImage::new("cluster");
     let empty = image.records();
     let set = [quota(false, 1.0), quota(false, 2.0), acl, scram, token];
     apply(&mut image, &set);
     assert_eq!(&image.records()[empty.len()..], &set[1..]);
-    let mut again = Image::new("cluster");
+    let mut again = MetadataImage::new("cluster");
     apply(&mut again, &image.records());
     assert_eq!(again, image);
     let removed = [
         quota(true, 0.0),
-        Record::RemoveAccessControlEntry(RemoveAccessControlEntryRecord { id: Uuid([5; 16]) }),
-        Record::RemoveUserScramCredential(RemoveUserScramCredentialRecord {
+        MetadataRecord::RemoveAccessControlEntry(RemoveAccessControlEntryRecord {
+            id: Uuid([5; 16]),
+        }),
+        MetadataRecord::RemoveUserScramCredential(RemoveUserScramCredentialRecord {
             name: "alice".into(),
             mechanism: 1,
         }),
-        Record::RemoveDelegationToken(RemoveDelegationTokenRecord {
+        MetadataRecord::RemoveDelegationToken(RemoveDelegationTokenRecord {
             token_id: "t".into(),
         }),
     ];

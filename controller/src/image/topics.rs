@@ -12,7 +12,7 @@ use crate::topic_name;
 /// Whether the leader is recovering from an unclean election.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(i8)]
-pub enum RecoveryState {
+pub enum LeaderRecoveryState {
     /// The leader has all records that are left.
     #[default]
     Recovered = 0,
@@ -20,7 +20,7 @@ pub enum RecoveryState {
     Recovering = 1,
 }
 
-impl RecoveryState {
+impl LeaderRecoveryState {
     /// The state of a wire value.
     pub fn from_wire(value: i8) -> Option<Self> {
         match value {
@@ -33,7 +33,7 @@ impl RecoveryState {
 
 /// A partition in the image: its replicas, ISR, leader and epochs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Partition {
+pub struct PartitionImage {
     /// All replicas, the preferred leader first.
     pub replicas: Vec<BrokerId>,
     /// The log directory of each replica, in the order of `replicas`.
@@ -47,7 +47,7 @@ pub struct Partition {
     /// The leader, if there is one.
     pub leader: Option<BrokerId>,
     /// Whether the leader is recovering.
-    pub recovery: RecoveryState,
+    pub recovery: LeaderRecoveryState,
     /// The epoch of the current leader.
     pub leader_epoch: LeaderEpoch,
     /// The number of changes so far.
@@ -58,7 +58,7 @@ pub struct Partition {
     pub last_eligible_leaders: Vec<BrokerId>,
 }
 
-impl Partition {
+impl PartitionImage {
     /// The replicas whose log directory is lost.
     pub fn offline_replicas(&self) -> impl Iterator<Item = BrokerId> {
         let replicas = self.replicas.iter().zip(&self.directories);
@@ -69,41 +69,41 @@ impl Partition {
 
 /// A topic in the image, with its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Topic {
+pub struct TopicImage {
     /// The name of the topic.
     pub name: Arc<str>,
     /// The id of the topic; a topic that is created again has a new one.
     pub id: Uuid,
     /// The partitions by index. Indexes are consecutive from 0 once all records of a creation are
     /// applied.
-    pub partitions: SharedMap<PartitionIndex, Partition>,
+    pub partitions: SharedMap<PartitionIndex, PartitionImage>,
 }
 
-impl Topic {
+impl TopicImage {
     /// The partition with this index, if the topic has it.
-    pub fn partition(&self, index: PartitionIndex) -> Option<&Partition> {
+    pub fn partition(&self, index: PartitionIndex) -> Option<&PartitionImage> {
         self.partitions.get(&index)
     }
 }
 
 /// All topics, by name and by id.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Topics {
-    by_name: SharedMap<Arc<str>, Arc<Topic>>,
+pub(super) struct TopicsImage {
+    by_name: SharedMap<Arc<str>, Arc<TopicImage>>,
     names: SharedMap<Uuid, Arc<str>>,
     collisions: SharedMap<String, BTreeSet<Arc<str>>>,
 }
 
-impl Topics {
-    pub(super) fn by_name(&self, name: &str) -> Option<&Arc<Topic>> {
+impl TopicsImage {
+    pub(super) fn by_name(&self, name: &str) -> Option<&Arc<TopicImage>> {
         self.by_name.get(name)
     }
 
-    pub(super) fn by_id(&self, id: Uuid) -> Option<&Arc<Topic>> {
+    pub(super) fn by_id(&self, id: Uuid) -> Option<&Arc<TopicImage>> {
         self.by_name.get(self.names.get(&id)?)
     }
 
-    pub(super) fn all(&self) -> &SharedMap<Arc<str>, Arc<Topic>> {
+    pub(super) fn all(&self) -> &SharedMap<Arc<str>, Arc<TopicImage>> {
         &self.by_name
     }
 
@@ -113,7 +113,7 @@ impl Topics {
     }
 
     /// Inserts a topic, and removes an existing one of the same name.
-    pub(super) fn insert(&mut self, topic: Topic) {
+    pub(super) fn insert(&mut self, topic: TopicImage) {
         if let Some(id) = self.by_name(&topic.name).map(|former| former.id) {
             self.remove(id);
         }
@@ -126,7 +126,7 @@ impl Topics {
         self.by_name.insert(topic.name.clone(), Arc::new(topic));
     }
 
-    pub(super) fn remove(&mut self, id: Uuid) -> Option<Arc<Topic>> {
+    pub(super) fn remove(&mut self, id: Uuid) -> Option<Arc<TopicImage>> {
         let topic = self.by_name.remove(&self.names.remove(&id)?)?;
         if let Some(key) = topic_name::collision_key(&topic.name)
             && let Some(names) = self.collisions.get_mut(&key)
@@ -144,7 +144,7 @@ impl Topics {
         &mut self,
         id: Uuid,
         index: PartitionIndex,
-        partition: Partition,
+        partition: PartitionImage,
     ) -> bool {
         let name = self.names.get(&id);
         let Some(topic) = name.and_then(|name| self.by_name.get_mut(name)) else {

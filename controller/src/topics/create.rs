@@ -6,14 +6,14 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Uuid};
 
 use super::{
-    Mode, RECORDS_PER_REQUEST_MAX, active, all_fenced, check_assignment, new_partition, too_large,
-    with_zookeeper,
+    ExecutionMode, RECORDS_PER_REQUEST_MAX, active, all_fenced, check_assignment, new_partition,
+    too_large, zk_assignment,
 };
-use crate::config_source::{ConfigEntry, Sources};
-use crate::decision::{Decision, Draw, Refusal, draw_uuid};
-use crate::image::{Image, Overrides, ResourceType};
+use crate::config_source::{BrokerConfigSources, ConfigEntry};
+use crate::decision::{ApiError, MetadataDecision, RandomSource, draw_uuid};
+use crate::image::{ConfigOverrides, ConfigResourceType, MetadataImage};
 use crate::placement::place;
-use crate::record::{ConfigRecord, Record, TopicRecord};
+use crate::record::{ConfigRecord, MetadataRecord, TopicRecord};
 use crate::{topic_config, topic_name};
 
 /// A topic to create. The partition count and replication factor are -1 for the broker's default,
@@ -47,7 +47,7 @@ impl NewTopic {
 
 /// What the CreateTopics response reports about a created topic.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Created {
+pub struct CreatedTopic {
     /// The id of the topic.
     pub id: Uuid,
     /// The number of partitions.
@@ -59,26 +59,26 @@ pub struct Created {
 }
 
 /// The broker's defaults for new topics.
-pub struct Defaults<'a> {
+pub struct NewTopicDefaults<'a> {
     /// `num.partitions`.
     pub partitions: i32,
     /// `default.replication.factor`.
     pub replication_factor: i16,
     /// The configuration of the broker.
-    pub sources: Sources<'a>,
+    pub sources: BrokerConfigSources<'a>,
 }
 
 /// One result for each topic, in the order of the request; duplicate names follow once each.
-pub type Results = Vec<(String, Result<Created, Refusal>)>;
+pub type CreateTopicsResults = Vec<(String, Result<CreatedTopic, ApiError>)>;
 
 /// Decides on all topics of a request. An `Err` is the error of the whole request.
 pub fn create(
-    image: &Image,
-    defaults: &Defaults<'_>,
+    image: &MetadataImage,
+    defaults: &NewTopicDefaults<'_>,
     topics: &[NewTopic],
-    mode: Mode,
-    draw: &mut dyn Draw,
-) -> Result<Decision<Results>, Refusal> {
+    mode: ExecutionMode,
+    draw: &mut dyn RandomSource,
+) -> Result<MetadataDecision<CreateTopicsResults>, ApiError> {
     check_total(defaults, topics)?;
     let (mut seen, mut twice) = (BTreeSet::new(), BTreeSet::new());
     for topic in topics {
@@ -87,7 +87,7 @@ pub fn create(
         }
     }
     let mut records = Vec::new();
-    let mut results = Results::new();
+    let mut results = CreateTopicsResults::new();
     for topic in topics.iter().filter(|topic| !twice.contains(&*topic.name)) {
         let result = create_one(image, defaults, topic, draw).map(|(created, more)| {
             records.extend(more);
@@ -99,28 +99,28 @@ pub fn create(
         results.push((topic.name.clone(), result));
     }
     for name in twice {
-        let refusal = Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.");
-        results.push((name.into(), Err(refusal)));
+        let rejection = ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name.");
+        results.push((name.into(), Err(rejection)));
     }
-    if mode == Mode::ValidateOnly {
+    if mode == ExecutionMode::ValidateOnly {
         records.clear();
     }
-    Ok(Decision {
+    Ok(MetadataDecision {
         records,
         outcome: results,
     })
 }
 
 /// Checked before anything is allocated for the partitions.
-fn check_total(defaults: &Defaults<'_>, topics: &[NewTopic]) -> Result<(), Refusal> {
+fn check_total(defaults: &NewTopicDefaults<'_>, topics: &[NewTopic]) -> Result<(), ApiError> {
     let partitions = topics.iter().map(|topic| match topic.partitions {
         _ if !topic.assignments.is_empty() => topic.assignments.len(),
         -1 => usize::try_from(defaults.partitions).unwrap_or(0),
-        asked => usize::try_from(asked).unwrap_or(0),
+        requested => usize::try_from(requested).unwrap_or(0),
     });
     match partitions.fold(0, usize::saturating_add) > RECORDS_PER_REQUEST_MAX {
         false => Ok(()),
-        true => Err(Refusal::new(
+        true => Err(ApiError::new(
             ErrorCode::PolicyViolation,
             "Excessively large number of partitions per request.",
         )),
@@ -128,15 +128,15 @@ fn check_total(defaults: &Defaults<'_>, topics: &[NewTopic]) -> Result<(), Refus
 }
 
 fn create_one(
-    image: &Image,
-    defaults: &Defaults<'_>,
+    image: &MetadataImage,
+    defaults: &NewTopicDefaults<'_>,
     topic: &NewTopic,
-    draw: &mut dyn Draw,
-) -> Result<(Created, Vec<Record>), Refusal> {
+    draw: &mut dyn RandomSource,
+) -> Result<(CreatedTopic, Vec<MetadataRecord>), ApiError> {
     check_name(image, &topic.name)?;
     let overrides = check_configs(defaults, &topic.configs)?;
     let partitions = if image.is_of_zookeeper() {
-        let placed = with_zookeeper::of_new_topic(image, defaults, topic, draw)?;
+        let placed = zk_assignment::of_new_topic(image, defaults, topic, draw)?;
         let with_isr = |replicas: &Vec<_>| (replicas.clone(), active(image, replicas));
         placed.iter().map(with_isr).collect()
     } else if topic.assignments.is_empty() {
@@ -145,14 +145,14 @@ fn create_one(
         assigned_partitions(image, topic)?
     };
     let id = draw_uuid(draw);
-    let mut records = vec![Record::Topic(TopicRecord {
+    let mut records = vec![MetadataRecord::Topic(TopicRecord {
         name: topic.name.clone().into(),
         topic_id: id,
     })];
     // Kafka writes overrides between the topic and its partitions.
     for (name, value) in &overrides {
-        records.push(Record::Config(ConfigRecord {
-            resource_type: ResourceType::Topic as i8,
+        records.push(MetadataRecord::Config(ConfigRecord {
+            resource_type: ConfigResourceType::Topic as i8,
             resource_name: topic.name.clone().into(),
             name: name.clone().into(),
             value: Some(value.clone().into()),
@@ -161,7 +161,7 @@ fn create_one(
     for (index, (replicas, isr)) in (0..).zip(&partitions) {
         records.push(new_partition(image, id, index, replicas, isr));
     }
-    let created = Created {
+    let created = CreatedTopic {
         id,
         partitions: partitions.len() as i32,
         replication_factor: partitions[0].0.len() as i16,
@@ -170,32 +170,32 @@ fn create_one(
     Ok((created, records))
 }
 
-fn check_name(image: &Image, name: &str) -> Result<(), Refusal> {
+fn check_name(image: &MetadataImage, name: &str) -> Result<(), ApiError> {
     if name == topic_name::CLUSTER_METADATA {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             ErrorCode::InvalidRequest,
             format!("Creation of internal topic {name} is prohibited."),
         ));
     }
     if image.topic(name).is_some() {
         let text = format!("Topic '{name}' already exists.");
-        return Err(Refusal::new(ErrorCode::TopicAlreadyExists, text));
+        return Err(ApiError::new(ErrorCode::TopicAlreadyExists, text));
     }
     topic_name::validate(name)
-        .map_err(|text| Refusal::new(ErrorCode::InvalidTopicException, text))?;
+        .map_err(|text| ApiError::new(ErrorCode::InvalidTopicException, text))?;
     match image.colliding_topic(name) {
         Some(other) => {
             let text = format!("Topic '{name}' collides with existing topic: {other}");
-            Err(Refusal::new(ErrorCode::InvalidTopicException, text))
+            Err(ApiError::new(ErrorCode::InvalidTopicException, text))
         }
         None => Ok(()),
     }
 }
 
 fn check_configs(
-    defaults: &Defaults<'_>,
+    defaults: &NewTopicDefaults<'_>,
     configs: &[(String, Option<String>)],
-) -> Result<Overrides, Refusal> {
+) -> Result<ConfigOverrides, ApiError> {
     let mut overrides = BTreeMap::new();
     let mut nulls = Vec::new();
     for (name, value) in configs {
@@ -211,44 +211,45 @@ fn check_configs(
             "Null value not supported for topic configs: {}",
             nulls.join(",")
         );
-        return Err(Refusal::new(ErrorCode::InvalidConfig, text));
+        return Err(ApiError::new(ErrorCode::InvalidConfig, text));
     }
-    let none = Overrides::new();
+    let none = ConfigOverrides::new();
     topic_config::validate(&overrides, |row| {
         defaults.sources.effective_value(row, &none)
     })
-    .map_err(|invalid| Refusal::new(ErrorCode::InvalidConfig, invalid.message))?;
+    .map_err(|invalid| ApiError::new(ErrorCode::InvalidConfig, invalid.message))?;
     Ok(overrides)
 }
 
-type Placed = Vec<(Vec<BrokerId>, Vec<BrokerId>)>;
+type PlacedPartitions = Vec<(Vec<BrokerId>, Vec<BrokerId>)>;
 
 fn place_partitions(
-    image: &Image,
-    defaults: &Defaults<'_>,
+    image: &MetadataImage,
+    defaults: &NewTopicDefaults<'_>,
     topic: &NewTopic,
-    draw: &mut dyn Draw,
-) -> Result<Placed, Refusal> {
+    draw: &mut dyn RandomSource,
+) -> Result<PlacedPartitions, ApiError> {
     if topic.replication_factor < -1 || topic.replication_factor == 0 {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             ErrorCode::InvalidReplicationFactor,
             "Replication factor must be larger than 0, or -1 to use the default value.",
         ));
     }
     if topic.partitions < -1 || topic.partitions == 0 {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             ErrorCode::InvalidPartitions,
             "Number of partitions was set to an invalid non-positive value.",
         ));
     }
-    let or_default = |asked: i32, default: i32| if asked == -1 { default } else { asked };
+    let or_default =
+        |requested: i32, default: i32| if requested == -1 { default } else { requested };
     let partitions = or_default(topic.partitions, defaults.partitions);
     let factor = match topic.replication_factor {
         -1 => defaults.replication_factor,
-        asked => asked,
+        requested => requested,
     };
     let placed = place(image, partitions, factor, draw).map_err(|reason| {
-        Refusal::new(
+        ApiError::new(
             ErrorCode::InvalidReplicationFactor,
             format!("Unable to replicate the partition {factor} time(s): {reason}"),
         )
@@ -264,25 +265,28 @@ fn place_partitions(
     with_isr.collect()
 }
 
-fn assigned_partitions(image: &Image, topic: &NewTopic) -> Result<Placed, Refusal> {
+fn assigned_partitions(
+    image: &MetadataImage,
+    topic: &NewTopic,
+) -> Result<PlacedPartitions, ApiError> {
     if topic.replication_factor != -1 {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             ErrorCode::InvalidRequest,
             "A manual partition assignment was specified, but replication factor was not set to -1.",
         ));
     }
     if topic.partitions != -1 {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             ErrorCode::InvalidRequest,
             "A manual partition assignment was specified, but numPartitions was not set to -1.",
         ));
     }
-    let refuse = |text: String| Refusal::new(ErrorCode::InvalidReplicaAssignment, text);
+    let reject = |text: String| ApiError::new(ErrorCode::InvalidReplicaAssignment, text);
     let mut by_index = BTreeMap::new();
     let mut factor = None;
     for (index, replicas) in &topic.assignments {
         if by_index.contains_key(index) {
-            return Err(refuse(format!(
+            return Err(reject(format!(
                 "Found multiple manual partition assignments for partition {index}"
             )));
         }
@@ -290,7 +294,7 @@ fn assigned_partitions(image: &Image, topic: &NewTopic) -> Result<Placed, Refusa
         factor = Some(replicas.len());
         let isr = active(image, replicas);
         if isr.is_empty() {
-            return Err(refuse(format!(
+            return Err(reject(format!(
                 "All brokers specified in the manual partition assignment for partition {index} \
                  are fenced or in controlled shutdown."
             )));
@@ -301,7 +305,7 @@ fn assigned_partitions(image: &Image, topic: &NewTopic) -> Result<Placed, Refusa
         .zip(by_index.keys())
         .any(|(expected, index)| expected != *index)
     {
-        return Err(refuse(
+        return Err(reject(
             "partitions should be a consecutive 0-based integer sequence".into(),
         ));
     }

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 
-use crate::decision::{Decision, Refusal};
-use crate::image::Image;
-use crate::record::{Record, RemoveTopicRecord};
+use crate::decision::{ApiError, MetadataDecision};
+use crate::image::MetadataImage;
+use crate::record::{MetadataRecord, RemoveTopicRecord};
 
 /// A topic to delete. The id is zero in request versions without ids.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,79 +20,84 @@ pub struct TopicToDelete {
 
 /// The result for one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Deleted {
+pub struct TopicDeletionResult {
     /// The name, if it is known.
     pub name: Option<String>,
     /// The id; zero if it is unknown.
     pub id: Uuid,
     /// The error, if the topic was not deleted.
-    pub result: Result<(), Refusal>,
+    pub result: Result<(), ApiError>,
 }
 
 /// Decides on all topics of a request.
-pub fn delete(image: &Image, topics: &[TopicToDelete]) -> Decision<Vec<Deleted>> {
-    let mut asked = Asked::default();
+pub fn delete(
+    image: &MetadataImage,
+    topics: &[TopicToDelete],
+) -> MetadataDecision<Vec<TopicDeletionResult>> {
+    let mut requested = TopicsToDelete::default();
     for topic in topics {
-        asked.add(topic);
+        requested.add(topic);
     }
-    let mut outcome = asked.refused;
-    for name in &asked.names.twice {
-        let refusal = Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name.");
-        outcome.push(refused(Some(name.clone()), Uuid::ZERO, refusal));
+    let mut outcome = requested.rejected;
+    for name in &requested.names.twice {
+        let rejection = ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name.");
+        outcome.push(rejected(Some(name.clone()), Uuid::ZERO, rejection));
     }
-    for id in &asked.ids.twice {
-        let refusal = Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic id.");
-        outcome.push(refused(None, *id, refusal));
+    for id in &requested.ids.twice {
+        let rejection = ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic id.");
+        outcome.push(rejected(None, *id, rejection));
     }
     let mut found: BTreeMap<Uuid, String> = BTreeMap::new();
-    for id in asked.ids.once {
+    for id in requested.ids.once {
         match image.topic_by_id(id) {
             Some(topic) => {
                 found.insert(id, topic.name.to_string());
             }
-            None => outcome.push(refused(
+            None => outcome.push(rejected(
                 None,
                 id,
-                Refusal::silent(ErrorCode::UnknownTopicId),
+                ApiError::silent(ErrorCode::UnknownTopicId),
             )),
         }
     }
-    for name in asked.names.once {
+    for name in requested.names.once {
         let Some(topic) = image.topic(&name) else {
-            let refusal = Refusal::silent(ErrorCode::UnknownTopicOrPartition);
-            outcome.push(refused(Some(name), Uuid::ZERO, refusal));
+            let rejection = ApiError::silent(ErrorCode::UnknownTopicOrPartition);
+            outcome.push(rejected(Some(name), Uuid::ZERO, rejection));
             continue;
         };
-        let is_second = asked.ids.twice.contains(&topic.id) || found.contains_key(&topic.id);
+        let is_second = requested.ids.twice.contains(&topic.id) || found.contains_key(&topic.id);
         if is_second {
             found.remove(&topic.id);
-            asked.ids.twice.insert(topic.id);
+            requested.ids.twice.insert(topic.id);
             let text = "The provided topic name maps to an ID that was already supplied.";
-            let refusal = Refusal::new(ErrorCode::InvalidRequest, text);
-            outcome.push(refused(Some(name), topic.id, refusal));
+            let rejection = ApiError::new(ErrorCode::InvalidRequest, text);
+            outcome.push(rejected(Some(name), topic.id, rejection));
         } else {
             found.insert(topic.id, name);
         }
     }
     let mut records = Vec::new();
     for (id, name) in found {
-        records.push(Record::RemoveTopic(RemoveTopicRecord { topic_id: id }));
-        outcome.push(Deleted {
+        records.push(MetadataRecord::RemoveTopic(RemoveTopicRecord {
+            topic_id: id,
+        }));
+        outcome.push(TopicDeletionResult {
             name: Some(name),
             id,
             result: Ok(()),
         });
     }
-    Decision { records, outcome }
+    MetadataDecision { records, outcome }
 }
 
 /// The unique items of a request, and its duplicates.
-struct Counted<T> {
+struct DeduplicatedItems<T> {
     once: BTreeSet<T>,
     twice: BTreeSet<T>,
 }
 
-impl<T: Ord + Clone> Counted<T> {
+impl<T: Ord + Clone> DeduplicatedItems<T> {
     fn add(&mut self, item: T) {
         if self.twice.contains(&item) || !self.once.insert(item.clone()) {
             self.once.remove(&item);
@@ -101,7 +106,7 @@ impl<T: Ord + Clone> Counted<T> {
     }
 }
 
-impl<T> Default for Counted<T> {
+impl<T> Default for DeduplicatedItems<T> {
     fn default() -> Self {
         Self {
             once: BTreeSet::new(),
@@ -111,35 +116,35 @@ impl<T> Default for Counted<T> {
 }
 
 #[derive(Default)]
-struct Asked {
-    names: Counted<String>,
-    ids: Counted<Uuid>,
-    refused: Vec<Deleted>,
+struct TopicsToDelete {
+    names: DeduplicatedItems<String>,
+    ids: DeduplicatedItems<Uuid>,
+    rejected: Vec<TopicDeletionResult>,
 }
 
-impl Asked {
+impl TopicsToDelete {
     fn add(&mut self, topic: &TopicToDelete) {
-        let refuse = |text: &str| Refusal::new(ErrorCode::InvalidRequest, text);
+        let reject = |text: &str| ApiError::new(ErrorCode::InvalidRequest, text);
         match (&topic.name, topic.id.is_zero()) {
             (None, true) => {
-                let refusal = refuse("Neither topic name nor id were specified.");
-                self.refused.push(refused(None, Uuid::ZERO, refusal));
+                let rejection = reject("Neither topic name nor id were specified.");
+                self.rejected.push(rejected(None, Uuid::ZERO, rejection));
             }
             (None, false) => self.ids.add(topic.id),
             (Some(name), true) => self.names.add(name.clone()),
             (Some(name), false) => {
-                let refusal = refuse("You may not specify both topic name and topic id.");
-                self.refused
-                    .push(refused(Some(name.clone()), topic.id, refusal));
+                let rejection = reject("You may not specify both topic name and topic id.");
+                self.rejected
+                    .push(rejected(Some(name.clone()), topic.id, rejection));
             }
         }
     }
 }
 
-fn refused(name: Option<String>, id: Uuid, refusal: Refusal) -> Deleted {
-    Deleted {
+fn rejected(name: Option<String>, id: Uuid, rejection: ApiError) -> TopicDeletionResult {
+    TopicDeletionResult {
         name,
         id,
-        result: Err(refusal),
+        result: Err(rejection),
     }
 }

@@ -5,7 +5,7 @@ use crate::topics::create::NewTopic;
 
 /// The broker's settings for internal topics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct InternalTopics {
+pub struct InternalTopicSettings {
     /// `offsets.topic.num.partitions`.
     pub offsets_partitions: i32,
     /// `offsets.topic.replication.factor`.
@@ -23,7 +23,7 @@ pub struct InternalTopics {
 }
 
 /// The topic to create when a client requests one that does not exist.
-pub fn new_topic(name: &str, settings: &InternalTopics) -> NewTopic {
+pub fn new_topic(name: &str, settings: &InternalTopicSettings) -> NewTopic {
     let (partitions, replication_factor, configs) = match name {
         CONSUMER_OFFSETS => (
             settings.offsets_partitions,

@@ -4,37 +4,37 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
 use super::create::{NewTopic, create};
+use super::create_partitions::{PartitionIncrease, grow};
 use super::delete::{TopicToDelete, delete};
-use super::grow::{PartitionIncrease, grow};
-use super::{Mode, RECORDS_PER_REQUEST_MAX, internal};
+use super::{ExecutionMode, RECORDS_PER_REQUEST_MAX, internal};
 use crate::config_source::ConfigSource;
-use crate::image::Image;
+use crate::image::MetadataImage;
 use crate::testing::{apply, counted, image_with, topic, with_defaults};
 
-type Refused = Option<(ErrorCode, String)>;
+type Rejected = Option<(ErrorCode, String)>;
 
-fn create_one(image: &mut Image, topic: &NewTopic) -> Refused {
+fn create_one(image: &mut MetadataImage, topic: &NewTopic) -> Rejected {
     let created = with_defaults(|defaults| {
         create(
             image,
             defaults,
             std::slice::from_ref(topic),
-            Mode::Commit,
+            ExecutionMode::Commit,
             &mut counted(),
         )
     });
     match created {
-        Err(refusal) => Some((refusal.code, refusal.message.unwrap_or_default())),
+        Err(rejection) => Some((rejection.code, rejection.message.unwrap_or_default())),
         Ok(decision) => {
             apply(image, &decision.records);
-            let refusal = decision.outcome.into_iter().next()?.1.err()?;
+            let rejection = decision.outcome.into_iter().next()?.1.err()?;
             assert!(decision.records.is_empty());
-            Some((refusal.code, refusal.message.unwrap_or_default()))
+            Some((rejection.code, rejection.message.unwrap_or_default()))
         }
     }
 }
 
-fn refused(code: ErrorCode, message: &str) -> Refused {
+fn rejected(code: ErrorCode, message: &str) -> Rejected {
     Some((code, message.into()))
 }
 
@@ -73,7 +73,14 @@ fn created_topics_are_returned_with_all_configs() {
     let mut image = image_with(1);
     let wanted = with_config("retention.ms", Some("5"));
     let decision = with_defaults(|defaults| {
-        create(&image, defaults, &[wanted], Mode::Commit, &mut counted()).unwrap()
+        create(
+            &image,
+            defaults,
+            &[wanted],
+            ExecutionMode::Commit,
+            &mut counted(),
+        )
+        .unwrap()
     });
     apply(&mut image, &decision.records);
     let created = decision.outcome[0].1.as_ref().unwrap();
@@ -95,7 +102,7 @@ fn validation_returns_no_records() {
             &image,
             defaults,
             &[topic("t", 1, 1)],
-            Mode::ValidateOnly,
+            ExecutionMode::ValidateOnly,
             &mut counted(),
         )
         .unwrap()
@@ -110,18 +117,18 @@ fn invalid_topics_are_refused() {
     let cases = [
         (
             topic("a.b", 1, 1),
-            refused(ErrorCode::TopicAlreadyExists, "Topic 'a.b' already exists."),
+            rejected(ErrorCode::TopicAlreadyExists, "Topic 'a.b' already exists."),
         ),
         (
             topic("a_b", 1, 1),
-            refused(
+            rejected(
                 ErrorCode::InvalidTopicException,
                 "Topic 'a_b' collides with existing topic: a.b",
             ),
         ),
         (
             topic("a b", 1, 1),
-            refused(
+            rejected(
                 ErrorCode::InvalidTopicException,
                 "Topic name is invalid: 'a b' contains one or more characters other than \
                  ASCII alphanumerics, '.', '_' and '-'",
@@ -129,28 +136,28 @@ fn invalid_topics_are_refused() {
         ),
         (
             topic("__cluster_metadata", 1, 1),
-            refused(
+            rejected(
                 ErrorCode::InvalidRequest,
                 "Creation of internal topic __cluster_metadata is prohibited.",
             ),
         ),
         (
             topic("t", 0, 1),
-            refused(
+            rejected(
                 ErrorCode::InvalidPartitions,
                 "Number of partitions was set to an invalid non-positive value.",
             ),
         ),
         (
             topic("t", 1, 0),
-            refused(
+            rejected(
                 ErrorCode::InvalidReplicationFactor,
                 "Replication factor must be larger than 0, or -1 to use the default value.",
             ),
         ),
         (
             topic("t", 1, 3),
-            refused(
+            rejected(
                 ErrorCode::InvalidReplicationFactor,
                 "Unable to replicate the partition 3 time(s): The target replication factor of \
                  3 cannot be reached because only 2 broker(s) are registered.",
@@ -158,28 +165,28 @@ fn invalid_topics_are_refused() {
         ),
         (
             topic("t", i32::MAX, 1),
-            refused(
+            rejected(
                 ErrorCode::PolicyViolation,
                 "Excessively large number of partitions per request.",
             ),
         ),
         (
             with_config("segment.bytes", Some("x")),
-            refused(
+            rejected(
                 ErrorCode::InvalidConfig,
                 "Invalid value x for configuration segment.bytes: Not a number of type INT",
             ),
         ),
         (
             with_config("segment.bytes", None),
-            refused(
+            rejected(
                 ErrorCode::InvalidConfig,
                 "Null value not supported for topic configs: segment.bytes",
             ),
         ),
         (
             with_config("nonsense", Some("x")),
-            refused(
+            rejected(
                 ErrorCode::InvalidConfig,
                 "Unknown topic config name: nonsense",
             ),
@@ -193,14 +200,14 @@ fn invalid_topics_are_refused() {
 #[test]
 fn invalid_assignments_are_refused() {
     let mut image = image_with(2);
-    let replicas = |text: &str| refused(ErrorCode::InvalidReplicaAssignment, text);
+    let replicas = |text: &str| rejected(ErrorCode::InvalidReplicaAssignment, text);
     let cases = [
         (
             NewTopic {
                 partitions: 1,
                 ..assigned(&[(0, &[0])])
             },
-            refused(
+            rejected(
                 ErrorCode::InvalidRequest,
                 "A manual partition assignment was specified, but numPartitions was not set to -1.",
             ),
@@ -210,7 +217,7 @@ fn invalid_assignments_are_refused() {
                 replication_factor: 1,
                 ..assigned(&[(0, &[0])])
             },
-            refused(
+            rejected(
                 ErrorCode::InvalidRequest,
                 "A manual partition assignment was specified, but replication factor was not \
                  set to -1.",
@@ -263,15 +270,22 @@ fn duplicate_names_are_refused_after_other_topics() {
     let image = image_with(1);
     let wanted = [topic("t", 1, 1), topic("u", 1, 1), topic("t", 1, 1)];
     let decision = with_defaults(|defaults| {
-        create(&image, defaults, &wanted, Mode::Commit, &mut counted()).unwrap()
+        create(
+            &image,
+            defaults,
+            &wanted,
+            ExecutionMode::Commit,
+            &mut counted(),
+        )
+        .unwrap()
     });
     assert_eq!(decision.outcome.len(), 2);
     assert_eq!(
         (&*decision.outcome[0].0, decision.outcome[0].1.is_ok()),
         ("u", true)
     );
-    let refusal = decision.outcome[1].1.as_ref().unwrap_err();
-    assert_eq!(refusal.message.as_deref(), Some("Duplicate topic name."));
+    let rejection = decision.outcome[1].1.as_ref().unwrap_err();
+    assert_eq!(rejection.message.as_deref(), Some("Duplicate topic name."));
 }
 
 #[test]
@@ -292,34 +306,34 @@ fn topics_are_deleted_by_name_and_by_id() {
         name: Some(name.into()),
         id: Uuid::ZERO,
     };
-    let answers = |wanted: &[TopicToDelete]| -> Vec<(ErrorCode, Option<String>)> {
+    let responses = |wanted: &[TopicToDelete]| -> Vec<(ErrorCode, Option<String>)> {
         let decision = delete(&image, wanted);
-        let code = |each: super::delete::Deleted| match each.result {
+        let code = |each: super::delete::TopicDeletionResult| match each.result {
             Ok(()) => (ErrorCode::None, None),
-            Err(refusal) => (refusal.code, refusal.message),
+            Err(rejection) => (rejection.code, rejection.message),
         };
         decision.outcome.into_iter().map(code).collect()
     };
     let invalid = |text: &str| (ErrorCode::InvalidRequest, Some(text.to_owned()));
     assert_eq!(
-        answers(&[by_name("c"), by_name("c")]),
+        responses(&[by_name("c"), by_name("c")]),
         [invalid("Duplicate topic name.")]
     );
     assert_eq!(
-        answers(&[by_name("a")])[0].0,
+        responses(&[by_name("a")])[0].0,
         ErrorCode::UnknownTopicOrPartition
     );
     let unknown = TopicToDelete {
         name: None,
         id: Uuid([9; 16]),
     };
-    assert_eq!(answers(&[unknown])[0].0, ErrorCode::UnknownTopicId);
+    assert_eq!(responses(&[unknown])[0].0, ErrorCode::UnknownTopicId);
     let nothing = TopicToDelete {
         name: None,
         id: Uuid::ZERO,
     };
     assert_eq!(
-        answers(&[nothing]),
+        responses(&[nothing]),
         [invalid("Neither topic name nor id were specified.")]
     );
     let both = TopicToDelete {
@@ -327,19 +341,19 @@ fn topics_are_deleted_by_name_and_by_id() {
         id: c,
     };
     assert_eq!(
-        answers(&[both]),
+        responses(&[both]),
         [invalid("You may not specify both topic name and topic id.")]
     );
     let by_id = TopicToDelete { name: None, id: c };
     assert_eq!(
-        answers(&[by_id, by_name("c")]),
+        responses(&[by_id, by_name("c")]),
         [invalid(
             "The provided topic name maps to an ID that was already supplied."
         )]
     );
 }
 
-fn grow_one(image: &mut Image, count: i32, assignments: Option<&[&[i32]]>) -> Refused {
+fn grow_one(image: &mut MetadataImage, count: i32, assignments: Option<&[&[i32]]>) -> Rejected {
     let assignments = assignments.map(|given| {
         given
             .iter()
@@ -351,32 +365,32 @@ fn grow_one(image: &mut Image, count: i32, assignments: Option<&[&[i32]]>) -> Re
         count,
         assignments,
     };
-    match grow(image, &[increase], Mode::Commit, &mut counted()) {
-        Err(refusal) => Some((refusal.code, refusal.message.unwrap_or_default())),
+    match grow(image, &[increase], ExecutionMode::Commit, &mut counted()) {
+        Err(rejection) => Some((rejection.code, rejection.message.unwrap_or_default())),
         Ok(decision) => {
             apply(image, &decision.records);
-            let refusal = decision.outcome.into_iter().next()?.1.err()?;
-            Some((refusal.code, refusal.message.unwrap_or_default()))
+            let rejection = decision.outcome.into_iter().next()?.1.err()?;
+            Some((rejection.code, rejection.message.unwrap_or_default()))
         }
     }
 }
 
 /// The total partition count, the replicas of the new partitions, and the expected error.
-type Case<'a> = (i32, Option<&'a [&'a [i32]]>, Refused);
+type Case<'a> = (i32, Option<&'a [&'a [i32]]>, Rejected);
 
 #[test]
 fn partitions_are_added() {
     let mut image = image_with(2);
     assert_eq!(
         grow_one(&mut image, 2, None),
-        refused(ErrorCode::UnknownTopicOrPartition, "")
+        rejected(ErrorCode::UnknownTopicOrPartition, "")
     );
     assert_eq!(create_one(&mut image, &topic("t", 2, 1)), None);
     let cases: [Case<'_>; 6] = [
         (
             2,
             None,
-            refused(
+            rejected(
                 ErrorCode::InvalidPartitions,
                 "Topic already has 2 partition(s).",
             ),
@@ -384,7 +398,7 @@ fn partitions_are_added() {
         (
             1,
             None,
-            refused(
+            rejected(
                 ErrorCode::InvalidPartitions,
                 "The topic t currently has 2 partition(s); 1 would not be an increase.",
             ),
@@ -392,7 +406,7 @@ fn partitions_are_added() {
         (
             -1,
             None,
-            refused(
+            rejected(
                 ErrorCode::InvalidPartitions,
                 "The topic t currently has 2 partition(s); -1 would not be an increase.",
             ),
@@ -400,7 +414,7 @@ fn partitions_are_added() {
         (
             4,
             Some(&[&[0]]),
-            refused(
+            rejected(
                 ErrorCode::InvalidReplicaAssignment,
                 "Attempted to add 2 additional partition(s), but only 1 assignment(s) were \
                  specified.",
@@ -409,7 +423,7 @@ fn partitions_are_added() {
         (
             i32::MAX,
             None,
-            refused(
+            rejected(
                 ErrorCode::PolicyViolation,
                 "Unable to perform excessively large batch operation.",
             ),
@@ -430,7 +444,7 @@ fn partitions_are_added() {
 
 #[test]
 fn internal_topics_have_their_own_settings() {
-    let settings = internal::InternalTopics {
+    let settings = internal::InternalTopicSettings {
         offsets_partitions: 50,
         offsets_replication_factor: 1,
         offsets_segment_bytes: 100,

@@ -3,15 +3,15 @@
 use protocol::ids::{BrokerId, PartitionIndex};
 use serde::{Deserialize, Serialize};
 
-use super::content::{Content, InvalidContent, broker_ids, from_json, raw_ids, to_json};
+use super::content::{InvalidZnodeContent, ZnodeContent, broker_ids, from_json, raw_ids, to_json};
 use super::notifications::{partitions, partitions_json};
 
 /// Partitions whose preferred replicas become leaders: `/admin/preferred_replica_election`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PreferredElections(pub Vec<(String, PartitionIndex)>);
+pub struct AdminPreferredElections(pub Vec<(String, PartitionIndex)>);
 
-impl Content for PreferredElections {
-    fn parse(data: &[u8]) -> Result<Self, InvalidContent> {
+impl ZnodeContent for AdminPreferredElections {
+    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
         partitions(data).map(Self)
     }
 
@@ -22,7 +22,7 @@ impl Content for PreferredElections {
 
 /// Partitions that get other replicas: `/admin/reassign_partitions`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Reassignments(pub Vec<PartitionReassignment>);
+pub struct AdminReassignments(pub Vec<PartitionReassignment>);
 
 /// The new replicas of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,24 +38,24 @@ pub struct PartitionReassignment {
 // Unlike everywhere else, Kafka rejects unknown fields here.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct Json {
+struct ReassignmentsJson {
     #[serde(default)]
     version: i32,
-    partitions: Vec<PartitionJson>,
+    partitions: Vec<PartitionReassignmentJson>,
 }
 
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct PartitionJson {
+struct PartitionReassignmentJson {
     topic: String,
     #[serde(default)]
     partition: i32,
     replicas: Vec<i32>,
 }
 
-impl Content for Reassignments {
-    fn parse(data: &[u8]) -> Result<Self, InvalidContent> {
-        let json: Json = from_json(data)?;
+impl ZnodeContent for AdminReassignments {
+    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+        let json: ReassignmentsJson = from_json(data)?;
         let partitions = json.partitions.into_iter().map(|it| PartitionReassignment {
             topic: it.topic,
             partition: PartitionIndex(it.partition),
@@ -65,12 +65,12 @@ impl Content for Reassignments {
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        let partitions = self.0.iter().map(|it| PartitionJson {
+        let partitions = self.0.iter().map(|it| PartitionReassignmentJson {
             topic: it.topic.clone(),
             partition: it.partition.0,
             replicas: raw_ids(&it.replicas),
         });
-        to_json(&Json {
+        to_json(&ReassignmentsJson {
             version: 1,
             partitions: partitions.collect(),
         })

@@ -4,15 +4,15 @@ use crate::base64;
 use crate::config_key::{ConfigType, java_double};
 use crate::quotas::value_type;
 use crate::record::UserScramCredentialRecord;
-use crate::scram::Credential;
+use crate::scram::StoredScramCredential;
 use crate::scram_formatter::ScramMechanism;
 
 use super::config_entity::ConfigEntity;
-use super::content::{InvalidContent, invalid};
-use super::settings::Settings;
+use super::content::{InvalidZnodeContent, invalid};
+use super::entity_settings::EntitySettings;
 
 /// The quotas of an entity.
-pub fn quotas(settings: &Settings) -> Result<Vec<(&str, f64)>, InvalidContent> {
+pub fn quotas(settings: &EntitySettings) -> Result<Vec<(&str, f64)>, InvalidZnodeContent> {
     let settings = settings.0.iter();
     let quotas = settings.filter(|(key, _)| ScramMechanism::from_name(key).is_none());
     quotas
@@ -34,10 +34,10 @@ pub fn quota_text(entity: &ConfigEntity, key: &str, value: f64) -> String {
 
 /// The SCRAM credential of a user for one mechanism, if there is one.
 pub fn credential(
-    settings: &Settings,
+    settings: &EntitySettings,
     user: &str,
     mechanism: ScramMechanism,
-) -> Result<Option<Credential>, InvalidContent> {
+) -> Result<Option<StoredScramCredential>, InvalidZnodeContent> {
     let Some(text) = settings.value(mechanism.name()) else {
         return Ok(None);
     };

@@ -10,9 +10,9 @@ use serde::ser::{Serialize, Serializer};
 use super::Znode;
 
 /// What a znode contains.
-pub trait Content: Sized {
+pub trait ZnodeContent: Sized {
     /// Parses the data of a znode. [`read`] adds the path to the error.
-    fn parse(data: &[u8]) -> Result<Self, InvalidContent>;
+    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent>;
 
     /// The data to write to a znode.
     fn to_bytes(&self) -> Vec<u8>;
@@ -21,7 +21,7 @@ pub trait Content: Sized {
 /// The reason why the data of a znode cannot be understood.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct InvalidContent(pub String);
+pub struct InvalidZnodeContent(pub String);
 
 /// A znode that cannot be understood.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,11 +30,11 @@ pub struct InvalidZnode {
     /// The znode whose data is invalid.
     pub znode: Znode,
     /// What is wrong with its data.
-    pub problem: InvalidContent,
+    pub problem: InvalidZnodeContent,
 }
 
 /// Parses the data of a znode.
-pub fn read<C: Content>(znode: &Znode, data: &[u8]) -> Result<C, InvalidZnode> {
+pub fn read<C: ZnodeContent>(znode: &Znode, data: &[u8]) -> Result<C, InvalidZnode> {
     C::parse(data).map_err(|problem| InvalidZnode {
         znode: znode.clone(),
         problem,
@@ -42,8 +42,8 @@ pub fn read<C: Content>(znode: &Znode, data: &[u8]) -> Result<C, InvalidZnode> {
 }
 
 /// A znode that can be empty.
-impl<C: Content> Content for Option<C> {
-    fn parse(data: &[u8]) -> Result<Self, InvalidContent> {
+impl<C: ZnodeContent> ZnodeContent for Option<C> {
+    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
         match data {
             [] => Ok(None),
             data => C::parse(data).map(Some),
@@ -56,18 +56,18 @@ impl<C: Content> Content for Option<C> {
 }
 
 /// Returns an error with this text.
-pub(super) fn invalid<T>(problem: impl Into<String>) -> Result<T, InvalidContent> {
-    Err(InvalidContent(problem.into()))
+pub(super) fn invalid<T>(problem: impl Into<String>) -> Result<T, InvalidZnodeContent> {
+    Err(InvalidZnodeContent(problem.into()))
 }
 
 /// Parses a JSON object. Like Kafka, ignores what follows it.
-pub(super) fn from_json<'a, T: Deserialize<'a>>(data: &'a [u8]) -> Result<T, InvalidContent> {
+pub(super) fn from_json<'a, T: Deserialize<'a>>(data: &'a [u8]) -> Result<T, InvalidZnodeContent> {
     // serde also reads structs from arrays.
     if data.trim_ascii_start().first() != Some(&b'{') {
         return invalid("expected a JSON object");
     }
     let mut reader = serde_json::Deserializer::from_slice(data);
-    T::deserialize(&mut reader).map_err(|problem| InvalidContent(problem.to_string()))
+    T::deserialize(&mut reader).map_err(|problem| InvalidZnodeContent(problem.to_string()))
 }
 
 /// Writes a JSON object. Kafka escapes control characters in upper case, and also characters above
@@ -94,30 +94,30 @@ pub(super) fn raw_ids(ids: &[BrokerId]) -> Vec<i32> {
 
 /// The members of a JSON object whose names are data. They keep their order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Members<V>(pub Vec<(String, V)>);
+pub(super) struct OrderedJsonObject<V>(pub Vec<(String, V)>);
 
-impl<V> Default for Members<V> {
+impl<V> Default for OrderedJsonObject<V> {
     fn default() -> Self {
         Self(Vec::new())
     }
 }
 
-impl<V: Serialize> Serialize for Members<V> {
+impl<V: Serialize> Serialize for OrderedJsonObject<V> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         to.collect_map(self.0.iter().map(|(name, value)| (name, value)))
     }
 }
 
-impl<'de, V: Deserialize<'de>> Deserialize<'de> for Members<V> {
+impl<'de, V: Deserialize<'de>> Deserialize<'de> for OrderedJsonObject<V> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_map(MembersVisitor(PhantomData))
+        from.deserialize_map(OrderedJsonObjectVisitor(PhantomData))
     }
 }
 
-struct MembersVisitor<V>(PhantomData<V>);
+struct OrderedJsonObjectVisitor<V>(PhantomData<V>);
 
-impl<'de, V: Deserialize<'de>> Visitor<'de> for MembersVisitor<V> {
-    type Value = Members<V>;
+impl<'de, V: Deserialize<'de>> Visitor<'de> for OrderedJsonObjectVisitor<V> {
+    type Value = OrderedJsonObject<V>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a JSON object")
@@ -128,6 +128,6 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for MembersVisitor<V> {
         while let Some(member) = map.next_entry()? {
             members.push(member);
         }
-        Ok(Members(members))
+        Ok(OrderedJsonObject(members))
     }
 }

@@ -2,7 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::content::{Content, InvalidContent, Members, from_json, invalid, to_json};
+use super::content::{
+    InvalidZnodeContent, OrderedJsonObject, ZnodeContent, from_json, invalid, to_json,
+};
 
 /// The finalized features of the cluster. Kafka brokers with ZooKeeper support none, and stop if
 /// there are any.
@@ -37,22 +39,22 @@ pub enum FeatureStatus {
 }
 
 #[derive(Deserialize, Serialize)]
-struct Json {
-    features: Members<Levels>,
+struct FinalizedFeaturesJson {
+    features: OrderedJsonObject<FeatureLevelsJson>,
     version: i32,
     status: i32,
 }
 
 #[derive(Deserialize, Serialize)]
-struct Levels {
+struct FeatureLevelsJson {
     max_version_level: i16,
     #[serde(skip_serializing_if = "Option::is_none")]
     min_version_level: Option<i16>,
 }
 
-impl Content for FinalizedFeatures {
-    fn parse(data: &[u8]) -> Result<Self, InvalidContent> {
-        let json: Json = from_json(data)?;
+impl ZnodeContent for FinalizedFeatures {
+    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+        let json: FinalizedFeaturesJson = from_json(data)?;
         let format = match json.version {
             1 => FeaturesFormat::WithLowestLevels,
             2 => FeaturesFormat::Levels,
@@ -85,14 +87,14 @@ impl Content for FinalizedFeatures {
     fn to_bytes(&self) -> Vec<u8> {
         let has_min = self.format == FeaturesFormat::WithLowestLevels;
         let features = self.levels.iter().map(|(name, level)| {
-            let levels = Levels {
+            let levels = FeatureLevelsJson {
                 max_version_level: *level,
                 min_version_level: has_min.then_some(*level),
             };
             (name.clone(), levels)
         });
-        to_json(&Json {
-            features: Members(features.collect()),
+        to_json(&FinalizedFeaturesJson {
+            features: OrderedJsonObject(features.collect()),
             version: self.format as i32,
             status: self.status as i32,
         })

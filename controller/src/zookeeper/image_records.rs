@@ -7,22 +7,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::ids::{BrokerEpoch, BrokerId, ProducerId, Uuid};
 
 use super::ProducerIdBlock;
+use super::broker_registration::ZkBrokerRegistration;
 use super::client_settings::{credential, quotas};
 use super::config_entity::ConfigEntity;
-use super::content::{InvalidContent, raw_ids};
-use super::registration::Registration;
-use super::settings::Settings;
+use super::content::{InvalidZnodeContent, raw_ids};
+use super::entity_settings::EntitySettings;
 use super::topic_assignment::TopicAssignment;
-use crate::image::{Image, ResourceType};
-use crate::quotas::{CLIENT_ID, Entity, IP, USER, quota_record};
+use crate::image::{ConfigResourceType, MetadataImage};
+use crate::quotas::{CLIENT_ID, ClientQuotaEntity, IP, USER, quota_record};
 use crate::record::{
-    BrokerEndpoint, BrokerFeature, ConfigRecord, PartitionRecord, ProducerIdsRecord, Record,
-    RegisterBrokerRecord, RemoveUserScramCredentialRecord, TopicRecord,
+    BrokerEndpoint, BrokerFeature, ConfigRecord, MetadataRecord, PartitionRecord,
+    ProducerIdsRecord, RegisterBrokerRecord, RemoveUserScramCredentialRecord, TopicRecord,
 };
 use crate::scram_formatter::ScramMechanism;
 
 /// The record of a registered broker. Its epoch is the transaction that created the znode.
-pub fn broker_record(id: BrokerId, epoch: BrokerEpoch, registration: Registration) -> Record {
+pub fn broker_record(
+    id: BrokerId,
+    epoch: BrokerEpoch,
+    registration: ZkBrokerRegistration,
+) -> MetadataRecord {
     let endpoints = registration.endpoints.into_iter();
     let endpoints = endpoints.map(|endpoint| BrokerEndpoint {
         name: endpoint.name.into(),
@@ -36,7 +40,7 @@ pub fn broker_record(id: BrokerId, epoch: BrokerEpoch, registration: Registratio
         min_supported_version: feature.min,
         max_supported_version: feature.max,
     });
-    Record::RegisterBroker(RegisterBrokerRecord {
+    MetadataRecord::RegisterBroker(RegisterBrokerRecord {
         broker_id: id.0,
         broker_epoch: epoch.0,
         end_points: endpoints.collect(),
@@ -48,9 +52,9 @@ pub fn broker_record(id: BrokerId, epoch: BrokerEpoch, registration: Registratio
 }
 
 /// The records of a topic, whose partitions have no leaders yet.
-pub fn topic_records(name: &str, id: Uuid, topic: &TopicAssignment) -> Vec<Record> {
+pub fn topic_records(name: &str, id: Uuid, topic: &TopicAssignment) -> Vec<MetadataRecord> {
     let partitions = topic.partitions.iter().map(|(index, assignment)| {
-        Record::Partition(PartitionRecord {
+        MetadataRecord::Partition(PartitionRecord {
             partition_id: index.0,
             topic_id: id,
             replicas: raw_ids(&assignment.replicas),
@@ -59,7 +63,7 @@ pub fn topic_records(name: &str, id: Uuid, topic: &TopicAssignment) -> Vec<Recor
             ..PartitionRecord::default()
         })
     });
-    let topic = Record::Topic(TopicRecord {
+    let topic = MetadataRecord::Topic(TopicRecord {
         name: name.to_owned().into(),
         topic_id: id,
     });
@@ -67,22 +71,25 @@ pub fn topic_records(name: &str, id: Uuid, topic: &TopicAssignment) -> Vec<Recor
 }
 
 /// The record after which the next producer id is the one after the newest block.
-pub fn producer_ids_record(image: &Image, newest: &ProducerIdBlock) -> Option<Record> {
+pub fn producer_ids_record(
+    image: &MetadataImage,
+    newest: &ProducerIdBlock,
+) -> Option<MetadataRecord> {
     let next = ProducerId(newest.ids.end);
     let record = ProducerIdsRecord {
         broker_id: newest.broker.0,
         broker_epoch: -1,
         next_producer_id: next.0,
     };
-    (next > image.next_producer_id()).then_some(Record::ProducerIds(record))
+    (next > image.next_producer_id()).then_some(MetadataRecord::ProducerIds(record))
 }
 
 /// The records after which the image has exactly these settings of an entity.
 pub fn setting_records(
-    image: &Image,
+    image: &MetadataImage,
     entity: &ConfigEntity,
-    settings: &Settings,
-) -> Result<Vec<Record>, InvalidContent> {
+    settings: &EntitySettings,
+) -> Result<Vec<MetadataRecord>, InvalidZnodeContent> {
     if let Some((kind, name)) = resource(entity) {
         let before = image.overrides(kind, &name);
         let after: BTreeMap<&str, &str> = settings.0.iter().map(|(k, v)| (&**k, &**v)).collect();
@@ -91,7 +98,7 @@ pub fn setting_records(
         let changed = after.iter().map(|(key, value)| (*key, Some(*value)));
         let changed = changed.filter(|(key, value)| before.get(*key).map(|it| &**it) != *value);
         let record = |(key, value): (&str, Option<&str>)| {
-            Record::Config(ConfigRecord {
+            MetadataRecord::Config(ConfigRecord {
                 resource_type: kind as i8,
                 resource_name: name.clone().into(),
                 name: key.to_owned().into(),
@@ -104,7 +111,7 @@ pub fn setting_records(
     let before = image.quotas_of(&client);
     let after: BTreeMap<&str, f64> = quotas(settings)?.into_iter().collect();
     let removed = before.iter().filter(|(key, _)| !after.contains_key(key));
-    let mut records: Vec<Record> = removed
+    let mut records: Vec<MetadataRecord> = removed
         .map(|(key, _)| quota_record(&client, key, None))
         .collect();
     let changed = after.iter().map(|(key, value)| (*key, *value));
@@ -119,19 +126,19 @@ pub fn setting_records(
 }
 
 fn credential_record(
-    image: &Image,
+    image: &MetadataImage,
     user: &str,
     mechanism: ScramMechanism,
-    settings: &Settings,
-) -> Result<Option<Record>, InvalidContent> {
+    settings: &EntitySettings,
+) -> Result<Option<MetadataRecord>, InvalidZnodeContent> {
     let before = image.scram_credential(user, mechanism);
     let after = credential(settings, user, mechanism)?;
     if before == after.as_deref() {
         return Ok(None);
     }
     Ok(Some(match after {
-        Some(credential) => Record::UserScramCredential(*credential),
-        None => Record::RemoveUserScramCredential(RemoveUserScramCredentialRecord {
+        Some(credential) => MetadataRecord::UserScramCredential(*credential),
+        None => MetadataRecord::RemoveUserScramCredential(RemoveUserScramCredentialRecord {
             name: user.to_owned().into(),
             mechanism: mechanism as i8,
         }),
@@ -139,12 +146,12 @@ fn credential_record(
 }
 
 /// The entities that have settings in an image.
-pub fn entities_with_settings(image: &Image) -> Vec<ConfigEntity> {
-    let topics = image.resources_with_overrides(ResourceType::Topic);
+pub fn entities_with_settings(image: &MetadataImage) -> Vec<ConfigEntity> {
+    let topics = image.resources_with_overrides(ConfigResourceType::Topic);
     let mut entities: Vec<_> = topics
         .map(|topic| ConfigEntity::Topic(topic.to_owned()))
         .collect();
-    let brokers = image.resources_with_overrides(ResourceType::Broker);
+    let brokers = image.resources_with_overrides(ConfigResourceType::Broker);
     entities.extend(brokers.map(|id| ConfigEntity::Broker(id.parse().ok().map(BrokerId))));
     let clients: BTreeSet<&[(String, Option<String>)]> =
         image.quotas().map(|(client, _, _)| client).collect();
@@ -159,19 +166,19 @@ pub fn entities_with_settings(image: &Image) -> Vec<ConfigEntity> {
 }
 
 /// The type and name of a resource in an image; `None` for clients.
-fn resource(entity: &ConfigEntity) -> Option<(ResourceType, String)> {
+fn resource(entity: &ConfigEntity) -> Option<(ConfigResourceType, String)> {
     match entity {
-        ConfigEntity::Topic(topic) => Some((ResourceType::Topic, topic.clone())),
+        ConfigEntity::Topic(topic) => Some((ConfigResourceType::Topic, topic.clone())),
         ConfigEntity::Broker(id) => {
             let name = id.map_or_else(String::new, |id| id.to_string());
-            Some((ResourceType::Broker, name))
+            Some((ConfigResourceType::Broker, name))
         }
         _ => None,
     }
 }
 
 /// The client of a quota in an image; `None` for resources.
-fn client(entity: &ConfigEntity) -> Option<Entity> {
+fn client(entity: &ConfigEntity) -> Option<ClientQuotaEntity> {
     let part = |kind: &str, name: &Option<String>| (kind.to_owned(), name.clone());
     match entity {
         ConfigEntity::Client(id) => Some(vec![part(CLIENT_ID, id)]),
@@ -199,13 +206,13 @@ mod tests {
     use super::*;
     use crate::testing::apply;
 
-    fn settings(pairs: &[(&str, &str)]) -> Settings {
+    fn settings(pairs: &[(&str, &str)]) -> EntitySettings {
         let pairs = pairs.iter();
-        Settings(pairs.map(|(k, v)| ((*k).into(), (*v).into())).collect())
+        EntitySettings(pairs.map(|(k, v)| ((*k).into(), (*v).into())).collect())
     }
 
     /// Brings the image up to date, after which no record is left.
-    fn update(image: &mut Image, entity: &ConfigEntity, pairs: &[(&str, &str)]) -> usize {
+    fn update(image: &mut MetadataImage, entity: &ConfigEntity, pairs: &[(&str, &str)]) -> usize {
         let settings = settings(pairs);
         let records = setting_records(image, entity, &settings).unwrap();
         apply(image, &records);
@@ -215,7 +222,7 @@ mod tests {
 
     #[test]
     fn settings_are_set_changed_and_removed() {
-        let mut image = Image::new("cluster");
+        let mut image = MetadataImage::new("cluster");
         let user = || Some("ann".to_owned());
         let credential = "salt=c2FsdA==,stored_key=a2V5,server_key=c2VydmVy,iterations=4096";
         let quotas = [("producer_byte_rate", "7"), ("request_percentage", "0.5")];

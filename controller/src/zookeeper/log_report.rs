@@ -3,17 +3,17 @@
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 use serde::{Deserialize, Serialize};
 
-use super::change_count::ChangeCount;
-use super::content::{Content, InvalidContent, from_json, invalid, to_json};
+use super::change_count::MetadataChangeCount;
+use super::content::{InvalidZnodeContent, ZnodeContent, from_json, invalid, to_json};
 
 /// A part of a broker's report. Part 0 is written last, and shows that the report is complete.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LogReport {
+pub struct RecoveryLogReport {
     /// The cluster that the logs belong to.
     pub cluster_id: String,
     /// The count in the broker's log directories.
-    pub change_count: ChangeCount,
-    /// Up to [`LogReport::LOGS_MAX`] logs.
+    pub change_count: MetadataChangeCount,
+    /// Up to [`RecoveryLogReport::LOGS_MAX`] logs.
     pub logs: Vec<ReportedLog>,
 }
 
@@ -40,22 +40,22 @@ pub struct ReportedLog {
     pub is_compacted: bool,
 }
 
-impl LogReport {
+impl RecoveryLogReport {
     /// A log takes up to 500 bytes, and a znode up to 1 MB.
     pub const LOGS_MAX: usize = 1500;
 }
 
 #[derive(Deserialize, Serialize)]
-struct Json {
+struct LogReportJson {
     #[serde(skip_deserializing)]
     version: i32,
     cluster_id: String,
     change_count: i64,
-    logs: Vec<LogJson>,
+    logs: Vec<ReportedLogJson>,
 }
 
 #[derive(Deserialize, Serialize)]
-struct LogJson {
+struct ReportedLogJson {
     topic: String,
     topic_id: Option<String>,
     partition: i32,
@@ -67,9 +67,9 @@ struct LogJson {
     compacted: bool,
 }
 
-impl Content for LogReport {
-    fn parse(data: &[u8]) -> Result<Self, InvalidContent> {
-        let json: Json = from_json(data)?;
+impl ZnodeContent for RecoveryLogReport {
+    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+        let json: LogReportJson = from_json(data)?;
         let logs = json.logs.into_iter().map(|log| {
             let Ok(topic_id) = log.topic_id.map(|id| id.parse()).transpose() else {
                 return invalid(format!("the id of topic {} is not valid", log.topic));
@@ -88,13 +88,13 @@ impl Content for LogReport {
         });
         Ok(Self {
             cluster_id: json.cluster_id,
-            change_count: ChangeCount(json.change_count),
+            change_count: MetadataChangeCount(json.change_count),
             logs: logs.collect::<Result<_, _>>()?,
         })
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        let logs = self.logs.iter().map(|log| LogJson {
+        let logs = self.logs.iter().map(|log| ReportedLogJson {
             topic: log.topic.clone(),
             topic_id: log.topic_id.map(|id| id.to_string()),
             partition: log.partition.0,
@@ -105,7 +105,7 @@ impl Content for LogReport {
             latest_epoch: log.latest_epoch.0,
             compacted: log.is_compacted,
         });
-        to_json(&Json {
+        to_json(&LogReportJson {
             version: 1,
             cluster_id: self.cluster_id.clone(),
             change_count: self.change_count.0,
@@ -131,13 +131,13 @@ mod tests {
             latest_epoch: LeaderEpoch(i32::MAX),
             is_compacted: false,
         };
-        let report = LogReport {
+        let report = RecoveryLogReport {
             cluster_id: "cluster".into(),
-            change_count: ChangeCount(3),
-            logs: vec![log; LogReport::LOGS_MAX],
+            change_count: MetadataChangeCount(3),
+            logs: vec![log; RecoveryLogReport::LOGS_MAX],
         };
         let data = report.to_bytes();
         assert!(data.len() < 900_000, "{}", data.len());
-        assert_eq!(LogReport::parse(&data), Ok(report));
+        assert_eq!(RecoveryLogReport::parse(&data), Ok(report));
     }
 }

@@ -4,11 +4,11 @@ use protocol::ids::{BrokerId, PartitionIndex};
 use serde::{Deserialize, Serialize};
 
 use super::config_entity::ConfigEntity;
-use super::content::{Content, InvalidContent, from_json, invalid, to_json};
+use super::content::{InvalidZnodeContent, ZnodeContent, from_json, invalid, to_json};
 
 /// The settings of an entity were changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConfigChange(pub ConfigEntity);
+pub struct ConfigChangeNotification(pub ConfigEntity);
 
 #[derive(Deserialize, Serialize)]
 struct ConfigChangeJson {
@@ -20,8 +20,8 @@ struct ConfigChangeJson {
     entity_name: Option<String>,
 }
 
-impl Content for ConfigChange {
-    fn parse(data: &[u8]) -> Result<Self, InvalidContent> {
+impl ZnodeContent for ConfigChangeNotification {
+    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
         let json: ConfigChangeJson = from_json(data)?;
         let path = match (json.version, json.entity_type, json.entity_name) {
             // Written before 0.9.
@@ -51,25 +51,27 @@ impl Content for ConfigChange {
 /// The in-sync replicas of these partitions were changed by their leaders. Only brokers with an
 /// `inter.broker.protocol.version` before 2.7 write this.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct IsrChange(pub Vec<(String, PartitionIndex)>);
+pub struct IsrChangeNotification(pub Vec<(String, PartitionIndex)>);
 
 /// Partitions in the JSON of several znodes.
 #[derive(Deserialize, Serialize)]
-struct PartitionsJson {
+struct PartitionListJson {
     #[serde(skip_deserializing)]
     version: i32,
-    partitions: Vec<PartitionJson>,
+    partitions: Vec<TopicPartitionJson>,
 }
 
 #[derive(Deserialize, Serialize)]
-struct PartitionJson {
+struct TopicPartitionJson {
     topic: String,
     partition: i32,
 }
 
 /// Parses a list of partitions.
-pub(super) fn partitions(data: &[u8]) -> Result<Vec<(String, PartitionIndex)>, InvalidContent> {
-    let json: PartitionsJson = from_json(data)?;
+pub(super) fn partitions(
+    data: &[u8],
+) -> Result<Vec<(String, PartitionIndex)>, InvalidZnodeContent> {
+    let json: PartitionListJson = from_json(data)?;
     let partitions = json.partitions.into_iter();
     let partitions = partitions.map(|it| (it.topic, PartitionIndex(it.partition)));
     Ok(partitions.collect())
@@ -77,18 +79,18 @@ pub(super) fn partitions(data: &[u8]) -> Result<Vec<(String, PartitionIndex)>, I
 
 /// Writes a list of partitions.
 pub(super) fn partitions_json(partitions: &[(String, PartitionIndex)]) -> Vec<u8> {
-    let partitions = partitions.iter().map(|(topic, index)| PartitionJson {
+    let partitions = partitions.iter().map(|(topic, index)| TopicPartitionJson {
         topic: topic.clone(),
         partition: index.0,
     });
-    to_json(&PartitionsJson {
+    to_json(&PartitionListJson {
         version: 1,
         partitions: partitions.collect(),
     })
 }
 
-impl Content for IsrChange {
-    fn parse(data: &[u8]) -> Result<Self, InvalidContent> {
+impl ZnodeContent for IsrChangeNotification {
+    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
         partitions(data).map(Self)
     }
 
@@ -99,7 +101,7 @@ impl Content for IsrChange {
 
 /// A log directory of this broker failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LogDirFailure(pub BrokerId);
+pub struct LogDirFailureNotification(pub BrokerId);
 
 #[derive(Deserialize, Serialize)]
 struct LogDirFailureJson {
@@ -110,8 +112,8 @@ struct LogDirFailureJson {
     event: i32,
 }
 
-impl Content for LogDirFailure {
-    fn parse(data: &[u8]) -> Result<Self, InvalidContent> {
+impl ZnodeContent for LogDirFailureNotification {
+    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
         from_json(data).map(|json: LogDirFailureJson| Self(BrokerId(json.broker)))
     }
 

@@ -4,9 +4,11 @@
 use protocol::ids::{BrokerId, LeaderEpoch};
 use serde::{Deserialize, Serialize};
 
-use super::content::{Content, InvalidContent, broker_ids, from_json, invalid, raw_ids, to_json};
-use super::election::ControllerEpoch;
-use crate::image::RecoveryState;
+use super::active_controller::ControllerEpoch;
+use super::content::{
+    InvalidZnodeContent, ZnodeContent, broker_ids, from_json, invalid, raw_ids, to_json,
+};
+use crate::image::LeaderRecoveryState;
 
 /// The leader and the in-sync replicas of a partition. The partition's epoch is the version of the
 /// znode.
@@ -19,7 +21,7 @@ pub struct PartitionState {
     /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
     /// Whether the leader is recovering from an unclean election.
-    pub recovery: RecoveryState,
+    pub recovery: LeaderRecoveryState,
     /// The epoch of the controller that wrote this state.
     pub controller_epoch: ControllerEpoch,
     /// Replicas that left the ISR and had every committed record, because the ISR has been smaller
@@ -42,7 +44,7 @@ impl PartitionState {
 const NO_LEADER: i32 = -1;
 
 #[derive(Deserialize, Serialize)]
-struct Json {
+struct PartitionStateJson {
     controller_epoch: i32,
     leader: i32,
     #[serde(skip_deserializing)]
@@ -59,11 +61,11 @@ struct Json {
     chiplog_incomplete: Vec<i32>,
 }
 
-impl Content for PartitionState {
-    fn parse(data: &[u8]) -> Result<Self, InvalidContent> {
-        let json: Json = from_json(data)?;
+impl ZnodeContent for PartitionState {
+    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+        let json: PartitionStateJson = from_json(data)?;
         let recovery = json.leader_recovery_state.unwrap_or_default();
-        let Some(recovery) = RecoveryState::from_wire(recovery) else {
+        let Some(recovery) = LeaderRecoveryState::from_wire(recovery) else {
             return invalid(format!("{recovery} is not a recovery state"));
         };
         Ok(Self {
@@ -79,8 +81,8 @@ impl Content for PartitionState {
     }
 
     fn to_bytes(&self) -> Vec<u8> {
-        let is_recovered = self.recovery == RecoveryState::Recovered;
-        to_json(&Json {
+        let is_recovered = self.recovery == LeaderRecoveryState::Recovered;
+        to_json(&PartitionStateJson {
             controller_epoch: self.controller_epoch.0,
             leader: self.leader.map_or(NO_LEADER, |leader| leader.0),
             version: 1,

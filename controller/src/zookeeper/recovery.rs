@@ -16,10 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, TimestampMs, Uuid};
 
 use super::{
-    ControllerEpoch, PartitionState, ProducerIdBlock, ReplicaAssignment, ReportedLog, Settings,
-    TopicAssignment,
+    ControllerEpoch, EntitySettings, PartitionState, ProducerIdBlock, ReplicaAssignment,
+    ReportedLog, TopicAssignment,
 };
-use crate::image::RecoveryState;
+use crate::image::LeaderRecoveryState;
 use crate::topic_name;
 
 /// Clients ignore metadata with a lower leader epoch than they have seen, and a log does not know every epoch.
@@ -29,7 +29,7 @@ const PRODUCER_IDS_PER_MS: i64 = 1000;
 
 /// A topic as ZooKeeper has it.
 #[derive(Clone, Debug, Default)]
-pub struct StoredTopic {
+pub struct TopicBeforeRecovery {
     /// Its partitions.
     pub assignment: TopicAssignment,
     /// The leader epochs of the partitions that have a state.
@@ -44,7 +44,7 @@ pub struct RecoveredTopic {
     /// The new states. Partitions of which no broker has a log keep theirs, unless the topic is new.
     pub states: Vec<(PartitionIndex, PartitionState)>,
     /// The settings, if ZooKeeper did not have this topic: ones with which no record is deleted.
-    pub settings: Option<Settings>,
+    pub settings: Option<EntitySettings>,
     /// Brokers with logs of another topic of this name.
     pub with_other_id: BTreeSet<BrokerId>,
 }
@@ -52,7 +52,7 @@ pub struct RecoveredTopic {
 /// Decides on the topic `name`, of which the brokers have `logs`. There is at least one.
 pub fn recover_topic(
     name: &str,
-    stored: Option<&StoredTopic>,
+    stored: Option<&TopicBeforeRecovery>,
     logs: &[(BrokerId, ReportedLog)],
 ) -> RecoveredTopic {
     let stored_id = stored.and_then(|topic| topic.assignment.topic_id);
@@ -163,7 +163,7 @@ fn state(
         leader: None,
         leader_epoch: LeaderEpoch(latest.0.saturating_add(EPOCHS_SKIPPED)),
         isr: in_sync.copied().collect(),
-        recovery: RecoveryState::Recovered,
+        recovery: LeaderRecoveryState::Recovered,
         controller_epoch: ControllerEpoch(0),
         eligible: Vec::new(),
         unclean: Vec::new(),
@@ -185,7 +185,7 @@ fn supersedes(log: &ReportedLog, other: &ReportedLog) -> bool {
     }
 }
 
-fn settings(topic: &str, is_compacted: bool) -> Settings {
+fn settings(topic: &str, is_compacted: bool) -> EntitySettings {
     let settings: &[(&str, &str)] = match is_compacted || topic_name::is_internal(topic) {
         true => &[("cleanup.policy", "compact")],
         false => &[
@@ -195,7 +195,7 @@ fn settings(topic: &str, is_compacted: bool) -> Settings {
         ],
     };
     let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
-    Settings(settings.iter().map(owned).collect())
+    EntitySettings(settings.iter().map(owned).collect())
 }
 
 #[cfg(test)]
@@ -222,7 +222,7 @@ mod tests {
         (BrokerId(broker), log)
     }
 
-    fn stored(topic_id: Option<Uuid>, partitions: &[&[i32]]) -> StoredTopic {
+    fn stored(topic_id: Option<Uuid>, partitions: &[&[i32]]) -> TopicBeforeRecovery {
         let partitions = (0..).map(PartitionIndex).zip(partitions);
         let partitions = partitions.map(|(index, replicas)| {
             let assignment = ReplicaAssignment {
@@ -231,7 +231,7 @@ mod tests {
             };
             (index, assignment)
         });
-        StoredTopic {
+        TopicBeforeRecovery {
             assignment: TopicAssignment {
                 topic_id,
                 partitions: partitions.collect(),

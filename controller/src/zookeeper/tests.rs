@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, TimestampMs, Uuid};
 
 use super::*;
-use crate::image::{Endpoint, RecoveryState, SupportedFeature};
+use crate::image::{AdvertisedEndpoint, LeaderRecoveryState, SupportedFeature};
 use crate::scram_formatter::ScramMechanism;
 
 const REGISTRATION: &str = r#"{"features":{"x":{"min_version":1,"max_version":3}},"listener_security_protocol_map":{"PLAINTEXT":"PLAINTEXT","IN":"SSL"},"endpoints":["PLAINTEXT://h:9092","IN://[::1]:9093"],"rack":"r","jmx_port":9999,"port":9092,"host":"h","version":5,"timestamp":"1797617177107"}"#;
@@ -28,20 +28,20 @@ const FEATURES: &str =
 
 /// Asserts that the text is read as the value, and the value is written as the text.
 #[track_caller]
-fn same<C: Content + Debug + PartialEq>(text: &str, value: C) {
+fn same<C: ZnodeContent + Debug + PartialEq>(text: &str, value: C) {
     assert_eq!(C::parse(text.as_bytes()).as_ref(), Ok(&value), "{text}");
     assert_eq!(String::from_utf8(value.to_bytes()).unwrap(), text);
 }
 
 /// Reads a text that is not written in this form.
 #[track_caller]
-fn parsed<C: Content>(text: &str) -> C {
+fn parsed<C: ZnodeContent>(text: &str) -> C {
     C::parse(text.as_bytes()).unwrap_or_else(|problem| panic!("{text}: {problem}"))
 }
 
 /// Returns what is wrong with a text.
 #[track_caller]
-fn problem<C: Content + Debug>(text: &str) -> String {
+fn problem<C: ZnodeContent + Debug>(text: &str) -> String {
     C::parse(text.as_bytes()).expect_err(text).to_string()
 }
 
@@ -49,8 +49,8 @@ fn ids<const N: usize>(ids: [i32; N]) -> Vec<BrokerId> {
     ids.map(BrokerId).into()
 }
 
-fn endpoint(name: &str, host: &str, port: u16, security_protocol: i16) -> Endpoint {
-    Endpoint {
+fn endpoint(name: &str, host: &str, port: u16, security_protocol: i16) -> AdvertisedEndpoint {
+    AdvertisedEndpoint {
         name: name.into(),
         host: host.into(),
         port,
@@ -60,7 +60,7 @@ fn endpoint(name: &str, host: &str, port: u16, security_protocol: i16) -> Endpoi
 
 #[test]
 fn registrations_have_kafkas_text() {
-    let plain = Registration {
+    let plain = ZkBrokerRegistration {
         endpoints: vec![
             endpoint("PLAINTEXT", "h", 9092, 0),
             endpoint("IN", "::1", 9093, 1),
@@ -83,7 +83,7 @@ fn registrations_have_kafkas_text() {
     };
     same(
         REGISTRATION,
-        Registration {
+        ZkBrokerRegistration {
             features: vec![feature],
             rack: Some("r".into()),
             ..plain.clone()
@@ -91,7 +91,7 @@ fn registrations_have_kafkas_text() {
     );
     same(
         r#"{"features":{},"listener_security_protocol_map":{"IN":"SASL_SSL"},"endpoints":["IN://h:1"],"jmx_port":-1,"port":-1,"host":null,"version":5,"timestamp":"0","chiplog_unclean_start":true}"#,
-        Registration {
+        ZkBrokerRegistration {
             logs: LogConditions::all(LogCondition::Unclean),
             endpoints: vec![endpoint("IN", "h", 1, 3)],
             jmx_port: -1,
@@ -99,19 +99,19 @@ fn registrations_have_kafkas_text() {
             ..plain.clone()
         },
     );
-    let detailed = Registration {
+    let detailed = ZkBrokerRegistration {
         logs: LogConditions::all(LogCondition::Incomplete),
         ..plain
     };
     let text = String::from_utf8(detailed.to_bytes()).unwrap();
     let keys = r#""chiplog_unclean_start":true,"chiplog_logs":{"others":"incomplete"}"#;
     assert!(text.contains(keys), "{text}");
-    assert_eq!(parsed::<Registration>(&text), detailed);
+    assert_eq!(parsed::<ZkBrokerRegistration>(&text), detailed);
 }
 
 #[test]
 fn registrations_of_other_versions_are_read() {
-    let endpoints = |text: &str| parsed::<Registration>(text).endpoints;
+    let endpoints = |text: &str| parsed::<ZkBrokerRegistration>(text).endpoints;
     assert_eq!(
         endpoints(r#"{"version":1,"host":"h","port":9092,"jmx_port":-1}"#),
         [endpoint("PLAINTEXT", "h", 9092, 0)]
@@ -142,7 +142,7 @@ fn registrations_of_other_versions_are_read() {
             "the feature x has no range of versions",
         ),
     ] {
-        assert_eq!(problem::<Registration>(text), expected);
+        assert_eq!(problem::<ZkBrokerRegistration>(text), expected);
     }
 }
 
@@ -190,7 +190,7 @@ fn partition_states_have_kafkas_text() {
         leader: Some(BrokerId(1)),
         leader_epoch: LeaderEpoch(5),
         isr: ids([1, 2]),
-        recovery: RecoveryState::Recovered,
+        recovery: LeaderRecoveryState::Recovered,
         controller_epoch: ControllerEpoch(7),
         eligible: Vec::new(),
         unclean: Vec::new(),
@@ -213,7 +213,7 @@ fn partition_states_have_kafkas_text() {
         PARTITION_STATE,
         PartitionState {
             leader: None,
-            recovery: RecoveryState::Recovering,
+            recovery: LeaderRecoveryState::Recovering,
             ..state
         },
     );
@@ -257,19 +257,19 @@ fn the_election_has_kafkas_text() {
 #[test]
 fn settings_have_kafkas_text() {
     let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-    let settings = Settings(vec![pair("a", "b"), pair("retention.ms", "1\"\\/é\u{1}\n")]);
+    let settings = EntitySettings(vec![pair("a", "b"), pair("retention.ms", "1\"\\/é\u{1}\n")]);
     same(SETTINGS, settings);
     for none in ["", "{}", r#"{"config":null}"#] {
-        assert_eq!(parsed::<Settings>(none), Settings::default());
+        assert_eq!(parsed::<EntitySettings>(none), EntitySettings::default());
     }
     let followed = r#"{"config":{"a":"b"}} x"#;
-    assert_eq!(parsed::<Settings>(followed).value("a"), Some("b"));
+    assert_eq!(parsed::<EntitySettings>(followed).value("a"), Some("b"));
 }
 
 #[test]
 fn quotas_are_numbers() {
     let text = r#"{"config":{"producer_byte_rate":"1024","request_percentage":"1.0E7","SCRAM-SHA-256":"x"}}"#;
-    let settings: Settings = parsed(text);
+    let settings: EntitySettings = parsed(text);
     let expected = [("producer_byte_rate", 1024.0), ("request_percentage", 1e7)];
     assert_eq!(quotas(&settings).unwrap(), expected);
     let user = ConfigEntity::User(None);
@@ -282,7 +282,7 @@ fn quotas_are_numbers() {
 #[test]
 fn scram_credentials_are_read_and_written() {
     let text = "salt=c2FsdA==,stored_key=a2V5,server_key=c2VydmVy,iterations=4096";
-    let entry = |text: &str| Settings(vec![("SCRAM-SHA-256".into(), text.into())]);
+    let entry = |text: &str| EntitySettings(vec![("SCRAM-SHA-256".into(), text.into())]);
     let found = credential(&entry(text), "ann", ScramMechanism::Sha256);
     let found = found.unwrap().unwrap();
     assert_eq!((&*found.salt, found.iterations), (&b"salt"[..], 4096));
@@ -300,22 +300,22 @@ fn scram_credentials_are_read_and_written() {
 
 #[test]
 fn notifications_have_kafkas_text() {
-    let topic = ConfigChange(ConfigEntity::Topic("t".into()));
+    let topic = ConfigChangeNotification(ConfigEntity::Topic("t".into()));
     same(CONFIG_CHANGE, topic.clone());
     let old = r#"{"version":1,"entity_type":"topics","entity_name":"t"}"#;
-    assert_eq!(parsed::<ConfigChange>(old), topic);
+    assert_eq!(parsed::<ConfigChangeNotification>(old), topic);
     let future = r#"{"version":3,"entity_path":"topics/t"}"#;
     assert_eq!(
-        problem::<ConfigChange>(future),
+        problem::<ConfigChangeNotification>(future),
         "version 3 is not supported"
     );
     let partitions = vec![("t".to_owned(), PartitionIndex(0))];
     let text = PARTITIONS;
-    same(text, IsrChange(partitions.clone()));
-    same(text, PreferredElections(partitions));
+    same(text, IsrChangeNotification(partitions.clone()));
+    same(text, AdminPreferredElections(partitions));
     same(
         r#"{"version":1,"broker":1,"event":1}"#,
-        LogDirFailure(BrokerId(1)),
+        LogDirFailureNotification(BrokerId(1)),
     );
 }
 
@@ -323,14 +323,14 @@ fn notifications_have_kafkas_text() {
 fn reassignments_have_kafkas_text() {
     same(
         REASSIGNMENTS,
-        Reassignments(vec![PartitionReassignment {
+        AdminReassignments(vec![PartitionReassignment {
             topic: "t".into(),
             partition: PartitionIndex(0),
             replicas: ids([1, 2]),
         }]),
     );
     let unknown = r#"{"version":1,"partitions":[],"other":1}"#;
-    assert!(problem::<Reassignments>(unknown).starts_with("unknown field `other`"));
+    assert!(problem::<AdminReassignments>(unknown).starts_with("unknown field `other`"));
 }
 
 #[test]
@@ -394,23 +394,23 @@ fn features_have_kafkas_text() {
 
 /// Reads data as every kind of content, and writes what was read.
 fn read_as_everything(data: &[u8]) {
-    fn read_as<C: Content + Debug + PartialEq>(data: &[u8]) {
+    fn read_as<C: ZnodeContent + Debug + PartialEq>(data: &[u8]) {
         if let Ok(content) = C::parse(data) {
             let again = C::parse(&content.to_bytes());
             assert_eq!(again.as_ref(), Ok(&content));
         }
     }
-    read_as::<Registration>(data);
+    read_as::<ZkBrokerRegistration>(data);
     read_as::<TopicAssignment>(data);
     read_as::<PartitionState>(data);
     read_as::<ActiveController>(data);
     read_as::<ControllerEpoch>(data);
-    read_as::<Settings>(data);
-    read_as::<ConfigChange>(data);
-    read_as::<IsrChange>(data);
-    read_as::<LogDirFailure>(data);
-    read_as::<Reassignments>(data);
-    read_as::<PreferredElections>(data);
+    read_as::<EntitySettings>(data);
+    read_as::<ConfigChangeNotification>(data);
+    read_as::<IsrChangeNotification>(data);
+    read_as::<LogDirFailureNotification>(data);
+    read_as::<AdminReassignments>(data);
+    read_as::<AdminPreferredElections>(data);
     read_as::<ClusterId>(data);
     read_as::<Option<ProducerIdBlock>>(data);
     read_as::<FinalizedFeatures>(data);
@@ -478,7 +478,7 @@ proptest! {
 
     #[test]
     fn any_credential_is_read_or_refused(text: String, name: String) {
-        let settings = Settings(vec![("SCRAM-SHA-512".into(), text.clone())]);
+        let settings = EntitySettings(vec![("SCRAM-SHA-512".into(), text.clone())]);
         let _ = credential(&settings, "ann", ScramMechanism::Sha512);
         let _ = quotas(&settings);
         let entity = ConfigEntity::UserClient(Some(text), Some(name));

@@ -6,7 +6,8 @@ use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 use serde::{Deserialize, Serialize};
 
 use super::content::{
-    Content, InvalidContent, Members, broker_ids, from_json, invalid, raw_ids, to_json,
+    InvalidZnodeContent, OrderedJsonObject, ZnodeContent, broker_ids, from_json, invalid, raw_ids,
+    to_json,
 };
 
 /// The partitions of a topic and their replicas.
@@ -80,25 +81,25 @@ fn except(all: &[BrokerId], some: &[BrokerId]) -> Vec<BrokerId> {
 }
 
 /// Broker ids by partition.
-type Replicas = Members<Vec<i32>>;
+type ReplicasByPartitionJson = OrderedJsonObject<Vec<i32>>;
 
 #[derive(Deserialize, Serialize)]
-struct Json {
+struct TopicAssignmentJson {
     #[serde(default)]
-    partitions: Replicas,
+    partitions: ReplicasByPartitionJson,
     #[serde(skip_serializing_if = "Option::is_none")]
     topic_id: Option<String>,
     #[serde(default)]
-    adding_replicas: Replicas,
+    adding_replicas: ReplicasByPartitionJson,
     #[serde(default)]
-    removing_replicas: Replicas,
+    removing_replicas: ReplicasByPartitionJson,
     #[serde(skip_deserializing)]
     version: i32,
 }
 
-impl Content for TopicAssignment {
-    fn parse(data: &[u8]) -> Result<Self, InvalidContent> {
-        let json: Json = from_json(data)?;
+impl ZnodeContent for TopicAssignment {
+    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+        let json: TopicAssignmentJson = from_json(data)?;
         let topic_id = json.topic_id.map(|id| match id.parse() {
             Ok(id) => Ok(id),
             Err(_) => invalid(format!("{id:?} is not a topic id")),
@@ -137,9 +138,9 @@ impl Content for TopicAssignment {
             let partitions = self.partitions.iter();
             partitions.map(move |(index, replicas)| (index.to_string(), raw_ids(part(replicas))))
         };
-        let some = |part| Members(all(part).filter(|(_, ids)| !ids.is_empty()).collect());
-        to_json(&Json {
-            partitions: Members(all(|it| &it.replicas).collect()),
+        let some = |part| OrderedJsonObject(all(part).filter(|(_, ids)| !ids.is_empty()).collect());
+        to_json(&TopicAssignmentJson {
+            partitions: OrderedJsonObject(all(|it| &it.replicas).collect()),
             topic_id: self.topic_id.map(|id| id.to_string()),
             adding_replicas: some(|it| &it.adding),
             removing_replicas: some(|it| &it.removing),

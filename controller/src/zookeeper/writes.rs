@@ -1,5 +1,5 @@
 //! What a broker writes to ZooKeeper for the records of a decision. Leaders and in-sync replicas are
-//! written by [`crate::cluster_control`].
+//! written by [`crate::zk_controller`].
 
 use std::collections::BTreeMap;
 
@@ -7,15 +7,15 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
 use super::client_settings::{credential_text, quota_text};
-use super::cluster::ProducerIdBlock;
+use super::cluster_and_producer_ids::ProducerIdBlock;
 use super::config_entity::ConfigEntity;
 use super::content::broker_ids;
+use super::entity_settings::EntitySettings;
 use super::image_records::of_client;
-use super::settings::Settings;
 use super::topic_assignment::{ReplicaAssignment, TopicAssignment};
-use crate::decision::Refusal;
-use crate::image::{Image, ResourceType};
-use crate::record::{PartitionChangeRecord, Record};
+use crate::decision::ApiError;
+use crate::image::{ConfigResourceType, MetadataImage};
+use crate::record::{MetadataRecord, PartitionChangeRecord};
 use crate::scram_formatter::ScramMechanism;
 
 /// New values of settings by key; `None` removes a setting.
@@ -23,7 +23,7 @@ pub type SettingChanges = Vec<(String, Option<String>)>;
 
 /// What a broker writes to ZooKeeper.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Writes {
+pub struct ZkMetadataWrites {
     /// Entities with their changed settings.
     pub settings: Vec<(ConfigEntity, SettingChanges)>,
     /// New topics.
@@ -36,19 +36,22 @@ pub struct Writes {
     pub producer_ids: Option<ProducerIdBlock>,
 }
 
-impl Writes {
+impl ZkMetadataWrites {
     /// The writes for the records of a decision on `image`. Rejects those that have no place in
     /// ZooKeeper with NOT_CONTROLLER.
-    pub fn of(image: &Image, records: &[Record]) -> Result<Writes, Refusal> {
-        let mut writes = Writes::default();
+    pub fn of(
+        image: &MetadataImage,
+        records: &[MetadataRecord],
+    ) -> Result<ZkMetadataWrites, ApiError> {
+        let mut writes = ZkMetadataWrites::default();
         let mut names: BTreeMap<Uuid, usize> = BTreeMap::new();
         for record in records {
             match record {
-                Record::Config(record) => {
+                MetadataRecord::Config(record) => {
                     let name = &*record.resource_name;
-                    let entity = match ResourceType::from_wire(record.resource_type) {
-                        Some(ResourceType::Topic) => ConfigEntity::Topic(name.to_owned()),
-                        Some(ResourceType::Broker) => {
+                    let entity = match ConfigResourceType::from_wire(record.resource_type) {
+                        Some(ConfigResourceType::Topic) => ConfigEntity::Topic(name.to_owned()),
+                        Some(ConfigResourceType::Broker) => {
                             ConfigEntity::Broker(name.parse().ok().map(BrokerId))
                         }
                         _ => return Err(no_such_settings()),
@@ -56,7 +59,7 @@ impl Writes {
                     let value = record.value.as_deref().map(str::to_owned);
                     writes.set(entity, &record.name, value);
                 }
-                Record::ClientQuota(record) => {
+                MetadataRecord::ClientQuota(record) => {
                     let parts = record.entity.iter().map(|part| {
                         let name = part.entity_name.as_deref().map(str::to_owned);
                         (part.entity_type.to_string(), name)
@@ -67,7 +70,7 @@ impl Writes {
                     let value = quota_text(&entity, &record.key, record.value);
                     writes.set(entity, &record.key, (!record.remove).then_some(value));
                 }
-                Record::Topic(record) => {
+                MetadataRecord::Topic(record) => {
                     names.insert(record.topic_id, writes.topics.len());
                     let topic = TopicAssignment {
                         topic_id: Some(record.topic_id),
@@ -75,7 +78,7 @@ impl Writes {
                     };
                     writes.topics.push((record.name.to_string(), topic));
                 }
-                Record::Partition(record) => {
+                MetadataRecord::Partition(record) => {
                     let assignment = ReplicaAssignment {
                         replicas: broker_ids(&record.replicas),
                         ..ReplicaAssignment::default()
@@ -90,23 +93,23 @@ impl Writes {
                     };
                     partitions.push((index, assignment));
                 }
-                Record::RemoveTopic(record) => {
+                MetadataRecord::RemoveTopic(record) => {
                     writes.deletions.push(name_of(image, record.topic_id)?)
                 }
-                Record::UserScramCredential(it) => {
+                MetadataRecord::UserScramCredential(it) => {
                     writes.set_credential(&it.name, it.mechanism, Some(credential_text(it)));
                 }
-                Record::RemoveUserScramCredential(it) => {
+                MetadataRecord::RemoveUserScramCredential(it) => {
                     writes.set_credential(&it.name, it.mechanism, None)
                 }
-                Record::ProducerIds(record) => {
+                MetadataRecord::ProducerIds(record) => {
                     writes.producer_ids = Some(ProducerIdBlock {
                         broker: BrokerId(record.broker_id),
                         ids: image.next_producer_id().0..record.next_producer_id,
                     });
                 }
                 record if is_local(record) => {}
-                _ => return Err(Refusal::standard(ErrorCode::NotController)),
+                _ => return Err(ApiError::standard(ErrorCode::NotController)),
             }
         }
         Ok(writes)
@@ -130,7 +133,7 @@ impl Writes {
     }
 }
 
-impl Settings {
+impl EntitySettings {
     /// Changes settings; those that are not mentioned are kept.
     pub fn change(&mut self, changes: &SettingChanges) {
         for (key, value) in changes {
@@ -144,17 +147,17 @@ impl Settings {
     }
 }
 
-fn name_of(image: &Image, topic: Uuid) -> Result<String, Refusal> {
+fn name_of(image: &MetadataImage, topic: Uuid) -> Result<String, ApiError> {
     let name = image.topic_by_id(topic).map(|topic| topic.name.to_string());
-    name.ok_or(Refusal::silent(ErrorCode::UnknownTopicOrPartition))
+    name.ok_or(ApiError::silent(ErrorCode::UnknownTopicOrPartition))
 }
 
 /// Whether the record is of interest to this broker only: ZooKeeper has no log directories, and a
 /// registration ends with its session.
-fn is_local(record: &Record) -> bool {
+fn is_local(record: &MetadataRecord) -> bool {
     match record {
-        Record::BrokerRegistrationChange(_) => true,
-        Record::PartitionChange(record) => {
+        MetadataRecord::BrokerRegistrationChange(_) => true,
+        MetadataRecord::PartitionChange(record) => {
             let without_directories = PartitionChangeRecord {
                 directories: None,
                 ..record.clone()
@@ -170,8 +173,8 @@ fn is_local(record: &Record) -> bool {
     }
 }
 
-fn no_such_settings() -> Refusal {
-    Refusal::new(
+fn no_such_settings() -> ApiError {
+    ApiError::new(
         ErrorCode::InvalidRequest,
         "A cluster with ZooKeeper has only settings of topics, brokers, users, clients and IP \
          addresses",
@@ -186,8 +189,8 @@ mod tests {
 
     const TOPIC: Uuid = Uuid([3; 16]);
 
-    fn partition(topic_id: Uuid) -> Record {
-        Record::Partition(PartitionRecord {
+    fn partition(topic_id: Uuid) -> MetadataRecord {
+        MetadataRecord::Partition(PartitionRecord {
             partition_id: 0,
             topic_id,
             replicas: vec![2, 1],
@@ -195,9 +198,9 @@ mod tests {
         })
     }
 
-    fn topic_config(value: Option<&'static str>) -> Record {
-        Record::Config(ConfigRecord {
-            resource_type: ResourceType::Topic as i8,
+    fn topic_config(value: Option<&'static str>) -> MetadataRecord {
+        MetadataRecord::Config(ConfigRecord {
+            resource_type: ConfigResourceType::Topic as i8,
             resource_name: "t".into(),
             name: "retention.ms".into(),
             value: value.map(Into::into),
@@ -208,16 +211,16 @@ mod tests {
     fn records_of_a_broker_become_writes() {
         let client = [(CLIENT_ID, None), (USER, Some("ann"))];
         let client = client.map(|(kind, name)| (kind.to_owned(), name.map(str::to_owned)));
-        let topic = Record::Topic(TopicRecord {
+        let topic = MetadataRecord::Topic(TopicRecord {
             name: "t".into(),
             topic_id: TOPIC,
         });
-        let producer_ids = Record::ProducerIds(ProducerIdsRecord {
+        let producer_ids = MetadataRecord::ProducerIds(ProducerIdsRecord {
             broker_id: 7,
             broker_epoch: 1,
             next_producer_id: 1000,
         });
-        let local = Record::PartitionChange(PartitionChangeRecord {
+        let local = MetadataRecord::PartitionChange(PartitionChangeRecord {
             partition_id: 0,
             topic_id: TOPIC,
             directories: Some(vec![Uuid([1; 16])]),
@@ -231,7 +234,7 @@ mod tests {
             producer_ids,
             local,
         ];
-        let writes = Writes::of(&Image::new("cluster"), &records).unwrap();
+        let writes = ZkMetadataWrites::of(&MetadataImage::new("cluster"), &records).unwrap();
         let changes = |key: &str, value: &str| vec![(key.to_owned(), Some(value.to_owned()))];
         let of_client = ConfigEntity::UserClient(Some("ann".into()), None);
         assert_eq!(
@@ -253,20 +256,21 @@ mod tests {
 
     #[test]
     fn decisions_of_the_controller_are_refused() {
-        let elected = Record::PartitionChange(PartitionChangeRecord {
+        let elected = MetadataRecord::PartitionChange(PartitionChangeRecord {
             partition_id: 0,
             topic_id: TOPIC,
             leader: 1,
             ..PartitionChangeRecord::default()
         });
-        let refusal = Writes::of(&Image::new("cluster"), &[elected]).unwrap_err();
-        assert_eq!(refusal.code, ErrorCode::NotController);
+        let rejection =
+            ZkMetadataWrites::of(&MetadataImage::new("cluster"), &[elected]).unwrap_err();
+        assert_eq!(rejection.code, ErrorCode::NotController);
     }
 
     #[test]
     fn settings_that_are_not_changed_are_kept() {
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-        let mut settings = Settings(vec![pair("a", "1"), pair("b", "2"), pair("c", "3")]);
+        let mut settings = EntitySettings(vec![pair("a", "1"), pair("b", "2"), pair("c", "3")]);
         settings.change(&vec![
             ("b".into(), None),
             ("c".into(), Some("4".into())),

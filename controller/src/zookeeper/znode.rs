@@ -4,7 +4,7 @@ use std::fmt;
 
 use protocol::ids::{BrokerId, PartitionIndex};
 
-use super::config_entity::{ConfigEntity, EntityGroup};
+use super::config_entity::{ConfigEntity, ConfigEntityGroup};
 
 /// A znode. `Display` writes its path.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -20,15 +20,15 @@ pub enum Znode {
     BrokerSequence,
     /// The parent of the brokers' change counts. Kafka does not have it.
     ChangeCounts,
-    /// The [`ChangeCount`](super::ChangeCount) of a broker.
+    /// The [`MetadataChangeCount`](super::ChangeCount) of a broker.
     ChangeCount(BrokerId),
     /// The parent of the stored counts. Kafka does not read it.
     StoredCounts,
-    /// The last [`ChangeCount`](super::ChangeCount) that all log directories of a broker had on disk.
+    /// The last [`MetadataChangeCount`](super::ChangeCount) that all log directories of a broker had on disk.
     StoredCount(BrokerId),
     /// Exists while ZooKeeper is being recovered from the brokers' logs. Kafka does not have it.
     Recovery,
-    /// The [`LogReport`](super::LogReport) of a broker, in numbered parts.
+    /// The [`RecoveryLogReport`](super::LogReport) of a broker, in numbered parts.
     LogReport(BrokerId, i32),
     /// The parent of all topics.
     Topics,
@@ -46,20 +46,20 @@ pub enum Znode {
     /// The [`ControllerEpoch`](super::ControllerEpoch). Its version fences all writes of a controller.
     ControllerEpoch,
     /// The parent of configured entities.
-    ConfigEntities(EntityGroup),
+    ConfigEntities(ConfigEntityGroup),
     /// The [`Settings`](super::Settings) of an entity.
     Config(ConfigEntity),
     /// The parent of notifications.
-    Notifications(Notifications),
+    Notifications(NotificationKind),
     /// A notification, with the number that ZooKeeper appended to its name.
-    Notification(Notifications, i32),
+    Notification(NotificationKind, i32),
     /// The parent of the topics to delete.
     DeletedTopics,
     /// A topic to delete. The znode is empty.
     DeletedTopic(String),
     /// The [`Reassignments`](super::Reassignments) that a tool requests.
     Reassignments,
-    /// The [`PreferredElections`](super::PreferredElections) that a tool requests.
+    /// The [`AdminPreferredElections`](super::PreferredElections) that a tool requests.
     PreferredElections,
     /// The newest [`ProducerIdBlock`](super::ProducerIdBlock); empty before the first one.
     ProducerIds,
@@ -75,16 +75,16 @@ pub enum Znode {
 
 /// The kinds of notifications: sequential znodes, which their receivers delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Notifications {
-    /// A [`ConfigChange`](super::ConfigChange), for all brokers.
+pub enum NotificationKind {
+    /// A [`ConfigChangeNotification`](super::ConfigChange), for all brokers.
     ConfigChanges,
     /// An [`IsrChange`](super::IsrChange), for the controller.
     IsrChanges,
-    /// A [`LogDirFailure`](super::LogDirFailure), for the controller.
+    /// A [`LogDirFailureNotification`](super::LogDirFailure), for the controller.
     LogDirFailures,
 }
 
-impl Notifications {
+impl NotificationKind {
     const ALL: [Self; 3] = [Self::ConfigChanges, Self::IsrChanges, Self::LogDirFailures];
 
     /// The path of a new notification, to which ZooKeeper appends a number.
@@ -113,8 +113,8 @@ impl Znode {
             Self::BrokerSequence,
             Self::ProducerIds,
         ];
-        let notifications = Notifications::ALL.map(Self::Notifications);
-        let entities = EntityGroup::TOP.map(Self::ConfigEntities);
+        let notifications = NotificationKind::ALL.map(Self::Notifications);
+        let entities = ConfigEntityGroup::TOP.map(Self::ConfigEntities);
         fixed.into_iter().chain(notifications).chain(entities)
     }
 
@@ -133,7 +133,7 @@ impl Znode {
     }
 
     fn from_config(path: &str) -> Option<Self> {
-        let group = EntityGroup::from_path(path).map(Self::ConfigEntities);
+        let group = ConfigEntityGroup::from_path(path).map(Self::ConfigEntities);
         group.or_else(|| ConfigEntity::from_path(path).map(Self::Config))
     }
 
@@ -183,7 +183,7 @@ impl Znode {
     }
 
     fn from_notification(path: &str) -> Option<Self> {
-        Notifications::ALL.into_iter().find_map(|kind| {
+        NotificationKind::ALL.into_iter().find_map(|kind| {
             if path == kind.parent() {
                 return Some(Self::Notifications(kind));
             }

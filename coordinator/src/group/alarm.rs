@@ -10,12 +10,12 @@ use crate::time::ElapsedMs;
 
 /// One deadline, stored in the object that it belongs to.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub struct Alarm {
+pub struct GroupAlarm {
     due: Option<ElapsedMs>,
     entry: Option<ElapsedMs>,
 }
 
-impl Alarm {
+impl GroupAlarm {
     /// Disables the alarm.
     pub fn clear(&mut self) {
         self.due = None;
@@ -24,11 +24,11 @@ impl Alarm {
 
 /// All deadlines, in order. `K` identifies the object of each.
 #[derive(Clone, Debug)]
-pub struct Alarms<K> {
+pub struct GroupAlarmQueue<K> {
     entries: BTreeSet<(ElapsedMs, K)>,
 }
 
-impl<K: Ord> Default for Alarms<K> {
+impl<K: Ord> Default for GroupAlarmQueue<K> {
     fn default() -> Self {
         Self {
             entries: BTreeSet::new(),
@@ -36,9 +36,9 @@ impl<K: Ord> Default for Alarms<K> {
     }
 }
 
-impl<K: Ord + Clone> Alarms<K> {
+impl<K: Ord + Clone> GroupAlarmQueue<K> {
     /// Sets an alarm, to an earlier or later time.
-    pub fn set(&mut self, alarm: &mut Alarm, at: ElapsedMs, key: K) {
+    pub fn set(&mut self, alarm: &mut GroupAlarm, at: ElapsedMs, key: K) {
         alarm.due = Some(at);
         if alarm.entry.is_none_or(|entry| at < entry) {
             if let Some(later) = alarm.entry.replace(at) {
@@ -49,7 +49,7 @@ impl<K: Ord + Clone> Alarms<K> {
     }
 
     /// Removes an alarm together with its entry.
-    pub fn forget(&mut self, alarm: &mut Alarm, key: K) {
+    pub fn forget(&mut self, alarm: &mut GroupAlarm, key: K) {
         alarm.due = None;
         if let Some(at) = alarm.entry.take() {
             self.entries.remove(&(at, key));
@@ -74,7 +74,13 @@ impl<K: Ord + Clone> Alarms<K> {
 
     /// Whether the alarm of a popped entry is due; it is then disabled. A postponed one gets a new
     /// entry.
-    pub fn is_due(&mut self, alarm: &mut Alarm, entry: ElapsedMs, now: ElapsedMs, key: K) -> bool {
+    pub fn is_due(
+        &mut self,
+        alarm: &mut GroupAlarm,
+        entry: ElapsedMs,
+        now: ElapsedMs,
+        key: K,
+    ) -> bool {
         if alarm.entry != Some(entry) {
             return false;
         }
@@ -99,8 +105,8 @@ mod tests {
 
     #[test]
     fn a_postponed_alarm_fires_once() {
-        let mut alarms = Alarms::default();
-        let mut alarm = Alarm::default();
+        let mut alarms = GroupAlarmQueue::default();
+        let mut alarm = GroupAlarm::default();
         let mut rang = Vec::new();
         alarms.set(&mut alarm, ElapsedMs(10), ());
         alarms.set(&mut alarm, ElapsedMs(15), ());
@@ -118,20 +124,20 @@ mod tests {
 
     #[test]
     fn a_removed_alarm_has_no_entry() {
-        let mut alarms = Alarms::default();
-        let mut alarm = Alarm::default();
+        let mut alarms = GroupAlarmQueue::default();
+        let mut alarm = GroupAlarm::default();
         for at in [50, 40, 60, 30] {
             alarms.set(&mut alarm, ElapsedMs(at), ());
             assert_eq!(alarms.entries.len(), 1);
         }
         alarms.forget(&mut alarm, ());
-        assert_eq!((alarm, alarms.entries.len()), (Alarm::default(), 0));
+        assert_eq!((alarm, alarms.entries.len()), (GroupAlarm::default(), 0));
     }
 
     #[test]
     fn an_alarm_can_be_moved_and_cleared() {
-        let mut alarms = Alarms::default();
-        let mut alarm = Alarm::default();
+        let mut alarms = GroupAlarmQueue::default();
+        let mut alarm = GroupAlarm::default();
         alarms.set(&mut alarm, ElapsedMs(10), ());
         alarms.set(&mut alarm, ElapsedMs(5), ());
         assert_eq!(alarms.next(), Some(ElapsedMs(5)));

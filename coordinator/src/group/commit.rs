@@ -14,36 +14,37 @@ use protocol::messages::txn_offset_commit::{
     TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 
-use super::context::Context;
+use super::context::GroupEventContext;
+use super::heartbeat_and_leave::renew;
 use super::join::validate_member;
-use super::large_commit::{PartitionCursor, batch_bytes};
-use super::liveness::renew;
-use super::membership::Group;
+use super::large_commit::{CommitPartitionCursor, batch_bytes};
+use super::membership::ConsumerGroup;
 use super::offsets::CommittedOffset;
-use super::record;
-use super::request::{CommitInTransaction, CommitOffsets, Reply};
-use super::state::State;
-use super::write::{
-    Commit, CommitDecision, CommitPart, CommitPartition, CommitTopic, Write, commit_error,
+use super::pending_write::{
+    CommitPartition, CommitTopic, LargeCommitDecision, OffsetCommitScope, OffsetCommitWrite,
+    PendingGroupWrite, commit_error,
 };
-use super::{Actions, Groups};
-use crate::machine::{Producer, Token, WriteId};
-use crate::time::{Now, Stamp};
+use super::record;
+use super::request::{GroupResponse, OffsetCommitInput, TxnOffsetCommitInput};
+use super::state::GroupState;
+use super::{GroupActions, GroupCoordinator};
+use crate::state_machine::{CoordinatorRequestId, CoordinatorWriteId, TxnBatchProducer};
+use crate::time::{CoordinatorTime, PastEventTime};
 
 /// Value of fields that the client left to the broker: retention time and commit time.
 pub(super) const NOT_SET: i64 = -1;
 
 /// The sender of a commit.
-struct Committer<'a> {
+struct OffsetCommitSender<'a> {
     member: &'a str,
     instance: Option<&'a str>,
     generation: i32,
-    producer: Option<Producer>,
+    producer: Option<TxnBatchProducer>,
 }
 
-impl<'a> Committer<'a> {
-    fn of(request: &'a OffsetCommitRequest<'_>) -> Committer<'a> {
-        Committer {
+impl<'a> OffsetCommitSender<'a> {
+    fn of(request: &'a OffsetCommitRequest<'_>) -> OffsetCommitSender<'a> {
+        OffsetCommitSender {
             member: &request.member_id,
             instance: request.group_instance_id.as_deref(),
             generation: request.generation_id_or_member_epoch,
@@ -52,14 +53,14 @@ impl<'a> Committer<'a> {
     }
 }
 
-impl Groups {
+impl GroupCoordinator {
     /// Handles an OffsetCommit, from a member or a consumer without group management.
     pub(super) fn commit(
         &mut self,
-        now: Now,
-        token: Token,
-        commit: CommitOffsets,
-        out: &mut Actions,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
+        commit: OffsetCommitInput,
+        out: &mut GroupActions,
     ) {
         let topics = commit.request.topics.iter();
         let partitions: usize = topics.map(|topic| topic.partitions.len()).sum();
@@ -72,26 +73,31 @@ impl Groups {
     /// Commits a whole request in one batch.
     pub(super) fn commit_whole(
         &mut self,
-        now: Now,
-        token: Token,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
         request: &OffsetCommitRequest<'static>,
-        out: &mut Actions,
+        out: &mut GroupActions,
     ) {
-        let topics = topics_of(request, &mut PartitionCursor::default(), usize::MAX, now);
-        self.commit_topics(now, (token, CommitPart::Whole), request, topics, out);
+        let topics = topics_of(
+            request,
+            &mut CommitPartitionCursor::default(),
+            usize::MAX,
+            now,
+        );
+        self.commit_topics(now, (token, OffsetCommitScope::Whole), request, topics, out);
     }
 
     /// Commits some partitions of a request.
     pub(super) fn commit_topics(
         &mut self,
-        now: Now,
-        (token, part): (Token, CommitPart),
+        now: CoordinatorTime,
+        (token, part): (CoordinatorRequestId, OffsetCommitScope),
         request: &OffsetCommitRequest<'static>,
         topics: Vec<CommitTopic>,
-        out: &mut Actions,
+        out: &mut GroupActions,
     ) {
-        let committer = Committer::of(request);
-        let commit = Commit {
+        let committer = OffsetCommitSender::of(request);
+        let commit = OffsetCommitWrite {
             token,
             part,
             group: (&*request.group_id).into(),
@@ -99,8 +105,8 @@ impl Groups {
             topics,
         };
         let decision = match part {
-            CommitPart::Whole => CommitDecision::Accepted,
-            CommitPart::Portion { decision, .. } => decision,
+            OffsetCommitScope::Whole => LargeCommitDecision::Accepted,
+            OffsetCommitScope::Portion { decision, .. } => decision,
         };
         self.begin_commit(now, commit, (&committer, decision), out);
     }
@@ -109,17 +115,17 @@ impl Groups {
     /// (KIP-447).
     pub(super) fn commit_in_transaction(
         &mut self,
-        now: Now,
-        token: Token,
-        commit: &CommitInTransaction,
-        out: &mut Actions,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
+        commit: &TxnOffsetCommitInput,
+        out: &mut GroupActions,
     ) {
         let request = &commit.request;
-        let producer = Producer {
+        let producer = TxnBatchProducer {
             id: ProducerId(request.producer_id),
             epoch: ProducerEpoch(request.producer_epoch),
         };
-        let committer = Committer {
+        let committer = OffsetCommitSender {
             member: &request.member_id,
             instance: request.group_instance_id.as_deref(),
             generation: request.generation_id,
@@ -134,9 +140,9 @@ impl Groups {
             batch_bytes(&request.group_id, partitions, false, metadata_max) > max
         });
         let decision = match self.allows(&request.group_id, &committer) {
-            Err(error) => CommitDecision::Refused(error),
-            Ok(()) if is_too_large => CommitDecision::TooLarge,
-            Ok(()) => CommitDecision::Accepted,
+            Err(error) => LargeCommitDecision::Rejected(error),
+            Ok(()) if is_too_large => LargeCommitDecision::TooLarge,
+            Ok(()) => LargeCommitDecision::Accepted,
         };
         let topics = request.topics.iter().map(|topic| CommitTopic {
             name: topic.name.to_string(),
@@ -159,9 +165,9 @@ impl Groups {
                 })
                 .collect(),
         });
-        let commit = Commit {
+        let commit = OffsetCommitWrite {
             token,
-            part: CommitPart::Whole,
+            part: OffsetCommitScope::Whole,
             group: (&*request.group_id).into(),
             producer: Some(producer.id),
             topics: topics.collect(),
@@ -171,25 +177,25 @@ impl Groups {
 
     fn begin_commit(
         &mut self,
-        now: Now,
-        mut commit: Commit,
-        (committer, decision): (&Committer<'_>, CommitDecision),
-        out: &mut Actions,
+        now: CoordinatorTime,
+        mut commit: OffsetCommitWrite,
+        (committer, decision): (&OffsetCommitSender<'_>, LargeCommitDecision),
+        out: &mut GroupActions,
     ) {
         let id = commit.group.clone();
-        let refused = match decision {
-            CommitDecision::Accepted => self.allows(&id, committer),
-            CommitDecision::Refused(error) => Err(error),
-            CommitDecision::TooLarge => Ok(()),
+        let rejected = match decision {
+            LargeCommitDecision::Accepted => self.allows(&id, committer),
+            LargeCommitDecision::Rejected(error) => Err(error),
+            LargeCommitDecision::TooLarge => Ok(()),
         };
         let (groups, mut context) = self.with_context(now, out);
         let context = &mut context;
-        if let Err(error) = refused {
+        if let Err(error) = rejected {
             fail(&mut commit.topics, error);
-            return answer(commit, context);
+            return respond(commit, context);
         }
         let group = groups.entry(id.clone()).or_default();
-        if committer.producer.is_none() && group.state() != State::Empty {
+        if committer.producer.is_none() && group.state() != GroupState::Empty {
             renew(&id, group, committer.member, context);
         }
         let metadata_max = context.settings.offset_metadata_max;
@@ -202,7 +208,7 @@ impl Groups {
                     partition.error = ErrorCode::OffsetMetadataTooLarge;
                     continue;
                 }
-                if decision == CommitDecision::TooLarge {
+                if decision == LargeCommitDecision::TooLarge {
                     partition.error = ErrorCode::InvalidCommitOffsetSize;
                     continue;
                 }
@@ -217,10 +223,10 @@ impl Groups {
             }
         }
         if records.is_empty() {
-            return answer(commit, context);
+            return respond(commit, context);
         }
         let producer = committer.producer;
-        context.append(write, records, producer, Write::Commit(commit));
+        context.append(write, records, producer, PendingGroupWrite::Commit(commit));
         if let Some(producer) = producer {
             self.transactions.entry(producer.id).or_default().insert(id);
         }
@@ -228,16 +234,16 @@ impl Groups {
 
     /// Whether the sender of a request may commit now.
     pub(super) fn may_commit(&self, request: &OffsetCommitRequest<'_>) -> Result<(), ErrorCode> {
-        self.allows(&request.group_id, &Committer::of(request))
+        self.allows(&request.group_id, &OffsetCommitSender::of(request))
     }
 
-    fn allows(&self, id: &str, committer: &Committer<'_>) -> Result<(), ErrorCode> {
+    fn allows(&self, id: &str, committer: &OffsetCommitSender<'_>) -> Result<(), ErrorCode> {
         match self.groups.get(id) {
             // Consumers without group management commit without an existing group.
             None if committer.producer.is_none() && committer.generation >= 0 => {
                 Err(ErrorCode::IllegalGeneration)
             }
-            None => may_commit(&Group::default(), committer),
+            None => may_commit(&ConsumerGroup::default(), committer),
             Some(group) => may_commit(group, committer),
         }
     }
@@ -245,11 +251,11 @@ impl Groups {
     /// Finishes a commit whose append succeeded or failed.
     pub(super) fn finish_commit(
         &mut self,
-        now: Now,
-        write: WriteId,
-        mut commit: Commit,
+        now: CoordinatorTime,
+        write: CoordinatorWriteId,
+        mut commit: OffsetCommitWrite,
         result: Result<Offset, ErrorCode>,
-        out: &mut Actions,
+        out: &mut GroupActions,
     ) {
         if let Some(group) = self.groups.get_mut(&commit.group) {
             // A partition may occur twice; each record has its own offset in the log.
@@ -276,11 +282,11 @@ impl Groups {
             fail(&mut commit.topics, commit_error(error));
         }
         let (_, mut context) = self.with_context(now, out);
-        answer(commit, &mut context);
+        respond(commit, &mut context);
     }
 }
 
-fn accepted(commit: &Commit) -> impl Iterator<Item = (&str, &CommitPartition)> {
+fn accepted(commit: &OffsetCommitWrite) -> impl Iterator<Item = (&str, &CommitPartition)> {
     let topics = commit.topics.iter();
     topics.flat_map(|topic| {
         let partitions = topic.partitions.iter();
@@ -292,9 +298,9 @@ fn accepted(commit: &Commit) -> impl Iterator<Item = (&str, &CommitPartition)> {
 /// Returns up to `partitions_max` partitions of a request, starting at `at`, and advances `at`.
 pub(super) fn topics_of(
     request: &OffsetCommitRequest<'static>,
-    at: &mut PartitionCursor,
+    at: &mut CommitPartitionCursor,
     partitions_max: usize,
-    now: Now,
+    now: CoordinatorTime,
 ) -> Vec<CommitTopic> {
     let expire_timestamp = (request.retention_time_ms != NOT_SET)
         .then(|| TimestampMs(now.wall.0.saturating_add(request.retention_time_ms)));
@@ -308,7 +314,7 @@ pub(super) fn topics_of(
         left -= partitions.len();
         at.partition += partitions.len();
         if at.partition == topic.partitions.len() {
-            *at = PartitionCursor {
+            *at = CommitPartitionCursor {
                 topic: at.topic + 1,
                 partition: 0,
             };
@@ -324,7 +330,7 @@ pub(super) fn topics_of(
 fn committed(
     partition: &OffsetCommitRequestPartition<'_>,
     expire_timestamp: Option<TimestampMs>,
-    now: Now,
+    now: CoordinatorTime,
 ) -> CommitPartition {
     let metadata = partition.committed_metadata.as_deref();
     CommitPartition {
@@ -336,7 +342,7 @@ fn committed(
             metadata: metadata.unwrap_or_default().into(),
             commit_timestamp: match partition.commit_timestamp {
                 NOT_SET => now.stamp(),
-                said => Stamp::recorded(TimestampMs(said)),
+                said => PastEventTime::recorded(TimestampMs(said)),
             },
             expire_timestamp,
         },
@@ -352,15 +358,15 @@ pub(super) fn fail(topics: &mut [CommitTopic], error: ErrorCode) {
     }
 }
 
-fn answer(commit: Commit, context: &mut Context<'_>) {
+fn respond(commit: OffsetCommitWrite, context: &mut GroupEventContext<'_>) {
     let token = commit.token;
     if commit.producer.is_some() {
-        return answer_in_transaction(commit, context);
+        return respond_in_transaction(commit, context);
     }
     let topics = response_topics(commit.topics);
     let topics = match commit.part {
-        CommitPart::Whole => topics,
-        CommitPart::Portion { number, .. } => {
+        OffsetCommitScope::Whole => topics,
+        OffsetCommitScope::Portion { number, .. } => {
             match context.large_commits.done((token, number), topics) {
                 Some(topics) => topics,
                 None => return,
@@ -371,7 +377,7 @@ fn answer(commit: Commit, context: &mut Context<'_>) {
         topics,
         ..Default::default()
     };
-    context.reply(token, Reply::Commit(response));
+    context.respond(token, GroupResponse::Commit(response));
 }
 
 /// The response for each partition.
@@ -392,7 +398,7 @@ pub(super) fn response_topics(topics: Vec<CommitTopic>) -> Vec<OffsetCommitRespo
         .collect()
 }
 
-fn answer_in_transaction(commit: Commit, context: &mut Context<'_>) {
+fn respond_in_transaction(commit: OffsetCommitWrite, context: &mut GroupEventContext<'_>) {
     let topics = commit.topics.into_iter();
     let response = TxnOffsetCommitResponse {
         topics: topics
@@ -410,19 +416,19 @@ fn answer_in_transaction(commit: Commit, context: &mut Context<'_>) {
             .collect(),
         ..Default::default()
     };
-    context.reply(commit.token, Reply::TxnCommit(response));
+    context.respond(commit.token, GroupResponse::TxnCommit(response));
 }
 
 /// Whether a sender may commit offsets now: members only in their generation, others only if the
 /// group has no members.
-fn may_commit(group: &Group, committer: &Committer<'_>) -> Result<(), ErrorCode> {
-    if group.state() == State::Dead {
+fn may_commit(group: &ConsumerGroup, committer: &OffsetCommitSender<'_>) -> Result<(), ErrorCode> {
+    if group.state() == GroupState::Dead {
         return Err(ErrorCode::CoordinatorNotAvailable);
     }
     let is_transactional = committer.producer.is_some();
     let is_identified =
         committer.generation >= 0 || !committer.member.is_empty() || committer.instance.is_some();
-    if committer.generation < 0 && group.state() == State::Empty {
+    if committer.generation < 0 && group.state() == GroupState::Empty {
         return Ok(());
     }
     if is_identified {
@@ -430,11 +436,11 @@ fn may_commit(group: &Group, committer: &Committer<'_>) -> Result<(), ErrorCode>
         if committer.generation != group.generation {
             return Err(ErrorCode::IllegalGeneration);
         }
-    } else if !is_transactional && group.state() != State::Empty {
+    } else if !is_transactional && group.state() != GroupState::Empty {
         return Err(ErrorCode::UnknownMemberId);
     }
     // The member has joined the generation, but has no assignment yet.
-    match group.state() == State::CompletingRebalance && !is_transactional {
+    match group.state() == GroupState::CompletingRebalance && !is_transactional {
         true => Err(ErrorCode::RebalanceInProgress),
         false => Ok(()),
     }
@@ -445,7 +451,7 @@ pub(super) fn is_longer(metadata: &str, units_max: usize) -> bool {
     metadata.len() > units_max && metadata.encode_utf16().count() > units_max
 }
 
-impl Groups {
+impl GroupCoordinator {
     /// Removes a group from those in which the producer has offsets.
     pub(super) fn forget_producer(&mut self, producer: ProducerId, group: &Rc<str>) {
         if let Some(groups) = self.transactions.get_mut(&producer) {

@@ -9,20 +9,23 @@ use protocol::error::ErrorCode;
 use protocol::messages::join_group::JoinGroupResponse;
 use protocol::messages::sync_group::SyncGroupResponse;
 
-use super::alarm::{Alarm, Alarms};
+use super::alarm::{GroupAlarm, GroupAlarmQueue};
 use super::large_commit::LargeCommits;
-use super::member::Member;
-use super::membership::Group;
-use super::report::{GroupEvent, Report};
-use super::request::Reply;
-use super::write::Write;
-use super::{Actions, Settings};
-use crate::machine::{Action, Append, Producer, Record, Token, WriteId};
-use crate::time::Now;
+use super::log_events::{GroupLogEvent, RebalanceEvent};
+use super::member::GroupMember;
+use super::membership::ConsumerGroup;
+use super::pending_write::PendingGroupWrite;
+use super::request::GroupResponse;
+use super::{GroupActions, GroupCoordinatorSettings};
+use crate::state_machine::{
+    CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorRequestId,
+    CoordinatorWriteId, TxnBatchProducer,
+};
+use crate::time::CoordinatorTime;
 
 /// The object of a deadline.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Timer {
+pub enum GroupTimerKey {
     /// End of a member's session.
     Session(Rc<str>, Rc<str>),
     /// End of the time to rejoin with a new id.
@@ -39,20 +42,20 @@ pub enum Timer {
 
 /// The appends in flight.
 #[derive(Default)]
-pub struct Writes {
-    under_way: HashMap<WriteId, Write>,
+pub struct InFlightGroupWrites {
+    under_way: HashMap<CoordinatorWriteId, PendingGroupWrite>,
     last: u64,
 }
 
-impl Writes {
+impl InFlightGroupWrites {
     /// Returns a new id for an append.
-    pub fn next_id(&mut self) -> WriteId {
+    pub fn next_id(&mut self) -> CoordinatorWriteId {
         self.last += 1;
-        WriteId(self.last)
+        CoordinatorWriteId(self.last)
     }
 
     /// Returns the purpose of a finished append.
-    pub fn finish(&mut self, write: WriteId) -> Write {
+    pub fn finish(&mut self, write: CoordinatorWriteId) -> PendingGroupWrite {
         let purpose = self.under_way.remove(&write);
         purpose.expect("each append is finished once")
     }
@@ -60,7 +63,7 @@ impl Writes {
     /// Whether offsets of a group are being removed.
     pub fn is_removing_from(&self, group: &str) -> bool {
         let mut writes = self.under_way.values();
-        writes.any(|write| matches!(write, Write::Removal(removal) if *removal.group == *group))
+        writes.any(|write| matches!(write, PendingGroupWrite::Removal(removal) if *removal.group == *group))
     }
 
     /// Whether no append is in flight.
@@ -70,28 +73,28 @@ impl Writes {
 }
 
 /// The context of one event.
-pub struct Context<'a> {
+pub struct GroupEventContext<'a> {
     /// Time of the event.
-    pub now: Now,
-    pub settings: &'a Settings,
+    pub now: CoordinatorTime,
+    pub settings: &'a GroupCoordinatorSettings,
     /// All deadlines.
-    pub alarms: &'a mut Alarms<Timer>,
+    pub alarms: &'a mut GroupAlarmQueue<GroupTimerKey>,
     /// The appends in flight.
-    pub writes: &'a mut Writes,
+    pub writes: &'a mut InFlightGroupWrites,
     /// The commits that are processed in portions.
     pub large_commits: &'a mut LargeCommits,
-    pub out: &'a mut Actions,
+    pub out: &'a mut GroupActions,
 }
 
-impl Context<'_> {
+impl GroupEventContext<'_> {
     /// Responds to a request.
-    pub fn reply(&mut self, token: Token, reply: Reply) {
-        self.out.push(Action::Reply(token, reply));
+    pub fn respond(&mut self, token: CoordinatorRequestId, response: GroupResponse) {
+        self.out.push(CoordinatorAction::Response(token, response));
     }
 
     /// Reports what happened to a group.
-    pub fn report(&mut self, id: &Rc<str>, group: &Group, event: GroupEvent) {
-        self.out.push(Action::Effect(Report {
+    pub fn report(&mut self, id: &Rc<str>, group: &ConsumerGroup, event: RebalanceEvent) {
+        self.out.push(CoordinatorAction::Effect(GroupLogEvent {
             group: id.clone(),
             generation: group.generation,
             event,
@@ -99,40 +102,40 @@ impl Context<'_> {
     }
 
     /// Responds to a JoinGroup with an error, and the id with which the client must rejoin.
-    pub fn refuse_join(&mut self, token: Token, member: &str, error: ErrorCode) {
+    pub fn reject_join(&mut self, token: CoordinatorRequestId, member: &str, error: ErrorCode) {
         let response = JoinGroupResponse {
             error_code: error.code(),
             generation_id: -1,
             member_id: member.to_owned().into(),
             ..Default::default()
         };
-        self.reply(token, Reply::Join(response));
+        self.respond(token, GroupResponse::Join(response));
     }
 
     /// Responds to a SyncGroup with an error.
-    pub fn refuse_sync(&mut self, token: Token, error: ErrorCode) {
+    pub fn reject_sync(&mut self, token: CoordinatorRequestId, error: ErrorCode) {
         let response = SyncGroupResponse {
             error_code: error.code(),
             ..Default::default()
         };
-        self.reply(token, Reply::Sync(response));
+        self.respond(token, GroupResponse::Sync(response));
     }
 
     /// Renews a member's session.
-    pub fn renew_session(&mut self, group: &Rc<str>, id: &Rc<str>, member: &mut Member) {
+    pub fn renew_session(&mut self, group: &Rc<str>, id: &Rc<str>, member: &mut GroupMember) {
         let timeout = i64::from(member.session_timeout_ms.max(1));
         self.expire_session_in(group, id, &mut member.session, timeout);
     }
 
     /// Removes a member's session.
-    pub fn forget_session(&mut self, group: &Rc<str>, id: &Rc<str>, session: &mut Alarm) {
-        let timer = Timer::Session(group.clone(), id.clone());
+    pub fn forget_session(&mut self, group: &Rc<str>, id: &Rc<str>, session: &mut GroupAlarm) {
+        let timer = GroupTimerKey::Session(group.clone(), id.clone());
         self.alarms.forget(session, timer);
     }
 
     /// Removes the deadline for rejoining with a new id.
-    pub fn forget_pending(&mut self, group: &Rc<str>, id: &Rc<str>, pending: &mut Alarm) {
-        let timer = Timer::Pending(group.clone(), id.clone());
+    pub fn forget_pending(&mut self, group: &Rc<str>, id: &Rc<str>, pending: &mut GroupAlarm) {
+        let timer = GroupTimerKey::Pending(group.clone(), id.clone());
         self.alarms.forget(pending, timer);
     }
 
@@ -141,23 +144,23 @@ impl Context<'_> {
         &mut self,
         group: &Rc<str>,
         id: &Rc<str>,
-        session: &mut Alarm,
+        session: &mut GroupAlarm,
         timeout_ms: i64,
     ) {
-        let timer = Timer::Session(group.clone(), id.clone());
+        let timer = GroupTimerKey::Session(group.clone(), id.clone());
         self.alarms
             .set(session, self.now.elapsed + timeout_ms, timer);
     }
 
     pub fn append(
         &mut self,
-        write: WriteId,
-        records: Vec<Record>,
-        producer: Option<Producer>,
-        purpose: Write,
+        write: CoordinatorWriteId,
+        records: Vec<CoordinatorRecord>,
+        producer: Option<TxnBatchProducer>,
+        purpose: PendingGroupWrite,
     ) {
         self.writes.under_way.insert(write, purpose);
-        self.out.push(Action::Append(Append {
+        self.out.push(CoordinatorAction::Append(CoordinatorAppend {
             write,
             records,
             producer,

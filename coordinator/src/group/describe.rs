@@ -6,30 +6,31 @@ use protocol::error::ErrorCode;
 use protocol::messages::describe_groups::{DescribedGroup, DescribedGroupMember};
 use protocol::messages::list_groups::ListedGroup;
 
-use super::Groups;
-use super::request::ListFilter;
-use super::state::State;
-use crate::page::{Page, page_of};
+use super::GroupCoordinator;
+use super::request::ListGroupsFilter;
+use super::state::GroupState;
+use crate::page::{ListingPage, page_of};
 
 /// The type of all groups of this protocol (KIP-848).
 const CLASSIC: &str = "classic";
 /// Value for "the client did not request authorized operations".
 const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
 
-impl Groups {
+impl GroupCoordinator {
     /// One page of the groups that match the filter, starting after an id.
     pub(super) fn list(
         &self,
-        filter: &ListFilter,
+        filter: &ListGroupsFilter,
         after: Option<&str>,
-    ) -> Page<ListedGroup<'static>> {
+    ) -> ListingPage<ListedGroup<'static>> {
         let wanted = |names: &[String], name: &str| {
             names.is_empty() || names.iter().any(|wanted| wanted.eq_ignore_ascii_case(name))
         };
         let of_type = wanted(&filter.types, CLASSIC);
         page_of(&self.groups, after, |id, group| {
             let state = group.state();
-            let passes = of_type && state != State::Dead && wanted(&filter.states, state.name());
+            let passes =
+                of_type && state != GroupState::Dead && wanted(&filter.states, state.name());
             passes.then(|| ListedGroup {
                 group_id: Cow::Owned(id.to_owned()),
                 protocol_type: group.protocol_type.clone().unwrap_or_default().into(),
@@ -45,7 +46,7 @@ impl Groups {
         let mut described = DescribedGroup {
             error_code: ErrorCode::None.code(),
             group_id: Cow::Owned(id.to_owned()),
-            group_state: Cow::Borrowed(State::Dead.name()),
+            group_state: Cow::Borrowed(GroupState::Dead.name()),
             authorized_operations: OPERATIONS_NOT_ASKED,
             ..Default::default()
         };
@@ -53,7 +54,7 @@ impl Groups {
             return described;
         };
         let protocol = match group.state() {
-            State::Stable => group.protocol.as_deref(),
+            GroupState::Stable => group.protocol.as_deref(),
             _ => None,
         };
         described.group_state = Cow::Borrowed(group.state().name());

@@ -7,21 +7,21 @@ use protocol::messages::offset_fetch::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
 
-use super::Groups;
-use super::offsets::{CommittedOffset, Offsets};
-use super::request::FetchOffsets;
-use super::state::State;
+use super::GroupCoordinator;
+use super::offsets::{CommittedOffset, GroupOffsets};
+use super::request::OffsetFetchInput;
+use super::state::GroupState;
 
 const NO_OFFSET: i64 = -1;
 
-impl Groups {
+impl GroupCoordinator {
     /// Returns the requested offsets.
     pub(super) fn fetch_offsets(
         &self,
-        request: &FetchOffsets,
+        request: &OffsetFetchInput,
     ) -> OffsetFetchResponseGroup<'static> {
         let group = self.groups.get(&*request.group);
-        let group = group.filter(|group| group.state() != State::Dead);
+        let group = group.filter(|group| group.state() != GroupState::Dead);
         let offsets = group.map(|group| &group.offsets);
         let topics = match &request.topics {
             Some(topics) => topics
@@ -46,9 +46,12 @@ impl Groups {
     }
 }
 
-fn all(offsets: Option<&Offsets>, require_stable: bool) -> Vec<OffsetFetchResponseTopics<'static>> {
+fn all(
+    offsets: Option<&GroupOffsets>,
+    require_stable: bool,
+) -> Vec<OffsetFetchResponseTopics<'static>> {
     let mut topics: Vec<OffsetFetchResponseTopics<'static>> = Vec::new();
-    for (topic, partition, _) in offsets.into_iter().flat_map(Offsets::all) {
+    for (topic, partition, _) in offsets.into_iter().flat_map(GroupOffsets::all) {
         if topics.last().is_none_or(|last| last.name != topic) {
             topics.push(OffsetFetchResponseTopics {
                 name: Cow::Owned(topic.to_owned()),
@@ -63,7 +66,7 @@ fn all(offsets: Option<&Offsets>, require_stable: bool) -> Vec<OffsetFetchRespon
 }
 
 fn one(
-    offsets: Option<&Offsets>,
+    offsets: Option<&GroupOffsets>,
     topic: &str,
     partition: i32,
     require_stable: bool,

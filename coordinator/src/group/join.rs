@@ -7,20 +7,20 @@ use std::rc::Rc;
 use protocol::error::ErrorCode;
 use protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 
-use super::context::{Context, Timer, millis};
-use super::member::Member;
-use super::membership::Group;
+use super::context::{GroupEventContext, GroupTimerKey, millis};
+use super::log_events::{RebalanceCause, RebalanceCauseKind, RebalanceEvent};
+use super::member::GroupMember;
+use super::membership::ConsumerGroup;
+use super::pending_write::{PendingGroupWrite, StaticMemberWrite, generation_error};
 use super::rebalance::{
     complete_if_all_joined, generation_record, join_response, prepare, prepare_if_possible,
     remove_member,
 };
-use super::report::{Cause, CauseKind, GroupEvent};
-use super::request::{Join, Reply};
-use super::state::State;
-use super::write::{StaticMember, Write, generation_error};
-use super::{Actions, Groups};
-use crate::machine::Token;
-use crate::time::Now;
+use super::request::{GroupResponse, JoinGroupInput};
+use super::state::GroupState;
+use super::{GroupActions, GroupCoordinator};
+use crate::state_machine::CoordinatorRequestId;
+use crate::time::CoordinatorTime;
 
 /// How long a new member may wait to be admitted. It sends no heartbeats yet, so its failure would
 /// not be noticed.
@@ -29,57 +29,63 @@ const NEW_MEMBER_JOIN_TIMEOUT_MS: i64 = 5 * 60 * 1000;
 const MEMBER_ID_PREFIX_BYTES_MAX: usize = 32_000;
 
 /// A valid JoinGroup request.
-struct Joiner {
-    token: Token,
-    request: Join,
+struct JoiningMember {
+    token: CoordinatorRequestId,
+    request: JoinGroupInput,
     protocols: Vec<(String, Vec<u8>)>,
 }
 
-impl Joiner {
-    fn asked(&self) -> &JoinGroupRequest<'static> {
+impl JoiningMember {
+    fn join_request(&self) -> &JoinGroupRequest<'static> {
         &self.request.request
     }
 
     fn instance(&self) -> Option<&str> {
-        self.asked().group_instance_id.as_deref()
+        self.join_request().group_instance_id.as_deref()
     }
 
-    fn cause(&self, kind: CauseKind, member: &str) -> Cause {
-        kind.explained_by(member, self.asked().reason.as_deref())
+    fn cause(&self, kind: RebalanceCauseKind, member: &str) -> RebalanceCause {
+        kind.explained_by(member, self.join_request().reason.as_deref())
     }
 }
 
-impl Groups {
+impl GroupCoordinator {
     /// Handles a JoinGroup request.
-    pub(super) fn join(&mut self, now: Now, token: Token, join: Join, out: &mut Actions) {
+    pub(super) fn join(
+        &mut self,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
+        join: JoinGroupInput,
+        out: &mut GroupActions,
+    ) {
         let (groups, mut context) = self.with_context(now, out);
         let context = &mut context;
         let mut join = join;
         let protocols = take_protocols(&mut join.request);
-        let joiner = Joiner {
+        let joiner = JoiningMember {
             token,
             request: join,
             protocols,
         };
-        let asked = joiner.asked();
-        let member_id = asked.member_id.to_string();
-        let session_ms = i64::from(asked.session_timeout_ms);
+        let join_request = joiner.join_request();
+        let member_id = join_request.member_id.to_string();
+        let session_ms = i64::from(join_request.session_timeout_ms);
         if session_ms < millis(context.settings.session_timeout_min)
             || session_ms > millis(context.settings.session_timeout_max)
         {
-            return context.refuse_join(token, &member_id, ErrorCode::InvalidSessionTimeout);
+            return context.reject_join(token, &member_id, ErrorCode::InvalidSessionTimeout);
         }
-        let id: Rc<str> = (&*asked.group_id).into();
+        let id: Rc<str> = (&*join_request.group_id).into();
         if member_id.is_empty() {
             groups.entry(id.clone()).or_default();
         }
         let Some(group) = groups.get_mut(&id) else {
-            return context.refuse_join(token, &member_id, ErrorCode::UnknownMemberId);
+            return context.reject_join(token, &member_id, ErrorCode::UnknownMemberId);
         };
         if !has_room(group, &member_id, context.settings.members_max) {
             let (member, error) = (member_id.into(), ErrorCode::GroupMaxSizeReached);
             remove_member(&id, group, &member, error, context);
-            context.refuse_join(token, "", ErrorCode::GroupMaxSizeReached);
+            context.reject_join(token, "", ErrorCode::GroupMaxSizeReached);
         } else if member_id.is_empty() {
             join_without_id(&id, group, joiner, context);
         } else {
@@ -91,10 +97,10 @@ impl Groups {
     /// Finishes the change of a static member's id, whose append succeeded or failed.
     pub(super) fn finish_static_member(
         &mut self,
-        now: Now,
-        change: StaticMember,
+        now: CoordinatorTime,
+        change: StaticMemberWrite,
         result: Result<(), ErrorCode>,
-        out: &mut Actions,
+        out: &mut GroupActions,
     ) {
         let (groups, mut context) = self.with_context(now, out);
         let Some(group) = groups.get_mut(&change.group) else {
@@ -103,7 +109,7 @@ impl Groups {
         let waits = group
             .member(&change.member)
             .is_some_and(|member| member.join_request == Some(change.token));
-        if !waits || group.state() != State::Stable || group.generation != change.generation {
+        if !waits || group.state() != GroupState::Stable || group.generation != change.generation {
             return; // Another event has completed it meanwhile.
         }
         group.set_join_request(&change.member, None);
@@ -125,12 +131,12 @@ impl Groups {
             }
             Err(error) => {
                 // The log has the member's old id until the next generation is recorded.
-                context.refuse_join(change.token, "", generation_error(error));
-                let cause = CauseKind::NotStored(error).by(&change.member);
+                context.reject_join(change.token, "", generation_error(error));
+                let cause = RebalanceCauseKind::NotStored(error).by(&change.member);
                 return prepare_if_possible(&change.group, group, cause, &mut context);
             }
         }
-        context.reply(change.token, Reply::Join(response));
+        context.respond(change.token, GroupResponse::Join(response));
     }
 }
 
@@ -149,24 +155,29 @@ fn take_protocols(request: &mut JoinGroupRequest<'static>) -> Vec<(String, Vec<u
 
 /// Whether `group.max.size` allows another member. While a rebalance is being prepared, only joined
 /// members count, so that the last ones are rejected if the limit was lowered.
-fn has_room(group: &Group, member: &str, members_max: usize) -> bool {
+fn has_room(group: &ConsumerGroup, member: &str, members_max: usize) -> bool {
     match group.state() {
-        State::Empty | State::Dead => true,
-        State::PreparingRebalance => {
+        GroupState::Empty | GroupState::Dead => true,
+        GroupState::PreparingRebalance => {
             let known = group.member(member);
             known.is_some_and(|known| known.join_request.is_some())
                 || group.joining_count() < members_max
         }
-        State::CompletingRebalance | State::Stable => {
+        GroupState::CompletingRebalance | GroupState::Stable => {
             group.has(member) || group.len() < members_max
         }
     }
 }
 
 /// Admits a client without a member id.
-fn join_without_id(id: &Rc<str>, group: &mut Group, joiner: Joiner, context: &mut Context<'_>) {
+fn join_without_id(
+    id: &Rc<str>,
+    group: &mut ConsumerGroup,
+    joiner: JoiningMember,
+    context: &mut GroupEventContext<'_>,
+) {
     if let Err(error) = is_acceptable(group, &joiner) {
-        return context.refuse_join(joiner.token, "", error);
+        return context.reject_join(joiner.token, "", error);
     }
     let new_id = new_member_id(&joiner.request);
     let Some(instance) = joiner.instance() else {
@@ -174,10 +185,10 @@ fn join_without_id(id: &Rc<str>, group: &mut Group, joiner: Joiner, context: &mu
             // The client must rejoin with the id, so that a client that gives up and retries leaves
             // no member behind (KIP-394).
             let alarm = group.pending.entry(new_id.clone()).or_default();
-            let until = context.now.elapsed + i64::from(joiner.asked().session_timeout_ms);
-            let timer = Timer::Pending(id.clone(), new_id.clone());
+            let until = context.now.elapsed + i64::from(joiner.join_request().session_timeout_ms);
+            let timer = GroupTimerKey::Pending(id.clone(), new_id.clone());
             context.alarms.set(alarm, until, timer);
-            return context.refuse_join(joiner.token, &new_id, ErrorCode::MemberIdRequired);
+            return context.reject_join(joiner.token, &new_id, ErrorCode::MemberIdRequired);
         }
         return add(id, group, new_id, joiner, context);
     };
@@ -190,57 +201,57 @@ fn join_without_id(id: &Rc<str>, group: &mut Group, joiner: Joiner, context: &mu
 /// Admits a client with a member id.
 fn join_with_id(
     id: &Rc<str>,
-    group: &mut Group,
+    group: &mut ConsumerGroup,
     member: &str,
-    joiner: Joiner,
-    context: &mut Context<'_>,
+    joiner: JoiningMember,
+    context: &mut GroupEventContext<'_>,
 ) {
     if let Err(error) = is_acceptable(group, &joiner) {
-        return context.refuse_join(joiner.token, member, error);
+        return context.reject_join(joiner.token, member, error);
     }
     if let Some((known, _)) = group.pending.get_key_value(member) {
         if joiner.instance().is_some() {
-            return context.refuse_join(joiner.token, "", ErrorCode::UnknownServerError);
+            return context.reject_join(joiner.token, "", ErrorCode::UnknownServerError);
         }
         let known = known.clone();
         return add(id, group, known, joiner, context);
     }
     if let Err(error) = validate_member(group, member, joiner.instance()) {
-        return context.refuse_join(joiner.token, member, error);
+        return context.reject_join(joiner.token, member, error);
     }
     let same = group
         .member(member)
         .is_some_and(|known| known.protocols == joiner.protocols);
     let rebalances = match group.state() {
-        State::PreparingRebalance => true,
+        GroupState::PreparingRebalance => true,
         // It may have missed the response to its first JoinGroup.
-        State::CompletingRebalance => !same,
+        GroupState::CompletingRebalance => !same,
         // The leader requests a new assignment, for example because topics have changed.
-        State::Stable => !same || group.is_leader(member),
-        State::Empty | State::Dead => {
-            return context.refuse_join(joiner.token, member, ErrorCode::UnknownMemberId);
+        GroupState::Stable => !same || group.is_leader(member),
+        GroupState::Empty | GroupState::Dead => {
+            return context.reject_join(joiner.token, member, ErrorCode::UnknownMemberId);
         }
     };
     if rebalances {
         let cause = match same {
-            true => joiner.cause(CauseKind::LeaderRejoined, member),
-            false => joiner.cause(CauseKind::MetadataChanged, member),
+            true => joiner.cause(RebalanceCauseKind::LeaderRejoined, member),
+            false => joiner.cause(RebalanceCauseKind::MetadataChanged, member),
         };
         update(group, member, joiner, context);
         return prepare_if_possible(id, group, cause, context);
     }
     let mut response = join_response(group, member);
-    if group.state() == State::Stable {
+    if group.state() == GroupState::Stable {
         response.members.clear();
     }
-    context.reply(joiner.token, Reply::Join(response));
+    context.respond(joiner.token, GroupResponse::Join(response));
 }
 
-fn is_acceptable(group: &Group, joiner: &Joiner) -> Result<(), ErrorCode> {
-    if group.state() == State::Dead {
+fn is_acceptable(group: &ConsumerGroup, joiner: &JoiningMember) -> Result<(), ErrorCode> {
+    if group.state() == GroupState::Dead {
         return Err(ErrorCode::CoordinatorNotAvailable);
     }
-    match group.supports(&joiner.asked().protocol_type, &joiner.protocols) {
+    match group.supports(&joiner.join_request().protocol_type, &joiner.protocols) {
         true => Ok(()),
         false => Err(ErrorCode::InconsistentGroupProtocol),
     }
@@ -249,7 +260,7 @@ fn is_acceptable(group: &Group, joiner: &Joiner) -> Result<(), ErrorCode> {
 /// Checks that a request comes from a member and, for a static member, from its latest instance
 /// (KIP-345).
 pub fn validate_member(
-    group: &Group,
+    group: &ConsumerGroup,
     member: &str,
     instance: Option<&str>,
 ) -> Result<(), ErrorCode> {
@@ -266,7 +277,7 @@ pub fn validate_member(
     }
 }
 
-fn new_member_id(join: &Join) -> Rc<str> {
+fn new_member_id(join: &JoinGroupInput) -> Rc<str> {
     let prefix = join.request.group_instance_id.as_deref();
     let prefix = prefix.unwrap_or(&join.client_id);
     let end = prefix.floor_char_boundary(MEMBER_ID_PREFIX_BYTES_MAX);
@@ -281,16 +292,16 @@ fn new_member_id(join: &Join) -> Rc<str> {
 /// Adds a new member, and starts a rebalance.
 fn add(
     id: &Rc<str>,
-    group: &mut Group,
+    group: &mut ConsumerGroup,
     member_id: Rc<str>,
-    joiner: Joiner,
-    context: &mut Context<'_>,
+    joiner: JoiningMember,
+    context: &mut GroupEventContext<'_>,
 ) {
-    let cause = joiner.cause(CauseKind::Joined, &member_id);
-    let Joiner {
+    let cause = joiner.cause(RebalanceCauseKind::Joined, &member_id);
+    let JoiningMember {
         token,
         request:
-            Join {
+            JoinGroupInput {
                 request,
                 client_id,
                 client_host,
@@ -298,13 +309,13 @@ fn add(
             },
         protocols,
     } = joiner;
-    if group.state() == State::PreparingRebalance && group.generation == 0 {
+    if group.state() == GroupState::PreparingRebalance && group.generation == 0 {
         group.new_member_added = true;
     }
     if group.len() == 0 {
         group.protocol_type = Some(request.protocol_type.into_owned());
     }
-    let mut member = Member {
+    let mut member = GroupMember {
         instance: request.group_instance_id.map(Cow::into_owned),
         client_id,
         client_host,
@@ -327,10 +338,18 @@ fn add(
 }
 
 /// Updates a member that joins again.
-fn update(group: &mut Group, member: &str, joiner: Joiner, context: &mut Context<'_>) {
+fn update(
+    group: &mut ConsumerGroup,
+    member: &str,
+    joiner: JoiningMember,
+    context: &mut GroupEventContext<'_>,
+) {
     let (session_ms, rebalance_ms) = {
-        let asked = joiner.asked();
-        (asked.session_timeout_ms, asked.rebalance_timeout_ms)
+        let join_request = joiner.join_request();
+        (
+            join_request.session_timeout_ms,
+            join_request.rebalance_timeout_ms,
+        )
     };
     group.set_protocols(member, joiner.protocols);
     let state = group.member_mut(member).expect("an existing member");
@@ -338,43 +357,43 @@ fn update(group: &mut Group, member: &str, joiner: Joiner, context: &mut Context
     state.rebalance_timeout_ms = rebalance_ms;
     if let Some(before) = group.set_join_request(member, Some(joiner.token)) {
         // The client has abandoned its first request, since it sent another one.
-        context.refuse_join(before, member, ErrorCode::RebalanceInProgress);
+        context.reject_join(before, member, ErrorCode::RebalanceInProgress);
     }
 }
 
 /// Replaces a static member that restarted and has lost its member id.
 fn replace_static(
     id: &Rc<str>,
-    group: &mut Group,
+    group: &mut ConsumerGroup,
     old_id: Rc<str>,
     new_id: Rc<str>,
-    joiner: Joiner,
-    context: &mut Context<'_>,
+    joiner: JoiningMember,
+    context: &mut GroupEventContext<'_>,
 ) {
     let leader_before = group.leader.as_deref().unwrap_or_default().to_owned();
     if let Some(token) = group.set_join_request(&old_id, None) {
-        context.refuse_join(token, &old_id, ErrorCode::FencedInstanceId);
+        context.reject_join(token, &old_id, ErrorCode::FencedInstanceId);
     }
     let member = group.member_mut(&old_id).expect("an existing member");
     if let Some(token) = member.syncing.take() {
-        context.refuse_sync(token, ErrorCode::FencedInstanceId);
+        context.reject_sync(token, ErrorCode::FencedInstanceId);
     }
     context.forget_session(id, &old_id, &mut member.session); // The session belongs to the old id.
     group.rename(&old_id, new_id.clone());
     let (token, may_skip_assignment) = (joiner.token, joiner.request.may_skip_assignment);
-    let cause = joiner.cause(CauseKind::Restarted, &new_id);
+    let cause = joiner.cause(RebalanceCauseKind::Restarted, &new_id);
     update(group, &new_id, joiner, context);
     let member = group.member_mut(&new_id).expect("an existing member");
     context.renew_session(id, &new_id, member);
     match group.state() {
-        State::Stable if group.choose_protocol() == group.protocol => {
+        GroupState::Stable if group.choose_protocol() == group.protocol => {
             // Nothing changes for other members, so only the new id is recorded, without a
             // rebalance.
-            context.report(id, group, GroupEvent::Replaced(cause));
+            context.report(id, group, RebalanceEvent::Replaced(cause));
             group.renew_subscribed();
             let assignment = |member: &str| &*group.member(member).expect("a member").assignment;
             let record = generation_record(id, group, assignment);
-            let change = StaticMember {
+            let change = StaticMemberWrite {
                 token,
                 group: id.clone(),
                 generation: group.generation,
@@ -387,12 +406,12 @@ fn replace_static(
                 write,
                 vec![record],
                 None,
-                Write::StaticMember(Box::new(change)),
+                PendingGroupWrite::StaticMember(Box::new(change)),
             );
         }
-        State::Stable => prepare_if_possible(id, group, cause, context),
+        GroupState::Stable => prepare_if_possible(id, group, cause, context),
         // The leader may be creating an assignment for the old id.
-        State::CompletingRebalance => prepare(id, group, cause, context),
-        State::PreparingRebalance | State::Empty | State::Dead => {}
+        GroupState::CompletingRebalance => prepare(id, group, cause, context),
+        GroupState::PreparingRebalance | GroupState::Empty | GroupState::Dead => {}
     }
 }

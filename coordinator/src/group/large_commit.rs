@@ -17,38 +17,38 @@ use protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, OffsetCommitResponseTopic,
 };
 
-use super::alarm::Alarm;
+use super::alarm::GroupAlarm;
 use super::commit::{NOT_SET, fail, is_longer, response_topics, topics_of};
-use super::context::Timer;
+use super::context::GroupTimerKey;
+use super::pending_write::{CommitTopic, LargeCommitDecision, OffsetCommitScope};
 use super::record::{BATCH_OVERHEAD_BYTES, offset_record_bytes};
-use super::request::{CommitOffsets, Reply};
-use super::write::{CommitDecision, CommitPart, CommitTopic};
-use super::{Actions, Groups};
-use crate::machine::{Action, Token};
-use crate::time::{ElapsedMs, Now};
+use super::request::{GroupResponse, OffsetCommitInput};
+use super::{GroupActions, GroupCoordinator};
+use crate::state_machine::{CoordinatorAction, CoordinatorRequestId};
+use crate::time::{CoordinatorTime, ElapsedMs};
 
 /// The large commits in progress.
 #[derive(Default)]
 pub struct LargeCommits {
-    open: HashMap<Token, Large>,
-    coming: VecDeque<Token>,
+    open: HashMap<CoordinatorRequestId, LargeCommit>,
+    coming: VecDeque<CoordinatorRequestId>,
     /// Deadline of the next portion.
-    alarm: Alarm,
+    alarm: GroupAlarm,
 }
 
-struct Large {
+struct LargeCommit {
     request: Rc<OffsetCommitRequest<'static>>,
-    decision: CommitDecision,
-    at: PartitionCursor,
+    decision: LargeCommitDecision,
+    at: CommitPartitionCursor,
     /// Number of started portions.
     begun: usize,
     /// Responses of the finished portions, by number.
-    answered: BTreeMap<usize, Vec<OffsetCommitResponseTopic<'static>>>,
+    finished_portions: BTreeMap<usize, Vec<OffsetCommitResponseTopic<'static>>>,
 }
 
 /// The next partition of a request.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub struct PartitionCursor {
+pub struct CommitPartitionCursor {
     /// Index of the topic in the request.
     pub topic: usize,
     /// Index of the partition in the topic.
@@ -60,24 +60,24 @@ impl LargeCommits {
     /// order.
     pub fn done(
         &mut self,
-        (token, number): (Token, usize),
+        (token, number): (CoordinatorRequestId, usize),
         topics: Vec<OffsetCommitResponseTopic<'static>>,
     ) -> Option<Vec<OffsetCommitResponseTopic<'static>>> {
         let large = self.open.get_mut(&token).expect("an open commit");
-        large.answered.insert(number, topics);
-        let is_under_way = large.answered.len() < large.begun;
+        large.finished_portions.insert(number, topics);
+        let is_under_way = large.finished_portions.len() < large.begun;
         if is_under_way || large.at.topic < large.request.topics.len() {
             return None;
         }
         let large = self.open.remove(&token)?;
-        Some(large.answered.into_values().flatten().collect())
+        Some(large.finished_portions.into_values().flatten().collect())
     }
 
     /// Takes the next portion.
-    fn next(&mut self, now: Now, partitions_max: usize) -> Option<Portion> {
+    fn next(&mut self, now: CoordinatorTime, partitions_max: usize) -> Option<LargeCommitPortion> {
         let token = *self.coming.front()?;
         let large = self.open.get_mut(&token).expect("coming commits are open");
-        let portion = Portion {
+        let portion = LargeCommitPortion {
             token,
             number: large.begun,
             decision: large.decision,
@@ -93,22 +93,22 @@ impl LargeCommits {
 }
 
 /// A part of a large commit.
-struct Portion {
-    token: Token,
+struct LargeCommitPortion {
+    token: CoordinatorRequestId,
     number: usize,
-    decision: CommitDecision,
+    decision: LargeCommitDecision,
     topics: Vec<CommitTopic>,
     request: Rc<OffsetCommitRequest<'static>>,
 }
 
-impl Groups {
+impl GroupCoordinator {
     /// Starts a commit with more than `steps_max` partitions.
     pub(super) fn begin_large_commit(
         &mut self,
-        now: Now,
-        token: Token,
-        commit: CommitOffsets,
-        out: &mut Actions,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
+        commit: OffsetCommitInput,
+        out: &mut GroupActions,
     ) {
         let request = &commit.request;
         let partitions = request.topics.iter().flat_map(|topic| {
@@ -123,16 +123,16 @@ impl Groups {
         if may_commit.is_ok() && !is_too_large && commit.batch_bytes_max.is_some() {
             return self.commit_whole(now, token, &commit.request, out);
         }
-        let large = Large {
+        let large = LargeCommit {
             decision: match may_commit {
-                Err(error) => CommitDecision::Refused(error),
-                Ok(()) if is_too_large => CommitDecision::TooLarge,
-                Ok(()) => CommitDecision::Accepted,
+                Err(error) => LargeCommitDecision::Rejected(error),
+                Ok(()) if is_too_large => LargeCommitDecision::TooLarge,
+                Ok(()) => LargeCommitDecision::Accepted,
             },
             request: Rc::new(commit.request),
-            at: PartitionCursor::default(),
+            at: CommitPartitionCursor::default(),
             begun: 0,
-            answered: BTreeMap::new(),
+            finished_portions: BTreeMap::new(),
         };
         self.large_commits.open.insert(token, large);
         self.large_commits.coming.push_back(token);
@@ -142,21 +142,26 @@ impl Groups {
     }
 
     /// Starts the next portion if it is due.
-    pub(super) fn on_large_commit_alarm(&mut self, entry: ElapsedMs, now: Now, out: &mut Actions) {
+    pub(super) fn on_large_commit_alarm(
+        &mut self,
+        entry: ElapsedMs,
+        now: CoordinatorTime,
+        out: &mut GroupActions,
+    ) {
         let alarm = &mut self.large_commits.alarm;
         if self
             .alarms
-            .is_due(alarm, entry, now.elapsed, Timer::LargeCommit)
+            .is_due(alarm, entry, now.elapsed, GroupTimerKey::LargeCommit)
         {
             self.next_portion(now, out);
         }
     }
 
-    fn next_portion(&mut self, now: Now, out: &mut Actions) {
+    fn next_portion(&mut self, now: CoordinatorTime, out: &mut GroupActions) {
         let Some(portion) = self.large_commits.next(now, self.settings.steps_max) else {
             return;
         };
-        let part = CommitPart::Portion {
+        let part = OffsetCommitScope::Portion {
             number: portion.number,
             decision: portion.decision,
         };
@@ -164,14 +169,15 @@ impl Groups {
         self.commit_topics(now, (portion.token, part), request, topics, out);
         if !self.large_commits.coming.is_empty() {
             let alarm = &mut self.large_commits.alarm;
-            self.alarms.set(alarm, now.elapsed + 1, Timer::LargeCommit);
+            self.alarms
+                .set(alarm, now.elapsed + 1, GroupTimerKey::LargeCommit);
         }
     }
 
     /// Rejects the remaining portions, because the partition is unloaded.
-    pub(super) fn refuse_large_commits(&mut self, out: &mut Actions) {
+    pub(super) fn reject_large_commits(&mut self, out: &mut GroupActions) {
         let large_commits = &mut self.large_commits;
-        while let Some(mut portion) = large_commits.next(Now::default(), usize::MAX) {
+        while let Some(mut portion) = large_commits.next(CoordinatorTime::default(), usize::MAX) {
             fail(&mut portion.topics, ErrorCode::NotCoordinator);
             let (token, number) = (portion.token, portion.number);
             if let Some(topics) =
@@ -181,7 +187,10 @@ impl Groups {
                     topics,
                     ..Default::default()
                 };
-                out.push(Action::Reply(token, Reply::Commit(response)));
+                out.push(CoordinatorAction::Response(
+                    token,
+                    GroupResponse::Commit(response),
+                ));
             }
         }
     }

@@ -1,12 +1,12 @@
 //! One member of a group.
 
-use crate::machine::Token;
+use crate::state_machine::CoordinatorRequestId;
 
-use super::alarm::Alarm;
+use super::alarm::GroupAlarm;
 
 /// The state of a member.
 #[derive(Clone, Debug)]
-pub struct Member {
+pub struct GroupMember {
     /// `group.instance.id` of a static member (KIP-345).
     pub instance: Option<String>,
     /// The client's `client.id`.
@@ -22,16 +22,16 @@ pub struct Member {
     /// Its assignment; empty before the leader has sent it.
     pub assignment: Vec<u8>,
     /// Its waiting JoinGroup request.
-    pub join_request: Option<Token>,
+    pub join_request: Option<CoordinatorRequestId>,
     /// Its waiting SyncGroup request.
-    pub syncing: Option<Token>,
+    pub syncing: Option<CoordinatorRequestId>,
     /// It has not completed a rebalance, so it sends no heartbeats yet.
     pub is_new: bool,
     /// The end of its session.
-    pub session: Alarm,
+    pub session: GroupAlarm,
 }
 
-impl Member {
+impl GroupMember {
     /// Its metadata for a protocol; empty if not supported.
     pub fn metadata(&self, protocol: &str) -> &[u8] {
         let mut known = self.protocols.iter();

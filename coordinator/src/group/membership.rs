@@ -11,18 +11,18 @@ use protocol::records::consumer_protocol::ConsumerProtocolSubscription;
 use protocol::records::group::GroupMetadataValue;
 use protocol::wire::Decoder;
 
-use super::alarm::Alarm;
-use super::member::Member;
-use super::offsets::Offsets;
-use super::state::State;
-use crate::time::{Now, Stamp};
+use super::alarm::GroupAlarm;
+use super::member::GroupMember;
+use super::offsets::GroupOffsets;
+use super::state::GroupState;
+use crate::time::{CoordinatorTime, PastEventTime};
 
 /// The protocol type of consumers.
 const CONSUMER: &str = "consumer";
 
 /// How long a group waits for its members to join.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum JoinWait {
+pub enum RebalanceJoinWait {
     /// Until all have joined, or the rebalance timeout has expired.
     #[default]
     All,
@@ -37,10 +37,10 @@ pub enum JoinWait {
 
 /// A group of the classic protocol: its members, generation and committed offsets.
 #[derive(Default)]
-pub struct Group {
-    state: State,
+pub struct ConsumerGroup {
+    state: GroupState,
     /// When it entered its state; none if not recorded.
-    pub state_since: Option<Stamp>,
+    pub state_since: Option<PastEventTime>,
     /// `consumer`, `connect` and so on; none before the first member.
     pub protocol_type: Option<String>,
     /// The protocol that the members selected for this generation.
@@ -49,10 +49,10 @@ pub struct Group {
     pub generation: i32,
     /// The member that computes the assignments.
     pub leader: Option<Rc<str>>,
-    members: BTreeMap<Rc<str>, Member>,
+    members: BTreeMap<Rc<str>, GroupMember>,
     statics: BTreeMap<String, Rc<str>>,
     /// Ids of clients that must rejoin with them.
-    pub pending: BTreeMap<Rc<str>, Alarm>,
+    pub pending: BTreeMap<Rc<str>, GroupAlarm>,
     joining_count: usize,
     /// Number of members that support each protocol.
     supported: BTreeMap<String, usize>,
@@ -61,31 +61,31 @@ pub struct Group {
     /// The topics that consumers subscribe to; none if unknown.
     subscribed: Option<BTreeSet<String>>,
     /// The wait while a rebalance is being prepared.
-    pub join_wait: JoinWait,
+    pub join_wait: RebalanceJoinWait,
     /// A member joined during the initial delay.
     pub new_member_added: bool,
     /// End of the wait for JoinGroup requests.
-    pub join_alarm: Alarm,
+    pub join_alarm: GroupAlarm,
     /// End of the wait for SyncGroup requests.
-    pub sync_alarm: Alarm,
-    pub offsets: Offsets,
+    pub sync_alarm: GroupAlarm,
+    pub offsets: GroupOffsets,
 }
 
-impl Group {
+impl ConsumerGroup {
     /// Creates a group from a record.
-    pub fn of_record(value: &GroupMetadataValue<'_>, members: Vec<(Rc<str>, Member)>) -> Self {
-        let mut group = Group {
+    pub fn of_record(value: &GroupMetadataValue<'_>, members: Vec<(Rc<str>, GroupMember)>) -> Self {
+        let mut group = ConsumerGroup {
             state: match members.is_empty() {
-                true => State::Empty,
-                false => State::Stable,
+                true => GroupState::Empty,
+                false => GroupState::Stable,
             },
             state_since: (value.current_state_timestamp != -1)
-                .then(|| Stamp::recorded(TimestampMs(value.current_state_timestamp))),
+                .then(|| PastEventTime::recorded(TimestampMs(value.current_state_timestamp))),
             protocol_type: Some(value.protocol_type.to_string()).filter(|name| !name.is_empty()),
             protocol: value.protocol.as_deref().map(str::to_owned),
             generation: value.generation,
             leader: value.leader.as_deref().map(Rc::from),
-            ..Group::default()
+            ..ConsumerGroup::default()
         };
         for (id, member) in members {
             group.add(id, member);
@@ -98,12 +98,12 @@ impl Group {
         group
     }
 
-    pub fn state(&self) -> State {
+    pub fn state(&self) -> GroupState {
         self.state
     }
 
     /// Changes the state.
-    pub fn become_state(&mut self, next: State, now: Now) {
+    pub fn become_state(&mut self, next: GroupState, now: CoordinatorTime) {
         let from = self.state;
         assert!(
             from.may_become(next),
@@ -114,7 +114,7 @@ impl Group {
     }
 
     /// Adds a member, which may already wait for the next generation.
-    pub fn add(&mut self, id: Rc<str>, member: Member) {
+    pub fn add(&mut self, id: Rc<str>, member: GroupMember) {
         if let Some(instance) = &member.instance {
             let before = self.statics.insert(instance.clone(), id.clone());
             assert!(before.is_none(), "instance ids are unique");
@@ -129,7 +129,7 @@ impl Group {
     }
 
     /// Removes a member. The caller completes its waiting requests.
-    pub fn remove(&mut self, id: &str) -> Option<Member> {
+    pub fn remove(&mut self, id: &str) -> Option<GroupMember> {
         self.pending_sync.remove(id);
         let member = self.members.remove(id)?;
         if let Some(instance) = &member.instance {
@@ -173,8 +173,8 @@ impl Group {
     pub fn set_join_request(
         &mut self,
         id: &str,
-        token: Option<crate::machine::Token>,
-    ) -> Option<crate::machine::Token> {
+        token: Option<crate::state_machine::CoordinatorRequestId>,
+    ) -> Option<crate::state_machine::CoordinatorRequestId> {
         let member = self.members.get_mut(id)?;
         self.joining_count += usize::from(token.is_some());
         let before = std::mem::replace(&mut member.join_request, token);
@@ -183,14 +183,14 @@ impl Group {
     }
 
     /// Starts the next generation with the current members, and selects the protocol.
-    pub fn begin_generation(&mut self, now: Now) {
+    pub fn begin_generation(&mut self, now: CoordinatorTime) {
         self.generation = self.generation.checked_add(1).unwrap_or(1);
         self.protocol = self.choose_protocol();
         self.subscribed = self.compute_subscribed();
         self.pending_sync.clear();
         let next = match self.members.is_empty() {
-            true => State::Empty,
-            false => State::CompletingRebalance,
+            true => GroupState::Empty,
+            false => GroupState::CompletingRebalance,
         };
         self.become_state(next, now);
     }
@@ -216,7 +216,7 @@ impl Group {
 
     /// Whether a client with these protocols can join.
     pub fn supports(&self, protocol_type: &str, protocols: &[(String, Vec<u8>)]) -> bool {
-        if self.state == State::Empty {
+        if self.state == GroupState::Empty {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
         let known_by_all = |name: &str| {
@@ -241,18 +241,18 @@ impl Group {
         most.map(|(name, _)| name.to_owned())
     }
 
-    pub fn member(&self, id: &str) -> Option<&Member> {
+    pub fn member(&self, id: &str) -> Option<&GroupMember> {
         self.members.get(id)
     }
 
     /// Returns a member for changes of fields other than `protocols` and `join_request`, which have
     /// counters.
-    pub fn member_mut(&mut self, id: &str) -> Option<&mut Member> {
+    pub fn member_mut(&mut self, id: &str) -> Option<&mut GroupMember> {
         self.members.get_mut(id)
     }
 
     /// All members, ordered by id.
-    pub fn members(&self) -> impl Iterator<Item = (&Rc<str>, &Member)> {
+    pub fn members(&self) -> impl Iterator<Item = (&Rc<str>, &GroupMember)> {
         self.members.iter()
     }
 
@@ -314,14 +314,14 @@ impl Group {
 
     /// Whether the group can be removed without loss.
     pub fn is_idle(&self) -> bool {
-        self.state == State::Empty && self.offsets.is_empty() && self.pending.is_empty()
+        self.state == GroupState::Empty && self.offsets.is_empty() && self.pending.is_empty()
     }
 
     fn first_member(&self) -> Option<Rc<str>> {
         self.members.keys().next().cloned()
     }
 
-    fn forget_protocols(&mut self, member: &Member) {
+    fn forget_protocols(&mut self, member: &GroupMember) {
         for (name, _) in &member.protocols {
             let count = self
                 .supported

@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{LeaderEpoch, Offset, ProducerId, TimestampMs};
 
-use super::per_partition::PerPartition;
-use crate::machine::WriteId;
-use crate::time::Stamp;
+use super::partition_map::TopicPartitionMap;
+use crate::state_machine::CoordinatorWriteId;
+use crate::time::PastEventTime;
 
 /// A topic and partition.
-type OwnedPartition = (String, i32);
+type OwnedTopicPartition = (String, i32);
 
 /// A committed offset of a partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -26,27 +26,27 @@ pub struct CommittedOffset {
     /// The client's metadata.
     pub metadata: Box<str>,
     /// When it was committed.
-    pub commit_timestamp: Stamp,
+    pub commit_timestamp: PastEventTime,
     /// When it expires, if set by the client (OffsetCommit versions 2 to 4).
     pub expire_timestamp: Option<TimestampMs>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct InLog {
+struct AppendedOffset {
     at: Offset,
     value: CommittedOffset,
 }
 
 /// At least one of the fields is set.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
-struct InTransaction {
+struct PendingTxnOffset {
     /// The value in the log.
-    stored: Option<InLog>,
+    stored: Option<AppendedOffset>,
     /// The latest append in flight.
-    pending: Option<WriteId>,
+    pending: Option<CoordinatorWriteId>,
 }
 
-impl InTransaction {
+impl PendingTxnOffset {
     fn is_nothing(&self) -> bool {
         self.stored.is_none() && self.pending.is_none()
     }
@@ -54,16 +54,16 @@ impl InTransaction {
 
 /// The offsets of one group.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub struct Offsets {
-    committed: PerPartition<InLog>,
+pub struct GroupOffsets {
+    committed: TopicPartitionMap<AppendedOffset>,
     /// The latest append in flight for each partition.
-    pending: PerPartition<WriteId>,
-    transactions: BTreeMap<ProducerId, PerPartition<InTransaction>>,
+    pending: TopicPartitionMap<CoordinatorWriteId>,
+    transactions: BTreeMap<ProducerId, TopicPartitionMap<PendingTxnOffset>>,
 }
 
-impl Offsets {
+impl GroupOffsets {
     /// Records the start of a commit's append.
-    pub fn begin(&mut self, topic: &str, partition: i32, write: WriteId) {
+    pub fn begin(&mut self, topic: &str, partition: i32, write: CoordinatorWriteId) {
         self.pending.insert(topic, partition, write);
     }
 
@@ -73,7 +73,7 @@ impl Offsets {
         &mut self,
         topic: &str,
         partition: i32,
-        write: WriteId,
+        write: CoordinatorWriteId,
         stored: Option<(Offset, CommittedOffset)>,
     ) {
         if self.pending.get(topic, partition) == Some(&write) {
@@ -89,7 +89,8 @@ impl Offsets {
     pub fn put(&mut self, topic: &str, partition: i32, at: Offset, value: CommittedOffset) {
         let newer = self.committed.get(topic, partition);
         if newer.is_none_or(|known| known.at <= at) {
-            self.committed.insert(topic, partition, InLog { at, value });
+            self.committed
+                .insert(topic, partition, AppendedOffset { at, value });
         }
     }
 
@@ -117,9 +118,9 @@ impl Offsets {
         producer: ProducerId,
         topic: &str,
         partition: i32,
-        write: WriteId,
+        write: CoordinatorWriteId,
     ) {
-        let change = |open: &mut InTransaction| open.pending = Some(write);
+        let change = |open: &mut PendingTxnOffset| open.pending = Some(write);
         self.change_in_transaction(producer, topic, partition, change);
     }
 
@@ -129,15 +130,15 @@ impl Offsets {
         producer: ProducerId,
         topic: &str,
         partition: i32,
-        write: WriteId,
+        write: CoordinatorWriteId,
         stored: Option<(Offset, CommittedOffset)>,
     ) {
-        let change = |open: &mut InTransaction| {
+        let change = |open: &mut PendingTxnOffset| {
             if open.pending == Some(write) {
                 open.pending = None;
             }
             if let Some((at, value)) = stored {
-                open.stored = Some(InLog { at, value });
+                open.stored = Some(AppendedOffset { at, value });
             }
         };
         self.change_in_transaction(producer, topic, partition, change);
@@ -152,8 +153,8 @@ impl Offsets {
         at: Offset,
         value: Option<CommittedOffset>,
     ) {
-        let stored = value.map(|value| InLog { at, value });
-        let change = |open: &mut InTransaction| open.stored = stored;
+        let stored = value.map(|value| AppendedOffset { at, value });
+        let change = |open: &mut PendingTxnOffset| open.stored = stored;
         self.change_in_transaction(producer, topic, partition, change);
     }
 
@@ -162,11 +163,11 @@ impl Offsets {
         producer: ProducerId,
         topic: &str,
         partition: i32,
-        change: impl FnOnce(&mut InTransaction),
+        change: impl FnOnce(&mut PendingTxnOffset),
     ) {
         let offsets = self.transactions.entry(producer).or_default();
         if offsets.get(topic, partition).is_none() {
-            offsets.insert(topic, partition, InTransaction::default());
+            offsets.insert(topic, partition, PendingTxnOffset::default());
         }
         let open = offsets.get_mut(topic, partition).expect("an open value");
         change(open);
@@ -243,7 +244,7 @@ impl Offsets {
         topic: &str,
         partition: i32,
         count_max: usize,
-    ) -> (Vec<OwnedPartition>, Option<OwnedPartition>) {
+    ) -> (Vec<OwnedTopicPartition>, Option<OwnedTopicPartition>) {
         let owned = |(topic, partition): (&str, i32)| (topic.to_owned(), partition);
         let mut committed = self.committed.iter_from(topic, partition);
         let some = committed.by_ref().take(count_max);

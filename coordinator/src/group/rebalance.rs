@@ -9,14 +9,14 @@ use protocol::messages::join_group::{JoinGroupResponse, JoinGroupResponseMember}
 use protocol::messages::sync_group::SyncGroupResponse;
 use protocol::records::group::{GroupMetadataValue, MemberMetadata};
 
-use super::context::{Context, Timer, millis};
-use super::membership::{Group, JoinWait};
+use super::context::{GroupEventContext, GroupTimerKey, millis};
+use super::log_events::{RebalanceCause, RebalanceCauseKind, RebalanceEvent};
+use super::membership::{ConsumerGroup, RebalanceJoinWait};
+use super::pending_write::PendingGroupWrite;
 use super::record;
-use super::report::{Cause, CauseKind, GroupEvent};
-use super::request::Reply;
-use super::state::State;
-use super::write::Write;
-use crate::machine::Record;
+use super::request::GroupResponse;
+use super::state::GroupState;
+use crate::state_machine::CoordinatorRecord;
 
 /// Minimum wait before a group without joined members is checked again.
 const WAIT_AGAIN_MS_MIN: i64 = 100;
@@ -24,49 +24,54 @@ const WAIT_AGAIN_MS_MIN: i64 = 100;
 /// Starts a rebalance, unless one is already being prepared.
 pub fn prepare_if_possible(
     id: &Rc<str>,
-    group: &mut Group,
-    cause: Cause,
-    context: &mut Context<'_>,
+    group: &mut ConsumerGroup,
+    cause: RebalanceCause,
+    context: &mut GroupEventContext<'_>,
 ) {
-    if group.state().may_become(State::PreparingRebalance) {
+    if group.state().may_become(GroupState::PreparingRebalance) {
         prepare(id, group, cause, context);
     }
 }
 
-pub fn prepare(id: &Rc<str>, group: &mut Group, cause: Cause, context: &mut Context<'_>) {
-    context.report(id, group, GroupEvent::Rebalance(cause));
-    if group.state() == State::CompletingRebalance {
-        refuse_syncs(id, group, ErrorCode::RebalanceInProgress, context);
+pub fn prepare(
+    id: &Rc<str>,
+    group: &mut ConsumerGroup,
+    cause: RebalanceCause,
+    context: &mut GroupEventContext<'_>,
+) {
+    context.report(id, group, RebalanceEvent::Rebalance(cause));
+    if group.state() == GroupState::CompletingRebalance {
+        reject_syncs(id, group, ErrorCode::RebalanceInProgress, context);
     }
     group.pending_sync.clear();
     group.sync_alarm.clear();
     let timeout_ms = group.rebalance_timeout_ms();
     let initial_ms = millis(context.settings.initial_rebalance_delay);
     let (join_wait, wait_ms) = match group.state() {
-        State::Empty => {
+        GroupState::Empty => {
             let remaining_ms = (timeout_ms - initial_ms).max(0);
-            let initial = JoinWait::Initial {
+            let initial = RebalanceJoinWait::Initial {
                 delay_ms: initial_ms,
                 remaining_ms,
             };
             (initial, initial_ms)
         }
-        _ => (JoinWait::All, timeout_ms),
+        _ => (RebalanceJoinWait::All, timeout_ms),
     };
-    group.become_state(State::PreparingRebalance, context.now);
+    group.become_state(GroupState::PreparingRebalance, context.now);
     wait_for_members(id, group, join_wait, wait_ms, context);
     complete_if_all_joined(id, group, context);
 }
 
 fn wait_for_members(
     id: &Rc<str>,
-    group: &mut Group,
-    join_wait: JoinWait,
+    group: &mut ConsumerGroup,
+    join_wait: RebalanceJoinWait,
     wait_ms: i64,
-    context: &mut Context<'_>,
+    context: &mut GroupEventContext<'_>,
 ) {
     group.join_wait = join_wait;
-    let timer = Timer::Join(id.clone());
+    let timer = GroupTimerKey::Join(id.clone());
     context
         .alarms
         .set(&mut group.join_alarm, context.now.elapsed + wait_ms, timer);
@@ -74,9 +79,13 @@ fn wait_for_members(
 
 /// Starts the next generation if all members have joined. A new group still waits for its initial
 /// delay.
-pub fn complete_if_all_joined(id: &Rc<str>, group: &mut Group, context: &mut Context<'_>) {
-    if group.state() == State::PreparingRebalance
-        && group.join_wait == JoinWait::All
+pub fn complete_if_all_joined(
+    id: &Rc<str>,
+    group: &mut ConsumerGroup,
+    context: &mut GroupEventContext<'_>,
+) {
+    if group.state() == GroupState::PreparingRebalance
+        && group.join_wait == RebalanceJoinWait::All
         && group.have_all_joined()
     {
         complete(id, group, context);
@@ -84,18 +93,18 @@ pub fn complete_if_all_joined(id: &Rc<str>, group: &mut Group, context: &mut Con
 }
 
 /// Handles the end of the time to join.
-pub fn on_join_alarm(id: &Rc<str>, group: &mut Group, context: &mut Context<'_>) {
-    if group.state() != State::PreparingRebalance {
+pub fn on_join_alarm(id: &Rc<str>, group: &mut ConsumerGroup, context: &mut GroupEventContext<'_>) {
+    if group.state() != GroupState::PreparingRebalance {
         return;
     }
     match group.join_wait {
-        JoinWait::Initial {
+        RebalanceJoinWait::Initial {
             delay_ms,
             remaining_ms,
         } if group.new_member_added && remaining_ms != 0 => {
             group.new_member_added = false;
             let wait_ms = millis(context.settings.initial_rebalance_delay).min(remaining_ms);
-            let initial = JoinWait::Initial {
+            let initial = RebalanceJoinWait::Initial {
                 delay_ms: wait_ms,
                 remaining_ms: (remaining_ms - delay_ms).max(0),
             };
@@ -106,8 +115,8 @@ pub fn on_join_alarm(id: &Rc<str>, group: &mut Group, context: &mut Context<'_>)
 }
 
 /// Starts the next generation with the joined members and all static ones.
-fn complete(id: &Rc<str>, group: &mut Group, context: &mut Context<'_>) {
-    let missing = |group: &Group| -> Vec<Rc<str>> {
+fn complete(id: &Rc<str>, group: &mut ConsumerGroup, context: &mut GroupEventContext<'_>) {
+    let missing = |group: &ConsumerGroup| -> Vec<Rc<str>> {
         let members = group.members();
         members
             .filter(|(_, member)| member.join_request.is_none() && member.instance.is_none())
@@ -118,47 +127,55 @@ fn complete(id: &Rc<str>, group: &mut Group, context: &mut Context<'_>) {
         context.report(
             id,
             group,
-            GroupEvent::Removed(CauseKind::JoinMissed.by(&removed)),
+            RebalanceEvent::Removed(RebalanceCauseKind::JoinMissed.by(&removed)),
         );
         remove_member(id, group, &removed, ErrorCode::UnknownMemberId, context);
     }
     if !group.elect_joined_leader() && group.len() > 0 {
         // Missing static members may rejoin until their sessions expire.
         let wait_ms = group.rebalance_timeout_ms().max(WAIT_AGAIN_MS_MIN);
-        wait_for_members(id, group, JoinWait::All, wait_ms, context);
+        wait_for_members(id, group, RebalanceJoinWait::All, wait_ms, context);
         return;
     }
     group.join_alarm.clear();
     group.begin_generation(context.now);
-    if group.state() == State::Empty {
-        context.report(id, group, GroupEvent::Empty);
+    if group.state() == GroupState::Empty {
+        context.report(id, group, RebalanceEvent::Empty);
         let record = generation_record(id, group, |_| &[]);
         let write = context.writes.next_id();
-        context.append(write, vec![record], None, Write::EmptyGeneration);
+        context.append(
+            write,
+            vec![record],
+            None,
+            PendingGroupWrite::EmptyGeneration,
+        );
         return;
     }
     for member in group.member_ids() {
         if let Some(token) = group.set_join_request(&member, None) {
             let response = join_response(group, &member);
-            context.reply(token, Reply::Join(response));
+            context.respond(token, GroupResponse::Join(response));
         }
         let state = group.member_mut(&member).expect("an existing member");
         state.is_new = false;
         context.renew_session(id, &member, state);
         group.pending_sync.insert(member);
     }
-    let timer = Timer::Sync(id.clone());
+    let timer = GroupTimerKey::Sync(id.clone());
     let until = context.now.elapsed + group.rebalance_timeout_ms();
     context.alarms.set(&mut group.sync_alarm, until, timer);
 }
 
 /// Handles the end of the time to sync: removes members that have not requested their assignment.
-pub fn on_sync_alarm(id: &Rc<str>, group: &mut Group, context: &mut Context<'_>) {
-    let syncing = matches!(group.state(), State::CompletingRebalance | State::Stable);
+pub fn on_sync_alarm(id: &Rc<str>, group: &mut ConsumerGroup, context: &mut GroupEventContext<'_>) {
+    let syncing = matches!(
+        group.state(),
+        GroupState::CompletingRebalance | GroupState::Stable
+    );
     let Some(first) = group.pending_sync.first().filter(|_| syncing) else {
         return;
     };
-    let cause = CauseKind::SyncMissed.by(first);
+    let cause = RebalanceCauseKind::SyncMissed.by(first);
     for member in std::mem::take(&mut group.pending_sync) {
         remove_member(id, group, &member, ErrorCode::UnknownMemberId, context);
     }
@@ -167,7 +184,7 @@ pub fn on_sync_alarm(id: &Rc<str>, group: &mut Group, context: &mut Context<'_>)
 
 /// The JoinGroup response for a member of the current generation. The leader's contains all
 /// members.
-pub fn join_response(group: &Group, member: &str) -> JoinGroupResponse<'static> {
+pub fn join_response(group: &ConsumerGroup, member: &str) -> JoinGroupResponse<'static> {
     let protocol = group.protocol.as_deref().unwrap_or_default();
     let members = match group.is_leader(member) {
         true => group
@@ -194,7 +211,11 @@ pub fn join_response(group: &Group, member: &str) -> JoinGroupResponse<'static> 
 }
 
 /// Sends the assignments to all waiting members.
-pub fn send_assignments(id: &Rc<str>, group: &mut Group, context: &mut Context<'_>) {
+pub fn send_assignments(
+    id: &Rc<str>,
+    group: &mut ConsumerGroup,
+    context: &mut GroupEventContext<'_>,
+) {
     for member in group.member_ids() {
         let (protocol_type, protocol_name) = (group.protocol_type.clone(), group.protocol.clone());
         let state = group.member_mut(&member).expect("an existing member");
@@ -206,19 +227,24 @@ pub fn send_assignments(id: &Rc<str>, group: &mut Group, context: &mut Context<'
                 assignment: Cow::Owned(state.assignment.clone()),
                 ..Default::default()
             };
-            context.reply(token, Reply::Sync(response));
+            context.respond(token, GroupResponse::Sync(response));
             context.renew_session(id, &member, state);
         }
     }
 }
 
 /// Completes all waiting SyncGroup requests with an error.
-pub fn refuse_syncs(id: &Rc<str>, group: &mut Group, error: ErrorCode, context: &mut Context<'_>) {
+pub fn reject_syncs(
+    id: &Rc<str>,
+    group: &mut ConsumerGroup,
+    error: ErrorCode,
+    context: &mut GroupEventContext<'_>,
+) {
     for member in group.member_ids() {
         let state = group.member_mut(&member).expect("an existing member");
         state.assignment.clear();
         if let Some(token) = state.syncing.take() {
-            context.refuse_sync(token, error);
+            context.reject_sync(token, error);
             context.renew_session(id, &member, state);
         }
     }
@@ -228,10 +254,10 @@ pub fn refuse_syncs(id: &Rc<str>, group: &mut Group, error: ErrorCode, context: 
 /// `error`.
 pub fn remove_member(
     id: &Rc<str>,
-    group: &mut Group,
+    group: &mut ConsumerGroup,
     member: &Rc<str>,
     error: ErrorCode,
-    context: &mut Context<'_>,
+    context: &mut GroupEventContext<'_>,
 ) {
     if let Some(mut pending) = group.pending.remove(member) {
         context.forget_pending(id, member, &mut pending);
@@ -241,15 +267,20 @@ pub fn remove_member(
     };
     context.forget_session(id, member, &mut removed.session);
     if let Some(token) = removed.join_request {
-        context.refuse_join(token, "", error);
+        context.reject_join(token, "", error);
     }
     if let Some(token) = removed.syncing {
-        context.refuse_sync(token, error);
+        context.reject_sync(token, error);
     }
 }
 
 /// Removes a member, and rebalances the group if necessary.
-pub fn leave(id: &Rc<str>, group: &mut Group, cause: Cause, context: &mut Context<'_>) {
+pub fn leave(
+    id: &Rc<str>,
+    group: &mut ConsumerGroup,
+    cause: RebalanceCause,
+    context: &mut GroupEventContext<'_>,
+) {
     remove_member(
         id,
         group,
@@ -258,21 +289,21 @@ pub fn leave(id: &Rc<str>, group: &mut Group, cause: Cause, context: &mut Contex
         context,
     );
     match group.state() {
-        State::Stable | State::CompletingRebalance => prepare(id, group, cause, context),
-        State::PreparingRebalance => {
-            context.report(id, group, GroupEvent::Removed(cause));
+        GroupState::Stable | GroupState::CompletingRebalance => prepare(id, group, cause, context),
+        GroupState::PreparingRebalance => {
+            context.report(id, group, RebalanceEvent::Removed(cause));
             complete_if_all_joined(id, group, context);
         }
-        State::Empty | State::Dead => {}
+        GroupState::Empty | GroupState::Dead => {}
     }
 }
 
 /// The record of the group's generation.
 pub fn generation_record<'a>(
     id: &str,
-    group: &'a Group,
+    group: &'a ConsumerGroup,
     assignment: impl Fn(&str) -> &'a [u8],
-) -> Record {
+) -> CoordinatorRecord {
     let protocol = group.protocol.as_deref();
     let members = group.members().map(|(id, member)| MemberMetadata {
         member_id: Cow::Borrowed(id),

@@ -12,8 +12,8 @@ use protocol::records::group::{
 use protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
 
 use super::offsets::CommittedOffset;
-use crate::machine::{Record, ReplayError};
-use crate::time::Stamp;
+use crate::state_machine::{CoordinatorRecord, CoordinatorReplayError};
+use crate::time::PastEventTime;
 
 const OFFSET_KEY_VERSION: i16 = OffsetCommitKey::VERSION_MAX;
 const GROUP_KEY_VERSION: i16 = GroupMetadataKey::VERSION_MAX;
@@ -25,24 +25,27 @@ const GROUP_VALUE_VERSION: i16 = 3;
 
 /// The key of a record.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Key<'a> {
+pub enum GroupRecordKey<'a> {
     /// A partition's offset in a group.
     Offset(OffsetCommitKey<'a>),
     /// A group's generation.
     Group(GroupMetadataKey<'a>),
 }
 
-impl<'a> Key<'a> {
+impl<'a> GroupRecordKey<'a> {
     /// Decodes a key.
-    pub fn decode(bytes: &'a [u8]) -> Result<Key<'a>, ReplayError> {
+    pub fn decode(bytes: &'a [u8]) -> Result<GroupRecordKey<'a>, CoordinatorReplayError> {
         let mut decoder = Decoder::new(bytes);
         let version = version_of(&mut decoder)?;
         match version {
-            OffsetCommitKey::VERSION_MIN..=OffsetCommitKey::VERSION_MAX => {
-                Ok(Key::Offset(OffsetCommitKey::decode(&mut decoder, version)?))
-            }
-            GROUP_KEY_VERSION => Ok(Key::Group(GroupMetadataKey::decode(&mut decoder, version)?)),
-            _ => Err(ReplayError::UnknownVersion(version)),
+            OffsetCommitKey::VERSION_MIN..=OffsetCommitKey::VERSION_MAX => Ok(
+                GroupRecordKey::Offset(OffsetCommitKey::decode(&mut decoder, version)?),
+            ),
+            GROUP_KEY_VERSION => Ok(GroupRecordKey::Group(GroupMetadataKey::decode(
+                &mut decoder,
+                version,
+            )?)),
+            _ => Err(CoordinatorReplayError::UnknownVersion(version)),
         }
     }
 }
@@ -60,7 +63,12 @@ pub fn offset_key(group: &str, topic: &str, partition: i32) -> Vec<u8> {
 }
 
 /// The record of a committed offset.
-pub fn offset(group: &str, topic: &str, partition: i32, committed: &CommittedOffset) -> Record {
+pub fn offset(
+    group: &str,
+    topic: &str,
+    partition: i32,
+    committed: &CommittedOffset,
+) -> CoordinatorRecord {
     let (version, leader_epoch, expire_timestamp) = match committed.expire_timestamp {
         None => (OFFSET_VALUE_VERSION, committed.leader_epoch, -1),
         Some(at) => (OFFSET_VALUE_VERSION_WITH_EXPIRY, LeaderEpoch::NONE, at.0),
@@ -72,7 +80,7 @@ pub fn offset(group: &str, topic: &str, partition: i32, committed: &CommittedOff
         commit_timestamp: committed.commit_timestamp.wall.0,
         expire_timestamp,
     };
-    Record {
+    CoordinatorRecord {
         key: offset_key(group, topic, partition),
         value: Some(encoded(version, |encoder| value.encode(encoder, version))),
     }
@@ -112,21 +120,21 @@ pub fn group_key(group: &str) -> Vec<u8> {
 }
 
 /// The record of a group's generation.
-pub fn group(group: &str, value: &GroupMetadataValue<'_>) -> Record {
+pub fn group(group: &str, value: &GroupMetadataValue<'_>) -> CoordinatorRecord {
     let version = GROUP_VALUE_VERSION;
-    Record {
+    CoordinatorRecord {
         key: group_key(group),
         value: Some(encoded(version, |encoder| value.encode(encoder, version))),
     }
 }
 
 /// The record that deletes the value of `key`.
-pub fn tombstone(key: Vec<u8>) -> Record {
-    Record { key, value: None }
+pub fn tombstone(key: Vec<u8>) -> CoordinatorRecord {
+    CoordinatorRecord { key, value: None }
 }
 
 /// Decodes a group's generation, and returns the version of its layout.
-pub fn decode_group(bytes: &[u8]) -> Result<(GroupMetadataValue<'_>, i16), ReplayError> {
+pub fn decode_group(bytes: &[u8]) -> Result<(GroupMetadataValue<'_>, i16), CoordinatorReplayError> {
     let mut decoder = Decoder::new(bytes);
     let version = version_of(&mut decoder)?;
     let value = GroupMetadataValue::decode(&mut decoder, version).map_err(known_version)?;
@@ -134,7 +142,7 @@ pub fn decode_group(bytes: &[u8]) -> Result<(GroupMetadataValue<'_>, i16), Repla
 }
 
 /// Decodes a committed offset.
-pub fn decode_offset(bytes: &[u8]) -> Result<CommittedOffset, ReplayError> {
+pub fn decode_offset(bytes: &[u8]) -> Result<CommittedOffset, CoordinatorReplayError> {
     let mut decoder = Decoder::new(bytes);
     let version = version_of(&mut decoder)?;
     let value = OffsetCommitValue::decode(&mut decoder, version).map_err(known_version)?;
@@ -142,7 +150,7 @@ pub fn decode_offset(bytes: &[u8]) -> Result<CommittedOffset, ReplayError> {
         offset: Offset(value.offset),
         leader_epoch: LeaderEpoch(value.leader_epoch),
         metadata: value.metadata.into(),
-        commit_timestamp: Stamp::recorded(TimestampMs(value.commit_timestamp)),
+        commit_timestamp: PastEventTime::recorded(TimestampMs(value.commit_timestamp)),
         expire_timestamp: (value.expire_timestamp != -1)
             .then_some(TimestampMs(value.expire_timestamp)),
     })
@@ -153,10 +161,10 @@ fn version_of(decoder: &mut Decoder<'_>) -> Result<i16, DecodeError> {
     decoder.finish(version)
 }
 
-fn known_version(error: DecodeError) -> ReplayError {
+fn known_version(error: DecodeError) -> CoordinatorReplayError {
     match error {
-        DecodeError::UnsupportedVersion(version) => ReplayError::UnknownVersion(version),
-        error => ReplayError::Malformed(error),
+        DecodeError::UnsupportedVersion(version) => CoordinatorReplayError::UnknownVersion(version),
+        error => CoordinatorReplayError::Malformed(error),
     }
 }
 
@@ -184,7 +192,7 @@ mod tests {
                 offset: Offset(7),
                 leader_epoch: LeaderEpoch(3),
                 metadata: metadata.into(),
-                commit_timestamp: Stamp::recorded(TimestampMs(1_700_000_000_000)),
+                commit_timestamp: PastEventTime::recorded(TimestampMs(1_700_000_000_000)),
                 expire_timestamp,
             };
             let (group, topic) = ("readers", "a-topic-with-a-name");

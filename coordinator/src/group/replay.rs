@@ -7,30 +7,30 @@ use protocol::batch::control::TransactionResult;
 use protocol::ids::{Offset, ProducerId};
 use protocol::records::group::{GroupMetadataValue, MemberMetadata};
 
-use super::context::Timer;
-use super::member::Member;
-use super::membership::Group;
+use super::context::GroupTimerKey;
+use super::log_events::RebalanceCauseKind;
+use super::member::GroupMember;
+use super::membership::ConsumerGroup;
 use super::rebalance::prepare;
-use super::record::{self, Key};
-use super::report::CauseKind;
-use super::state::State;
-use super::{Actions, Groups};
-use crate::machine::{BatchOrigin, ReplayError};
-use crate::time::Now;
+use super::record::{self, GroupRecordKey};
+use super::state::GroupState;
+use super::{GroupActions, GroupCoordinator};
+use crate::state_machine::{CoordinatorReplayError, ReplayedBatchInfo};
+use crate::time::CoordinatorTime;
 
 /// Records of groups from this version on have a rebalance timeout.
 const REBALANCE_TIMEOUT_SINCE: i16 = 1;
 
-impl Groups {
+impl GroupCoordinator {
     pub(super) fn replay_record(
         &mut self,
-        origin: &BatchOrigin,
+        origin: &ReplayedBatchInfo,
         at: Offset,
         key: &[u8],
         value: Option<&[u8]>,
-    ) -> Result<(), ReplayError> {
-        match Key::decode(key)? {
-            Key::Offset(key) => {
+    ) -> Result<(), CoordinatorReplayError> {
+        match GroupRecordKey::decode(key)? {
+            GroupRecordKey::Offset(key) => {
                 let committed = value.map(record::decode_offset).transpose()?;
                 let (topic, partition) = (&*key.topic, key.partition);
                 let id: Rc<str> = (&*key.group).into();
@@ -44,12 +44,12 @@ impl Groups {
                     }
                 }
             }
-            Key::Group(key) => {
+            GroupRecordKey::Group(key) => {
                 let mut group = match value {
-                    None => Group::default(),
+                    None => ConsumerGroup::default(),
                     Some(value) => {
                         let (value, version) = record::decode_group(value)?;
-                        Group::of_record(&value, members(&value, version))
+                        ConsumerGroup::of_record(&value, members(&value, version))
                     }
                 };
                 let known = self.groups.entry((&*key.group).into()).or_default();
@@ -75,7 +75,7 @@ impl Groups {
     }
 
     /// Starts the members' sessions after the replay.
-    pub(super) fn begin(&mut self, now: Now, out: &mut Actions) {
+    pub(super) fn begin(&mut self, now: CoordinatorTime, out: &mut GroupActions) {
         self.groups
             .retain(|_, group| group.generation > 0 || !group.is_idle());
         let (groups, mut context) = self.with_context(now, out);
@@ -84,20 +84,20 @@ impl Groups {
                 let state = group.member_mut(&member).expect("an existing member");
                 context.renew_session(id, &member, state);
             }
-            if group.state() == State::Stable && group.len() > context.settings.members_max {
+            if group.state() == GroupState::Stable && group.len() > context.settings.members_max {
                 let leader = group.leader.as_deref().unwrap_or_default();
-                let cause = CauseKind::TooManyMembers.by(leader);
+                let cause = RebalanceCauseKind::TooManyMembers.by(leader);
                 prepare(id, group, cause, &mut context);
             }
         }
         self.alarms
-            .set(&mut self.retention, now.elapsed, Timer::Retention);
+            .set(&mut self.retention, now.elapsed, GroupTimerKey::Retention);
     }
 }
 
 /// The members in a record, without duplicates.
-fn members(value: &GroupMetadataValue<'_>, version: i16) -> Vec<(Rc<str>, Member)> {
-    let mut members: Vec<(Rc<str>, Member)> = Vec::with_capacity(value.members.len());
+fn members(value: &GroupMetadataValue<'_>, version: i16) -> Vec<(Rc<str>, GroupMember)> {
+    let mut members: Vec<(Rc<str>, GroupMember)> = Vec::with_capacity(value.members.len());
     let (mut ids, mut instances) = (HashSet::new(), HashSet::new());
     for recorded in &value.members {
         let instance = recorded.group_instance_id.as_deref();
@@ -115,8 +115,8 @@ fn members(value: &GroupMetadataValue<'_>, version: i16) -> Vec<(Rc<str>, Member
     members
 }
 
-fn member(recorded: &MemberMetadata<'_>, protocol: &str, version: i16) -> Member {
-    Member {
+fn member(recorded: &MemberMetadata<'_>, protocol: &str, version: i16) -> GroupMember {
+    GroupMember {
         instance: recorded.group_instance_id.as_deref().map(str::to_owned),
         client_id: recorded.client_id.to_string(),
         client_host: recorded.client_host.to_string(),

@@ -15,14 +15,14 @@ use protocol::messages::offset_fetch::{OffsetFetchRequestTopics, OffsetFetchResp
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use protocol::messages::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 
-use crate::page::Page;
+use crate::page::ListingPage;
 
 /// A request for one group, or for all groups of this partition. The caller has checked
-/// [`Request::refusal`].
+/// [`GroupRequest::rejection`].
 #[derive(Clone, PartialEq, Debug)]
-pub enum Request {
+pub enum GroupRequest {
     /// JoinGroup.
-    Join(Box<Join>),
+    Join(Box<JoinGroupInput>),
     /// SyncGroup.
     Sync(Box<SyncGroupRequest<'static>>),
     /// Heartbeat.
@@ -30,13 +30,13 @@ pub enum Request {
     /// LeaveGroup. In versions before 3, the member is also in `members`.
     Leave(Box<LeaveGroupRequest<'static>>),
     /// OffsetCommit for existing partitions.
-    Commit(Box<CommitOffsets>),
+    Commit(Box<OffsetCommitInput>),
     /// TxnOffsetCommit for existing partitions.
-    TxnCommit(Box<CommitInTransaction>),
+    TxnCommit(Box<TxnOffsetCommitInput>),
     /// OffsetFetch.
-    Fetch(FetchOffsets),
+    Fetch(OffsetFetchInput),
     /// ListGroups: one page, ordered by id, starting after this one.
-    List(ListFilter, Option<String>),
+    List(ListGroupsFilter, Option<String>),
     /// DescribeGroups for one group.
     Describe(String),
     /// DeleteGroups for one group.
@@ -47,24 +47,24 @@ pub enum Request {
     TopicsDeleted(Vec<String>),
 }
 
-impl Request {
+impl GroupRequest {
     /// The error for requests that are invalid in any state, also while the partition is being
     /// loaded: an empty group id is allowed only for offsets, as old clients use it.
     #[must_use]
-    pub fn refusal(&self) -> Option<ErrorCode> {
+    pub fn rejection(&self) -> Option<ErrorCode> {
         let group = match self {
-            Request::Join(join) => &join.request.group_id,
-            Request::Sync(asked) => &asked.group_id,
-            Request::Heartbeat(asked) => &asked.group_id,
-            Request::Leave(asked) => &asked.group_id,
-            Request::TxnCommit(asked) => &asked.request.group_id,
-            Request::DeleteOffsets(asked) => &asked.group_id,
-            Request::Commit(_)
-            | Request::Fetch(_)
-            | Request::List(..)
-            | Request::Describe(_)
-            | Request::Delete(_)
-            | Request::TopicsDeleted(_) => return None,
+            GroupRequest::Join(join) => &join.request.group_id,
+            GroupRequest::Sync(body) => &body.group_id,
+            GroupRequest::Heartbeat(body) => &body.group_id,
+            GroupRequest::Leave(body) => &body.group_id,
+            GroupRequest::TxnCommit(body) => &body.request.group_id,
+            GroupRequest::DeleteOffsets(body) => &body.group_id,
+            GroupRequest::Commit(_)
+            | GroupRequest::Fetch(_)
+            | GroupRequest::List(..)
+            | GroupRequest::Describe(_)
+            | GroupRequest::Delete(_)
+            | GroupRequest::TopicsDeleted(_) => return None,
         };
         group.is_empty().then_some(ErrorCode::InvalidGroupId)
     }
@@ -72,7 +72,7 @@ impl Request {
 
 /// The response to the request of the same name.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Reply {
+pub enum GroupResponse {
     /// The generation, or an error. Before version 7, a missing protocol name is sent as an empty
     /// one.
     Join(JoinGroupResponse<'static>),
@@ -89,7 +89,7 @@ pub enum Reply {
     /// The committed offsets.
     Fetch(OffsetFetchResponseGroup<'static>),
     /// One page of groups.
-    List(Page<ListedGroup<'static>>),
+    List(ListingPage<ListedGroup<'static>>),
     /// The group; in state `Dead` if it does not exist.
     Describe(DescribedGroup<'static>),
     /// NONE, or an error.
@@ -103,7 +103,7 @@ pub enum Reply {
 /// A JoinGroup request and its sender. In version 0, the rebalance timeout equals the session
 /// timeout.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Join {
+pub struct JoinGroupInput {
     /// As the client sent it.
     pub request: JoinGroupRequest<'static>,
     /// The client's `client.id`.
@@ -122,16 +122,16 @@ pub struct Join {
 /// An OffsetCommit request with the maximum size of its batch; the log would reject a larger one.
 /// No limit if the log compresses batches.
 #[derive(Clone, PartialEq, Debug)]
-pub struct CommitOffsets {
+pub struct OffsetCommitInput {
     /// As the client sent it.
     pub request: OffsetCommitRequest<'static>,
     /// Maximum size of the batch, in bytes.
     pub batch_bytes_max: Option<usize>,
 }
 
-/// A TxnOffsetCommit, with the same limit as [`CommitOffsets`].
+/// A TxnOffsetCommit, with the same limit as [`OffsetCommitInput`].
 #[derive(Clone, PartialEq, Debug)]
-pub struct CommitInTransaction {
+pub struct TxnOffsetCommitInput {
     /// As the client sent it.
     pub request: TxnOffsetCommitRequest<'static>,
     /// Maximum size of the batch, in bytes.
@@ -140,7 +140,7 @@ pub struct CommitInTransaction {
 
 /// One group's part of an OffsetFetch request.
 #[derive(Clone, PartialEq, Debug)]
-pub struct FetchOffsets {
+pub struct OffsetFetchInput {
     /// Id of the group.
     pub group: String,
     /// The requested partitions; `None` for all with an offset.
@@ -151,7 +151,7 @@ pub struct FetchOffsets {
 
 /// Filters for ListGroups; an empty list matches all groups.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct ListFilter {
+pub struct ListGroupsFilter {
     /// Names of states, case-insensitive (KIP-518).
     pub states: Arc<[String]>,
     /// Names of types, case-insensitive (KIP-848).

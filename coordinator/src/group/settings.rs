@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// Values of the broker's configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
+pub struct GroupCoordinatorSettings {
     /// `group.min.session.timeout.ms`.
     pub session_timeout_min: Duration,
     /// `group.max.session.timeout.ms`.

@@ -2,7 +2,7 @@
 
 /// The state of a group, named like Kafka's.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
-pub enum State {
+pub enum GroupState {
     /// No members, but possibly offsets.
     #[default]
     Empty,
@@ -16,23 +16,23 @@ pub enum State {
     Dead,
 }
 
-impl State {
+impl GroupState {
     /// The name in responses.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
-            State::Empty => "Empty",
-            State::PreparingRebalance => "PreparingRebalance",
-            State::CompletingRebalance => "CompletingRebalance",
-            State::Stable => "Stable",
-            State::Dead => "Dead",
+            GroupState::Empty => "Empty",
+            GroupState::PreparingRebalance => "PreparingRebalance",
+            GroupState::CompletingRebalance => "CompletingRebalance",
+            GroupState::Stable => "Stable",
+            GroupState::Dead => "Dead",
         }
     }
 
     /// Whether a group may change from this state to `next`.
     #[must_use]
-    pub const fn may_become(self, next: State) -> bool {
-        use State::{CompletingRebalance, Dead, Empty, PreparingRebalance, Stable};
+    pub const fn may_become(self, next: GroupState) -> bool {
+        use GroupState::{CompletingRebalance, Dead, Empty, PreparingRebalance, Stable};
         match next {
             Empty => matches!(self, PreparingRebalance | Dead),
             PreparingRebalance => matches!(self, Empty | CompletingRebalance | Stable),
@@ -49,7 +49,7 @@ mod tests {
 
     #[test]
     fn group_transitions_match_the_table() {
-        use State::{CompletingRebalance, Dead, Empty, PreparingRebalance, Stable};
+        use GroupState::{CompletingRebalance, Dead, Empty, PreparingRebalance, Stable};
         let legal = [
             (Empty, PreparingRebalance),
             (PreparingRebalance, CompletingRebalance),

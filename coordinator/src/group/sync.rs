@@ -8,40 +8,44 @@ use protocol::error::ErrorCode;
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
 use super::join::validate_member;
-use super::membership::Group;
-use super::rebalance::{generation_record, prepare_if_possible, refuse_syncs, send_assignments};
-use super::report::{CauseKind, GroupEvent};
-use super::request::Reply;
-use super::state::State;
-use super::write::{Assignment, Write, generation_error};
-use super::{Actions, Groups};
-use crate::machine::Token;
-use crate::time::Now;
+use super::log_events::{RebalanceCauseKind, RebalanceEvent};
+use super::membership::ConsumerGroup;
+use super::pending_write::{GroupAssignmentWrite, PendingGroupWrite, generation_error};
+use super::rebalance::{generation_record, prepare_if_possible, reject_syncs, send_assignments};
+use super::request::GroupResponse;
+use super::state::GroupState;
+use super::{GroupActions, GroupCoordinator};
+use crate::state_machine::CoordinatorRequestId;
+use crate::time::CoordinatorTime;
 
-impl Groups {
+impl GroupCoordinator {
     /// Handles a SyncGroup request, which contains all assignments if sent by the leader.
     pub(super) fn sync(
         &mut self,
-        now: Now,
-        token: Token,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
         request: SyncGroupRequest<'static>,
-        out: &mut Actions,
+        out: &mut GroupActions,
     ) {
         let (groups, mut context) = self.with_context(now, out);
         let Some((id, group)) = super::entry(groups, &request.group_id) else {
-            return context.refuse_sync(token, ErrorCode::UnknownMemberId);
+            return context.reject_sync(token, ErrorCode::UnknownMemberId);
         };
         if let Err(error) = validate(group, &request) {
-            return context.refuse_sync(token, error);
+            return context.reject_sync(token, error);
         }
         let member_id: Rc<str> = (&*request.member_id).into();
         match group.state() {
-            State::Empty | State::Dead => context.refuse_sync(token, ErrorCode::UnknownMemberId),
-            State::PreparingRebalance => context.refuse_sync(token, ErrorCode::RebalanceInProgress),
-            State::CompletingRebalance => {
+            GroupState::Empty | GroupState::Dead => {
+                context.reject_sync(token, ErrorCode::UnknownMemberId)
+            }
+            GroupState::PreparingRebalance => {
+                context.reject_sync(token, ErrorCode::RebalanceInProgress)
+            }
+            GroupState::CompletingRebalance => {
                 let member = group.member_mut(&member_id).expect("a validated member");
                 if let Some(before) = member.syncing.replace(token) {
-                    context.refuse_sync(before, ErrorCode::RebalanceInProgress);
+                    context.reject_sync(before, ErrorCode::RebalanceInProgress);
                 }
                 group.pending_sync.remove(&member_id);
                 if group.is_leader(&member_id) {
@@ -54,15 +58,20 @@ impl Groups {
                         assignments.get(member).map_or(&[], |bytes| &**bytes)
                     });
                     let write = context.writes.next_id();
-                    let assignment = Assignment {
+                    let assignment = GroupAssignmentWrite {
                         group: id,
                         generation: group.generation,
                         assignments,
                     };
-                    context.append(write, vec![record], None, Write::Assignment(assignment));
+                    context.append(
+                        write,
+                        vec![record],
+                        None,
+                        PendingGroupWrite::Assignment(assignment),
+                    );
                 }
             }
-            State::Stable => {
+            GroupState::Stable => {
                 group.pending_sync.remove(&member_id);
                 let (protocol_type, protocol) =
                     (group.protocol_type.clone(), group.protocol.clone());
@@ -74,7 +83,7 @@ impl Groups {
                     assignment: Cow::Owned(member.assignment.clone()),
                     ..Default::default()
                 };
-                context.reply(token, Reply::Sync(response));
+                context.respond(token, GroupResponse::Sync(response));
                 context.renew_session(&id, &member_id, member);
             }
         }
@@ -83,10 +92,10 @@ impl Groups {
     /// Finishes the append of an assignment, which succeeded or failed.
     pub(super) fn finish_assignment(
         &mut self,
-        now: Now,
-        mut assignment: Assignment,
+        now: CoordinatorTime,
+        mut assignment: GroupAssignmentWrite,
         result: Result<(), ErrorCode>,
-        out: &mut Actions,
+        out: &mut GroupActions,
     ) {
         let (groups, mut context) = self.with_context(now, out);
         let id = assignment.group;
@@ -94,7 +103,7 @@ impl Groups {
             return;
         };
         // Another rebalance may have started meanwhile.
-        let expected = group.state() == State::CompletingRebalance;
+        let expected = group.state() == GroupState::CompletingRebalance;
         if !expected || group.generation != assignment.generation {
             return;
         }
@@ -106,22 +115,22 @@ impl Groups {
                     state.assignment = given.unwrap_or_default();
                 }
                 send_assignments(&id, group, &mut context);
-                group.become_state(State::Stable, now);
+                group.become_state(GroupState::Stable, now);
                 let members = group.len();
-                context.report(&id, group, GroupEvent::Stable { members });
+                context.report(&id, group, RebalanceEvent::Stable { members });
             }
             Err(error) => {
-                refuse_syncs(&id, group, generation_error(error), &mut context);
+                reject_syncs(&id, group, generation_error(error), &mut context);
                 let leader = group.leader.as_deref().unwrap_or_default();
-                let cause = CauseKind::NotStored(error).by(leader);
+                let cause = RebalanceCauseKind::NotStored(error).by(leader);
                 prepare_if_possible(&id, group, cause, &mut context);
             }
         }
     }
 }
 
-fn validate(group: &Group, request: &SyncGroupRequest<'_>) -> Result<(), ErrorCode> {
-    if group.state() == State::Dead {
+fn validate(group: &ConsumerGroup, request: &SyncGroupRequest<'_>) -> Result<(), ErrorCode> {
+    if group.state() == GroupState::Dead {
         return Err(ErrorCode::CoordinatorNotAvailable);
     }
     let instance = request.group_instance_id.as_deref();

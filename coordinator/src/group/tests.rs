@@ -15,11 +15,16 @@ use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignmen
 use protocol::records::consumer_protocol::ConsumerProtocolSubscription;
 use protocol::wire::Encoder;
 
-use super::report::GroupEvent;
-use super::request::{CommitOffsets, FetchOffsets, Join, Reply, Request};
-use super::{Groups, Settings};
-use crate::machine::{Action, BatchOrigin, Machine, Token, WriteId};
-use crate::time::{ElapsedMs, Now};
+use super::log_events::RebalanceEvent;
+use super::request::{
+    GroupRequest, GroupResponse, JoinGroupInput, OffsetCommitInput, OffsetFetchInput,
+};
+use super::{GroupCoordinator, GroupCoordinatorSettings};
+use crate::state_machine::{
+    CoordinatorAction, CoordinatorRequestId, CoordinatorStateMachine, CoordinatorWriteId,
+    ReplayedBatchInfo,
+};
+use crate::time::{CoordinatorTime, ElapsedMs};
 
 mod commit;
 mod expiry;
@@ -30,17 +35,17 @@ const STEPS_MAX: usize = 100;
 
 /// A machine whose appends succeed at once.
 struct Harness {
-    groups: Groups,
-    now: Now,
+    groups: GroupCoordinator,
+    now: CoordinatorTime,
     last: u64,
     end: i64,
     log: Vec<(Vec<u8>, Vec<u8>)>,
     /// Number of records in each append.
     appends: Vec<usize>,
-    answers: BTreeMap<Token, Reply>,
-    reports: Vec<GroupEvent>,
+    responses: BTreeMap<CoordinatorRequestId, GroupResponse>,
+    reports: Vec<RebalanceEvent>,
     /// If set, appends are collected here, and the test finishes them.
-    held: Option<Vec<WriteId>>,
+    held: Option<Vec<CoordinatorWriteId>>,
 }
 
 impl Harness {
@@ -50,7 +55,7 @@ impl Harness {
 
     /// A machine that has loaded these keys and values.
     fn with_log(log: &[(Vec<u8>, Vec<u8>)]) -> Harness {
-        let settings = Settings {
+        let settings = GroupCoordinatorSettings {
             session_timeout_min: Duration::from_secs(6),
             session_timeout_max: Duration::from_secs(60),
             initial_rebalance_delay: Duration::from_secs(3),
@@ -61,8 +66,8 @@ impl Harness {
             steps_max: STEPS_MAX,
         };
         let mut harness = Harness {
-            groups: Groups::new(settings),
-            now: Now {
+            groups: GroupCoordinator::new(settings),
+            now: CoordinatorTime {
                 wall: TimestampMs(1_000_000),
                 elapsed: ElapsedMs(0),
             },
@@ -70,11 +75,11 @@ impl Harness {
             end: 0,
             log: Vec::new(),
             appends: Vec::new(),
-            answers: BTreeMap::new(),
+            responses: BTreeMap::new(),
             reports: Vec::new(),
             held: None,
         };
-        let origin = BatchOrigin {
+        let origin = ReplayedBatchInfo {
             producer: None,
             timestamp: harness.now.wall,
         };
@@ -90,20 +95,20 @@ impl Harness {
         harness
     }
 
-    fn carry_out(&mut self, actions: Vec<Action<Groups>>) {
+    fn carry_out(&mut self, actions: Vec<CoordinatorAction<GroupCoordinator>>) {
         for action in actions {
             match action {
-                Action::Reply(token, reply) => {
+                CoordinatorAction::Response(token, response) => {
                     assert_eq!(
-                        self.answers.insert(token, reply),
+                        self.responses.insert(token, response),
                         None,
                         "requests are answered once"
                     );
                 }
-                Action::Append(append) if self.held.is_some() => {
+                CoordinatorAction::Append(append) if self.held.is_some() => {
                     self.held.get_or_insert_default().push(append.write);
                 }
-                Action::Append(append) => {
+                CoordinatorAction::Append(append) => {
                     let at = Offset(self.end);
                     self.end += append.records.len() as i64;
                     self.appends.push(append.records.len());
@@ -115,14 +120,14 @@ impl Harness {
                         .on_appended(self.now, append.write, Ok(at), &mut out);
                     self.carry_out(out);
                 }
-                Action::Effect(report) => self.reports.push(report.event),
+                CoordinatorAction::Effect(report) => self.reports.push(report.event),
             }
         }
     }
 
-    fn ask(&mut self, request: Request) -> Token {
+    fn ask(&mut self, request: GroupRequest) -> CoordinatorRequestId {
         self.last += 1;
-        let token = Token(self.last);
+        let token = CoordinatorRequestId(self.last);
         let mut out = Vec::new();
         self.groups.on_request(self.now, token, request, &mut out);
         self.carry_out(out);
@@ -147,8 +152,8 @@ impl Harness {
         self.now += until - self.now.elapsed;
     }
 
-    fn join(&mut self, request: JoinGroupRequest<'static>, version: i16) -> Token {
-        self.ask(Request::Join(Box::new(Join {
+    fn join(&mut self, request: JoinGroupRequest<'static>, version: i16) -> CoordinatorRequestId {
+        self.ask(GroupRequest::Join(Box::new(JoinGroupInput {
             requires_known_id: version >= 4 && request.group_instance_id.is_none(),
             may_skip_assignment: version >= 9,
             client_id: "client".to_owned(),
@@ -158,14 +163,14 @@ impl Harness {
         })))
     }
 
-    fn joined(&self, token: Token) -> Option<&JoinGroupResponse<'static>> {
-        match self.answers.get(&token)? {
-            Reply::Join(response) => Some(response),
+    fn joined(&self, token: CoordinatorRequestId) -> Option<&JoinGroupResponse<'static>> {
+        match self.responses.get(&token)? {
+            GroupResponse::Join(response) => Some(response),
             other => panic!("{other:?}"),
         }
     }
 
-    fn refusal(&self, token: Token) -> ErrorCode {
+    fn rejection(&self, token: CoordinatorRequestId) -> ErrorCode {
         let response = self.joined(token).expect("an answered request");
         ErrorCode::from_code(response.error_code).expect("a code")
     }
@@ -177,7 +182,7 @@ impl Harness {
         generation: i32,
         (topic, partitions): (&str, i32),
         batch_bytes_max: Option<usize>,
-    ) -> Token {
+    ) -> CoordinatorRequestId {
         let partition = |partition_index| OffsetCommitRequestPartition {
             partition_index,
             committed_offset: 7,
@@ -195,15 +200,15 @@ impl Harness {
             }],
             ..Default::default()
         };
-        self.ask(Request::Commit(Box::new(CommitOffsets {
+        self.ask(GroupRequest::Commit(Box::new(OffsetCommitInput {
             request,
             batch_bytes_max,
         })))
     }
 
     /// The partitions and error codes of a commit's response, if available.
-    fn codes(&self, token: Token) -> Option<Vec<(i32, i16)>> {
-        let Reply::Commit(response) = self.answers.get(&token)? else {
+    fn codes(&self, token: CoordinatorRequestId) -> Option<Vec<(i32, i16)>> {
+        let GroupResponse::Commit(response) = self.responses.get(&token)? else {
             panic!("a commit is answered as one");
         };
         let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
@@ -216,14 +221,14 @@ impl Harness {
 
     fn commit(&mut self, member: &str, generation: i32, topic: &str) -> i16 {
         let token = self.begin_commit(member, generation, (topic, 1), None);
-        match &self.answers[&token] {
-            Reply::Commit(response) => response.topics[0].partitions[0].error_code,
+        match &self.responses[&token] {
+            GroupResponse::Commit(response) => response.topics[0].partitions[0].error_code,
             other => panic!("{other:?}"),
         }
     }
 
     fn committed(&self) -> Vec<String> {
-        let fetch = FetchOffsets {
+        let fetch = OffsetFetchInput {
             group: "g".to_owned(),
             topics: None,
             require_stable: false,
@@ -260,9 +265,9 @@ impl Harness {
             }],
             ..Default::default()
         };
-        let token = self.ask(Request::Sync(Box::new(sync)));
+        let token = self.ask(GroupRequest::Sync(Box::new(sync)));
         assert!(
-            matches!(&self.answers[&token], Reply::Sync(response_topics) if *response_topics.assignment == [1])
+            matches!(&self.responses[&token], GroupResponse::Sync(response_topics) if *response_topics.assignment == [1])
         );
         id
     }

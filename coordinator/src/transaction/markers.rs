@@ -4,14 +4,16 @@ use std::sync::Arc;
 
 use protocol::error::ErrorCode;
 
-use super::metadata::Pending;
-use super::transactional_ids::{Coordinator, Out, Then, Transition};
-use super::{Effect, Markers, MarkersId, TopicPartition};
-use crate::machine::Action;
-use crate::time::Now;
+use super::metadata::PendingTxnChange;
+use super::transactional_ids::{
+    AfterTxnTransition, TransactionCoordinator, TxnActions, TxnTransition,
+};
+use super::{TxnCoordinatorEffect, TxnMarkers, TxnMarkersId, TxnTopicPartition};
+use crate::state_machine::CoordinatorAction;
+use crate::time::CoordinatorTime;
 
 /// The meaning of a partition's response to its marker.
-enum Answered {
+enum TxnMarkerOutcome {
     /// The partition has the marker, or needs none.
     Done,
     /// The marker must be written again.
@@ -20,58 +22,65 @@ enum Answered {
     Superseded,
 }
 
-impl Coordinator {
+impl TransactionCoordinator {
     /// Writes missing markers, or records the end if none is missing.
-    pub(super) fn send_markers(&mut self, now: Now, id: &Arc<str>, out: &mut Out) {
-        let markers = MarkersId(self.next_id());
+    pub(super) fn send_markers(
+        &mut self,
+        now: CoordinatorTime,
+        id: &Arc<str>,
+        out: &mut TxnActions,
+    ) {
+        let markers = TxnMarkersId(self.next_id());
         let transaction = self.transactions.get_mut(id).expect("an existing id");
         let metadata = &transaction.metadata;
         let result = metadata.result().expect("a decided transaction");
         if metadata.partitions.is_empty() {
-            let to_make = Transition {
+            let to_make = TxnTransition {
                 to: metadata.completed(now),
                 transactional_id: id.clone(),
-                then: Then::Completed,
+                then: AfterTxnTransition::Completed,
             };
             return self.record(to_make, out);
         }
-        transaction.pending = Some(Pending::Markers);
+        transaction.pending = Some(PendingTxnChange::Markers);
         self.marking.insert(markers, id.clone());
-        out.push(Action::Effect(Effect::WriteMarkers(Markers {
-            id: markers,
-            producer: metadata.producer,
-            result,
-            coordinator_epoch: self.settings.coordinator_epoch,
-            partitions: metadata.partitions.iter().cloned().collect(),
-        })));
+        out.push(CoordinatorAction::Effect(
+            TxnCoordinatorEffect::WriteMarkers(TxnMarkers {
+                id: markers,
+                producer: metadata.producer,
+                result,
+                coordinator_epoch: self.settings.coordinator_epoch,
+                partitions: metadata.partitions.iter().cloned().collect(),
+            }),
+        ));
     }
 
-    /// Handles the results of [`Effect::WriteMarkers`]: NONE, or the error;
+    /// Handles the results of [`TxnCoordinatorEffect::WriteMarkers`]: NONE, or the error;
     /// UNKNOWN_TOPIC_OR_PARTITION if the partition was deleted.
     pub fn on_markers(
         &mut self,
-        now: Now,
-        markers: MarkersId,
-        results: Vec<(TopicPartition, ErrorCode)>,
-        out: &mut Out,
+        now: CoordinatorTime,
+        markers: TxnMarkersId,
+        results: Vec<(TxnTopicPartition, ErrorCode)>,
+        out: &mut TxnActions,
     ) {
         let Some(id) = self.marking.remove(&markers) else {
             return; // The partition was unloaded meanwhile; the next load writes the markers again.
         };
         let transaction = self.transactions.get_mut(&id).expect("an existing id");
-        assert_eq!(transaction.pending, Some(Pending::Markers));
+        assert_eq!(transaction.pending, Some(PendingTxnChange::Markers));
         let mut superseded = false;
         for (partition, error) in results {
-            match answered(error) {
-                Answered::Done => {
+            match marker_outcome(error) {
+                TxnMarkerOutcome::Done => {
                     transaction.metadata.partitions.remove(&partition);
                 }
-                Answered::Retry => {}
-                Answered::Superseded => superseded = true,
+                TxnMarkerOutcome::Retry => {}
+                TxnMarkerOutcome::Superseded => superseded = true,
             }
         }
         if superseded {
-            transaction.pending = Some(Pending::Superseded);
+            transaction.pending = Some(PendingTxnChange::Superseded);
         } else if transaction.metadata.partitions.is_empty() {
             self.send_markers(now, &id, out);
         } else {
@@ -80,16 +89,16 @@ impl Coordinator {
     }
 }
 
-fn answered(error: ErrorCode) -> Answered {
+fn marker_outcome(error: ErrorCode) -> TxnMarkerOutcome {
     match error {
         // Partitions with an old message format or that do not exist need no marker.
         ErrorCode::None
         | ErrorCode::UnknownTopicOrPartition
         | ErrorCode::UnsupportedForMessageFormat
-        | ErrorCode::UnsupportedVersion => Answered::Done,
+        | ErrorCode::UnsupportedVersion => TxnMarkerOutcome::Done,
         ErrorCode::InvalidProducerEpoch | ErrorCode::TransactionCoordinatorFenced => {
-            Answered::Superseded
+            TxnMarkerOutcome::Superseded
         }
-        _ => Answered::Retry,
+        _ => TxnMarkerOutcome::Retry,
     }
 }

@@ -10,10 +10,10 @@ use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::{ProducerEpoch, ProducerId, TimestampMs};
 
-use super::TopicPartition;
-use super::state::State;
-use crate::machine::Producer;
-use crate::time::{Now, Passed, Stamp};
+use super::TxnTopicPartition;
+use super::state::TransactionState;
+use crate::state_machine::TxnBatchProducer;
+use crate::time::{CoordinatorTime, ElapsedVerdict, PastEventTime};
 
 /// The last epoch assigned to a client. One more is reserved to fence it.
 const EPOCH_GIVEN_MAX: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
@@ -23,28 +23,28 @@ const EPOCH_MAX: ProducerEpoch = ProducerEpoch(i16::MAX);
 /// The metadata of a transactional id.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct TransactionMetadata {
-    pub(super) producer: Producer,
+    pub(super) producer: TxnBatchProducer,
     /// The previous producer id. Not recorded, so lost by a reload, as in Kafka.
     pub(super) last_producer_id: ProducerId,
     /// The previous epoch, if the producer itself requested the new one (KIP-360). Not recorded
     /// either.
     pub(super) last_epoch: ProducerEpoch,
     pub(super) timeout_ms: i32,
-    pub(super) state: State,
+    pub(super) state: TransactionState,
     /// The partitions of the transaction without a marker.
-    pub(super) partitions: BTreeSet<TopicPartition>,
+    pub(super) partitions: BTreeSet<TxnTopicPartition>,
     /// When the latest transaction got its first partition. Not recorded for an id in state
     /// `Empty`, so lost by a reload.
-    pub(super) started: Stamp,
-    pub(super) updated: Stamp,
+    pub(super) started: PastEventTime,
+    pub(super) updated: PastEventTime,
 }
 
 /// A transactional id: its metadata and the pending change.
 #[derive(Clone, Debug)]
-pub(super) struct Transaction {
+pub(super) struct TransactionalIdEntry {
     pub(super) metadata: TransactionMetadata,
     /// While set, requests that would change the metadata are rejected with CONCURRENT_TRANSACTIONS.
-    pub(super) pending: Option<Pending>,
+    pub(super) pending: Option<PendingTxnChange>,
     /// An epoch was allocated to fence a producer but could not be recorded. No client has it, so
     /// the next attempt may use it.
     pub(super) failed_fence: bool,
@@ -52,7 +52,7 @@ pub(super) struct Transaction {
 
 /// The pending change of a transactional id.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Pending {
+pub(super) enum PendingTxnChange {
     /// An append of its next metadata, or the delay before a retry.
     Write,
     /// Markers being written, or the delay before a retry.
@@ -66,7 +66,7 @@ pub(super) enum Pending {
 
 /// The result of InitProducerId.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Initialised {
+pub(super) enum InitProducerIdOutcome {
     /// The metadata to record, with the assigned producer.
     Next(TransactionMetadata),
     /// The epochs of the producer id are exhausted: a new producer id is needed.
@@ -75,7 +75,7 @@ pub(super) enum Initialised {
     Fences,
 }
 
-impl Transaction {
+impl TransactionalIdEntry {
     /// A transactional id without a pending change.
     pub(super) fn new(metadata: TransactionMetadata) -> Self {
         Self {
@@ -86,26 +86,26 @@ impl Transaction {
     }
 
     /// A transactional id that was never used.
-    pub(super) fn unused(producer_id: ProducerId, timeout_ms: i32, now: Now) -> Self {
+    pub(super) fn unused(producer_id: ProducerId, timeout_ms: i32, now: CoordinatorTime) -> Self {
         Self::new(TransactionMetadata {
-            producer: Producer {
+            producer: TxnBatchProducer {
                 id: producer_id,
                 epoch: ProducerEpoch::NONE,
             },
             last_producer_id: ProducerId::NONE,
             last_epoch: ProducerEpoch::NONE,
             timeout_ms,
-            state: State::Empty,
+            state: TransactionState::Empty,
             partitions: BTreeSet::new(),
-            started: Stamp::recorded(TimestampMs::NONE),
+            started: PastEventTime::recorded(TimestampMs::NONE),
             updated: now.stamp(),
         })
     }
 
     /// Fences the producer: its epoch becomes invalid, whether or not that can be recorded. Returns
     /// the metadata to record, in which the transaction is aborted.
-    pub(super) fn fence(&mut self, now: Now) -> TransactionMetadata {
-        assert!(State::PrepareEpochFence.may_follow(self.metadata.state));
+    pub(super) fn fence(&mut self, now: CoordinatorTime) -> TransactionMetadata {
+        assert!(TransactionState::PrepareEpochFence.may_follow(self.metadata.state));
         // The last epoch is never assigned. A producer that uses it has guessed it, and keeps it.
         if !self.failed_fence && self.metadata.producer.epoch != EPOCH_MAX {
             self.metadata.producer.epoch = next(self.metadata.producer.epoch);
@@ -120,78 +120,86 @@ impl TransactionMetadata {
     /// `fresh` a new producer id if one was allocated.
     pub(super) fn initialised(
         &self,
-        expected: Option<Producer>,
+        expected: Option<TxnBatchProducer>,
         timeout_ms: i32,
         fresh: Option<ProducerId>,
-        now: Now,
-    ) -> Result<Initialised, ErrorCode> {
+        now: CoordinatorTime,
+    ) -> Result<InitProducerIdOutcome, ErrorCode> {
         if expected.is_some_and(|expected| !self.could_be(expected)) {
             return Err(ErrorCode::ProducerFenced);
         }
         match self.state {
-            State::PrepareCommit | State::PrepareAbort => {
+            TransactionState::PrepareCommit | TransactionState::PrepareAbort => {
                 return Err(ErrorCode::ConcurrentTransactions);
             }
-            State::Ongoing => return Ok(Initialised::Fences),
-            State::Empty | State::CompleteCommit | State::CompleteAbort => {}
-            State::Dead | State::PrepareEpochFence => unreachable!("these states are never stored"),
+            TransactionState::Ongoing => return Ok(InitProducerIdOutcome::Fences),
+            TransactionState::Empty
+            | TransactionState::CompleteCommit
+            | TransactionState::CompleteAbort => {}
+            TransactionState::Dead | TransactionState::PrepareEpochFence => {
+                unreachable!("these states are never stored")
+            }
         }
         let epoch = self.producer.epoch;
         let expected_epoch = expected.map(|expected| expected.epoch);
         let uses_epoch = expected_epoch.is_none_or(|expected| expected == epoch);
         let (producer, last_epoch) = if uses_epoch && is_exhausted(epoch) {
             let Some(id) = fresh else {
-                return Ok(Initialised::NeedsProducerId);
+                return Ok(InitProducerIdOutcome::NeedsProducerId);
             };
-            let producer = Producer {
+            let producer = TxnBatchProducer {
                 id,
                 epoch: ProducerEpoch(0),
             };
             (producer, expected_epoch.unwrap_or(ProducerEpoch::NONE))
         } else {
             let (epoch, last_epoch) = self.next_epoch(expected_epoch)?;
-            let producer = Producer {
+            let producer = TxnBatchProducer {
                 epoch,
                 ..self.producer
             };
             (producer, last_epoch)
         };
-        Ok(Initialised::Next(TransactionMetadata {
+        Ok(InitProducerIdOutcome::Next(TransactionMetadata {
             producer,
             last_producer_id: self.producer.id,
             last_epoch,
             timeout_ms,
             partitions: BTreeSet::new(),
             updated: now.stamp(),
-            ..self.moved(State::Empty)
+            ..self.moved(TransactionState::Empty)
         }))
     }
 
     /// Adds partitions to the transaction, or starts one.
     pub(super) fn with_partitions(
         &self,
-        added: impl IntoIterator<Item = TopicPartition>,
-        now: Now,
+        added: impl IntoIterator<Item = TxnTopicPartition>,
+        now: CoordinatorTime,
     ) -> TransactionMetadata {
         let mut partitions = self.partitions.clone();
         partitions.extend(added);
         let started = match self.state {
-            State::Ongoing => self.started,
+            TransactionState::Ongoing => self.started,
             _ => now.stamp(),
         };
         TransactionMetadata {
             partitions,
             started,
             updated: now.stamp(),
-            ..self.moved(State::Ongoing)
+            ..self.moved(TransactionState::Ongoing)
         }
     }
 
     /// Decides the end of the transaction.
-    pub(super) fn decided(&self, result: TransactionResult, now: Now) -> TransactionMetadata {
+    pub(super) fn decided(
+        &self,
+        result: TransactionResult,
+        now: CoordinatorTime,
+    ) -> TransactionMetadata {
         let state = match result {
-            TransactionResult::Commit => State::PrepareCommit,
-            TransactionResult::Abort => State::PrepareAbort,
+            TransactionResult::Commit => TransactionState::PrepareCommit,
+            TransactionResult::Abort => TransactionState::PrepareAbort,
         };
         TransactionMetadata {
             updated: now.stamp(),
@@ -200,10 +208,10 @@ impl TransactionMetadata {
     }
 
     /// Completes the transaction after every partition got its marker.
-    pub(super) fn completed(&self, now: Now) -> TransactionMetadata {
+    pub(super) fn completed(&self, now: CoordinatorTime) -> TransactionMetadata {
         let state = match self.state {
-            State::PrepareCommit => State::CompleteCommit,
-            _ => State::CompleteAbort,
+            TransactionState::PrepareCommit => TransactionState::CompleteCommit,
+            _ => TransactionState::CompleteAbort,
         };
         TransactionMetadata {
             partitions: BTreeSet::new(),
@@ -215,27 +223,28 @@ impl TransactionMetadata {
     /// The decided result, if the transaction is not completed yet.
     pub(super) fn result(&self) -> Option<TransactionResult> {
         match self.state {
-            State::PrepareCommit => Some(TransactionResult::Commit),
-            State::PrepareAbort => Some(TransactionResult::Abort),
+            TransactionState::PrepareCommit => Some(TransactionResult::Commit),
+            TransactionState::PrepareAbort => Some(TransactionResult::Abort),
             _ => None,
         }
     }
 
     /// Whether the transaction has exceeded its timeout.
-    pub(super) fn has_timed_out(&self, now: Now) -> bool {
+    pub(super) fn has_timed_out(&self, now: CoordinatorTime) -> bool {
         let timeout_ms = i64::from(self.timeout_ms);
-        self.state == State::Ongoing && self.started.passed(timeout_ms + 1, now) != Passed::No
+        self.state == TransactionState::Ongoing
+            && self.started.passed(timeout_ms + 1, now) != ElapsedVerdict::No
     }
 
     /// Whether the id has expired.
-    pub(super) fn is_expired(&self, now: Now, expiration_ms: i64) -> bool {
-        self.state.may_expire() && self.updated.passed(expiration_ms, now) != Passed::No
+    pub(super) fn is_expired(&self, now: CoordinatorTime, expiration_ms: i64) -> bool {
+        self.state.may_expire() && self.updated.passed(expiration_ms, now) != ElapsedVerdict::No
     }
 
     /// Whether a producer with id and epoch `expected` may use this id: the current producer; the
     /// previous one, if its epochs were exhausted and it missed the response; or any if the id is
     /// new.
-    fn could_be(&self, expected: Producer) -> bool {
+    fn could_be(&self, expected: TxnBatchProducer) -> bool {
         self.producer.epoch == ProducerEpoch::NONE
             || expected.id == self.producer.id
             || (expected.id == self.last_producer_id && is_exhausted(expected.epoch))
@@ -258,7 +267,7 @@ impl TransactionMetadata {
         }
     }
 
-    fn moved(&self, to: State) -> TransactionMetadata {
+    fn moved(&self, to: TransactionState) -> TransactionMetadata {
         assert!(
             to.may_follow(self.state),
             "invalid transition of a transaction from {:?} to {to:?}",

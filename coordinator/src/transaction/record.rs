@@ -11,17 +11,17 @@ use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 use protocol::records::transaction::{PartitionsSchema, TransactionLogKey, TransactionLogValue};
 use protocol::wire::{DecodeError, Decoder, Encoder};
 
-use super::TopicPartition;
-use super::metadata::{Transaction, TransactionMetadata};
-use super::state::State;
-use crate::machine::{Producer, Record, ReplayError};
-use crate::time::Stamp;
+use super::TxnTopicPartition;
+use super::metadata::{TransactionMetadata, TransactionalIdEntry};
+use super::state::TransactionState;
+use crate::state_machine::{CoordinatorRecord, CoordinatorReplayError, TxnBatchProducer};
+use crate::time::PastEventTime;
 
 const KEY_VERSION: i16 = 0;
 const VALUE_VERSION: i16 = 0;
 
 /// The record with an id's metadata.
-pub(super) fn of(id: &str, metadata: &TransactionMetadata) -> Record {
+pub(super) fn of(id: &str, metadata: &TransactionMetadata) -> CoordinatorRecord {
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for partition in &metadata.partitions {
         let of_topic = topics.entry(&partition.topic).or_default();
@@ -38,10 +38,11 @@ pub(super) fn of(id: &str, metadata: &TransactionMetadata) -> Record {
         producer_epoch: metadata.producer.epoch.0,
         transaction_timeout_ms: metadata.timeout_ms,
         transaction_status: metadata.state.id(),
-        transaction_partitions: (metadata.state != State::Empty).then(|| topics.collect()),
+        transaction_partitions: (metadata.state != TransactionState::Empty)
+            .then(|| topics.collect()),
         transaction_last_update_timestamp_ms: metadata.updated.wall.0,
         transaction_start_timestamp_ms: match metadata.state {
-            State::Empty => TimestampMs::NONE.0,
+            TransactionState::Empty => TimestampMs::NONE.0,
             _ => metadata.started.wall.0,
         },
     };
@@ -50,15 +51,15 @@ pub(super) fn of(id: &str, metadata: &TransactionMetadata) -> Record {
     value
         .encode(&mut encoder, VALUE_VERSION)
         .expect("ids and topic names from requests fit into a record");
-    Record {
+    CoordinatorRecord {
         key: key(id),
         value: Some(encoder.finish().bytes),
     }
 }
 
 /// The record that deletes an id.
-pub(super) fn tombstone(id: &str) -> Record {
-    Record {
+pub(super) fn tombstone(id: &str) -> CoordinatorRecord {
+    CoordinatorRecord {
         key: key(id),
         value: None,
     }
@@ -79,10 +80,10 @@ fn key(id: &str) -> Vec<u8> {
 pub(super) fn decode(
     key: &[u8],
     value: Option<&[u8]>,
-) -> Result<(Arc<str>, Option<Transaction>), ReplayError> {
+) -> Result<(Arc<str>, Option<TransactionalIdEntry>), CoordinatorReplayError> {
     let (version, key) = versioned(key)?;
     if version != KEY_VERSION {
-        return Err(ReplayError::UnknownVersion(version));
+        return Err(CoordinatorReplayError::UnknownVersion(version));
     }
     let key = TransactionLogKey::decode(&mut Decoder::new(key), version)?;
     let transaction = match value {
@@ -92,40 +93,47 @@ pub(super) fn decode(
     Ok((key.transactional_id.as_ref().into(), transaction))
 }
 
-fn decode_value(value: &[u8]) -> Result<Transaction, ReplayError> {
+fn decode_value(value: &[u8]) -> Result<TransactionalIdEntry, CoordinatorReplayError> {
     let (version, value) = versioned(value)?;
     if !(TransactionLogValue::VERSION_MIN..=TransactionLogValue::VERSION_MAX).contains(&version) {
-        return Err(ReplayError::UnknownVersion(version));
+        return Err(CoordinatorReplayError::UnknownVersion(version));
     }
     let value = TransactionLogValue::decode(&mut Decoder::from_peer(value), version)?;
-    let state = State::of_id(value.transaction_status)
-        .filter(|state| !matches!(state, State::Dead | State::PrepareEpochFence))
-        .ok_or(ReplayError::Impossible("the state is never recorded"))?;
+    let state = TransactionState::of_id(value.transaction_status)
+        .filter(|state| {
+            !matches!(
+                state,
+                TransactionState::Dead | TransactionState::PrepareEpochFence
+            )
+        })
+        .ok_or(CoordinatorReplayError::Impossible(
+            "the state is never recorded",
+        ))?;
     let mut partitions = BTreeSet::new();
     for topic in value.transaction_partitions.into_iter().flatten() {
         let name: Arc<str> = topic.topic.as_ref().into();
-        let of_topic = topic.partition_ids.into_iter().map(|id| TopicPartition {
+        let of_topic = topic.partition_ids.into_iter().map(|id| TxnTopicPartition {
             topic: name.clone(),
             partition: PartitionIndex(id),
         });
         partitions.extend(of_topic);
     }
-    if state == State::Empty {
+    if state == TransactionState::Empty {
         partitions.clear();
     }
-    let producer = Producer {
+    let producer = TxnBatchProducer {
         id: ProducerId(value.producer_id),
         epoch: ProducerEpoch(value.producer_epoch),
     };
-    Ok(Transaction::new(TransactionMetadata {
+    Ok(TransactionalIdEntry::new(TransactionMetadata {
         producer,
         last_producer_id: ProducerId::NONE,
         last_epoch: ProducerEpoch::NONE,
         timeout_ms: value.transaction_timeout_ms,
         state,
         partitions,
-        started: Stamp::recorded(TimestampMs(value.transaction_start_timestamp_ms)),
-        updated: Stamp::recorded(TimestampMs(value.transaction_last_update_timestamp_ms)),
+        started: PastEventTime::recorded(TimestampMs(value.transaction_start_timestamp_ms)),
+        updated: PastEventTime::recorded(TimestampMs(value.transaction_last_update_timestamp_ms)),
     }))
 }
 
@@ -140,13 +148,13 @@ fn versioned(bytes: &[u8]) -> Result<(i16, &[u8]), DecodeError> {
 mod tests {
     use super::*;
 
-    fn metadata(state: State) -> TransactionMetadata {
-        let partition = |topic: &str, partition| TopicPartition {
+    fn metadata(state: TransactionState) -> TransactionMetadata {
+        let partition = |topic: &str, partition| TxnTopicPartition {
             topic: topic.into(),
             partition: PartitionIndex(partition),
         };
         TransactionMetadata {
-            producer: Producer {
+            producer: TxnBatchProducer {
                 id: ProducerId(7),
                 epoch: ProducerEpoch(3),
             },
@@ -155,14 +163,14 @@ mod tests {
             timeout_ms: 60_000,
             state,
             partitions: [partition("b", 2), partition("a", 1), partition("b", 0)].into(),
-            started: Stamp::recorded(TimestampMs(40)),
-            updated: Stamp::recorded(TimestampMs(50)),
+            started: PastEventTime::recorded(TimestampMs(40)),
+            updated: PastEventTime::recorded(TimestampMs(50)),
         }
     }
 
     #[test]
     fn transaction_records_have_kafkas_format() {
-        let record = of("x", &metadata(State::Ongoing));
+        let record = of("x", &metadata(TransactionState::Ongoing));
         assert_eq!(record.key, [0, 0, 0, 1, b'x']);
         let mut expected = vec![0, 0];
         expected.extend(7i64.to_be_bytes());
@@ -179,14 +187,14 @@ mod tests {
 
     #[test]
     fn records_are_read_back() {
-        for state in State::ALL.into_iter().take(6) {
+        for state in TransactionState::ALL.into_iter().take(6) {
             let mut metadata = metadata(state);
-            if state == State::Empty {
+            if state == TransactionState::Empty {
                 metadata.partitions.clear();
             }
             let record = of("an id", &metadata);
-            if state == State::Empty {
-                metadata.started = Stamp::recorded(TimestampMs::NONE);
+            if state == TransactionState::Empty {
+                metadata.started = PastEventTime::recorded(TimestampMs::NONE);
             }
             let (id, read) = decode(&record.key, record.value.as_deref()).unwrap();
             assert_eq!(&*id, "an id");
@@ -199,21 +207,21 @@ mod tests {
 
     #[test]
     fn damaged_and_unknown_records_are_refused() {
-        let record = of("x", &metadata(State::Ongoing));
+        let record = of("x", &metadata(TransactionState::Ongoing));
         let value = record.value.unwrap();
         for end in 0..value.len() {
             assert!(decode(&record.key, Some(&value[..end])).is_err(), "{end}");
         }
         assert!(matches!(
             decode(&[0, 9, 0, 1, b'x'], None),
-            Err(ReplayError::UnknownVersion(9))
+            Err(CoordinatorReplayError::UnknownVersion(9))
         ));
         for state in [6, 7, 8, 0xff] {
             let mut value = value.clone();
             value[16] = state;
             assert!(matches!(
                 decode(&record.key, Some(&value)),
-                Err(ReplayError::Impossible(_))
+                Err(CoordinatorReplayError::Impossible(_))
             ));
         }
     }

@@ -7,116 +7,134 @@ use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::ProducerId;
 
-use super::metadata::{Initialised, Pending, Transaction};
-use super::state::State;
-use super::transactional_ids::{Coordinator, DecidedBy, Out, Then, Transition, refuse};
-use super::{Effect, Reply, Request, TopicPartition};
-use crate::machine::{Action, Producer, Token};
-use crate::time::Now;
+use super::metadata::{InitProducerIdOutcome, PendingTxnChange, TransactionalIdEntry};
+use super::state::TransactionState;
+use super::transactional_ids::{
+    AfterTxnTransition, TransactionCoordinator, TxnActions, TxnEndCause, TxnTransition, reject,
+};
+use super::{TxnCoordinatorEffect, TxnRequest, TxnResponse, TxnTopicPartition};
+use crate::state_machine::{CoordinatorAction, CoordinatorRequestId, TxnBatchProducer};
+use crate::time::CoordinatorTime;
 
 /// An InitProducerId request that waits for a new producer id.
 #[derive(Clone, Debug)]
-pub(super) struct PendingInit {
+pub(super) struct PendingInitProducerId {
     transactional_id: Arc<str>,
     timeout_ms: i32,
-    expected: Option<Producer>,
+    expected: Option<TxnBatchProducer>,
 }
 
-impl Coordinator {
-    pub(super) fn serve(&mut self, now: Now, token: Token, request: Request, out: &mut Out) {
-        if let Some(refusal) = request.refusal(self.settings.timeout_ms_max) {
-            return refuse(token, refusal, out);
+impl TransactionCoordinator {
+    pub(super) fn serve(
+        &mut self,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
+        request: TxnRequest,
+        out: &mut TxnActions,
+    ) {
+        if let Some(rejection) = request.rejection(self.settings.timeout_ms_max) {
+            return reject(token, rejection, out);
         }
         match request {
-            Request::InitProducerId {
+            TxnRequest::InitProducerId {
                 transactional_id,
                 timeout_ms,
                 expected,
             } => {
-                let asked = PendingInit {
+                let pending_init = PendingInitProducerId {
                     transactional_id,
                     timeout_ms,
                     expected,
                 };
-                self.initialise(now, token, asked, None, out);
+                self.initialise(now, token, pending_init, None, out);
             }
-            Request::AddPartitions {
+            TxnRequest::AddPartitions {
                 transactional_id,
                 producer,
                 partitions,
             } => self.add_partitions(now, token, (transactional_id, producer), partitions, out),
-            Request::VerifyPartitions {
+            TxnRequest::VerifyPartitions {
                 transactional_id,
                 producer,
                 partitions,
             } => {
-                let reply = match self.verify(&transactional_id, producer, partitions) {
-                    Ok(verified) => Reply::Verified(verified),
-                    Err(error) => Reply::Refused(error),
+                let response = match self.verify(&transactional_id, producer, partitions) {
+                    Ok(verified) => TxnResponse::Verified(verified),
+                    Err(error) => TxnResponse::Rejected(error),
                 };
-                out.push(Action::Reply(token, reply));
+                out.push(CoordinatorAction::Response(token, response));
             }
-            Request::EndTransaction {
+            TxnRequest::EndTransaction {
                 transactional_id,
                 producer,
                 result,
             } => self.end(now, token, (transactional_id, producer), result, out),
-            Request::Describe(id) => out.push(Action::Reply(token, self.describe(&id))),
-            Request::List(filter, after) => {
+            TxnRequest::Describe(id) => {
+                out.push(CoordinatorAction::Response(token, self.describe(&id)))
+            }
+            TxnRequest::List(filter, after) => {
                 let page = self.list(now, &filter, after.as_deref());
-                out.push(Action::Reply(token, Reply::Listed(page)));
+                out.push(CoordinatorAction::Response(
+                    token,
+                    TxnResponse::Listed(page),
+                ));
             }
         }
     }
 
-    /// Handles the result of [`Effect::ProducerId`].
+    /// Handles the result of [`TxnCoordinatorEffect::ProducerId`].
     pub fn on_producer_id(
         &mut self,
-        now: Now,
-        token: Token,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
         given: Result<ProducerId, ErrorCode>,
-        out: &mut Out,
+        out: &mut TxnActions,
     ) {
-        let Some(asked) = self.initialising.remove(&token) else {
+        let Some(pending_init) = self.initialising.remove(&token) else {
             return; // The partition was unloaded meanwhile, and the request was completed.
         };
         match given {
-            Ok(fresh) => self.initialise(now, token, asked, Some(fresh), out),
-            Err(error) => refuse(token, error, out),
+            Ok(fresh) => self.initialise(now, token, pending_init, Some(fresh), out),
+            Err(error) => reject(token, error, out),
         }
     }
 
     fn initialise(
         &mut self,
-        now: Now,
-        token: Token,
-        asked: PendingInit,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
+        pending_init: PendingInitProducerId,
         fresh: Option<ProducerId>,
-        out: &mut Out,
+        out: &mut TxnActions,
     ) {
-        let timeout_ms = asked.timeout_ms;
-        let id = asked.transactional_id.clone();
+        let timeout_ms = pending_init.timeout_ms;
+        let id = pending_init.transactional_id.clone();
         if let (None, Some(fresh)) = (self.transactions.get(&id), fresh) {
-            let new = Transaction::unused(fresh, timeout_ms, now);
+            let new = TransactionalIdEntry::unused(fresh, timeout_ms, now);
             self.transactions.insert(id.clone(), new);
         }
         let Some(transaction) = self.transactions.get_mut(&id) else {
-            return self.ask_producer_id(token, asked, out);
+            return self.request_producer_id(token, pending_init, out);
         };
         if transaction.pending.is_some() {
-            return refuse(token, ErrorCode::ConcurrentTransactions, out);
+            return reject(token, ErrorCode::ConcurrentTransactions, out);
         }
         let metadata = &transaction.metadata;
-        let (to, then) = match metadata.initialised(asked.expected, timeout_ms, fresh, now) {
-            Err(error) => return refuse(token, error, out),
-            Ok(Initialised::NeedsProducerId) => return self.ask_producer_id(token, asked, out),
-            Ok(Initialised::Next(to)) => (to, Then::Initialised(token)),
-            Ok(Initialised::Fences) => {
+        let (to, then) = match metadata.initialised(pending_init.expected, timeout_ms, fresh, now) {
+            Err(error) => return reject(token, error, out),
+            Ok(InitProducerIdOutcome::NeedsProducerId) => {
+                return self.request_producer_id(token, pending_init, out);
+            }
+            Ok(InitProducerIdOutcome::Next(to)) => (to, AfterTxnTransition::Initialised(token)),
+            Ok(InitProducerIdOutcome::Fences) => {
                 let to = transaction.fence(now);
-                (to, Then::Decided(DecidedBy::Successor(token)))
+                (
+                    to,
+                    AfterTxnTransition::Decided(TxnEndCause::Successor(token)),
+                )
             }
         };
-        let to_make = Transition {
+        let to_make = TxnTransition {
             transactional_id: id,
             to,
             then,
@@ -124,34 +142,42 @@ impl Coordinator {
         self.record(to_make, out);
     }
 
-    fn ask_producer_id(&mut self, token: Token, asked: PendingInit, out: &mut Out) {
-        self.initialising.insert(token, asked);
-        out.push(Action::Effect(Effect::ProducerId(token)));
+    fn request_producer_id(
+        &mut self,
+        token: CoordinatorRequestId,
+        pending_init: PendingInitProducerId,
+        out: &mut TxnActions,
+    ) {
+        self.initialising.insert(token, pending_init);
+        out.push(CoordinatorAction::Effect(TxnCoordinatorEffect::ProducerId(
+            token,
+        )));
     }
 
     fn add_partitions(
         &mut self,
-        now: Now,
-        token: Token,
-        (id, producer): (Arc<str>, Producer),
-        partitions: BTreeSet<TopicPartition>,
-        out: &mut Out,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
+        (id, producer): (Arc<str>, TxnBatchProducer),
+        partitions: BTreeSet<TxnTopicPartition>,
+        out: &mut TxnActions,
     ) {
         let transaction = match self.of_producer(&id, producer) {
-            Err(error) => return refuse(token, error, out),
+            Err(error) => return reject(token, error, out),
             Ok(transaction) => transaction,
         };
         let metadata = &transaction.metadata;
         if transaction.pending.is_some() || metadata.result().is_some() {
-            return refuse(token, ErrorCode::ConcurrentTransactions, out);
+            return reject(token, ErrorCode::ConcurrentTransactions, out);
         }
-        if metadata.state == State::Ongoing && partitions.is_subset(&metadata.partitions) {
-            return out.push(Action::Reply(token, Reply::Done));
+        if metadata.state == TransactionState::Ongoing && partitions.is_subset(&metadata.partitions)
+        {
+            return out.push(CoordinatorAction::Response(token, TxnResponse::Done));
         }
-        let to_make = Transition {
+        let to_make = TxnTransition {
             to: metadata.with_partitions(partitions, now),
             transactional_id: id,
-            then: Then::Added(token),
+            then: AfterTxnTransition::Added(token),
         };
         self.record(to_make, out);
     }
@@ -160,9 +186,9 @@ impl Coordinator {
     fn verify(
         &self,
         id: &str,
-        producer: Producer,
-        partitions: BTreeSet<TopicPartition>,
-    ) -> Result<Vec<(TopicPartition, ErrorCode)>, ErrorCode> {
+        producer: TxnBatchProducer,
+        partitions: BTreeSet<TxnTopicPartition>,
+    ) -> Result<Vec<(TxnTopicPartition, ErrorCode)>, ErrorCode> {
         let metadata = &self.of_producer(id, producer)?.metadata;
         if metadata.result().is_some() {
             return Err(ErrorCode::ConcurrentTransactions);
@@ -179,45 +205,51 @@ impl Coordinator {
 
     fn end(
         &mut self,
-        now: Now,
-        token: Token,
-        (id, producer): (Arc<str>, Producer),
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
+        (id, producer): (Arc<str>, TxnBatchProducer),
         result: TransactionResult,
-        out: &mut Out,
+        out: &mut TxnActions,
     ) {
         let transaction = match self.of_producer(&id, producer) {
-            Err(error) => return refuse(token, error, out),
+            Err(error) => return reject(token, error, out),
             Ok(transaction) => transaction,
         };
         if transaction.pending.is_some() {
-            return refuse(token, ErrorCode::ConcurrentTransactions, out);
+            return reject(token, ErrorCode::ConcurrentTransactions, out);
         }
         let same = |done: TransactionResult| match done == result {
-            true => Reply::Done,
-            false => Reply::Refused(ErrorCode::InvalidTxnState),
+            true => TxnResponse::Done,
+            false => TxnResponse::Rejected(ErrorCode::InvalidTxnState),
         };
-        let reply = match transaction.metadata.state {
-            State::Ongoing => {
-                let to_make = Transition {
+        let response = match transaction.metadata.state {
+            TransactionState::Ongoing => {
+                let to_make = TxnTransition {
                     to: transaction.metadata.decided(result, now),
                     transactional_id: id,
-                    then: Then::Decided(DecidedBy::Producer(token)),
+                    then: AfterTxnTransition::Decided(TxnEndCause::Producer(token)),
                 };
                 return self.record(to_make, out);
             }
-            State::CompleteCommit => same(TransactionResult::Commit),
-            State::CompleteAbort => same(TransactionResult::Abort),
-            State::Empty => Reply::Refused(ErrorCode::InvalidTxnState),
-            State::PrepareCommit | State::PrepareAbort => {
+            TransactionState::CompleteCommit => same(TransactionResult::Commit),
+            TransactionState::CompleteAbort => same(TransactionResult::Abort),
+            TransactionState::Empty => TxnResponse::Rejected(ErrorCode::InvalidTxnState),
+            TransactionState::PrepareCommit | TransactionState::PrepareAbort => {
                 unreachable!("decided transactions have pending markers")
             }
-            State::Dead | State::PrepareEpochFence => unreachable!("these states are never stored"),
+            TransactionState::Dead | TransactionState::PrepareEpochFence => {
+                unreachable!("these states are never stored")
+            }
         };
-        out.push(Action::Reply(token, reply));
+        out.push(CoordinatorAction::Response(token, response));
     }
 
     /// Returns a transactional id if it belongs to this producer.
-    fn of_producer(&self, id: &str, producer: Producer) -> Result<&Transaction, ErrorCode> {
+    fn of_producer(
+        &self,
+        id: &str,
+        producer: TxnBatchProducer,
+    ) -> Result<&TransactionalIdEntry, ErrorCode> {
         let known = self.transactions.get(id);
         let transaction = known
             .filter(|known| known.metadata.producer.id == producer.id)
@@ -229,15 +261,22 @@ impl Coordinator {
     }
 
     /// Aborts a transaction that exceeded its timeout, under a new epoch.
-    pub(super) fn abort_timed_out(&mut self, now: Now, id: &Arc<str>, out: &mut Out) {
+    pub(super) fn abort_timed_out(
+        &mut self,
+        now: CoordinatorTime,
+        id: &Arc<str>,
+        out: &mut TxnActions,
+    ) {
         let transaction = self.transactions.get_mut(id).expect("an existing id");
-        assert_eq!(transaction.pending, None::<Pending>);
-        let to_make = Transition {
+        assert_eq!(transaction.pending, None::<PendingTxnChange>);
+        let to_make = TxnTransition {
             to: transaction.fence(now),
             transactional_id: id.clone(),
-            then: Then::Decided(DecidedBy::Timeout),
+            then: AfterTxnTransition::Decided(TxnEndCause::Timeout),
         };
-        out.push(Action::Effect(Effect::TimedOut(id.clone())));
+        out.push(CoordinatorAction::Effect(TxnCoordinatorEffect::TimedOut(
+            id.clone(),
+        )));
         self.record(to_make, out);
     }
 }

@@ -1,12 +1,12 @@
 //! The states of a transactional id, and the transitions between them.
 //!
-//! States and numbers are those of Kafka. Invariant: only [`State::may_follow`] defines the valid
+//! States and numbers are those of Kafka. Invariant: only [`TransactionState::may_follow`] defines the valid
 //! transitions.
 
 /// The state of a transactional id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[repr(i8)]
-pub enum State {
+pub enum TransactionState {
     /// The id has a producer, which has no transaction.
     Empty = 0,
     /// A transaction with partitions is open.
@@ -25,25 +25,25 @@ pub enum State {
     PrepareEpochFence = 7,
 }
 
-impl State {
+impl TransactionState {
     /// All states, in the order of their numbers.
-    pub const ALL: [State; 8] = [
-        State::Empty,
-        State::Ongoing,
-        State::PrepareCommit,
-        State::PrepareAbort,
-        State::CompleteCommit,
-        State::CompleteAbort,
-        State::Dead,
-        State::PrepareEpochFence,
+    pub const ALL: [TransactionState; 8] = [
+        TransactionState::Empty,
+        TransactionState::Ongoing,
+        TransactionState::PrepareCommit,
+        TransactionState::PrepareAbort,
+        TransactionState::CompleteCommit,
+        TransactionState::CompleteAbort,
+        TransactionState::Dead,
+        TransactionState::PrepareEpochFence,
     ];
 
     /// The state with this number, if it exists.
     #[must_use]
-    pub fn of_id(id: i8) -> Option<State> {
+    pub fn of_id(id: i8) -> Option<TransactionState> {
         usize::try_from(id)
             .ok()
-            .and_then(|at| State::ALL.get(at))
+            .and_then(|at| TransactionState::ALL.get(at))
             .copied()
     }
 
@@ -57,27 +57,29 @@ impl State {
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            State::Empty => "Empty",
-            State::Ongoing => "Ongoing",
-            State::PrepareCommit => "PrepareCommit",
-            State::PrepareAbort => "PrepareAbort",
-            State::CompleteCommit => "CompleteCommit",
-            State::CompleteAbort => "CompleteAbort",
-            State::Dead => "Dead",
-            State::PrepareEpochFence => "PrepareEpochFence",
+            TransactionState::Empty => "Empty",
+            TransactionState::Ongoing => "Ongoing",
+            TransactionState::PrepareCommit => "PrepareCommit",
+            TransactionState::PrepareAbort => "PrepareAbort",
+            TransactionState::CompleteCommit => "CompleteCommit",
+            TransactionState::CompleteAbort => "CompleteAbort",
+            TransactionState::Dead => "Dead",
+            TransactionState::PrepareEpochFence => "PrepareEpochFence",
         }
     }
 
     /// The state with this name, if it exists.
     #[must_use]
-    pub fn of_name(name: &str) -> Option<State> {
-        State::ALL.into_iter().find(|state| state.name() == name)
+    pub fn of_name(name: &str) -> Option<TransactionState> {
+        TransactionState::ALL
+            .into_iter()
+            .find(|state| state.name() == name)
     }
 
     /// Whether this state may directly follow `before`.
     #[must_use]
-    pub fn may_follow(self, before: State) -> bool {
-        use State::{
+    pub fn may_follow(self, before: TransactionState) -> bool {
+        use TransactionState::{
             CompleteAbort, CompleteCommit, Dead, Empty, Ongoing, PrepareAbort, PrepareCommit,
             PrepareEpochFence,
         };
@@ -94,7 +96,7 @@ impl State {
     /// Whether an id in this state expires if it is not used.
     #[must_use]
     pub fn may_expire(self) -> bool {
-        State::Dead.may_follow(self)
+        TransactionState::Dead.may_follow(self)
     }
 }
 
@@ -115,8 +117,8 @@ mod tests {
             "--------", // Dead
             "---A----", // PrepareEpochFence
         ];
-        for from in State::ALL {
-            for to in State::ALL {
+        for from in TransactionState::ALL {
+            for to in TransactionState::ALL {
                 let row = legal[from.id() as usize].as_bytes();
                 let expected = row[to.id() as usize] != b'-';
                 assert_eq!(to.may_follow(from), expected, "{from:?} to {to:?}");
@@ -126,30 +128,40 @@ mod tests {
 
     #[test]
     fn decisions_are_final() {
-        let ends_in = |decided: State, other: State| {
+        let ends_in = |decided: TransactionState, other: TransactionState| {
             let mut reached = vec![decided];
             let mut at = 0;
             while let Some(&from) = reached.get(at) {
-                let next = State::ALL.into_iter().filter(|to| to.may_follow(from));
-                let next = next.filter(|to| !matches!(to, State::Empty | State::Ongoing));
+                let next = TransactionState::ALL
+                    .into_iter()
+                    .filter(|to| to.may_follow(from));
+                let next = next.filter(|to| {
+                    !matches!(to, TransactionState::Empty | TransactionState::Ongoing)
+                });
                 let new: Vec<_> = next.filter(|to| !reached.contains(to)).collect();
                 reached.extend(new);
                 at += 1;
             }
             reached.contains(&other)
         };
-        assert!(!ends_in(State::PrepareCommit, State::CompleteAbort));
-        assert!(!ends_in(State::PrepareAbort, State::CompleteCommit));
+        assert!(!ends_in(
+            TransactionState::PrepareCommit,
+            TransactionState::CompleteAbort
+        ));
+        assert!(!ends_in(
+            TransactionState::PrepareAbort,
+            TransactionState::CompleteCommit
+        ));
     }
 
     #[test]
     fn states_have_numbers_and_names() {
-        for state in State::ALL {
-            assert_eq!(State::of_id(state.id()), Some(state));
-            assert_eq!(State::of_name(state.name()), Some(state));
+        for state in TransactionState::ALL {
+            assert_eq!(TransactionState::of_id(state.id()), Some(state));
+            assert_eq!(TransactionState::of_name(state.name()), Some(state));
         }
-        assert_eq!(State::of_id(8), None);
-        assert_eq!(State::of_id(-1), None);
-        assert_eq!(State::of_name("empty"), None);
+        assert_eq!(TransactionState::of_id(8), None);
+        assert_eq!(TransactionState::of_id(-1), None);
+        assert_eq!(TransactionState::of_name("empty"), None);
     }
 }

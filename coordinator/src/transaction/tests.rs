@@ -9,17 +9,21 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 
 use super::{
-    Coordinator, Effect, ListFilter, Markers, Reply, Request, Settings, State, TopicPartition,
+    ListTransactionsFilter, TransactionCoordinator, TransactionState, TxnCoordinatorEffect,
+    TxnCoordinatorSettings, TxnMarkers, TxnRequest, TxnResponse, TxnTopicPartition,
 };
-use crate::machine::{Action, Append, BatchOrigin, Machine, Producer, Record, Token};
-use crate::time::{ElapsedMs, Now};
+use crate::state_machine::{
+    CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorRequestId,
+    CoordinatorStateMachine, ReplayedBatchInfo, TxnBatchProducer,
+};
+use crate::time::{CoordinatorTime, ElapsedMs};
 
 const TIMEOUT_MS: i32 = 60_000;
 const CHECK_MS: i64 = 10_000;
 const EXPIRATION_MS: i64 = 1_000_000;
 
-fn settings() -> Settings {
-    Settings {
+fn settings() -> TxnCoordinatorSettings {
+    TxnCoordinatorSettings {
         coordinator_epoch: LeaderEpoch(5),
         timeout_ms_max: 900_000,
         id_expiration_ms: EXPIRATION_MS,
@@ -31,14 +35,14 @@ fn settings() -> Settings {
 
 /// A coordinator whose appends are finished by the test, and its log.
 struct Harness {
-    machine: Coordinator,
-    now: Now,
+    machine: TransactionCoordinator,
+    now: CoordinatorTime,
     next_token: u64,
     next_producer_id: i64,
-    replies: Vec<(Token, Reply)>,
-    appends: Vec<Append>,
-    markers: Vec<Markers>,
-    log: Vec<Record>,
+    responses: Vec<(CoordinatorRequestId, TxnResponse)>,
+    appends: Vec<CoordinatorAppend>,
+    markers: Vec<TxnMarkers>,
+    log: Vec<CoordinatorRecord>,
 }
 
 impl Harness {
@@ -46,21 +50,21 @@ impl Harness {
         Self::with_log(Vec::new())
     }
 
-    fn with_log(log: Vec<Record>) -> Self {
+    fn with_log(log: Vec<CoordinatorRecord>) -> Self {
         let mut harness = Harness {
-            machine: Coordinator::new(settings()),
-            now: Now {
+            machine: TransactionCoordinator::new(settings()),
+            now: CoordinatorTime {
                 wall: TimestampMs(1_000_000_000),
                 elapsed: ElapsedMs(0),
             },
             next_token: 0,
             next_producer_id: 1_000,
-            replies: Vec::new(),
+            responses: Vec::new(),
             appends: Vec::new(),
             markers: Vec::new(),
             log,
         };
-        let origin = BatchOrigin {
+        let origin = ReplayedBatchInfo {
             producer: None,
             timestamp: harness.now.wall,
         };
@@ -77,20 +81,30 @@ impl Harness {
         harness
     }
 
-    fn call(&mut self, call: impl FnOnce(&mut Coordinator, &mut Vec<Action<Coordinator>>)) {
+    fn call(
+        &mut self,
+        call: impl FnOnce(
+            &mut TransactionCoordinator,
+            &mut Vec<CoordinatorAction<TransactionCoordinator>>,
+        ),
+    ) {
         let mut out = Vec::new();
         call(&mut self.machine, &mut out);
         self.take(out);
     }
 
-    fn take(&mut self, actions: Vec<Action<Coordinator>>) {
+    fn take(&mut self, actions: Vec<CoordinatorAction<TransactionCoordinator>>) {
         for action in actions {
             match action {
-                Action::Reply(token, reply) => self.replies.push((token, reply)),
-                Action::Append(append) => self.appends.push(append),
-                Action::Effect(Effect::TimedOut(_)) => {}
-                Action::Effect(Effect::WriteMarkers(markers)) => self.markers.push(markers),
-                Action::Effect(Effect::ProducerId(token)) => {
+                CoordinatorAction::Response(token, response) => {
+                    self.responses.push((token, response))
+                }
+                CoordinatorAction::Append(append) => self.appends.push(append),
+                CoordinatorAction::Effect(TxnCoordinatorEffect::TimedOut(_)) => {}
+                CoordinatorAction::Effect(TxnCoordinatorEffect::WriteMarkers(markers)) => {
+                    self.markers.push(markers)
+                }
+                CoordinatorAction::Effect(TxnCoordinatorEffect::ProducerId(token)) => {
                     let (now, id) = (self.now, ProducerId(self.next_producer_id));
                     self.next_producer_id += 1;
                     let mut out = Vec::new();
@@ -102,16 +116,16 @@ impl Harness {
     }
 
     /// Sends a request, whose response may come later.
-    fn ask(&mut self, request: Request) -> Token {
-        let (now, token) = (self.now, Token(self.next_token));
+    fn ask(&mut self, request: TxnRequest) -> CoordinatorRequestId {
+        let (now, token) = (self.now, CoordinatorRequestId(self.next_token));
         self.next_token += 1;
         self.call(|machine, out| machine.on_request(now, token, request, out));
         token
     }
 
-    fn answer_to(&mut self, token: Token) -> Option<Reply> {
-        let at = self.replies.iter().position(|(of, _)| *of == token)?;
-        Some(self.replies.swap_remove(at).1)
+    fn response_to(&mut self, token: CoordinatorRequestId) -> Option<TxnResponse> {
+        let at = self.responses.iter().position(|(of, _)| *of == token)?;
+        Some(self.responses.swap_remove(at).1)
     }
 
     /// Finishes the oldest append.
@@ -126,7 +140,7 @@ impl Harness {
     }
 
     /// Finishes the oldest attempt to write markers.
-    fn marked(&mut self, error: ErrorCode) -> Markers {
+    fn marked(&mut self, error: ErrorCode) -> TxnMarkers {
         let markers = self.markers.remove(0);
         let now = self.now;
         let results = markers.partitions.iter().map(|to| (to.clone(), error));
@@ -136,10 +150,10 @@ impl Harness {
     }
 
     /// Sends a request, and lets all appends and markers succeed.
-    fn done(&mut self, request: Request) -> Reply {
+    fn done(&mut self, request: TxnRequest) -> TxnResponse {
         let token = self.ask(request);
         self.settle();
-        self.answer_to(token).expect("answered")
+        self.response_to(token).expect("answered")
     }
 
     fn settle(&mut self) {
@@ -159,28 +173,28 @@ impl Harness {
         self.call(|machine, out| machine.on_time(now, out));
     }
 
-    fn init(&mut self, expected: Option<Producer>) -> Reply {
+    fn init(&mut self, expected: Option<TxnBatchProducer>) -> TxnResponse {
         self.done(init(expected))
     }
 
     /// A producer of "id", of a new coordinator or the next one.
-    fn producer(&mut self) -> Producer {
+    fn producer(&mut self) -> TxnBatchProducer {
         match self.init(None) {
-            Reply::Producer(producer) => producer,
+            TxnResponse::Producer(producer) => producer,
             other => panic!("{other:?}"),
         }
     }
 
     /// A producer with a transaction.
-    fn ongoing(&mut self) -> Producer {
+    fn ongoing(&mut self) -> TxnBatchProducer {
         let producer = self.producer();
-        assert_eq!(self.done(add(producer, &[0])), Reply::Done);
+        assert_eq!(self.done(add(producer, &[0])), TxnResponse::Done);
         producer
     }
 
-    fn state(&mut self) -> State {
-        match self.done(Request::Describe("id".into())) {
-            Reply::Described(of) => State::of_name(&of.transaction_state).unwrap(),
+    fn state(&mut self) -> TransactionState {
+        match self.done(TxnRequest::Describe("id".into())) {
+            TxnResponse::Described(of) => TransactionState::of_name(&of.transaction_state).unwrap(),
             other => panic!("{other:?}"),
         }
     }
@@ -194,7 +208,7 @@ impl Harness {
     }
 
     /// A producer with the last assignable epoch.
-    fn exhausted(&mut self) -> Producer {
+    fn exhausted(&mut self) -> TxnBatchProducer {
         let producer = self.producer();
         let metadata = &mut self.machine.transactions.get_mut("id").unwrap().metadata;
         metadata.producer.epoch = ProducerEpoch(i16::MAX - 2);
@@ -203,63 +217,63 @@ impl Harness {
     }
 }
 
-fn refused(error: ErrorCode) -> Reply {
-    Reply::Refused(error)
+fn rejected(error: ErrorCode) -> TxnResponse {
+    TxnResponse::Rejected(error)
 }
 
-fn init(expected: Option<Producer>) -> Request {
+fn init(expected: Option<TxnBatchProducer>) -> TxnRequest {
     init_with(expected, TIMEOUT_MS)
 }
 
-fn init_with(expected: Option<Producer>, timeout_ms: i32) -> Request {
-    Request::InitProducerId {
+fn init_with(expected: Option<TxnBatchProducer>, timeout_ms: i32) -> TxnRequest {
+    TxnRequest::InitProducerId {
         transactional_id: "id".into(),
         timeout_ms,
         expected,
     }
 }
 
-fn partitions(indexes: &[i32]) -> BTreeSet<TopicPartition> {
+fn partitions(indexes: &[i32]) -> BTreeSet<TxnTopicPartition> {
     let topic: Arc<str> = "topic".into();
-    let named = indexes.iter().map(|index| TopicPartition {
+    let named = indexes.iter().map(|index| TxnTopicPartition {
         topic: topic.clone(),
         partition: PartitionIndex(*index),
     });
     named.collect()
 }
 
-fn add(producer: Producer, indexes: &[i32]) -> Request {
-    Request::AddPartitions {
+fn add(producer: TxnBatchProducer, indexes: &[i32]) -> TxnRequest {
+    TxnRequest::AddPartitions {
         transactional_id: "id".into(),
         producer,
         partitions: partitions(indexes),
     }
 }
 
-fn verify(producer: Producer, indexes: &[i32]) -> Request {
-    Request::VerifyPartitions {
+fn verify(producer: TxnBatchProducer, indexes: &[i32]) -> TxnRequest {
+    TxnRequest::VerifyPartitions {
         transactional_id: "id".into(),
         producer,
         partitions: partitions(indexes),
     }
 }
 
-fn end(producer: Producer, result: TransactionResult) -> Request {
-    Request::EndTransaction {
+fn end(producer: TxnBatchProducer, result: TransactionResult) -> TxnRequest {
+    TxnRequest::EndTransaction {
         transactional_id: "id".into(),
         producer,
         result,
     }
 }
 
-fn with_epoch(producer: Producer, epoch: i16) -> Producer {
-    Producer {
+fn with_epoch(producer: TxnBatchProducer, epoch: i16) -> TxnBatchProducer {
+    TxnBatchProducer {
         epoch: ProducerEpoch(epoch),
         ..producer
     }
 }
 
-mod ends;
+mod add_partitions;
+mod end_txn;
 mod init_producer_id;
-mod over_time;
-mod partitions_of;
+mod timeouts;

@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::Settings;
-use super::metadata::Pending;
-use super::transactional_ids::{Coordinator, Out, Write};
-use crate::time::{ElapsedMs, Now};
+use super::TxnCoordinatorSettings;
+use super::metadata::PendingTxnChange;
+use super::transactional_ids::{PendingTxnWrite, TransactionCoordinator, TxnActions};
+use crate::time::{CoordinatorTime, ElapsedMs};
 
 /// How long to wait after a failed append or marker.
 const RETRY_BACKOFF_MS: i64 = 100;
@@ -15,31 +15,31 @@ const OVERHEAD_BYTES_MAX: usize = 64;
 
 /// The deadlines of the coordinator.
 #[derive(Debug, Default)]
-pub(super) struct Timers {
+pub(super) struct TxnTimers {
     timed_out_check: Option<ElapsedMs>,
     expired_check: Option<ElapsedMs>,
     /// Ordered by time, since all delays are equal.
-    retries: VecDeque<(ElapsedMs, Retry)>,
+    retries: VecDeque<(ElapsedMs, TxnRetry)>,
 }
 
 #[derive(Debug)]
-enum Retry {
-    Write(Box<Write>),
+enum TxnRetry {
+    Write(Box<PendingTxnWrite>),
     Markers(Arc<str>),
 }
 
-impl Timers {
-    pub(super) fn start(&mut self, now: Now, settings: &Settings) {
+impl TxnTimers {
+    pub(super) fn start(&mut self, now: CoordinatorTime, settings: &TxnCoordinatorSettings) {
         self.timed_out_check = Some(now.elapsed + settings.timed_out_check_interval_ms);
         self.expired_check = Some(now.elapsed + settings.expired_check_interval_ms);
     }
 
-    pub(super) fn write_later(&mut self, now: Now, failed: Write) {
-        self.later(now, Retry::Write(Box::new(failed)));
+    pub(super) fn write_later(&mut self, now: CoordinatorTime, failed: PendingTxnWrite) {
+        self.later(now, TxnRetry::Write(Box::new(failed)));
     }
 
-    pub(super) fn send_later(&mut self, now: Now, id: Arc<str>) {
-        self.later(now, Retry::Markers(id));
+    pub(super) fn send_later(&mut self, now: CoordinatorTime, id: Arc<str>) {
+        self.later(now, TxnRetry::Markers(id));
     }
 
     /// The next deadline. `checks` is false if there is nothing to check.
@@ -50,12 +50,12 @@ impl Timers {
         check.into_iter().chain(retry).min()
     }
 
-    fn later(&mut self, now: Now, retry: Retry) {
+    fn later(&mut self, now: CoordinatorTime, retry: TxnRetry) {
         let at = now.elapsed + RETRY_BACKOFF_MS;
         self.retries.push_back((at, retry));
     }
 
-    fn take_retry(&mut self, now: Now) -> Option<Retry> {
+    fn take_retry(&mut self, now: CoordinatorTime) -> Option<TxnRetry> {
         let (at, _) = self.retries.front()?;
         if *at > now.elapsed {
             return None;
@@ -64,12 +64,12 @@ impl Timers {
     }
 }
 
-impl Coordinator {
-    pub(super) fn on_timers(&mut self, now: Now, out: &mut Out) {
+impl TransactionCoordinator {
+    pub(super) fn on_timers(&mut self, now: CoordinatorTime, out: &mut TxnActions) {
         while let Some(retry) = self.timers.take_retry(now) {
             match retry {
-                Retry::Write(failed) => self.append(*failed, out),
-                Retry::Markers(id) => self.send_markers(now, &id, out),
+                TxnRetry::Write(failed) => self.append(*failed, out),
+                TxnRetry::Markers(id) => self.send_markers(now, &id, out),
             }
         }
         if self
@@ -92,7 +92,7 @@ impl Coordinator {
         }
     }
 
-    fn abort_all_timed_out(&mut self, now: Now, out: &mut Out) {
+    fn abort_all_timed_out(&mut self, now: CoordinatorTime, out: &mut TxnActions) {
         let late = self.ongoing.iter().filter(|id| {
             let transaction = &self.transactions[*id];
             transaction.pending.is_none() && transaction.metadata.has_timed_out(now)
@@ -103,7 +103,7 @@ impl Coordinator {
         }
     }
 
-    fn forget_all_expired(&mut self, now: Now, out: &mut Out) {
+    fn forget_all_expired(&mut self, now: CoordinatorTime, out: &mut TxnActions) {
         let expiration_ms = self.settings.id_expiration_ms;
         let bytes_max = self.settings.batch_bytes_max;
         let mut batches: Vec<(usize, Vec<Arc<str>>)> = Vec::new();
@@ -112,7 +112,7 @@ impl Coordinator {
             if transaction.pending.is_some() || !expired {
                 continue;
             }
-            transaction.pending = Some(Pending::Tombstone);
+            transaction.pending = Some(PendingTxnChange::Tombstone);
             let more = id.len() + OVERHEAD_BYTES_MAX;
             let last = batches.last_mut();
             match last.filter(|(bytes, _)| bytes + more <= bytes_max) {
@@ -124,7 +124,7 @@ impl Coordinator {
             }
         }
         for (_, ids) in batches {
-            self.append(Write::Tombstones(ids), out);
+            self.append(PendingTxnWrite::Tombstones(ids), out);
         }
     }
 }

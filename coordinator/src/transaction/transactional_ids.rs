@@ -12,42 +12,44 @@ use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
-use super::metadata::{Pending, Transaction, TransactionMetadata};
-use super::requests::PendingInit;
-use super::state::State;
-use super::timers::Timers;
-use super::{MarkersId, Reply, Request, Settings, record};
-use crate::machine::{
-    Action, Append, BatchOrigin, Machine, Producer, Record, ReplayError, Token, WriteId,
+use super::metadata::{PendingTxnChange, TransactionMetadata, TransactionalIdEntry};
+use super::requests::PendingInitProducerId;
+use super::state::TransactionState;
+use super::timers::TxnTimers;
+use super::{TxnCoordinatorSettings, TxnMarkersId, TxnRequest, TxnResponse, record};
+use crate::state_machine::{
+    CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorReplayError,
+    CoordinatorRequestId, CoordinatorStateMachine, CoordinatorWriteId, ReplayedBatchInfo,
+    TxnBatchProducer,
 };
-use crate::time::{ElapsedMs, Now};
+use crate::time::{CoordinatorTime, ElapsedMs};
 
 /// The resulting actions.
-pub(super) type Out = Vec<Action<Coordinator>>;
+pub(super) type TxnActions = Vec<CoordinatorAction<TransactionCoordinator>>;
 
 /// The transaction coordinator of one partition. Created for each load.
 #[derive(Debug)]
-pub struct Coordinator {
-    pub(super) settings: Settings,
+pub struct TransactionCoordinator {
+    pub(super) settings: TxnCoordinatorSettings,
     /// Ordered, so that operations on all ids are deterministic.
-    pub(super) transactions: BTreeMap<Arc<str>, Transaction>,
+    pub(super) transactions: BTreeMap<Arc<str>, TransactionalIdEntry>,
     /// The ids with an open transaction, which may time out. Usually few.
     pub(super) ongoing: BTreeSet<Arc<str>>,
     /// Appends in flight.
-    writes: HashMap<WriteId, Write>,
+    writes: HashMap<CoordinatorWriteId, PendingTxnWrite>,
     /// Requests that wait for a producer id.
-    pub(super) initialising: HashMap<Token, PendingInit>,
+    pub(super) initialising: HashMap<CoordinatorRequestId, PendingInitProducerId>,
     /// Markers being written, with the id of their transaction.
-    pub(super) marking: HashMap<MarkersId, Arc<str>>,
-    pub(super) timers: Timers,
+    pub(super) marking: HashMap<TxnMarkersId, Arc<str>>,
+    pub(super) timers: TxnTimers,
     next_id: u64,
 }
 
 /// The purpose of an append.
 #[derive(Debug)]
-pub(super) enum Write {
+pub(super) enum PendingTxnWrite {
     /// The next metadata of an id.
-    TransactionMetadata(Transition),
+    TransactionMetadata(TxnTransition),
     /// Tombstones of these ids.
     Tombstones(Vec<Arc<str>>),
     /// The same, but an earlier attempt may have succeeded.
@@ -56,21 +58,21 @@ pub(super) enum Write {
 
 /// A change of an id's metadata.
 #[derive(Clone, Debug)]
-pub(super) struct Transition {
+pub(super) struct TxnTransition {
     pub(super) transactional_id: Arc<str>,
     pub(super) to: TransactionMetadata,
-    pub(super) then: Then,
+    pub(super) then: AfterTxnTransition,
 }
 
 /// The next step after a change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Then {
+pub(super) enum AfterTxnTransition {
     /// Respond to InitProducerId.
-    Initialised(Token),
+    Initialised(CoordinatorRequestId),
     /// Respond to AddPartitionsToTxn or AddOffsetsToTxn.
-    Added(Token),
+    Added(CoordinatorRequestId),
     /// Respond to the request that decided the end, and write markers.
-    Decided(DecidedBy),
+    Decided(TxnEndCause),
     /// Nothing: the transaction is completed.
     Completed,
     /// Nothing: the request was already completed.
@@ -79,21 +81,21 @@ pub(super) enum Then {
 
 /// The cause of a decision to end a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum DecidedBy {
+pub(super) enum TxnEndCause {
     /// A request of its producer.
-    Producer(Token),
+    Producer(CoordinatorRequestId),
     /// The next producer's InitProducerId, which must be repeated.
-    Successor(Token),
+    Successor(CoordinatorRequestId),
     /// A retry of a decision whose request was already completed.
     Retry,
     /// The timeout, which fences the producer.
     Timeout,
 }
 
-impl Coordinator {
+impl TransactionCoordinator {
     /// A coordinator without ids.
     #[must_use]
-    pub fn new(settings: Settings) -> Self {
+    pub fn new(settings: TxnCoordinatorSettings) -> Self {
         Self {
             settings,
             transactions: BTreeMap::new(),
@@ -101,27 +103,27 @@ impl Coordinator {
             writes: HashMap::new(),
             initialising: HashMap::new(),
             marking: HashMap::new(),
-            timers: Timers::default(),
+            timers: TxnTimers::default(),
             next_id: 0,
         }
     }
 
     /// Starts to record a change.
-    pub(super) fn record(&mut self, to_make: Transition, out: &mut Out) {
+    pub(super) fn record(&mut self, to_make: TxnTransition, out: &mut TxnActions) {
         let id = &to_make.transactional_id;
         let transaction = self
             .transactions
             .get_mut(id)
             .expect("only existing ids change");
-        transaction.pending = Some(Pending::Write);
-        self.append(Write::TransactionMetadata(to_make), out);
+        transaction.pending = Some(PendingTxnChange::Write);
+        self.append(PendingTxnWrite::TransactionMetadata(to_make), out);
     }
 
-    pub(super) fn append(&mut self, makes: Write, out: &mut Out) {
-        let write = WriteId(self.next_id());
+    pub(super) fn append(&mut self, makes: PendingTxnWrite, out: &mut TxnActions) {
+        let write = CoordinatorWriteId(self.next_id());
         let records = makes.records();
         self.writes.insert(write, makes);
-        out.push(Action::Append(Append {
+        out.push(CoordinatorAction::Append(CoordinatorAppend {
             write,
             records,
             producer: None,
@@ -133,8 +135,8 @@ impl Coordinator {
         self.next_id
     }
 
-    fn recorded(&mut self, now: Now, made: Transition, out: &mut Out) {
-        let Transition {
+    fn recorded(&mut self, now: CoordinatorTime, made: TxnTransition, out: &mut TxnActions) {
+        let TxnTransition {
             transactional_id: id,
             to,
             then,
@@ -147,40 +149,55 @@ impl Coordinator {
         transaction.metadata = to;
         transaction.pending = None;
         match transaction.metadata.state {
-            State::Ongoing => self.ongoing.insert(id.clone()),
+            TransactionState::Ongoing => self.ongoing.insert(id.clone()),
             _ => self.ongoing.remove(&id),
         };
         match then {
-            Then::Initialised(token) => out.push(Action::Reply(token, Reply::Producer(producer))),
-            Then::Added(token) => out.push(Action::Reply(token, Reply::Done)),
-            Then::Completed => transaction.failed_fence = false,
-            Then::Nothing => {}
-            Then::Decided(by) => {
+            AfterTxnTransition::Initialised(token) => out.push(CoordinatorAction::Response(
+                token,
+                TxnResponse::Producer(producer),
+            )),
+            AfterTxnTransition::Added(token) => {
+                out.push(CoordinatorAction::Response(token, TxnResponse::Done))
+            }
+            AfterTxnTransition::Completed => transaction.failed_fence = false,
+            AfterTxnTransition::Nothing => {}
+            AfterTxnTransition::Decided(by) => {
                 match by {
-                    DecidedBy::Producer(token) => out.push(Action::Reply(token, Reply::Done)),
-                    DecidedBy::Successor(token) => {
-                        refuse(token, ErrorCode::ConcurrentTransactions, out);
+                    TxnEndCause::Producer(token) => {
+                        out.push(CoordinatorAction::Response(token, TxnResponse::Done))
                     }
-                    DecidedBy::Retry | DecidedBy::Timeout => {}
+                    TxnEndCause::Successor(token) => {
+                        reject(token, ErrorCode::ConcurrentTransactions, out);
+                    }
+                    TxnEndCause::Retry | TxnEndCause::Timeout => {}
                 }
                 self.send_markers(now, &id, out);
             }
         }
     }
 
-    fn not_recorded(&mut self, now: Now, mut failed: Transition, error: ErrorCode, out: &mut Out) {
+    fn not_recorded(
+        &mut self,
+        now: CoordinatorTime,
+        mut failed: TxnTransition,
+        error: ErrorCode,
+        out: &mut TxnActions,
+    ) {
         if let Some(token) = failed.then.token() {
-            refuse(token, client_error(error), out);
+            reject(token, client_error(error), out);
         }
         if failed.then.is_certain() || may_be_stored(error) {
             failed.then = match failed.then {
-                Then::Initialised(_) | Then::Added(_) | Then::Nothing => Then::Nothing,
-                Then::Decided(_) => Then::Decided(DecidedBy::Retry),
-                Then::Completed => Then::Completed,
+                AfterTxnTransition::Initialised(_)
+                | AfterTxnTransition::Added(_)
+                | AfterTxnTransition::Nothing => AfterTxnTransition::Nothing,
+                AfterTxnTransition::Decided(_) => AfterTxnTransition::Decided(TxnEndCause::Retry),
+                AfterTxnTransition::Completed => AfterTxnTransition::Completed,
             };
             return self
                 .timers
-                .write_later(now, Write::TransactionMetadata(failed));
+                .write_later(now, PendingTxnWrite::TransactionMetadata(failed));
         }
         let id = &failed.transactional_id;
         let transaction = self
@@ -188,7 +205,7 @@ impl Coordinator {
             .get_mut(id)
             .expect("an id with a pending change");
         transaction.pending = None;
-        if let Then::Decided(by) = failed.then {
+        if let AfterTxnTransition::Decided(by) = failed.then {
             transaction.failed_fence |= by.fences();
         }
     }
@@ -204,18 +221,18 @@ impl Coordinator {
     }
 }
 
-impl Machine for Coordinator {
-    type Request = Request;
-    type Reply = Reply;
-    type Effect = super::Effect;
+impl CoordinatorStateMachine for TransactionCoordinator {
+    type Request = TxnRequest;
+    type Response = TxnResponse;
+    type Effect = super::TxnCoordinatorEffect;
 
     fn replay(
         &mut self,
-        _origin: &BatchOrigin,
+        _origin: &ReplayedBatchInfo,
         _offset: Offset,
         key: &[u8],
         value: Option<&[u8]>,
-    ) -> Result<(), ReplayError> {
+    ) -> Result<(), CoordinatorReplayError> {
         match record::decode(key, value)? {
             (id, None) => self.transactions.remove(&id),
             (id, Some(transaction)) => self.transactions.insert(id, transaction),
@@ -224,14 +241,20 @@ impl Machine for Coordinator {
     }
 
     /// This log has no transactional records.
-    fn replay_marker(&mut self, _producer: Producer, _result: TransactionResult, _offset: Offset) {}
+    fn replay_marker(
+        &mut self,
+        _producer: TxnBatchProducer,
+        _result: TransactionResult,
+        _offset: Offset,
+    ) {
+    }
 
-    fn on_loaded(&mut self, now: Now, out: &mut Out) {
+    fn on_loaded(&mut self, now: CoordinatorTime, out: &mut TxnActions) {
         self.timers.start(now, &self.settings);
         let all = self.transactions.iter();
-        let ongoing = all.filter(|(_, of)| of.metadata.state == State::Ongoing);
+        let ongoing = all.filter(|(_, of)| of.metadata.state == TransactionState::Ongoing);
         self.ongoing = ongoing.map(|(id, _)| id.clone()).collect();
-        let decided = |(id, of): (&Arc<str>, &Transaction)| {
+        let decided = |(id, of): (&Arc<str>, &TransactionalIdEntry)| {
             of.metadata.result().is_some().then(|| id.clone())
         };
         let decided: Vec<_> = self.transactions.iter().filter_map(decided).collect();
@@ -240,39 +263,50 @@ impl Machine for Coordinator {
         }
     }
 
-    fn on_request(&mut self, now: Now, token: Token, request: Request, out: &mut Out) {
+    fn on_request(
+        &mut self,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
+        request: TxnRequest,
+        out: &mut TxnActions,
+    ) {
         self.serve(now, token, request, out);
     }
 
     fn on_appended(
         &mut self,
-        now: Now,
-        write: WriteId,
+        now: CoordinatorTime,
+        write: CoordinatorWriteId,
         result: Result<Offset, ErrorCode>,
-        out: &mut Out,
+        out: &mut TxnActions,
     ) {
         let write = self
             .writes
             .remove(&write)
             .expect("each append is finished once");
         match (write, result) {
-            (Write::TransactionMetadata(made), Ok(_)) => self.recorded(now, made, out),
-            (Write::TransactionMetadata(failed), Err(error)) => {
+            (PendingTxnWrite::TransactionMetadata(made), Ok(_)) => self.recorded(now, made, out),
+            (PendingTxnWrite::TransactionMetadata(failed), Err(error)) => {
                 self.not_recorded(now, failed, error, out)
             }
-            (Write::Tombstones(ids), Err(error)) if may_be_stored(error) => {
-                self.timers.write_later(now, Write::TombstonesInDoubt(ids));
+            (PendingTxnWrite::Tombstones(ids), Err(error)) if may_be_stored(error) => {
+                self.timers
+                    .write_later(now, PendingTxnWrite::TombstonesInDoubt(ids));
             }
-            (Write::TombstonesInDoubt(ids), Err(_)) => {
-                self.timers.write_later(now, Write::TombstonesInDoubt(ids));
+            (PendingTxnWrite::TombstonesInDoubt(ids), Err(_)) => {
+                self.timers
+                    .write_later(now, PendingTxnWrite::TombstonesInDoubt(ids));
             }
-            (Write::Tombstones(ids) | Write::TombstonesInDoubt(ids), result) => {
+            (
+                PendingTxnWrite::Tombstones(ids) | PendingTxnWrite::TombstonesInDoubt(ids),
+                result,
+            ) => {
                 self.forgotten(&ids, result);
             }
         }
     }
 
-    fn on_time(&mut self, now: Now, out: &mut Out) {
+    fn on_time(&mut self, now: CoordinatorTime, out: &mut TxnActions) {
         self.on_timers(now, out);
     }
 
@@ -280,45 +314,45 @@ impl Machine for Coordinator {
         self.timers.next_deadline(!self.transactions.is_empty())
     }
 
-    fn on_unload(&mut self, out: &mut Out) {
+    fn on_unload(&mut self, out: &mut TxnActions) {
         let tokens = self.writes.values().filter_map(|write| match write {
-            Write::TransactionMetadata(under_way) => under_way.then.token(),
-            Write::Tombstones(_) | Write::TombstonesInDoubt(_) => None,
+            PendingTxnWrite::TransactionMetadata(under_way) => under_way.then.token(),
+            PendingTxnWrite::Tombstones(_) | PendingTxnWrite::TombstonesInDoubt(_) => None,
         });
         let mut tokens: Vec<_> = tokens.chain(self.initialising.keys().copied()).collect();
         tokens.sort_unstable();
         for token in tokens {
-            refuse(token, ErrorCode::NotCoordinator, out);
+            reject(token, ErrorCode::NotCoordinator, out);
         }
         *self = Self::new(self.settings.clone());
     }
 }
 
-impl Write {
-    fn records(&self) -> Vec<Record> {
+impl PendingTxnWrite {
+    fn records(&self) -> Vec<CoordinatorRecord> {
         match self {
-            Write::TransactionMetadata(to_make) => {
+            PendingTxnWrite::TransactionMetadata(to_make) => {
                 vec![record::of(&to_make.transactional_id, &to_make.to)]
             }
-            Write::Tombstones(ids) | Write::TombstonesInDoubt(ids) => {
+            PendingTxnWrite::Tombstones(ids) | PendingTxnWrite::TombstonesInDoubt(ids) => {
                 ids.iter().map(|id| record::tombstone(id)).collect()
             }
         }
     }
 }
 
-impl Then {
+impl AfterTxnTransition {
     /// The waiting request.
-    fn token(self) -> Option<Token> {
+    fn token(self) -> Option<CoordinatorRequestId> {
         match self {
-            Then::Initialised(token)
-            | Then::Added(token)
-            | Then::Decided(DecidedBy::Producer(token) | DecidedBy::Successor(token)) => {
-                Some(token)
-            }
-            Then::Decided(DecidedBy::Retry | DecidedBy::Timeout)
-            | Then::Completed
-            | Then::Nothing => None,
+            AfterTxnTransition::Initialised(token)
+            | AfterTxnTransition::Added(token)
+            | AfterTxnTransition::Decided(
+                TxnEndCause::Producer(token) | TxnEndCause::Successor(token),
+            ) => Some(token),
+            AfterTxnTransition::Decided(TxnEndCause::Retry | TxnEndCause::Timeout)
+            | AfterTxnTransition::Completed
+            | AfterTxnTransition::Nothing => None,
         }
     }
 
@@ -327,20 +361,25 @@ impl Then {
     fn is_certain(self) -> bool {
         matches!(
             self,
-            Then::Completed | Then::Nothing | Then::Decided(DecidedBy::Retry)
+            AfterTxnTransition::Completed
+                | AfterTxnTransition::Nothing
+                | AfterTxnTransition::Decided(TxnEndCause::Retry)
         )
     }
 }
 
-impl DecidedBy {
+impl TxnEndCause {
     /// Whether the producer gets a new epoch.
     fn fences(self) -> bool {
-        matches!(self, DecidedBy::Successor(_) | DecidedBy::Timeout)
+        matches!(self, TxnEndCause::Successor(_) | TxnEndCause::Timeout)
     }
 }
 
-pub(super) fn refuse(token: Token, error: ErrorCode, out: &mut Out) {
-    out.push(Action::Reply(token, Reply::Refused(error)));
+pub(super) fn reject(token: CoordinatorRequestId, error: ErrorCode, out: &mut TxnActions) {
+    out.push(CoordinatorAction::Response(
+        token,
+        TxnResponse::Rejected(error),
+    ));
 }
 
 /// Whether the records may be in the log, now or later, although the append failed.

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use coordinator::machine::Token;
+use coordinator::state_machine::CoordinatorRequestId;
 
 use super::log::{Place, Value};
 
 /// The observed events, which later ones are checked against.
 #[derive(Default)]
 pub struct Invariants {
-    outstanding: BTreeSet<Token>,
+    outstanding: BTreeSet<CoordinatorRequestId>,
     /// The latest generation in a response, since the node started.
     reported: BTreeMap<&'static str, i32>,
     /// The assignments by group, number of deletions of the group, and generation.
@@ -20,12 +20,12 @@ pub struct Invariants {
 
 impl Invariants {
     /// Records a request.
-    pub fn asked(&mut self, token: Token) {
+    pub fn asked(&mut self, token: CoordinatorRequestId) {
         assert!(self.outstanding.insert(token), "tokens are used once");
     }
 
     /// Records a response: every request gets exactly one.
-    pub fn answered_exactly_once(&mut self, token: Token) {
+    pub fn answered_exactly_once(&mut self, token: CoordinatorRequestId) {
         assert!(
             self.outstanding.remove(&token),
             "EXACTLY ONCE: {token:?} is answered without a waiting request"
@@ -33,7 +33,7 @@ impl Invariants {
     }
 
     /// Checks that no request is left without a response.
-    pub fn all_answered(&self) {
+    pub fn all_responded(&self) {
         assert!(
             self.outstanding.is_empty(),
             "EXACTLY ONCE: {:?} are never answered",

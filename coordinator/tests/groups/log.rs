@@ -3,8 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use coordinator::group::Groups;
-use coordinator::machine::{Append, BatchOrigin, Machine, Producer, Record};
+use coordinator::group::GroupCoordinator;
+use coordinator::state_machine::{
+    CoordinatorAppend, CoordinatorRecord, CoordinatorStateMachine, ReplayedBatchInfo,
+    TxnBatchProducer,
+};
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{Offset, TimestampMs};
 use protocol::records::group::{GroupMetadataKey, OffsetCommitKey, OffsetCommitValue};
@@ -17,8 +20,8 @@ pub type Place = (String, String, i32);
 pub type Value = (i64, String);
 
 enum Batch {
-    Records(Offset, Append),
-    Marker(Offset, Producer, TransactionResult),
+    Records(Offset, CoordinatorAppend),
+    Marker(Offset, TxnBatchProducer, TransactionResult),
 }
 
 /// The simulated log.
@@ -37,7 +40,7 @@ pub enum Parsed {
 }
 
 /// Parses a record.
-pub fn parse(record: &Record) -> Parsed {
+pub fn parse(record: &CoordinatorRecord) -> Parsed {
     let mut key = Decoder::new(&record.key);
     match key.i16() {
         1 => {
@@ -62,7 +65,7 @@ pub fn parse(record: &Record) -> Parsed {
 
 impl Log {
     /// Appends a batch; returns the offset of its first record.
-    pub fn append(&mut self, append: Append) -> Offset {
+    pub fn append(&mut self, append: CoordinatorAppend) -> Offset {
         let at = Offset(self.end);
         assert!(!append.records.is_empty(), "a batch has records");
         self.end += append.records.len() as i64;
@@ -71,7 +74,7 @@ impl Log {
     }
 
     /// Appends the marker that ends a transaction.
-    pub fn mark(&mut self, producer: Producer, result: TransactionResult) -> Offset {
+    pub fn mark(&mut self, producer: TxnBatchProducer, result: TransactionResult) -> Offset {
         let at = Offset(self.end);
         self.end += 1;
         self.batches.push(Batch::Marker(at, producer, result));
@@ -79,11 +82,11 @@ impl Log {
     }
 
     /// Reads everything into a machine.
-    pub fn replay(&self, machine: &mut Groups) {
+    pub fn replay(&self, machine: &mut GroupCoordinator) {
         for batch in &self.batches {
             match batch {
                 Batch::Records(at, append) => {
-                    let origin = BatchOrigin {
+                    let origin = ReplayedBatchInfo {
                         producer: append.producer,
                         timestamp: TimestampMs(0),
                     };
@@ -104,7 +107,7 @@ impl Log {
     /// All committed offsets.
     pub fn committed(&self) -> BTreeMap<Place, Value> {
         let mut committed: BTreeMap<Place, (i64, Value)> = BTreeMap::new();
-        let mut open: BTreeMap<(Producer, Place), (i64, Value)> = BTreeMap::new();
+        let mut open: BTreeMap<(TxnBatchProducer, Place), (i64, Value)> = BTreeMap::new();
         for batch in &self.batches {
             match batch {
                 Batch::Records(at, append) => {
@@ -145,7 +148,7 @@ impl Log {
 
     /// The partitions with values in open transactions.
     pub fn open(&self) -> BTreeSet<Place> {
-        let mut open: BTreeSet<(Producer, Place)> = BTreeSet::new();
+        let mut open: BTreeSet<(TxnBatchProducer, Place)> = BTreeSet::new();
         for batch in &self.batches {
             match batch {
                 Batch::Records(_, append) => {

@@ -5,11 +5,11 @@
 //! `CHIPLOG_COORDINATOR_SEED=<seed> cargo test -p chiplog-coordinator --test groups` replays a
 //! failed seed; `CHIPLOG_COORDINATOR_SEEDS=<n>` sets the number of seeds.
 
-mod answers;
 mod client;
 mod invariants;
 mod log;
 mod requests;
+mod responses;
 mod watch;
 mod world;
 

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use coordinator::group::request::{CommitInTransaction, CommitOffsets, Join, ListFilter, Request};
-use coordinator::machine::Producer;
+use coordinator::group::request::{
+    GroupRequest, JoinGroupInput, ListGroupsFilter, OffsetCommitInput, TxnOffsetCommitInput,
+};
+use coordinator::state_machine::TxnBatchProducer;
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{ProducerEpoch, ProducerId};
 use protocol::messages::heartbeat::HeartbeatRequest;
@@ -98,7 +100,7 @@ impl World {
             protocols: protocols.collect(),
             reason: None,
         };
-        let join = Join {
+        let join = JoinGroupInput {
             requires_known_id: client.join_version >= 4 && client.instance.is_none(),
             may_skip_assignment: client.join_version >= 9,
             client_id: format!("client-{n}"),
@@ -106,7 +108,7 @@ impl World {
             random_id: random_id(bits),
             request,
         };
-        self.ask(n, What::Join, Request::Join(Box::new(join)));
+        self.ask(n, What::Join, GroupRequest::Join(Box::new(join)));
     }
 
     fn sync(&mut self, n: usize) {
@@ -137,7 +139,11 @@ impl World {
             ..Default::default()
         };
         let generation = client.generation;
-        self.ask(n, What::Sync(generation), Request::Sync(Box::new(request)));
+        self.ask(
+            n,
+            What::Sync(generation),
+            GroupRequest::Sync(Box::new(request)),
+        );
     }
 
     fn heartbeat(&mut self, n: usize) {
@@ -160,7 +166,7 @@ impl World {
             group_instance_id: client.instance.clone().map(Into::into),
         };
         let what = What::Heartbeat(generation);
-        self.ask(n, what, Request::Heartbeat(Box::new(request)));
+        self.ask(n, what, GroupRequest::Heartbeat(Box::new(request)));
     }
 
     fn leave(&mut self, n: usize) {
@@ -179,7 +185,7 @@ impl World {
             ..Default::default()
         };
         client.rejoin(String::new());
-        self.ask(n, What::Leave, Request::Leave(Box::new(request)));
+        self.ask(n, What::Leave, GroupRequest::Leave(Box::new(request)));
     }
 
     fn values(&mut self, n: usize) -> Vec<(Place, Value)> {
@@ -253,15 +259,15 @@ impl World {
                 .collect(),
         };
         let what = What::Commit(generation, values);
-        let commit = CommitOffsets {
+        let commit = OffsetCommitInput {
             request,
             batch_bytes_max: None,
         };
-        self.ask(n, what, Request::Commit(Box::new(commit)));
+        self.ask(n, what, GroupRequest::Commit(Box::new(commit)));
     }
 
-    fn producer(&mut self) -> Producer {
-        Producer {
+    fn producer(&mut self) -> TxnBatchProducer {
+        TxnBatchProducer {
             id: ProducerId(1 + self.rng.below(2) as i64),
             epoch: ProducerEpoch(0),
         }
@@ -305,7 +311,7 @@ impl World {
         self.ask(
             n,
             what,
-            Request::TxnCommit(Box::new(CommitInTransaction {
+            GroupRequest::TxnCommit(Box::new(TxnOffsetCommitInput {
                 request,
                 batch_bytes_max: None,
             })),
@@ -325,7 +331,7 @@ impl World {
         let group = (*self.rng.of(&GROUPS)).to_owned();
         let topic = (*self.rng.of(&TOPICS)).to_owned();
         let (event, request) = match self.rng.below(5) {
-            0 => ("group deleted", Request::Delete(group)),
+            0 => ("group deleted", GroupRequest::Delete(group)),
             1 => {
                 let partition_index = self.rng.below(PARTITIONS) as i32;
                 let request = OffsetDeleteRequest {
@@ -335,22 +341,28 @@ impl World {
                         partitions: vec![OffsetDeleteRequestPartition { partition_index }],
                     }],
                 };
-                ("offsets deleted", Request::DeleteOffsets(Box::new(request)))
+                (
+                    "offsets deleted",
+                    GroupRequest::DeleteOffsets(Box::new(request)),
+                )
             }
             2 => {
                 self.ask(
                     0,
                     What::Other("topic deleted"),
-                    Request::TopicsDeleted(vec![topic.clone()]),
+                    GroupRequest::TopicsDeleted(vec![topic.clone()]),
                 );
-                self.answers.clear();
+                self.responses.clear();
                 return self.require_that_offsets_go(&topic);
             }
-            3 => ("listed", Request::List(ListFilter::default(), None)),
-            _ => ("described", Request::Describe(group)),
+            3 => (
+                "listed",
+                GroupRequest::List(ListGroupsFilter::default(), None),
+            ),
+            _ => ("described", GroupRequest::Describe(group)),
         };
         self.ask(0, What::Other(event), request);
-        self.answers.clear();
+        self.responses.clear();
     }
 
     /// Checks that all offsets of a deleted topic are removed, including pending ones.

@@ -3,9 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use coordinator::group::Groups;
-use coordinator::group::request::{Reply, Request};
-use coordinator::machine::{Action, Machine, Token};
+use coordinator::group::GroupCoordinator;
+use coordinator::group::request::{GroupRequest, GroupResponse};
+use coordinator::state_machine::{
+    CoordinatorAction, CoordinatorRequestId, CoordinatorStateMachine,
+};
 use protocol::error::ErrorCode;
 use protocol::ids::TimestampMs;
 use protocol::messages::join_group::JoinGroupResponse;
@@ -93,11 +95,12 @@ impl World {
 
     fn look_now(&mut self, group: &str) -> Look {
         let mut out = Vec::new();
-        let request = Request::Describe(group.to_owned());
-        let unused_token = Token(u64::MAX);
+        let request = GroupRequest::Describe(group.to_owned());
+        let unused_token = CoordinatorRequestId(u64::MAX);
         self.machine
             .on_request(self.clock(), unused_token, request, &mut out);
-        let Some(Action::Reply(_, Reply::Describe(described))) = out.pop() else {
+        let Some(CoordinatorAction::Response(_, GroupResponse::Describe(described))) = out.pop()
+        else {
             panic!("a description is returned at once");
         };
         let members = described.members.iter();
@@ -121,7 +124,7 @@ impl World {
     pub fn call(
         &mut self,
         cause: &Cause,
-        call: impl FnOnce(&mut Groups, &mut Vec<Action<Groups>>),
+        call: impl FnOnce(&mut GroupCoordinator, &mut Vec<CoordinatorAction<GroupCoordinator>>),
     ) {
         let before = GROUPS.map(|group| self.look(group));
         let mut out = Vec::new();
@@ -149,13 +152,13 @@ impl World {
         &mut self,
         group: &'static str,
         cause: &Cause,
-        out: &[Action<Groups>],
+        out: &[CoordinatorAction<GroupCoordinator>],
         (before, after): (&Look, &Look),
     ) {
-        let answers: Vec<&JoinGroupResponse<'_>> = out
+        let responses: Vec<&JoinGroupResponse<'_>> = out
             .iter()
             .filter_map(|action| match action {
-                Action::Reply(token, Reply::Join(response)) => {
+                CoordinatorAction::Response(token, GroupResponse::Join(response)) => {
                     let asked = self.asked.get(token)?;
                     (self.clients[asked.client].group == group).then_some(response)
                 }
@@ -167,18 +170,18 @@ impl World {
         {
             self.watch.forget_id(group, id);
         }
-        for answer in &answers {
-            if answer.error_code == ErrorCode::MemberIdRequired.code() {
-                let id = answer.member_id.to_string();
+        for received in &responses {
+            if received.error_code == ErrorCode::MemberIdRequired.code() {
+                let id = received.member_id.to_string();
                 self.watch.given_ids.insert((group, id), self.now);
             }
         }
-        let joined = answers.iter().filter(|answer| answer.error_code == 0);
+        let joined = responses.iter().filter(|received| received.error_code == 0);
         let joined: Vec<_> = joined.copied().collect();
         if joined.is_empty() || after.state != "CompletingRebalance" {
             return;
         }
-        let leaders: BTreeSet<_> = joined.iter().map(|answer| &*answer.leader).collect();
+        let leaders: BTreeSet<_> = joined.iter().map(|received| &*received.leader).collect();
         assert_eq!(leaders.len(), 1, "ONE LEADER: {leaders:?} of {group}");
         for leader in joined.iter().filter(|of| of.leader == of.member_id) {
             let listed = leader.members.iter().map(|of| of.member_id.to_string());
@@ -200,7 +203,7 @@ impl World {
         }
         self.watch.begun.insert(group, (generation, self.now));
         for (id, instance) in &after.members {
-            let has_joined = joined.iter().any(|answer| *answer.member_id == **id);
+            let has_joined = joined.iter().any(|received| *received.member_id == **id);
             assert!(
                 instance.is_some() || has_joined,
                 "WHO IS IN HAS JOINED: {id} of {group} in generation {generation}"
@@ -237,7 +240,12 @@ impl World {
     }
 
     /// Offsets may be removed only if they are expired and the topic is not consumed.
-    fn check_expiry(&self, group: &'static str, before: &Look, out: &[Action<Groups>]) {
+    fn check_expiry(
+        &self,
+        group: &'static str,
+        before: &Look,
+        out: &[CoordinatorAction<GroupCoordinator>],
+    ) {
         for place in tombstones(out).filter(|place| place.0 == group) {
             let again = self.pending.iter().any(|pending| match pending {
                 Pending::Append(append) if append.producer.is_none() => {
@@ -268,7 +276,12 @@ impl World {
     }
 
     /// A group must not wait forever for members that do not request their assignment.
-    fn check_that_all_sync(&self, group: &'static str, after: &Look, out: &[Action<Groups>]) {
+    fn check_that_all_sync(
+        &self,
+        group: &'static str,
+        after: &Look,
+        out: &[CoordinatorAction<GroupCoordinator>],
+    ) {
         if after.state != "CompletingRebalance" || !self.pending.is_empty() || !out.is_empty() {
             return;
         }
@@ -282,9 +295,9 @@ impl World {
 }
 
 /// The partitions whose offsets are removed.
-pub fn tombstones(out: &[Action<Groups>]) -> impl Iterator<Item = Place> {
+pub fn tombstones(out: &[CoordinatorAction<GroupCoordinator>]) -> impl Iterator<Item = Place> {
     let records = out.iter().flat_map(|action| match action {
-        Action::Append(append) => &append.records[..],
+        CoordinatorAction::Append(append) => &append.records[..],
         _ => &[],
     });
     records.filter_map(|record| match parse(record) {

@@ -4,10 +4,13 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 
-use coordinator::group::request::{FetchOffsets, Reply, Request};
-use coordinator::group::{Groups, Settings};
-use coordinator::machine::{Action, Append, Machine, Producer, Token, WriteId};
-use coordinator::time::{ElapsedMs, Now};
+use coordinator::group::request::{GroupRequest, GroupResponse, OffsetFetchInput};
+use coordinator::group::{GroupCoordinator, GroupCoordinatorSettings};
+use coordinator::state_machine::{
+    CoordinatorAction, CoordinatorAppend, CoordinatorRequestId, CoordinatorStateMachine,
+    CoordinatorWriteId, TxnBatchProducer,
+};
+use coordinator::time::{CoordinatorTime, ElapsedMs};
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, TimestampMs};
@@ -116,8 +119,8 @@ pub enum What {
 
 /// Pending appends and markers, in order.
 pub enum Pending {
-    Append(Append),
-    Marker(Producer, TransactionResult),
+    Append(CoordinatorAppend),
+    Marker(TxnBatchProducer, TransactionResult),
 }
 
 /// The environment of one schedule.
@@ -130,24 +133,24 @@ pub struct World {
     /// repeated errors cannot be handled.
     wall_ahead_ms: i64,
     wall_clock_set: bool,
-    pub machine: Groups,
+    pub machine: GroupCoordinator,
     pub log: Log,
     pub pending: VecDeque<Pending>,
     pub clients: Vec<Client>,
-    pub asked: HashMap<Token, Asked>,
+    pub asked: HashMap<CoordinatorRequestId, Asked>,
     pub next_token: u64,
     pub invariants: Invariants,
     /// Number of deletions of each group.
     pub lives: BTreeMap<&'static str, u32>,
     pub reported: BTreeMap<&'static str, i32>,
-    pub answers: Vec<(Token, Reply)>,
+    pub responses: Vec<(CoordinatorRequestId, GroupResponse)>,
     pub seen: Seen,
     pub watch: Watch,
     pub members_max: usize,
 }
 
-fn settings(members_max: usize) -> Settings {
-    Settings {
+fn settings(members_max: usize) -> GroupCoordinatorSettings {
+    GroupCoordinatorSettings {
         session_timeout_min: Duration::from_secs(6),
         session_timeout_max: Duration::from_secs(60),
         initial_rebalance_delay: Duration::from_secs(3),
@@ -187,7 +190,7 @@ impl World {
             loaded_at: TimestampMs(START_MS),
             wall_ahead_ms,
             wall_clock_set: false,
-            machine: Groups::new(settings(members_max)),
+            machine: GroupCoordinator::new(settings(members_max)),
             log: Log::default(),
             pending: VecDeque::new(),
             clients,
@@ -196,7 +199,7 @@ impl World {
             invariants: Invariants::default(),
             lives: BTreeMap::new(),
             reported: BTreeMap::new(),
-            answers: Vec::new(),
+            responses: Vec::new(),
             seen: Seen::default(),
             watch: Watch::default(),
         };
@@ -234,7 +237,7 @@ impl World {
         while !self.pending.is_empty() {
             self.write_one();
         }
-        self.invariants.all_answered();
+        self.invariants.all_responded();
         for described in GROUPS.map(|group| self.describe(group)) {
             let state = &described.group_state;
             assert!(
@@ -250,33 +253,35 @@ impl World {
         let mut out = Vec::new();
         self.machine.on_unload(&mut out);
         self.carry_out(out);
-        self.invariants.all_answered();
+        self.invariants.all_responded();
         self.seen
     }
 
-    pub fn carry_out(&mut self, actions: Vec<Action<Groups>>) {
+    pub fn carry_out(&mut self, actions: Vec<CoordinatorAction<GroupCoordinator>>) {
         for action in actions {
             match action {
-                Action::Reply(token, reply) => self.answered(token, reply),
-                Action::Append(append) => self.pending.push_back(Pending::Append(append)),
-                Action::Effect(_report) => {}
+                CoordinatorAction::Response(token, response) => self.responded(token, response),
+                CoordinatorAction::Append(append) => {
+                    self.pending.push_back(Pending::Append(append))
+                }
+                CoordinatorAction::Effect(_report) => {}
             }
         }
     }
 
-    pub fn ask(&mut self, client: usize, what: What, request: Request) {
+    pub fn ask(&mut self, client: usize, what: What, request: GroupRequest) {
         self.next_token += 1;
-        let token = Token(self.next_token);
+        let token = CoordinatorRequestId(self.next_token);
         self.invariants.asked(token);
         let group = self.clients[client].group;
         let cause = match &request {
-            Request::Join(join) => Cause::Join(group, join.request.member_id.to_string()),
+            GroupRequest::Join(join) => Cause::Join(group, join.request.member_id.to_string()),
             _ => Cause::Other,
         };
         // Administrators are not members, and may use any group.
         let of = match &request {
-            Request::DeleteOffsets(request) => request.group_id.to_string(),
-            Request::Delete(group) => group.clone(),
+            GroupRequest::DeleteOffsets(request) => request.group_id.to_string(),
+            GroupRequest::Delete(group) => group.clone(),
             _ => group.to_owned(),
         };
         let asked = Asked {
@@ -295,22 +300,22 @@ impl World {
     }
 
     /// Sends a request whose response comes at once.
-    fn ask_now(&mut self, request: Request) -> Reply {
+    fn ask_now(&mut self, request: GroupRequest) -> GroupResponse {
         self.ask(0, What::Other("now"), request);
-        let (_, reply) = self.answers.pop().expect("answered at once");
-        reply
+        let (_, response) = self.responses.pop().expect("answered at once");
+        response
     }
 
     fn describe(&mut self, group: &str) -> DescribedGroup<'static> {
-        match self.ask_now(Request::Describe(group.to_owned())) {
-            Reply::Describe(described) => described,
+        match self.ask_now(GroupRequest::Describe(group.to_owned())) {
+            GroupResponse::Describe(described) => described,
             other => panic!("{other:?}"),
         }
     }
 
     /// The time of the node's clocks.
-    pub fn clock(&self) -> Now {
-        Now {
+    pub fn clock(&self) -> CoordinatorTime {
+        CoordinatorTime {
             wall: self.now + self.wall_ahead_ms,
             elapsed: ElapsedMs(self.now - self.loaded_at),
         }
@@ -402,7 +407,7 @@ impl World {
         }
     }
 
-    fn appended(&mut self, write: WriteId, result: Result<Offset, ErrorCode>) {
+    fn appended(&mut self, write: CoordinatorWriteId, result: Result<Offset, ErrorCode>) {
         let now = self.clock();
         self.call(&Cause::Other, |machine, out| {
             machine.on_appended(now, write, result, out);
@@ -448,7 +453,7 @@ impl World {
         self.invariants.crashed();
         self.watch.crashed();
         self.reported.clear();
-        self.machine = Groups::new(settings(self.members_max));
+        self.machine = GroupCoordinator::new(settings(self.members_max));
         self.now += self.rng.below(3000) as i64;
         self.load();
         for (group, before) in GROUPS.into_iter().zip(before) {
@@ -496,12 +501,12 @@ impl World {
     fn fetch(&mut self, require_stable: bool) -> BTreeMap<Place, (i16, Value)> {
         let mut said = BTreeMap::new();
         for group in GROUPS {
-            let fetch = FetchOffsets {
+            let fetch = OffsetFetchInput {
                 group: group.to_owned(),
                 topics: None,
                 require_stable,
             };
-            let Reply::Fetch(reported) = self.ask_now(Request::Fetch(fetch)) else {
+            let GroupResponse::Fetch(reported) = self.ask_now(GroupRequest::Fetch(fetch)) else {
                 panic!("a fetch is answered as one");
             };
             for topic in reported.topics {

@@ -2,7 +2,7 @@
 //! and markers that fail or are delayed, crashes and reloads.
 //!
 //! Each schedule ends without faults, and all transactions must end. The invariants are in
-//! `world/promises` and `partition`. `CHIPLOG_COORDINATOR_SEED=<seed> cargo test -p
+//! `world/invariants` and `partition`. `CHIPLOG_COORDINATOR_SEED=<seed> cargo test -p
 //! chiplog-coordinator --test transactions` replays a failed seed; `CHIPLOG_COORDINATOR_SEEDS=<n>`
 //! sets the number of seeds.
 

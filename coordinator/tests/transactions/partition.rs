@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use coordinator::machine::Producer;
+use coordinator::state_machine::TxnBatchProducer;
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
@@ -30,8 +30,11 @@ struct Known {
 }
 
 pub enum Entry {
-    Data { producer: Producer, tag: Tag },
-    Marker(Producer, TransactionResult),
+    Data {
+        producer: TxnBatchProducer,
+        tag: Tag,
+    },
+    Marker(TxnBatchProducer, TransactionResult),
 }
 
 impl Partition {
@@ -67,7 +70,7 @@ impl Partition {
         Some(*known.guard.get_or_insert(guard))
     }
 
-    pub fn write(&mut self, producer: Producer, guard: Option<u64>, tag: Tag) -> bool {
+    pub fn write(&mut self, producer: TxnBatchProducer, guard: Option<u64>, tag: Tag) -> bool {
         let known = self.known(producer.id);
         let verified = known.is_open || (guard.is_some() && guard == known.guard);
         if !verified || producer.epoch < known.epoch {
@@ -82,7 +85,7 @@ impl Partition {
 
     pub fn mark(
         &mut self,
-        producer: Producer,
+        producer: TxnBatchProducer,
         result: TransactionResult,
         coordinator_epoch: LeaderEpoch,
     ) -> ErrorCode {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use coordinator::machine::{Producer, Token};
+use coordinator::state_machine::{CoordinatorRequestId, TxnBatchProducer};
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use test_rng::Rng;
@@ -10,17 +10,17 @@ use test_rng::Rng;
 /// A request of a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Ask {
-    Init(Option<Producer>),
-    Add(Producer, BTreeSet<usize>),
-    Verify(Producer, usize),
-    End(Producer, TransactionResult),
+    Init(Option<TxnBatchProducer>),
+    Add(TxnBatchProducer, BTreeSet<usize>),
+    Verify(TxnBatchProducer, usize),
+    End(TxnBatchProducer, TransactionResult),
     /// The opposite end for a transaction that was just ended.
-    EndOtherwise(Producer, TransactionResult),
+    EndOtherwise(TxnBatchProducer, TransactionResult),
 }
 
 #[derive(Default)]
 pub struct Client {
-    pub producer: Option<Producer>,
+    pub producer: Option<TxnBatchProducer>,
     /// Number of started transactions.
     pub transactions: u64,
     /// The partitions added to the transaction.
@@ -29,7 +29,7 @@ pub struct Client {
     pub ending: Option<TransactionResult>,
     /// The end of the previous transaction, until the next request.
     pub ended: Option<TransactionResult>,
-    pub waits_for: Option<(Token, Ask)>,
+    pub waits_for: Option<(CoordinatorRequestId, Ask)>,
 }
 
 impl Client {
@@ -67,7 +67,7 @@ impl Client {
     }
 
     /// Handles an error.
-    pub fn refused(&mut self, ask: &Ask, error: ErrorCode) {
+    pub fn rejected(&mut self, ask: &Ask, error: ErrorCode) {
         match error {
             // Another client has fenced it.
             ErrorCode::ProducerFenced | ErrorCode::InvalidProducerIdMapping => {

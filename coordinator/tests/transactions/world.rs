@@ -4,15 +4,19 @@
 mod clients;
 mod effects;
 mod faults;
-mod promises;
+mod invariants;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use coordinator::machine::{Action, Append, BatchOrigin, Machine, Producer, Record, Token};
-use coordinator::time::{ElapsedMs, Now};
+use coordinator::state_machine::{
+    CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorRequestId,
+    CoordinatorStateMachine, ReplayedBatchInfo, TxnBatchProducer,
+};
+use coordinator::time::{CoordinatorTime, ElapsedMs};
 use coordinator::transaction::{
-    Coordinator, Effect, Markers, Reply, Request, Settings, State, TopicPartition,
+    TransactionCoordinator, TransactionState, TxnCoordinatorEffect, TxnCoordinatorSettings,
+    TxnMarkers, TxnRequest, TxnResponse, TxnTopicPartition,
 };
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
@@ -37,7 +41,7 @@ pub enum Event {
     Crash,
     ClockSet,
     Unload,
-    AppendRefused,
+    AppendRejected,
     AppendInDoubt,
     MarkerFailed,
     MarkerOfAnotherTime,
@@ -47,7 +51,7 @@ pub enum Event {
     TimedOut,
     Expired,
     Written,
-    WriteRefused,
+    WriteRejected,
     Deleted,
     NewProducerId,
     AskedTwice,
@@ -58,7 +62,7 @@ impl Event {
         Event::Crash,
         Event::ClockSet,
         Event::Unload,
-        Event::AppendRefused,
+        Event::AppendRejected,
         Event::AppendInDoubt,
         Event::MarkerFailed,
         Event::MarkerOfAnotherTime,
@@ -68,7 +72,7 @@ impl Event {
         Event::TimedOut,
         Event::Expired,
         Event::Written,
-        Event::WriteRefused,
+        Event::WriteRejected,
         Event::Deleted,
         Event::NewProducerId,
         Event::AskedTwice,
@@ -78,16 +82,16 @@ impl Event {
 /// The recorded metadata of an id.
 #[derive(Clone, PartialEq, Debug)]
 struct Recorded {
-    producer: Producer,
-    state: State,
-    partitions: BTreeSet<TopicPartition>,
+    producer: TxnBatchProducer,
+    state: TransactionState,
+    partitions: BTreeSet<TxnTopicPartition>,
     started_ms: i64,
 }
 
 /// A verified batch that is not appended yet.
 struct Verified {
     client: usize,
-    producer: Producer,
+    producer: TxnBatchProducer,
     partition: usize,
     incarnation: u64,
     guard: Option<u64>,
@@ -101,31 +105,31 @@ pub struct World {
     loaded_at: TimestampMs,
     /// Difference between the wall clock and the true time.
     wall_ahead_ms: i64,
-    machine: Coordinator,
+    machine: TransactionCoordinator,
     coordinator_epoch: i32,
-    log: Vec<Record>,
+    log: Vec<CoordinatorRecord>,
     /// The recorded metadata of each id.
     recorded: BTreeMap<Arc<str>, Recorded>,
-    appends: VecDeque<Append>,
-    producer_ids: VecDeque<Token>,
+    appends: VecDeque<CoordinatorAppend>,
+    producer_ids: VecDeque<CoordinatorRequestId>,
     next_producer_id: i64,
     /// Pending markers, with the incarnations of the partitions when they were sent.
-    markers: Vec<(Markers, [u64; PARTITIONS])>,
+    markers: Vec<(TxnMarkers, [u64; PARTITIONS])>,
     /// Markers sent by an earlier coordinator.
-    stray_markers: Vec<Markers>,
+    stray_markers: Vec<TxnMarkers>,
     clients: Vec<Client>,
     /// The waiting requests.
-    asked: BTreeMap<Token, (usize, Ask, Tag)>,
-    verifications: BTreeMap<Token, Verified>,
+    asked: BTreeMap<CoordinatorRequestId, (usize, Ask, Tag)>,
+    verifications: BTreeMap<CoordinatorRequestId, Verified>,
     verified: Vec<Verified>,
     next_token: u64,
     /// Duplicates of requests that may arrive late.
     stray_asks: Vec<(usize, Ask)>,
     partitions: Vec<Partition>,
     /// The latest producer of each id.
-    newest: BTreeMap<usize, Producer>,
+    newest: BTreeMap<usize, TxnBatchProducer>,
     /// The producers whose transactions were aborted under another epoch, by id.
-    fenced: Vec<(Arc<str>, Producer)>,
+    fenced: Vec<(Arc<str>, TxnBatchProducer)>,
     /// Expiry time of unused ids. In some schedules shorter than a transaction.
     id_expiration_ms: i64,
     /// The results that clients received for their transactions.
@@ -134,8 +138,8 @@ pub struct World {
     pub seen: BTreeMap<Event, u64>,
 }
 
-fn settings(coordinator_epoch: i32, id_expiration_ms: i64) -> Settings {
-    Settings {
+fn settings(coordinator_epoch: i32, id_expiration_ms: i64) -> TxnCoordinatorSettings {
+    TxnCoordinatorSettings {
         coordinator_epoch: LeaderEpoch(coordinator_epoch),
         timeout_ms_max: TIMEOUT_MS,
         id_expiration_ms,
@@ -153,8 +157,8 @@ fn name(id: usize) -> Arc<str> {
     format!("id {id}").into()
 }
 
-fn topic_partition(index: usize) -> TopicPartition {
-    TopicPartition {
+fn topic_partition(index: usize) -> TxnTopicPartition {
+    TxnTopicPartition {
         topic: if index.is_multiple_of(2) {
             "even"
         } else {
@@ -181,7 +185,7 @@ impl World {
             now: TimestampMs(1_000_000),
             loaded_at: TimestampMs(1_000_000),
             wall_ahead_ms: 0,
-            machine: Coordinator::new(settings(0, id_expiration_ms)),
+            machine: TransactionCoordinator::new(settings(0, id_expiration_ms)),
             coordinator_epoch: 0,
             log: Vec::new(),
             recorded: BTreeMap::new(),
@@ -232,7 +236,7 @@ impl World {
                 self.pass(ms as i64);
             }
             50..=379 => self.end_an_append(),
-            380..=449 => self.answer_markers(),
+            380..=449 => self.complete_markers(),
             450..=499 => self.give_a_producer_id(),
             500..=599 => self.write_what_was_verified(),
             600..=629 => self.deliver_a_stray_marker(),
@@ -265,23 +269,31 @@ impl World {
             if self.markers.is_empty() {
                 return;
             }
-            self.answer_markers();
+            self.complete_markers();
         }
     }
 
-    fn call(&mut self, call: impl FnOnce(&mut Coordinator, &mut Vec<Action<Coordinator>>)) {
+    fn call(
+        &mut self,
+        call: impl FnOnce(
+            &mut TransactionCoordinator,
+            &mut Vec<CoordinatorAction<TransactionCoordinator>>,
+        ),
+    ) {
         let mut out = Vec::new();
         call(&mut self.machine, &mut out);
         for action in out {
             match action {
-                Action::Reply(token, reply) => self.replied(token, reply),
-                Action::Append(append) => {
+                CoordinatorAction::Response(token, response) => self.responded(token, response),
+                CoordinatorAction::Append(append) => {
                     assert!(!append.records.is_empty());
                     self.appends.push_back(append);
                 }
-                Action::Effect(Effect::ProducerId(token)) => self.producer_ids.push_back(token),
-                Action::Effect(Effect::TimedOut(_)) => {}
-                Action::Effect(Effect::WriteMarkers(markers)) => {
+                CoordinatorAction::Effect(TxnCoordinatorEffect::ProducerId(token)) => {
+                    self.producer_ids.push_back(token)
+                }
+                CoordinatorAction::Effect(TxnCoordinatorEffect::TimedOut(_)) => {}
+                CoordinatorAction::Effect(TxnCoordinatorEffect::WriteMarkers(markers)) => {
                     self.require_a_recorded_decision(&markers);
                     let incarnations = self.incarnations();
                     self.markers.push((markers, incarnations));
@@ -291,8 +303,8 @@ impl World {
     }
 
     /// The time of the node's clocks.
-    fn clock(&self) -> Now {
-        Now {
+    fn clock(&self) -> CoordinatorTime {
+        CoordinatorTime {
             wall: self.now + self.wall_ahead_ms,
             elapsed: ElapsedMs(self.now - self.loaded_at),
         }
@@ -320,8 +332,9 @@ impl World {
     fn load(&mut self) {
         self.coordinator_epoch += 1;
         self.loaded_at = self.now;
-        self.machine = Coordinator::new(settings(self.coordinator_epoch, self.id_expiration_ms));
-        let origin = BatchOrigin {
+        self.machine =
+            TransactionCoordinator::new(settings(self.coordinator_epoch, self.id_expiration_ms));
+        let origin = ReplayedBatchInfo {
             producer: None,
             timestamp: self.clock().wall,
         };

@@ -6,14 +6,14 @@
 #![no_main]
 
 use bytes::Bytes;
-use engine::append::{Append, Origin};
+use engine::append::{AppendRequest, AppendOrigin};
 use engine::config::LogConfig;
-use engine::directory::{LoadOptions, LogDirectory};
+use engine::directory::{LogLoadOptions, LogDirectory};
 use engine::log::Log;
-use engine::{FlushTo, MetaProperties, MetaVersion, OffsetQuery, ReadFrom, TopicPartition};
+use engine::{FlushTarget, MetaProperties, MetaPropertiesVersion, ListOffsetsQuery, LogReadRange, TopicPartition};
 use libfuzzer_sys::fuzz_target;
-use protocol::batch::control::{EndMarker, TransactionResult};
-use protocol::batch::{BatchBuilder, BatchOptions, BatchView, Batches, NewRecord};
+use protocol::batch::control::{EndTransactionMarker, TransactionResult};
+use protocol::batch::{BatchBuilder, BatchOptions, BatchView, BatchIter, NewRecord};
 use protocol::ids::{
     BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId,
     TimestampMs, Uuid,
@@ -43,7 +43,7 @@ static INTACT: LazyLock<Intact> = LazyLock::new(make);
 
 thread_local! {
     static RUNTIME: RefCell<ring::Runtime> =
-        RefCell::new(ring::Runtime::new(ring::Options::default()).expect("io_uring"));
+        RefCell::new(ring::Runtime::new(ring::RuntimeOptions::default()).expect("io_uring"));
 }
 
 fn run<F: Future>(future: F) -> F::Output {
@@ -85,8 +85,8 @@ fn batch(records: usize, timestamp: i64, options: BatchOptions) -> Bytes {
     builder.finish().into()
 }
 
-fn append(log: &mut Log, batches: Bytes, origin: Origin, epoch: i32) -> bool {
-    let append = Append {
+fn append(log: &mut Log, batches: Bytes, origin: AppendOrigin, epoch: i32) -> bool {
+    let append = AppendRequest {
         token: 1,
         batches,
         leader_epoch: LeaderEpoch(epoch),
@@ -99,7 +99,7 @@ fn make() -> Intact {
     let place = place();
     let directory = LogDirectory::open(place.path()).expect("it is new");
     let identity = MetaProperties {
-        version: MetaVersion::V1,
+        version: MetaPropertiesVersion::V1,
         node_id: Some(BrokerId(1)),
         cluster_id: Some("c".to_owned()),
         directory_id: Some(Uuid([9; 16])),
@@ -121,12 +121,12 @@ fn make() -> Intact {
         assert!(append(
             &mut log,
             batch(1, time, options),
-            Origin::Coordinator,
+            AppendOrigin::Coordinator,
             round
         ));
         let plain = batch(3, time, BatchOptions::default());
-        assert!(append(&mut log, plain.clone(), Origin::Client, round));
-        let marker = EndMarker {
+        assert!(append(&mut log, plain.clone(), AppendOrigin::Client, round));
+        let marker = EndTransactionMarker {
             result: match round % 2 {
                 0 => TransactionResult::Abort,
                 _ => TransactionResult::Commit,
@@ -134,9 +134,9 @@ fn make() -> Intact {
             coordinator_epoch: 1,
         };
         let marker = marker.batch(ProducerId(1), ProducerEpoch(0), NOW);
-        assert!(append(&mut log, marker.into(), Origin::Coordinator, round));
+        assert!(append(&mut log, marker.into(), AppendOrigin::Coordinator, round));
         for _ in 0..3 {
-            assert!(append(&mut log, plain.clone(), Origin::Client, round));
+            assert!(append(&mut log, plain.clone(), AppendOrigin::Client, round));
         }
     }
     assert!(log.segment_count() > 3);
@@ -176,7 +176,7 @@ fn read(log: &Log) -> Vec<Vec<u8>> {
     let mut next = log.log_start_offset();
     while next < log.log_end_offset() {
         let before = next;
-        let from = ReadFrom {
+        let from = LogReadRange {
             offset: next,
             upper_bound: log.log_end_offset(),
             bytes_max: 700,
@@ -186,7 +186,7 @@ fn read(log: &Log) -> Vec<Vec<u8>> {
             break;
         };
         let Ok(bytes) = run(slice.bytes()) else { break };
-        for batch in Batches::new(&bytes).map_while(Result::ok) {
+        for batch in BatchIter::new(&bytes).map_while(Result::ok) {
             batches.push(batch.bytes.to_vec());
             next = batch.header.next_offset();
         }
@@ -264,7 +264,7 @@ fuzz_target!(|input: &[u8]| {
 });
 
 fn use_directory(path: &Path, trusted: bool) {
-    let options = LoadOptions {
+    let options = LogLoadOptions {
         threads: 1,
         now: NOW,
         config: &config,
@@ -281,8 +281,8 @@ fn use_directory(path: &Path, trusted: bool) {
     for mut log in loaded.logs {
         check(&log, trusted);
         for query in [
-            OffsetQuery::MaxTimestamp,
-            OffsetQuery::At(TimestampMs(NOW.0 + 2)),
+            ListOffsetsQuery::MaxTimestamp,
+            ListOffsetsQuery::At(TimestampMs(NOW.0 + 2)),
         ] {
             let _ = run(log.offset_for_timestamp(query).run());
         }
@@ -291,13 +291,13 @@ fn use_directory(path: &Path, trusted: bool) {
         if append(
             &mut log,
             batch(2, NOW.0, BatchOptions::default()),
-            Origin::Client,
+            AppendOrigin::Client,
             9,
         ) {
-            let flush = log.start_flush(FlushTo::LogEnd).expect("something is new");
+            let flush = log.start_flush(FlushTarget::LogEnd).expect("something is new");
             log.finish_flush(run(flush.run()))
                 .expect("the disk is sound");
-            let from = ReadFrom {
+            let from = LogReadRange {
                 offset: end,
                 upper_bound: log.log_end_offset(),
                 bytes_max: 1 << 20,

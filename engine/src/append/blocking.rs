@@ -1,7 +1,7 @@
 //! An append that is written and synced on the calling thread, for the few records of start-up.
 
-use crate::append::flush::FlushTo;
-use crate::append::{Append, AppendError};
+use crate::append::flush::FlushTarget;
+use crate::append::{AppendError, AppendRequest};
 use crate::log::Log;
 use protocol::ids::TimestampMs;
 
@@ -12,7 +12,7 @@ impl Log {
     /// Panics if a write or a flush is in flight.
     pub fn append_durably_blocking(
         &mut self,
-        append: Append,
+        append: AppendRequest,
         now: TimestampMs,
     ) -> Result<(), AppendError> {
         self.enqueue(append)?;
@@ -23,7 +23,7 @@ impl Log {
         for (_, result) in done {
             result?;
         }
-        match self.start_flush(FlushTo::LogEnd) {
+        match self.start_flush(FlushTarget::LogEnd) {
             Some(flush) => self.finish_flush(flush.run_blocking()),
             None => Ok(()),
         }

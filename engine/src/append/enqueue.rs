@@ -2,20 +2,20 @@
 //! this sender.
 //!
 //! Looks only at the append and the topic's configuration, never at single records: if those need a
-//! check, it returns a [`Preparation`] for `validate_records`. Checks that depend on the log's state
+//! check, it returns a [`UnvalidatedAppend`] for `validate_records`. Checks that depend on the log's state
 //! (offsets, sequence numbers, time) happen in `assign_offsets`.
 
-use crate::append::prepare::Preparation;
-use crate::append::record_check::RecordTimes;
+use crate::append::record_check::BatchTimestamps;
 use crate::append::up_conversion::LegacyRecordSet;
-use crate::append::{Append, AppendError, Origin, pieces, record_check};
-use crate::config::{LogConfig, Validation};
+use crate::append::validate_records::UnvalidatedAppend;
+use crate::append::{AppendError, AppendOrigin, AppendRequest, record_check, write_buffers};
+use crate::config::{BatchValidation, LogConfig};
 use crate::index::entry::relative;
 use bytes::Bytes;
-use protocol::batch::control::EndMarker;
+use protocol::batch::control::EndTransactionMarker;
 use protocol::batch::{BatchError, BatchHeader, BatchView};
 use protocol::ids::LeaderEpoch;
-use protocol::log_entry::{LogEntry, MessageView};
+use protocol::log_entry::{LegacyMessageView, LogEntry};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -25,18 +25,18 @@ pub(crate) enum TimestampCheck {
     /// By the maximum timestamp in the header.
     Header,
     /// By the earliest and the latest timestamp of all records.
-    Seen(RecordTimes),
+    Seen(BatchTimestamps),
     /// Not at all: every record was checked already.
     Done,
 }
 
 /// The outcome of the first check.
 #[derive(Debug)]
-pub enum Checked {
+pub enum AppendCheckOutcome {
     /// The append can be queued.
-    Ready(Queued),
+    Ready(QueuedAppend),
     /// Its records must be checked or stored in another encoding first.
-    Unprepared(Preparation),
+    Unprepared(UnvalidatedAppend),
 }
 
 /// A batch that passed the checks.
@@ -48,18 +48,18 @@ pub(crate) struct QueuedBatch {
     /// Which timestamps to check.
     pub(crate) times: TimestampCheck,
     /// The end of a transaction, if the batch is a transaction marker.
-    pub(crate) end: Option<EndMarker>,
+    pub(crate) end: Option<EndTransactionMarker>,
     /// It is a leader's message of format 0 or 1. Its header has its last offset only.
     pub(crate) is_legacy: bool,
 }
 
 /// An append that passed the checks and waits for the next write.
 #[derive(Clone, Debug)]
-pub struct Queued {
+pub struct QueuedAppend {
     pub(crate) token: u64,
     pub(crate) bytes: Bytes,
     pub(crate) leader_epoch: LeaderEpoch,
-    pub(crate) origin: Origin,
+    pub(crate) origin: AppendOrigin,
     pub(crate) first: QueuedBatch,
     /// Further batches: clients send none.
     pub(crate) rest: Vec<QueuedBatch>,
@@ -68,29 +68,34 @@ pub struct Queued {
 /// The queued appends in order of arrival, limited in bytes.
 #[derive(Debug, Default)]
 pub(crate) struct AppendQueue {
-    appends: VecDeque<Queued>,
+    appends: VecDeque<QueuedAppend>,
     bytes: usize,
     copied_bytes: usize,
 }
 
-impl Queued {
+impl QueuedAppend {
     /// Checks an append.
-    pub(crate) fn check(append: Append, config: &Arc<LogConfig>) -> Result<Checked, AppendError> {
+    pub(crate) fn check(
+        append: AppendRequest,
+        config: &Arc<LogConfig>,
+    ) -> Result<AppendCheckOutcome, AppendError> {
         if append.origin.is_client()
             && let Some(set) = LegacyRecordSet::check(&append, config)?
         {
-            return Ok(Checked::Unprepared(Preparation::of_legacy(set, config)));
+            return Ok(AppendCheckOutcome::Unprepared(
+                UnvalidatedAppend::of_legacy(set, config),
+            ));
         }
         let queued = Self::check_batches(append, config)?;
-        if let Some(preparation) = Preparation::of_batch(&queued, config) {
-            return Ok(Checked::Unprepared(preparation));
+        if let Some(preparation) = UnvalidatedAppend::of_batch(&queued, config) {
+            return Ok(AppendCheckOutcome::Unprepared(preparation));
         }
         queued.require_segment(config)?;
-        Ok(Checked::Ready(queued))
+        Ok(AppendCheckOutcome::Ready(queued))
     }
 
-    fn check_batches(append: Append, config: &LogConfig) -> Result<Self, AppendError> {
-        let Append {
+    fn check_batches(append: AppendRequest, config: &LogConfig) -> Result<Self, AppendError> {
+        let AppendRequest {
             token,
             batches: bytes,
             leader_epoch,
@@ -100,7 +105,7 @@ impl Queued {
         let mut start = 0;
         let mut next = || {
             let batch = batches.next()?;
-            let checked = batch.map_err(refused).and_then(|batch| {
+            let checked = batch.map_err(to_append_error).and_then(|batch| {
                 let queued = match batch {
                     LogEntry::Batch(batch) => check_batch(&batch, start, origin, config)?,
                     LogEntry::Message(message) => check_message(&message, start, origin)?,
@@ -117,12 +122,12 @@ impl Queued {
         let mut last = first.header.last_offset();
         while let Some(batch) = next() {
             let batch = batch?;
-            if !matches!(origin, Origin::Leader | Origin::Raft) {
+            if !matches!(origin, AppendOrigin::Leader | AppendOrigin::Raft) {
                 return Err(AppendError::InvalidRecord(
                     "the request has more than one record batch",
                 ));
             }
-            if origin == Origin::Leader && batch.header.base_offset <= last {
+            if origin == AppendOrigin::Leader && batch.header.base_offset <= last {
                 return Err(AppendError::InvalidRecord(
                     "the batches' offsets do not increase",
                 ));
@@ -131,7 +136,7 @@ impl Queued {
             rest.push(batch);
         }
         drop(batches);
-        if origin == Origin::Leader && relative(last, first.header.base_offset).is_none() {
+        if origin == AppendOrigin::Leader && relative(last, first.header.base_offset).is_none() {
             return Err(AppendError::InvalidRecord(
                 "the offsets span more than a segment can hold",
             ));
@@ -149,7 +154,7 @@ impl Queued {
     /// Rejects an append larger than a segment. Exception: a single batch from the leader, since
     /// the leader has stored it.
     pub(crate) fn require_segment(&self, config: &LogConfig) -> Result<(), AppendError> {
-        let is_kept = self.origin == Origin::Leader && self.rest.is_empty();
+        let is_kept = self.origin == AppendOrigin::Leader && self.rest.is_empty();
         if is_kept || self.bytes.len() <= config.segment_bytes_max as usize {
             return Ok(());
         }
@@ -175,25 +180,29 @@ impl Queued {
 
 impl AppendQueue {
     /// Queues an append, or rejects it if the queue is full. An empty queue accepts any size.
-    pub(crate) fn push(&mut self, append: Queued, bytes_max: usize) -> Result<(), AppendError> {
+    pub(crate) fn push(
+        &mut self,
+        append: QueuedAppend,
+        bytes_max: usize,
+    ) -> Result<(), AppendError> {
         let bytes = self.bytes + append.bytes.len();
         if bytes > bytes_max && !self.appends.is_empty() {
             return Err(AppendError::QueueFull);
         }
         self.bytes = bytes;
-        self.copied_bytes += pieces::copied_bytes(append.bytes.len());
+        self.copied_bytes += write_buffers::copied_bytes(append.bytes.len());
         self.appends.push_back(append);
         Ok(())
     }
 
-    pub(crate) fn front(&self) -> Option<&Queued> {
+    pub(crate) fn front(&self) -> Option<&QueuedAppend> {
         self.appends.front()
     }
 
-    pub(crate) fn pop(&mut self) -> Option<Queued> {
+    pub(crate) fn pop(&mut self) -> Option<QueuedAppend> {
         let append = self.appends.pop_front()?;
         self.bytes -= append.bytes.len();
-        self.copied_bytes -= pieces::copied_bytes(append.bytes.len());
+        self.copied_bytes -= write_buffers::copied_bytes(append.bytes.len());
         Some(append)
     }
 
@@ -215,7 +224,7 @@ impl AppendQueue {
 fn check_batch(
     batch: &BatchView<'_>,
     start: u32,
-    origin: Origin,
+    origin: AppendOrigin,
     config: &LogConfig,
 ) -> Result<QueuedBatch, AppendError> {
     let header = batch.header;
@@ -226,14 +235,14 @@ fn check_batch(
         ));
     }
     require_size(header.size(), origin, config)?;
-    if config.validation == Validation::None && from_client {
-        batch.compression().map_err(refused)?;
+    if config.validation == BatchValidation::None && from_client {
+        batch.compression().map_err(to_append_error)?;
     } else {
         validate(batch)?;
     }
     require_offsets_in_range(&header)?;
     if from_client {
-        batch.validate_from_client().map_err(refused)?;
+        batch.validate_from_client().map_err(to_append_error)?;
     }
     let is_marker = header.attributes.is_control() && header.has_producer();
     let end = if is_marker {
@@ -252,14 +261,14 @@ fn check_batch(
 
 /// Only a leader's log has messages of formats 0 and 1. Those of clients are converted before.
 fn check_message(
-    message: &MessageView<'_>,
+    message: &LegacyMessageView<'_>,
     start: u32,
-    origin: Origin,
+    origin: AppendOrigin,
 ) -> Result<QueuedBatch, AppendError> {
-    if origin != Origin::Leader {
+    if origin != AppendOrigin::Leader {
         return Err(AppendError::UnsupportedFormat(message.magic()));
     }
-    message.check_crc().map_err(refused)?;
+    message.check_crc().map_err(to_append_error)?;
     let header = message.header();
     require_offsets_in_range(&header)?;
     Ok(QueuedBatch {
@@ -281,7 +290,7 @@ fn require_offsets_in_range(header: &BatchHeader) -> Result<(), AppendError> {
 /// Rejects a batch over `max.message.bytes`.
 pub(crate) fn require_size(
     bytes: usize,
-    origin: Origin,
+    origin: AppendOrigin,
     config: &LogConfig,
 ) -> Result<(), AppendError> {
     let bytes_max = config.batch_bytes_max;
@@ -298,14 +307,14 @@ pub(crate) fn require_size(
 /// Like Kafka, reports a batch with a wrong CRC as corrupt, whatever else is wrong with it.
 fn validate(batch: &BatchView<'_>) -> Result<(), AppendError> {
     batch.validate_relaxed().map_err(|error| match error {
-        BatchError::Crc { .. } => refused(error),
+        BatchError::Crc { .. } => to_append_error(error),
         _ if batch.computed_crc() != batch.header.crc => AppendError::Corrupt("the CRC is wrong"),
-        _ => refused(error),
+        _ => to_append_error(error),
     })
 }
 
 /// Translates an error of the batch format.
-pub(crate) fn refused(error: BatchError) -> AppendError {
+pub(crate) fn to_append_error(error: BatchError) -> AppendError {
     match error {
         BatchError::Truncated { .. } => AppendError::Corrupt("the batch is truncated"),
         BatchError::InvalidLength(_) => AppendError::Corrupt("the length is invalid"),

@@ -1,10 +1,10 @@
 //! The last step of an append: updates the log after a write and returns the result of each append.
 
-use crate::append::assign::InFlight;
-use crate::append::roll::Roll;
-use crate::append::write::{Failure, IndexEntries, Written};
-use crate::append::{Append, AppendError, Appended};
-use crate::index::map::IndexMap;
+use crate::append::assign_offsets::InFlightWrite;
+use crate::append::roll::SegmentRoll;
+use crate::append::write::{CompletedWrite, IndexWrites, LogWriteFailure};
+use crate::append::{AppendError, AppendRequest, LogAppendInfo};
+use crate::index::mapped::MappedIndex;
 use crate::log::Log;
 use crate::segment::active::ActiveSegment;
 use crate::segment::sealed::SealedSegment;
@@ -13,7 +13,7 @@ use ring::file::File;
 use std::sync::Arc;
 
 /// An append's token and its result.
-pub type Done = (u64, Result<Appended, AppendError>);
+pub type CompletedAppend = (u64, Result<LogAppendInfo, AppendError>);
 
 impl Log {
     /// Takes back a write that ran. Adds to `done` the token and the result of each append that was
@@ -22,13 +22,13 @@ impl Log {
     ///
     /// # Panics
     /// If no write was in flight.
-    pub fn finish_write(&mut self, written: Written, done: &mut Vec<Done>) {
+    pub fn finish_write(&mut self, written: CompletedWrite, done: &mut Vec<CompletedAppend>) {
         let mut in_flight = self.in_flight.take().expect("a write was in flight");
         assert_eq!(
             in_flight.first_offset, self.log_end,
             "only writes move the log end"
         );
-        let Written {
+        let CompletedWrite {
             epochs_stored,
             rolled,
             outcome,
@@ -43,13 +43,13 @@ impl Log {
         }
         match outcome {
             Ok(()) => self.accept(&mut in_flight, epochs_stored),
-            Err(failure) => self.refuse(&mut in_flight, &failure, epochs_stored),
+            Err(failure) => self.reject(&mut in_flight, &failure, epochs_stored),
         }
         self.assert_order();
         if let Some(reason) = self.health.failure() {
             // The directory failed during the write: the data on disk may differ from what was
             // written.
-            refuse_all(
+            reject_all(
                 &mut in_flight.outcomes,
                 &AppendError::Offline(reason.to_string()),
             );
@@ -64,9 +64,9 @@ impl Log {
     /// If a write is in flight.
     pub fn append_now(
         &mut self,
-        append: Append,
+        append: AppendRequest,
         now: TimestampMs,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<LogAppendInfo, AppendError> {
         let token = append.token;
         self.enqueue(append)?;
         let mut done = Vec::new();
@@ -79,7 +79,7 @@ impl Log {
         }
     }
 
-    fn accept(&mut self, in_flight: &mut InFlight, epochs_stored: bool) {
+    fn accept(&mut self, in_flight: &mut InFlightWrite, epochs_stored: bool) {
         for batch in &in_flight.batches {
             self.segments.active.add_batch(batch);
         }
@@ -93,14 +93,19 @@ impl Log {
         self.log_end = in_flight.next_offset;
     }
 
-    fn refuse(&mut self, in_flight: &mut InFlight, failure: &Failure, epochs_stored: bool) {
+    fn reject(
+        &mut self,
+        in_flight: &mut InFlightWrite,
+        failure: &LogWriteFailure,
+        epochs_stored: bool,
+    ) {
         let active = &mut self.segments.active;
         active.reserve.cut_back(u64::from(active.end.0));
         self.producers.drop_staged();
         // The checkpoint may contain an epoch that has no record yet.
         self.epochs_dirty |= epochs_stored;
         let error = match failure {
-            Failure::Undone(why) => {
+            LogWriteFailure::Undone(why) => {
                 tracing::warn!(
                     partition = %self.topic_partition,
                     directory = %self.directory.display(),
@@ -109,7 +114,7 @@ impl Log {
                 );
                 AppendError::WriteFailed(why.clone())
             }
-            Failure::InDoubt(why) => {
+            LogWriteFailure::InDoubt(why) => {
                 self.go_offline(why);
                 AppendError::Offline(why.clone())
             }
@@ -117,7 +122,7 @@ impl Log {
         for (_, outcome) in &mut in_flight.outcomes {
             // A duplicate of a batch from an earlier write keeps its result.
             let is_earlier_duplicate =
-                |a: &Appended| a.duplicate && a.first_offset < in_flight.first_offset;
+                |a: &LogAppendInfo| a.duplicate && a.first_offset < in_flight.first_offset;
             if outcome
                 .as_ref()
                 .is_ok_and(|appended| !is_earlier_duplicate(appended))
@@ -127,7 +132,7 @@ impl Log {
         }
     }
 
-    fn finish_roll(&mut self, roll: Roll, file: File, now: TimestampMs) {
+    fn finish_roll(&mut self, roll: SegmentRoll, file: File, now: TimestampMs) {
         let config = &self.config;
         let active = ActiveSegment::new(roll.to, file, now, config);
         let old = std::mem::replace(&mut self.segments.active, active);
@@ -155,19 +160,19 @@ impl Log {
         tracing::info!(partition = %self.topic_partition, base_offset = %roll.to, "created a new segment");
     }
 
-    fn finish_entries(&mut self, entries: &IndexEntries) {
+    fn finish_entries(&mut self, entries: &IndexWrites) {
         let active = &mut self.segments.active;
         debug_assert_eq!(active.base_offset, entries.base_offset);
         active.offset_index.mark_stored(&entries.offsets);
         active.time_index.mark_stored(&entries.times);
         let bytes = active.offset_index.bytes_only_in_file();
         if bytes != active.index_in_file.bytes() {
-            active.index_in_file = Arc::new(IndexMap::new(bytes));
+            active.index_in_file = Arc::new(MappedIndex::new(bytes));
         }
     }
 }
 
-fn refuse_all(outcomes: &mut [Done], error: &AppendError) {
+fn reject_all(outcomes: &mut [CompletedAppend], error: &AppendError) {
     for (_, outcome) in outcomes.iter_mut().filter(|(_, outcome)| outcome.is_ok()) {
         *outcome = Err(error.clone());
     }

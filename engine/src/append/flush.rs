@@ -13,12 +13,12 @@ use crate::append::write::is_transient;
 use crate::directory::partition_files;
 use crate::disk;
 use crate::log::Log;
-use crate::segment::file_name::Kind;
+use crate::segment::file_name::SegmentFileKind;
 use crate::segment::sealed::SealedSegment;
 use crate::segment::{file_name, open_files};
 use protocol::ids::Offset;
 use ring::file::File;
-use ring::{Disk, Work};
+use ring::{Disk, DiskCallKind};
 use std::io;
 use std::os::fd::AsFd;
 use std::path::Path;
@@ -26,7 +26,7 @@ use std::sync::Arc;
 
 /// Up to which point a log is made durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FlushTo {
+pub enum FlushTarget {
     /// All closed segments.
     ActiveSegment,
     /// Everything that was acknowledged before the call.
@@ -36,7 +36,7 @@ pub enum FlushTo {
 /// A planned flush, which owns the files to sync. Its result must be passed to `finish_flush`.
 #[derive(Debug)]
 #[must_use = "a flush must be run and given to finish_flush"]
-pub struct Flush {
+pub struct LogFlush {
     disk: Disk,
     directory: Arc<Path>,
     sealed: Vec<Arc<SealedSegment>>,
@@ -51,7 +51,7 @@ pub struct Flush {
 /// The result of a flush.
 #[derive(Debug)]
 #[must_use = "what was flushed must be given to finish_flush"]
-pub struct Flushed {
+pub struct CompletedFlush {
     recovery_point: Offset,
     outcome: Result<(), FlushError>,
     /// To be flushed again if the flush did not begin.
@@ -81,7 +81,7 @@ impl FlushError {
 impl Log {
     /// The flush that is due, now or when the one in flight has ended: after a segment was closed,
     /// or after `flush.messages` unflushed records.
-    pub fn flush_due(&self) -> Option<FlushTo> {
+    pub fn flush_due(&self) -> Option<FlushTarget> {
         if self.is_offline() {
             return None;
         }
@@ -89,9 +89,9 @@ impl Log {
             to.max(self.recovery_point).min(self.log_end)
         });
         if self.log_end - reached >= self.config.flush_records {
-            return Some(FlushTo::LogEnd);
+            return Some(FlushTarget::LogEnd);
         }
-        (!self.flush.unsynced.is_empty()).then_some(FlushTo::ActiveSegment)
+        (!self.flush.unsynced.is_empty()).then_some(FlushTarget::ActiveSegment)
     }
 
     /// Whether a flush is in flight.
@@ -100,28 +100,28 @@ impl Log {
     }
 
     /// Plans a flush. `None` if everything is durable, or a flush is in flight.
-    pub fn start_flush(&mut self, to: FlushTo) -> Option<Flush> {
+    pub fn start_flush(&mut self, to: FlushTarget) -> Option<LogFlush> {
         if self.flush_in_flight() || self.is_offline() {
             return None;
         }
         let active = &self.segments.active;
         let active_base = active.base_offset;
         let (recovery_point, active) = match to {
-            FlushTo::ActiveSegment => (active_base, None),
-            FlushTo::LogEnd => (self.log_end, Some(active.file.clone())),
+            FlushTarget::ActiveSegment => (active_base, None),
+            FlushTarget::LogEnd => (self.log_end, Some(active.file.clone())),
         };
         let sealed = std::mem::take(&mut self.flush.unsynced);
         if recovery_point <= self.recovery_point && sealed.is_empty() {
             return None;
         }
-        if to == FlushTo::LogEnd {
+        if to == FlushTarget::LogEnd {
             let active = &mut self.segments.active;
             active.reserve.flushes(u64::from(active.end.0));
         }
         self.flush.in_flight = Some(recovery_point);
         let names = std::mem::take(&mut self.flush.new_names);
         let directory = self.directory.clone();
-        Some(Flush {
+        Some(LogFlush {
             disk: self.disk(),
             directory,
             sealed,
@@ -133,9 +133,9 @@ impl Log {
     }
 
     /// Takes back a flush that ran.
-    pub fn finish_flush(&mut self, flushed: Flushed) -> Result<(), AppendError> {
+    pub fn finish_flush(&mut self, flushed: CompletedFlush) -> Result<(), AppendError> {
         self.flush.in_flight = None;
-        let Flushed {
+        let CompletedFlush {
             recovery_point,
             outcome,
             sealed,
@@ -166,14 +166,14 @@ impl Log {
     }
 }
 
-impl Flush {
+impl LogFlush {
     /// The file system that is synced.
     pub fn disk(&self) -> Disk {
         self.disk
     }
 
     /// Runs the flush.
-    pub async fn run(mut self) -> Flushed {
+    pub async fn run(mut self) -> CompletedFlush {
         let active = self.active.take();
         let mut outcome = Ok(());
         if self.names || !self.sealed.is_empty() {
@@ -184,8 +184,8 @@ impl Flush {
             };
             // A flush to the log's end is urgent: appends may wait for it.
             let work = match active {
-                Some(_) => Work::Slow,
-                None => Work::LowPriority,
+                Some(_) => DiskCallKind::Slow,
+                None => DiskCallKind::LowPriority,
             };
             (self, outcome) = disk::offload(on, work, sync).await;
         }
@@ -198,7 +198,7 @@ impl Flush {
     }
 
     /// Runs the flush on the calling thread.
-    pub(crate) fn run_blocking(self) -> Flushed {
+    pub(crate) fn run_blocking(self) -> CompletedFlush {
         let outcome = self.sync_rest_blocking().and_then(|()| match &self.active {
             Some(file) => disk::sync_data(file).map_err(FlushError::Failed),
             None => Ok(()),
@@ -206,8 +206,8 @@ impl Flush {
         self.ended(outcome)
     }
 
-    fn ended(self, outcome: Result<(), FlushError>) -> Flushed {
-        Flushed {
+    fn ended(self, outcome: Result<(), FlushError>) -> CompletedFlush {
+        CompletedFlush {
             recovery_point: self.recovery_point,
             outcome,
             sealed: self.sealed,
@@ -231,14 +231,15 @@ impl Flush {
             sync_if_exists(&file_name::path(
                 &self.directory,
                 self.active_base,
-                Kind::Snapshot,
+                SegmentFileKind::Snapshot,
             ))?;
         }
         if self.names {
             for small in [partition_files::METADATA, partition_files::EPOCHS] {
                 sync_if_exists(&self.directory.join(small))?;
             }
-            let txn_index = file_name::path(&self.directory, self.active_base, Kind::TxnIndex);
+            let txn_index =
+                file_name::path(&self.directory, self.active_base, SegmentFileKind::TxnIndex);
             sync_if_exists(&txn_index)?;
         }
         if self.names || !self.sealed.is_empty() {
@@ -258,7 +259,11 @@ pub(crate) fn sync_segment(
     file: impl AsFd,
 ) -> Result<(), FlushError> {
     disk::sync_data(file).map_err(FlushError::Failed)?;
-    for kind in [Kind::OffsetIndex, Kind::TimeIndex, Kind::TxnIndex] {
+    for kind in [
+        SegmentFileKind::OffsetIndex,
+        SegmentFileKind::TimeIndex,
+        SegmentFileKind::TxnIndex,
+    ] {
         sync_if_exists(&file_name::path(directory, base_offset, kind))?;
     }
     Ok(())

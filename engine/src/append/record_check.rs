@@ -1,10 +1,10 @@
 //! Checks of every record of an append. Kafka always does them; chiplog does them only if
 //! configured or needed: keys on compacted topics, timestamps, content of control records.
 
-use crate::append::enqueue::refused;
+use crate::append::enqueue::to_append_error;
 use crate::append::{AppendError, RecordError};
-use crate::config::{LogConfig, TimestampType};
-use protocol::batch::control::{ControlType, EndMarker};
+use crate::config::{LogConfig, MessageTimestampType};
+use protocol::batch::control::{ControlRecordType, EndTransactionMarker};
 use protocol::batch::{self, BatchError, BatchView, RecordIter, RecordView};
 use protocol::ids::{Offset, TimestampMs};
 use std::ops::ControlFlow;
@@ -20,7 +20,7 @@ const ERRORS_MAX: usize = 1000;
 
 /// The timestamps of a batch's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RecordTimes {
+pub(crate) struct BatchTimestamps {
     /// The earliest; [`TimestampMs::NONE`] if no record has one.
     pub(crate) min: TimestampMs,
     /// The latest; [`TimestampMs::NONE`] if no record has one.
@@ -28,22 +28,22 @@ pub(crate) struct RecordTimes {
 }
 
 /// Checks the records of one append one after the other.
-pub(crate) struct Inspection<'a> {
+pub(crate) struct RecordValidator<'a> {
     config: &'a LogConfig,
     /// If set, each timestamp is compared with it.
     now: Option<TimestampMs>,
-    times: RecordTimes,
+    times: BatchTimestamps,
     index: i32,
     errors: Vec<RecordError>,
     has_invalid_timestamp: bool,
 }
 
-impl<'a> Inspection<'a> {
+impl<'a> RecordValidator<'a> {
     pub(crate) fn new(config: &'a LogConfig, now: Option<TimestampMs>) -> Self {
         Self {
             config,
             now,
-            times: RecordTimes {
+            times: BatchTimestamps {
                 min: TimestampMs(i64::MAX),
                 max: TimestampMs::NONE,
             },
@@ -54,17 +54,17 @@ impl<'a> Inspection<'a> {
     }
 
     /// Checks the next record.
-    pub(crate) fn look(
+    pub(crate) fn check_record(
         &mut self,
         key: Option<&[u8]>,
         timestamp: TimestampMs,
         timestamp_type: batch::TimestampType,
     ) {
         if self.config.cleanup.compact && key.is_none() {
-            self.refuse("a compacted topic cannot accept a record without a key".into());
+            self.reject("a compacted topic cannot accept a record without a key".into());
         } else if let Some(message) = self.timestamp_error(timestamp, timestamp_type) {
             self.has_invalid_timestamp = true;
-            self.refuse(message);
+            self.reject(message);
         }
         if timestamp != TimestampMs::NONE {
             self.times.min = self.times.min.min(timestamp);
@@ -79,7 +79,7 @@ impl<'a> Inspection<'a> {
         timestamp: TimestampMs,
         timestamp_type: batch::TimestampType,
     ) -> Option<String> {
-        let is_create_time = self.config.timestamp_type == TimestampType::CreateTime;
+        let is_create_time = self.config.timestamp_type == MessageTimestampType::CreateTime;
         if is_create_time && timestamp != TimestampMs::NONE {
             let now = self.now?;
             let earliest = now.0.saturating_sub(self.config.timestamp_before_ms_max);
@@ -93,7 +93,7 @@ impl<'a> Inspection<'a> {
     }
 
     /// Rejects the current record.
-    fn refuse(&mut self, message: String) {
+    fn reject(&mut self, message: String) {
         if self.errors.len() < ERRORS_MAX {
             self.errors.push(RecordError {
                 batch_index: self.index,
@@ -103,7 +103,7 @@ impl<'a> Inspection<'a> {
     }
 
     /// Returns the timestamps, or an error if any record was rejected.
-    pub(crate) fn finish(self) -> Result<RecordTimes, AppendError> {
+    pub(crate) fn finish(self) -> Result<BatchTimestamps, AppendError> {
         let errors = self.errors;
         if !errors.is_empty() {
             return Err(if self.has_invalid_timestamp {
@@ -113,7 +113,7 @@ impl<'a> Inspection<'a> {
             });
         }
         match self.times {
-            RecordTimes { max, .. } if max == TimestampMs::NONE => Ok(RecordTimes {
+            BatchTimestamps { max, .. } if max == TimestampMs::NONE => Ok(BatchTimestamps {
                 min: TimestampMs::NONE,
                 max,
             }),
@@ -128,30 +128,37 @@ pub(crate) fn check(
     records: RecordIter<'_>,
     config: &LogConfig,
     now: Option<TimestampMs>,
-) -> Result<RecordTimes, AppendError> {
+) -> Result<BatchTimestamps, AppendError> {
     let timestamp_type = batch.header.attributes.timestamp_type();
-    let mut inspection = Inspection::new(config, now);
+    let mut validator = RecordValidator::new(config, now);
     for (delta, record) in (0..).zip(records) {
-        let record = record.map_err(refused)?;
+        let record = record.map_err(to_append_error)?;
         if record.offset != batch.header.base_offset + delta {
-            inspection.refuse("the record's offset leaves a gap".into());
+            validator.reject("the record's offset leaves a gap".into());
         }
-        inspection.look(record.key, record.timestamp, timestamp_type);
+        validator.check_record(record.key, record.timestamp, timestamp_type);
     }
-    inspection.finish()
+    validator.finish()
 }
 
 /// The end of a transaction that a control batch marks; `None` for other control records and for a
 /// batch whose records compaction has removed.
-pub(crate) fn transaction_end(batch: &BatchView<'_>) -> Result<Option<EndMarker>, AppendError> {
-    let Some(record) = batch.records().map_err(refused)?.next() else {
+pub(crate) fn transaction_end(
+    batch: &BatchView<'_>,
+) -> Result<Option<EndTransactionMarker>, AppendError> {
+    let Some(record) = batch.records().map_err(to_append_error)?.next() else {
         return Ok(None);
     };
-    let record = record.map_err(refused)?;
+    let record = record.map_err(to_append_error)?;
     let key = record.key.unwrap_or(&[]);
-    let marker = EndMarker::parse(key, record.value);
-    let kind = ControlType::from_key(key);
-    if marker.is_none() && matches!(kind, Some(ControlType::Commit | ControlType::Abort)) {
+    let marker = EndTransactionMarker::parse(key, record.value);
+    let kind = ControlRecordType::from_key(key);
+    if marker.is_none()
+        && matches!(
+            kind,
+            Some(ControlRecordType::Commit | ControlRecordType::Abort)
+        )
+    {
         return Err(AppendError::InvalidRecord(
             "a transaction marker is truncated",
         ));

@@ -7,21 +7,21 @@
 
 use crate::append::flush;
 use crate::append::flush::FlushError;
-use crate::append::write::{Failure, Write};
+use crate::append::write::{LogWrite, LogWriteFailure};
 use crate::disk;
 use crate::disk::atomic_file;
-use crate::index::active::PendingEntries;
-use crate::index::entry::{Entry, OffsetEntry, TimeEntry};
-use crate::index::repair::{Batches, BuiltIndexes};
+use crate::index::active::PendingIndexEntries;
+use crate::index::entry::{IndexEntry, OffsetIndexEntry, TimeIndexEntry};
+use crate::index::repair::{BuiltIndexes, SegmentBatchReader};
 use crate::log::Log;
 use crate::producers::snapshot;
 use crate::segment::active::ActiveSegment;
-use crate::segment::file_name::Kind;
-use crate::segment::open_files::UnflushedSlot;
-use crate::segment::sealed::Lengths;
+use crate::segment::file_name::SegmentFileKind;
+use crate::segment::open_files::UnflushedSegmentPermit;
+use crate::segment::sealed::SegmentFileSizes;
 use crate::segment::{file_name, open_files};
 use protocol::ids::{Offset, Position, TimestampMs};
-use ring::Work;
+use ring::DiskCallKind;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::path::Path;
@@ -30,33 +30,33 @@ use std::sync::atomic::Ordering;
 
 /// The index entries that are written when a segment is closed.
 #[derive(Debug)]
-pub(crate) struct IndexEnds {
+pub(crate) struct FinalIndexEntries {
     pub(crate) base_offset: Offset,
-    pub(crate) offsets: PendingEntries,
+    pub(crate) offsets: PendingIndexEntries,
     /// Including the final entry with the segment's largest timestamp.
-    pub(crate) times: PendingEntries,
-    pub(crate) lengths: Lengths,
+    pub(crate) times: PendingIndexEntries,
+    pub(crate) lengths: SegmentFileSizes,
     /// Set if the index files are wrong: both are rebuilt from these batches.
-    rebuild_from: Option<IndexRebuild>,
+    rebuild_from: Option<IndexRebuildSource>,
 }
 
 /// The source of a segment's rebuilt indexes.
 #[derive(Debug)]
-struct IndexRebuild {
+struct IndexRebuildSource {
     file: ring::file::File,
     interval_bytes: u32,
 }
 
 /// The switch from one active segment to the next.
 #[derive(Debug)]
-pub(crate) struct Roll {
+pub(crate) struct SegmentRoll {
     directory: Arc<Path>,
     pub(crate) to: Offset,
-    pub(crate) old: IndexEnds,
+    pub(crate) old: FinalIndexEntries,
     old_file: ring::file::File,
     /// Held by the old segment until it is flushed. `None`: the old segment is synced before the
     /// new one is created.
-    pub(crate) place: Option<UnflushedSlot>,
+    pub(crate) place: Option<UnflushedSegmentPermit>,
     /// A snapshot of all producer states before the new segment, if the log has none at this
     /// offset.
     pub(crate) snapshot: Option<Vec<u8>>,
@@ -66,12 +66,12 @@ impl Log {
     /// Closes the active segment without an append. The write is run and passed to
     /// [`Log::finish_write`] like any other. `None` if the segment is empty or a write is in
     /// flight.
-    pub fn start_roll(&mut self, now: TimestampMs) -> Option<Write> {
+    pub fn start_roll(&mut self, now: TimestampMs) -> Option<LogWrite> {
         self.start_roll_to(self.log_end, now)
     }
 
     /// Like [`Log::start_roll`], with `to` as the next offset of the log.
-    pub(crate) fn start_roll_to(&mut self, to: Offset, now: TimestampMs) -> Option<Write> {
+    pub(crate) fn start_roll_to(&mut self, to: Offset, now: TimestampMs) -> Option<LogWrite> {
         let empty = self.segments.active.end == Position::ZERO;
         if self.in_flight.is_some() || self.is_offline() || empty {
             return None;
@@ -80,21 +80,22 @@ impl Log {
         in_flight.reset(self.log_end, now);
         in_flight.rolls_to = Some(to);
         in_flight.next_offset = to;
-        let write = Write::new(self, &mut in_flight, Vec::new(), Position::ZERO);
+        let write = LogWrite::new(self, &mut in_flight, Vec::new(), Position::ZERO);
         self.in_flight = Some(in_flight);
         Some(write)
     }
 }
 
-impl IndexEnds {
+impl FinalIndexEntries {
     pub(crate) fn of(active: &ActiveSegment) -> Self {
         let offsets = active.offset_index.pending();
         let mut times = active.time_index.pending();
         if let Some(last) = active.rule.clone().time_entry() {
             last.encode(&mut times.bytes);
         }
-        let length = |pending: &PendingEntries| pending.position as usize + pending.bytes.len();
-        let lengths = Lengths {
+        let length =
+            |pending: &PendingIndexEntries| pending.position as usize + pending.bytes.len();
+        let lengths = SegmentFileSizes {
             log: active.end,
             offset_index: length(&offsets),
             time_index: length(&times),
@@ -102,16 +103,16 @@ impl IndexEnds {
         };
         debug_assert_eq!(
             lengths.offset_index,
-            active.offset_index.len() * OffsetEntry::BYTES
+            active.offset_index.len() * OffsetIndexEntry::BYTES
         );
-        debug_assert_eq!(lengths.time_index % TimeEntry::BYTES, 0);
+        debug_assert_eq!(lengths.time_index % TimeIndexEntry::BYTES, 0);
         let is_damaged = active.index_damaged.load(Ordering::Relaxed);
         Self {
             base_offset: active.base_offset,
             offsets,
             times,
             lengths,
-            rebuild_from: is_damaged.then(|| IndexRebuild {
+            rebuild_from: is_damaged.then(|| IndexRebuildSource {
                 file: active.file.clone(),
                 interval_bytes: active.rule.interval_bytes(),
             }),
@@ -130,8 +131,8 @@ impl IndexEnds {
             }
         }
         for (kind, pending) in [
-            (Kind::OffsetIndex, &self.offsets),
-            (Kind::TimeIndex, &self.times),
+            (SegmentFileKind::OffsetIndex, &self.offsets),
+            (SegmentFileKind::TimeIndex, &self.times),
         ] {
             let path = file_name::path(directory, self.base_offset, kind);
             let file = disk::open(
@@ -144,14 +145,17 @@ impl IndexEnds {
         self.release_reserved_blocks(directory)
     }
 
-    fn rebuild(&mut self, rebuild_from: &IndexRebuild, directory: &Path) -> io::Result<()> {
-        let batches = Batches {
+    fn rebuild(&mut self, rebuild_from: &IndexRebuildSource, directory: &Path) -> io::Result<()> {
+        let batches = SegmentBatchReader {
             file: &rebuild_from.file,
             base_offset: self.base_offset,
             end: self.lengths.log,
         };
         let BuiltIndexes { offsets, times } = batches.build(rebuild_from.interval_bytes)?;
-        for (kind, entries) in [(Kind::OffsetIndex, &offsets), (Kind::TimeIndex, &times)] {
+        for (kind, entries) in [
+            (SegmentFileKind::OffsetIndex, &offsets),
+            (SegmentFileKind::TimeIndex, &times),
+        ] {
             let path = file_name::path(directory, self.base_offset, kind);
             atomic_file::replace_derived(&path, entries)?;
         }
@@ -161,30 +165,32 @@ impl IndexEnds {
 
     /// Releases the blocks reserved ahead.
     fn release_reserved_blocks(&self, directory: &Path) -> io::Result<()> {
-        let log = file_name::path(directory, self.base_offset, Kind::Log);
+        let log = file_name::path(directory, self.base_offset, SegmentFileKind::Log);
         let log = disk::open(OpenOptions::new().write(true), &log)?;
         disk::trim(&log, u64::from(self.lengths.log.0))
     }
 }
 
-impl Roll {
+impl SegmentRoll {
     pub(crate) fn new(log: &Log, to: Offset) -> Self {
-        let news = to > log.snapshots.covered;
+        let needs_snapshot = to > log.snapshots.covered;
         Self {
             directory: log.directory.clone(),
             to,
-            old: IndexEnds::of(&log.segments.active),
+            old: FinalIndexEntries::of(&log.segments.active),
             old_file: log.segments.active.file.clone(),
             place: open_files::of_process().reserve_unflushed(),
-            snapshot: news.then(|| snapshot::encode(log.producers.iter())),
+            snapshot: needs_snapshot.then(|| snapshot::encode(log.producers.iter())),
         }
     }
 
     /// Runs the switch and returns the new segment's file.
-    pub(crate) async fn run(self: Box<Self>) -> Result<(Box<Self>, ring::file::File), Failure> {
+    pub(crate) async fn run(
+        self: Box<Self>,
+    ) -> Result<(Box<Self>, ring::file::File), LogWriteFailure> {
         let work = match self.place {
-            Some(_) => Work::Change,
-            None => Work::Slow,
+            Some(_) => DiskCallKind::Change,
+            None => DiskCallKind::Slow,
         };
         disk::offload(self.old_file.disk(), work, move || self.run_blocking()).await
     }
@@ -192,35 +198,35 @@ impl Roll {
     /// Like `run`, on the calling thread.
     pub(crate) fn run_blocking(
         mut self: Box<Self>,
-    ) -> Result<(Box<Self>, ring::file::File), Failure> {
+    ) -> Result<(Box<Self>, ring::file::File), LogWriteFailure> {
         // Closes files of read-only segments if descriptors run out.
         let open = open_files::of_process();
         open.with_free_descriptor(|| self.old.store_blocking(&self.directory))
-            .map_err(|error| Failure::before_a_byte(&error))?;
+            .map_err(|error| LogWriteFailure::before_a_byte(&error))?;
         if self.place.is_none() {
             self.sync_old()?;
         }
-        match open.with_free_descriptor(|| self.make_files()) {
+        match open.with_free_descriptor(|| self.create_segment_files()) {
             Ok(file) => Ok((self, ring::file::File::from_std(file))),
             Err(error) => {
                 let _ = remove_segment(&self.directory, self.to);
-                Err(Failure::before_a_byte(&error))
+                Err(LogWriteFailure::before_a_byte(&error))
             }
         }
     }
 
-    fn sync_old(&self) -> Result<(), Failure> {
+    fn sync_old(&self) -> Result<(), LogWriteFailure> {
         let synced = flush::sync_segment(&self.directory, self.old.base_offset, &self.old_file);
         synced.map_err(|error| match error {
-            FlushError::NotBegun(error) => Failure::before_a_byte(&error),
-            FlushError::Failed(error) => Failure::InDoubt(format!("flush failed: {error}")),
+            FlushError::NotBegun(error) => LogWriteFailure::before_a_byte(&error),
+            FlushError::Failed(error) => LogWriteFailure::InDoubt(format!("flush failed: {error}")),
         })
     }
 
-    fn make_files(&self) -> io::Result<File> {
-        let file = make_segment(&self.directory, self.to)?;
+    fn create_segment_files(&self) -> io::Result<File> {
+        let file = create_segment(&self.directory, self.to)?;
         if let Some(snapshot) = &self.snapshot {
-            let path = file_name::path(&self.directory, self.to, Kind::Snapshot);
+            let path = file_name::path(&self.directory, self.to, SegmentFileKind::Snapshot);
             disk::write_at(&disk::create(&path)?, snapshot, 0)?;
         }
         Ok(file)
@@ -228,13 +234,13 @@ impl Roll {
 }
 
 /// Creates a segment's empty files. Removes leftovers of the same name.
-pub(crate) fn make_segment(directory: &Path, base_offset: Offset) -> io::Result<File> {
+pub(crate) fn create_segment(directory: &Path, base_offset: Offset) -> io::Result<File> {
     remove_segment(directory, base_offset)?;
-    for kind in [Kind::OffsetIndex, Kind::TimeIndex] {
+    for kind in [SegmentFileKind::OffsetIndex, SegmentFileKind::TimeIndex] {
         let path = file_name::path(directory, base_offset, kind);
         disk::open(OpenOptions::new().write(true).create_new(true), &path)?;
     }
-    let path = file_name::path(directory, base_offset, Kind::Log);
+    let path = file_name::path(directory, base_offset, SegmentFileKind::Log);
     disk::open(
         OpenOptions::new().read(true).write(true).create_new(true),
         &path,
@@ -244,10 +250,10 @@ pub(crate) fn make_segment(directory: &Path, base_offset: Offset) -> io::Result<
 /// Removes a segment's files, but not the snapshot at its base.
 fn remove_segment(directory: &Path, base_offset: Offset) -> io::Result<()> {
     for kind in [
-        Kind::Log,
-        Kind::OffsetIndex,
-        Kind::TimeIndex,
-        Kind::TxnIndex,
+        SegmentFileKind::Log,
+        SegmentFileKind::OffsetIndex,
+        SegmentFileKind::TimeIndex,
+        SegmentFileKind::TxnIndex,
     ] {
         atomic_file::remove(&file_name::path(directory, base_offset, kind))?;
     }

@@ -2,41 +2,44 @@
 //! one batch of format 2, with the compression they came with unless the topic has its own.
 
 use crate::append::enqueue::require_size;
-use crate::append::record_check::{Inspection, RecordTimes};
-use crate::append::{Append, AppendError};
+use crate::append::record_check::{BatchTimestamps, RecordValidator};
+use crate::append::{AppendError, AppendRequest};
 use crate::config::LogConfig;
 use bytes::Bytes;
 use protocol::batch::{BatchBuilder, BatchOptions, Compression, NewRecord};
-use protocol::compression::Encoding;
+use protocol::compression::CodecAndLevel;
 use protocol::ids::TimestampMs;
-use protocol::legacy_record_set::{self, Entries, LegacyError, LegacyRecord};
+use protocol::legacy_record_set::{self, LegacyEntryIter, LegacyRecord, LegacyRecordError};
 
 /// A client's record set of format 0 or 1 whose messages are intact; compressed messages are not
 /// decompressed yet.
 #[derive(Clone, Debug)]
 pub(crate) struct LegacyRecordSet {
     /// Contains only whole messages.
-    pub(crate) append: Append,
+    pub(crate) append: AppendRequest,
     /// The codec of its messages.
     pub(crate) compression: Compression,
 }
 
 impl LegacyRecordSet {
     /// Checks an append; returns `None` for format 2.
-    pub(crate) fn check(append: &Append, config: &LogConfig) -> Result<Option<Self>, AppendError> {
+    pub(crate) fn check(
+        append: &AppendRequest,
+        config: &LogConfig,
+    ) -> Result<Option<Self>, AppendError> {
         let set = &append.batches;
         let Some(magic @ (0 | 1)) = legacy_record_set::magic_of(set) else {
             return Ok(None);
         };
-        let mut entries = Entries::new(set);
+        let mut entries = LegacyEntryIter::new(set);
         let (mut count, mut bytes) = (0, 0);
         let mut compression = Compression::None;
         while let Some(entry) = entries.next() {
             let entry = match entry {
                 Ok(entry) => entry,
                 // Old clients may send a truncated last message; no record is lost.
-                Err(LegacyError::Truncated) => break,
-                Err(error) => return Err(refused_message(error)),
+                Err(LegacyRecordError::Truncated) => break,
+                Err(error) => return Err(message_error(error)),
             };
             require_size(entries.position() - bytes, append.origin, config)?;
             if entry.magic != magic {
@@ -44,7 +47,7 @@ impl LegacyRecordSet {
                     "the messages have different formats",
                 ));
             }
-            match entry.compression().map_err(refused_content)? {
+            match entry.compression().map_err(content_error)? {
                 Compression::None => {}
                 codec => compression = codec,
             }
@@ -61,7 +64,7 @@ impl LegacyRecordSet {
                 "the record set has more than one compressed message",
             ));
         }
-        let append = Append {
+        let append = AppendRequest {
             batches: set.slice(..bytes),
             ..append.clone()
         };
@@ -75,17 +78,17 @@ impl LegacyRecordSet {
     /// size.
     pub(crate) fn convert(
         &self,
-        encoding: Encoding,
+        encoding: CodecAndLevel,
         config: &LogConfig,
         now: Option<TimestampMs>,
         bytes_max: usize,
-    ) -> Result<(Bytes, RecordTimes), AppendError> {
+    ) -> Result<(Bytes, BatchTimestamps), AppendError> {
         let mut builder = BatchBuilder::new(BatchOptions::default());
-        let mut inspection = Inspection::new(config, now);
+        let mut validator = RecordValidator::new(config, now);
         let mut is_negative = false;
         let mut each = |record: LegacyRecord<'_>| {
             let timestamp = record.timestamp.unwrap_or(TimestampMs::NONE);
-            inspection.look(record.key, timestamp, record.timestamp_type);
+            validator.check_record(record.key, timestamp, record.timestamp_type);
             is_negative |= timestamp < TimestampMs::NONE;
             if !is_negative {
                 builder.append(&NewRecord {
@@ -97,8 +100,8 @@ impl LegacyRecordSet {
             }
         };
         legacy_record_set::read(&self.append.batches, bytes_max, &mut each)
-            .map_err(refused_content)?;
-        let seen = inspection.finish()?;
+            .map_err(content_error)?;
+        let seen = validator.finish()?;
         if is_negative {
             return Err(AppendError::InvalidRecord("a timestamp is negative"));
         }
@@ -107,24 +110,26 @@ impl LegacyRecordSet {
 }
 
 /// Translates an error of a message.
-fn refused_message(error: LegacyError) -> AppendError {
+fn message_error(error: LegacyRecordError) -> AppendError {
     AppendError::Corrupt(match error {
-        LegacyError::Truncated => "the message is truncated",
-        LegacyError::Damaged(what) => what,
-        LegacyError::OtherMagic(_) => "unknown format",
-        LegacyError::Crc { .. } => "the CRC is wrong",
-        LegacyError::TooLarge { .. } => "the message is too large",
+        LegacyRecordError::Truncated => "the message is truncated",
+        LegacyRecordError::Damaged(what) => what,
+        LegacyRecordError::OtherMagic(_) => "unknown format",
+        LegacyRecordError::Crc { .. } => "the CRC is wrong",
+        LegacyRecordError::TooLarge { .. } => "the message is too large",
     })
 }
 
 /// Translates an error of a compressed message's content.
-fn refused_content(error: LegacyError) -> AppendError {
+fn content_error(error: LegacyRecordError) -> AppendError {
     match error {
-        LegacyError::TooLarge { limit } => AppendError::RecordsTooLarge { bytes_max: limit },
-        LegacyError::Crc { .. } => refused_message(error),
-        LegacyError::Damaged(what) => AppendError::InvalidRecord(what),
-        LegacyError::Truncated => AppendError::InvalidRecord("the compressed content is truncated"),
-        LegacyError::OtherMagic(_) => {
+        LegacyRecordError::TooLarge { limit } => AppendError::RecordsTooLarge { bytes_max: limit },
+        LegacyRecordError::Crc { .. } => message_error(error),
+        LegacyRecordError::Damaged(what) => AppendError::InvalidRecord(what),
+        LegacyRecordError::Truncated => {
+            AppendError::InvalidRecord("the compressed content is truncated")
+        }
+        LegacyRecordError::OtherMagic(_) => {
             AppendError::InvalidRecord("the compressed content has another format")
         }
     }

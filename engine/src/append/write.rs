@@ -1,26 +1,26 @@
 //! The step after `assign_offsets`: writes the bytes to the files.
 //!
-//! A [`Write`] owns everything it needs and does not know the log's state; [`Written`] is its
+//! A [`LogWrite`] owns everything it needs and does not know the log's state; [`CompletedWrite`] is its
 //! result. Order: checkpoint of the leader epochs, new segment, batches, index of aborted
 //! transactions, index entries that are due. A write that fails after its first byte truncates the
 //! file to its old length. Space for later writes (`preallocate`) is prepared after the batches or in
 //! the background.
 
-use crate::append::assign::InFlight;
-use crate::append::reserve;
-use crate::append::reserve::Ahead;
-use crate::append::roll::Roll;
+use crate::append::assign_offsets::InFlightWrite;
+use crate::append::preallocate;
+use crate::append::preallocate::PreallocationRange;
+use crate::append::roll::SegmentRoll;
 use crate::directory::checkpoint;
 use crate::directory::checkpoint::EpochStart;
 use crate::disk;
-use crate::index::active::PendingEntries;
-use crate::index::transactions::NewEntries;
+use crate::index::active::PendingIndexEntries;
+use crate::index::transactions::PendingTxnIndexEntries;
 use crate::log::Log;
 use crate::segment::file_name;
-use crate::segment::file_name::Kind;
+use crate::segment::file_name::SegmentFileKind;
 use bytes::Bytes;
 use protocol::ids::{Offset, Position};
-use ring::Work;
+use ring::DiskCallKind;
 use ring::file::File;
 use std::fs::OpenOptions;
 use std::io;
@@ -31,35 +31,35 @@ use std::sync::Arc;
 /// One write to a log's end.
 #[derive(Debug)]
 #[must_use = "a write must be run and given to finish_write"]
-pub struct Write {
+pub struct LogWrite {
     directory: Arc<Path>,
     epochs: Option<Vec<EpochStart>>,
-    roll: Option<Box<Roll>>,
+    roll: Option<Box<SegmentRoll>>,
     file: File,
     position: Position,
     pieces: Vec<Bytes>,
-    aborted: Option<Box<NewEntries>>,
-    entries: Option<Box<IndexEntries>>,
-    ahead: Option<Ahead>,
+    aborted: Option<Box<PendingTxnIndexEntries>>,
+    entries: Option<Box<IndexWrites>>,
+    ahead: Option<PreallocationRange>,
 }
 
 /// The result of a write.
 #[derive(Debug)]
 #[must_use = "what was written must be given to finish_write"]
-pub struct Written {
+pub struct CompletedWrite {
     /// Whether the checkpoint of the leader epochs was replaced.
     pub(crate) epochs_stored: bool,
     /// The new segment's file, and the final state of the old segment's indexes.
-    pub(crate) rolled: Option<(Box<Roll>, File)>,
+    pub(crate) rolled: Option<(Box<SegmentRoll>, File)>,
     /// Whether the batches were written.
-    pub(crate) outcome: Result<(), Failure>,
+    pub(crate) outcome: Result<(), LogWriteFailure>,
     /// The index entries that were written to their files.
-    pub(crate) entries: Option<Box<IndexEntries>>,
+    pub(crate) entries: Option<Box<IndexWrites>>,
 }
 
 /// Why a write failed, and whether the log can go on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Failure {
+pub(crate) enum LogWriteFailure {
     /// Nothing of it is in the files; the next write may succeed.
     Undone(String),
     /// The state of the file is unknown, or the disk is failing.
@@ -68,16 +68,16 @@ pub(crate) enum Failure {
 
 /// Index entries that are written to the active segment's files.
 #[derive(Debug)]
-pub(crate) struct IndexEntries {
+pub(crate) struct IndexWrites {
     pub(crate) base_offset: Offset,
-    pub(crate) offsets: PendingEntries,
-    pub(crate) times: PendingEntries,
+    pub(crate) offsets: PendingIndexEntries,
+    pub(crate) times: PendingIndexEntries,
 }
 
-impl Write {
+impl LogWrite {
     pub(crate) fn new(
         log: &mut Log,
-        in_flight: &mut InFlight,
+        in_flight: &mut InFlightWrite,
         pieces: Vec<Bytes>,
         position: Position,
     ) -> Self {
@@ -85,11 +85,13 @@ impl Write {
         let stale = log.epochs_dirty.then(|| log.epoch_entries());
         let any = !in_flight.batches.is_empty();
         let active = &log.segments.active;
-        let roll = in_flight.rolls_to.map(|to| Box::new(Roll::new(log, to)));
+        let roll = in_flight
+            .rolls_to
+            .map(|to| Box::new(SegmentRoll::new(log, to)));
         let entries = if roll.is_some() {
             None
         } else {
-            IndexEntries::due(log)
+            IndexWrites::due(log)
         };
         let epochs = changed.or(stale).filter(|_| any).map(<[_]>::to_vec);
         let (directory, file) = (log.directory.clone(), active.file.clone());
@@ -125,7 +127,7 @@ impl Write {
     }
 
     /// Runs the write.
-    pub async fn run(self) -> Written {
+    pub async fn run(self) -> CompletedWrite {
         let Self {
             directory,
             epochs,
@@ -137,11 +139,13 @@ impl Write {
             entries,
             ahead,
         } = self;
-        let (mut written, on) = (Written::nothing(), file.disk());
+        let (mut written, on) = (CompletedWrite::nothing(), file.disk());
         if let Some(epochs) = epochs {
             let directory = directory.clone();
-            let stored =
-                disk::offload(on, Work::Change, move || store_epochs(&directory, &epochs)).await;
+            let stored = disk::offload(on, DiskCallKind::Change, move || {
+                store_epochs(&directory, &epochs)
+            })
+            .await;
             if written.set_epochs_stored(stored).is_err() {
                 return written;
             }
@@ -160,16 +164,20 @@ impl Write {
             }
         }
         match ahead {
-            Some(Ahead::Blocks(range)) => ring::spawn(reserve_blocks(file.clone(), range)),
+            Some(PreallocationRange::Blocks(range)) => {
+                ring::spawn(reserve_blocks(file.clone(), range))
+            }
             // Must finish before the next write begins: otherwise it would overwrite that write's
             // data.
-            Some(Ahead::Zeroes(range)) => write_zeroes(&file, range).await,
+            Some(PreallocationRange::Zeroes(range)) => write_zeroes(&file, range).await,
             None => {}
         }
         if let Some(aborted) = aborted {
             let directory = directory.clone();
-            let stored =
-                disk::offload(on, Work::Change, move || aborted.store_blocking(&directory)).await;
+            let stored = disk::offload(on, DiskCallKind::Change, move || {
+                aborted.store_blocking(&directory)
+            })
+            .await;
             if let Err(error) = stored {
                 let position = u64::from(position.0);
                 written.outcome = Err(cut_back(&file, position, error).await);
@@ -179,13 +187,13 @@ impl Write {
         if let Some(entries) = entries {
             // Not behind changes of other logs, since the next acknowledgement waits for it.
             let store = move || entries.store_blocking(&directory);
-            written.set_entries_stored(disk::offload(on, Work::Write, store).await);
+            written.set_entries_stored(disk::offload(on, DiskCallKind::Write, store).await);
         }
         written
     }
 
     /// Runs the write on the calling thread: at start-up, and for rare appends.
-    pub(crate) fn run_blocking(self) -> Written {
+    pub(crate) fn run_blocking(self) -> CompletedWrite {
         let Self {
             directory,
             epochs,
@@ -198,7 +206,7 @@ impl Write {
             entries: _,
             ahead: _,
         } = self;
-        let mut written = Written::nothing();
+        let mut written = CompletedWrite::nothing();
         if let Some(epochs) = epochs
             && written
                 .set_epochs_stored(store_epochs(&directory, &epochs))
@@ -220,7 +228,7 @@ impl Write {
     }
 }
 
-impl Written {
+impl CompletedWrite {
     fn nothing() -> Self {
         Self {
             epochs_stored: false,
@@ -232,10 +240,13 @@ impl Written {
 
     fn set_epochs_stored(&mut self, stored: io::Result<()>) -> Result<(), ()> {
         self.epochs_stored = stored.is_ok();
-        stored.map_err(|error| self.outcome = Err(Failure::before_a_byte(&error)))
+        stored.map_err(|error| self.outcome = Err(LogWriteFailure::before_a_byte(&error)))
     }
 
-    fn set_rolled(&mut self, rolled: Result<(Box<Roll>, File), Failure>) -> Option<File> {
+    fn set_rolled(
+        &mut self,
+        rolled: Result<(Box<SegmentRoll>, File), LogWriteFailure>,
+    ) -> Option<File> {
         match rolled {
             Ok((roll, file)) => {
                 self.rolled = Some((roll, file.clone()));
@@ -248,7 +259,7 @@ impl Written {
         }
     }
 
-    fn set_entries_stored(&mut self, stored: io::Result<Box<IndexEntries>>) {
+    fn set_entries_stored(&mut self, stored: io::Result<Box<IndexWrites>>) {
         match stored {
             Ok(entries) => self.entries = Some(entries),
             // They stay in memory and are written later, at the latest when the segment is closed.
@@ -257,7 +268,7 @@ impl Written {
     }
 }
 
-impl Failure {
+impl LogWriteFailure {
     /// For an error before any byte of a batch was written. Missing permission to create a file
     /// does not put existing files in doubt.
     pub(crate) fn before_a_byte(error: &io::Error) -> Self {
@@ -269,7 +280,7 @@ impl Failure {
     }
 }
 
-impl IndexEntries {
+impl IndexWrites {
     fn due(log: &Log) -> Option<Box<Self>> {
         let active = &log.segments.active;
         let offsets = active.offset_index.pending_if_due()?;
@@ -283,8 +294,8 @@ impl IndexEntries {
 
     fn store_blocking(self: Box<Self>, directory: &Path) -> io::Result<Box<Self>> {
         for (kind, pending) in [
-            (Kind::OffsetIndex, &self.offsets),
-            (Kind::TimeIndex, &self.times),
+            (SegmentFileKind::OffsetIndex, &self.offsets),
+            (SegmentFileKind::TimeIndex, &self.times),
         ] {
             if !pending.bytes.is_empty() {
                 let path = file_name::path(directory, self.base_offset, kind);
@@ -307,7 +318,7 @@ async fn reserve_blocks(file: File, ahead: Range<u64>) {
 
 /// Like reserved blocks, the zeroes are only an optimisation.
 async fn write_zeroes(file: &File, ahead: Range<u64>) {
-    let zeroes = vec![reserve::zeroes(&ahead)];
+    let zeroes = vec![preallocate::zeroes(&ahead)];
     if let Err(error) = disk::write_in_ring(file, zeroes, ahead.start).await {
         tracing::debug!(%error, "no zeroes written ahead");
     }
@@ -317,7 +328,7 @@ async fn write_pieces(file: &File, pieces: Vec<Bytes>, position: u64) -> io::Res
     disk::write_in_ring(file, pieces, position).await
 }
 
-async fn cut_back(file: &File, position: u64, error: io::Error) -> Failure {
+async fn cut_back(file: &File, position: u64, error: io::Error) -> LogWriteFailure {
     classify_failure(&error, disk::set_length_in_ring(file, position).await)
 }
 
@@ -326,11 +337,12 @@ fn write_blocking(
     pieces: &[Bytes],
     position: u64,
     then: impl FnOnce() -> io::Result<()>,
-) -> Result<(), Failure> {
+) -> Result<(), LogWriteFailure> {
     if pieces.is_empty() {
         return Ok(());
     }
-    let file = disk::second_descriptor(file).map_err(|error| Failure::before_a_byte(&error))?;
+    let file =
+        disk::second_descriptor(file).map_err(|error| LogWriteFailure::before_a_byte(&error))?;
     let mut at = position;
     let written = pieces.iter().try_for_each(|piece| {
         disk::write_at(&file, piece, at)?;
@@ -343,11 +355,11 @@ fn write_blocking(
 }
 
 /// Classifies a failed write, given whether the file could be truncated to its old length.
-fn classify_failure(error: &io::Error, cut: io::Result<()>) -> Failure {
+fn classify_failure(error: &io::Error, cut: io::Result<()>) -> LogWriteFailure {
     match cut {
-        Ok(()) if is_transient(error) => Failure::Undone(error.to_string()),
-        Ok(()) => Failure::InDoubt(error.to_string()),
-        Err(cut) => Failure::InDoubt(format!(
+        Ok(()) if is_transient(error) => LogWriteFailure::Undone(error.to_string()),
+        Ok(()) => LogWriteFailure::InDoubt(error.to_string()),
+        Err(cut) => LogWriteFailure::InDoubt(format!(
             "{error}; and the file could not be truncated: {cut}"
         )),
     }

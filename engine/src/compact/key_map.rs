@@ -11,18 +11,18 @@ use std::hash::{BuildHasher, RandomState};
 pub(crate) const SLOT_BYTES: usize = 24;
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Slot {
+struct OffsetMapSlot {
     hash: [u64; 2],
     /// The offset plus one; 0 marks an empty slot.
     offset_plus_one: u64,
 }
 
-const _: () = assert!(size_of::<Slot>() == SLOT_BYTES);
+const _: () = assert!(size_of::<OffsetMapSlot>() == SLOT_BYTES);
 
 /// A hash table with linear probing.
 #[derive(Debug)]
-pub(crate) struct KeyMap {
-    slots: Vec<Slot>,
+pub(crate) struct KeyOffsetMap {
+    slots: Vec<OffsetMapSlot>,
     keys: usize,
     keys_max: usize,
     hashers: [RandomState; 2],
@@ -31,16 +31,16 @@ pub(crate) struct KeyMap {
 
 /// The map has no free slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Full;
+pub(crate) struct OffsetMapFull;
 
-impl KeyMap {
+impl KeyOffsetMap {
     /// A map of `bytes` bytes that fills at most the share `load_factor` of its slots.
     pub(crate) fn new(bytes: usize, load_factor: f64) -> Self {
         // One slot is always empty, so that every search ends.
         let slots = (bytes / SLOT_BYTES).max(3);
         let keys_max = ((slots as f64 * load_factor) as usize).clamp(2, slots - 1);
         Self {
-            slots: vec![Slot::default(); slots],
+            slots: vec![OffsetMapSlot::default(); slots],
             keys: 0,
             keys_max,
             hashers: [RandomState::new(), RandomState::new()],
@@ -49,15 +49,15 @@ impl KeyMap {
     }
 
     /// Sets the newest offset of a key. Offsets must increase.
-    pub(crate) fn put(&mut self, key: &[u8], offset: Offset) -> Result<(), Full> {
+    pub(crate) fn put(&mut self, key: &[u8], offset: Offset) -> Result<(), OffsetMapFull> {
         if self.keys >= self.keys_max {
-            return Err(Full);
+            return Err(OffsetMapFull);
         }
         let hash = self.hash(key);
         let at = self.find(hash);
         let slot = &mut self.slots[at];
         self.keys += usize::from(slot.offset_plus_one == 0);
-        *slot = Slot {
+        *slot = OffsetMapSlot {
             hash,
             offset_plus_one: offset.0 as u64 + 1,
         };
@@ -113,11 +113,11 @@ mod tests {
 
     #[test]
     fn keys_are_limited_by_the_load_factor() {
-        let mut map = KeyMap::new(24 * 100, 0.9);
+        let mut map = KeyOffsetMap::new(24 * 100, 0.9);
         for at in 0..90_i64 {
             map.put(&at.to_be_bytes(), Offset(at)).unwrap();
         }
-        assert_eq!(map.put(b"one more", Offset(90)), Err(Full));
+        assert_eq!(map.put(b"one more", Offset(90)), Err(OffsetMapFull));
         assert_eq!((map.len(), map.latest()), (90, Some(Offset(89))));
         assert_eq!(map.newest(&5_i64.to_be_bytes()), Some(Offset(5)));
         assert_eq!(map.newest(b"one more"), None);
@@ -126,7 +126,7 @@ mod tests {
     proptest! {
         #[test]
         fn offsets_match_those_of_a_hash_map(keys in proptest::collection::vec(0..50_u8, 0..200)) {
-            let mut map = KeyMap::new(24 * 64, 0.9);
+            let mut map = KeyOffsetMap::new(24 * 64, 0.9);
             let mut model = HashMap::new();
             for (offset, key) in keys.iter().enumerate() {
                 map.put(&[*key], Offset(offset as i64)).unwrap();

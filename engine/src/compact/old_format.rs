@@ -6,13 +6,14 @@
 //! the tombstones of a segment whose file was modified less than `delete.retention.ms` before the
 //! last segment that an earlier compaction processed.
 
-use super::key_map::{Full, KeyMap};
-use super::retain::{Kept, Rules};
+use super::filter_records::{CompactionRules, RetainedRecords};
+use super::key_map::{KeyOffsetMap, OffsetMapFull};
 use crate::append::record_check::DECOMPRESSED_BYTES_MAX;
 use protocol::batch::{Compression, TimestampType};
 use protocol::ids::{Offset, TimestampMs};
 use protocol::legacy_record_set::{
-    Entries, Entry, LegacyBuilder, LegacyError, LegacyMagic, LegacyRecord, read,
+    LegacyEntry, LegacyEntryIter, LegacyMagic, LegacyRecord, LegacyRecordError,
+    LegacyRecordSetBuilder, read,
 };
 use std::io;
 
@@ -25,25 +26,29 @@ pub(crate) enum LegacyTombstones {
 
 /// Adds the keys of a message, or of the messages in a compressed one, to the map. Returns `false`
 /// if the map is full.
-pub(crate) fn read_key(message: &[u8], first_dirty: Offset, keys: &mut KeyMap) -> io::Result<bool> {
+pub(crate) fn read_key(
+    message: &[u8],
+    first_dirty: Offset,
+    keys: &mut KeyOffsetMap,
+) -> io::Result<bool> {
     let mut is_full = false;
     let mut each = |record: LegacyRecord<'_>| {
         let key = record.key.filter(|_| record.offset >= first_dirty);
         if let Some(key) = key.filter(|_| !is_full) {
-            is_full = matches!(keys.put(key, record.offset), Err(Full));
+            is_full = matches!(keys.put(key, record.offset), Err(OffsetMapFull));
         }
     };
     read(message, DECOMPRESSED_BYTES_MAX, &mut each).map_err(damaged)?;
     Ok(!is_full)
 }
 
-impl Rules {
+impl CompactionRules {
     /// Decides what to keep of a message.
     pub(crate) fn retain_legacy(
         &self,
         message: &[u8],
         tombstones: LegacyTombstones,
-    ) -> io::Result<Kept> {
+    ) -> io::Result<RetainedRecords> {
         let (mut stay, mut go) = (0, 0);
         let mut count = |record: LegacyRecord<'_>| match self.legacy_stays(&record, tombstones) {
             true => stay += 1,
@@ -51,8 +56,8 @@ impl Rules {
         };
         read(message, DECOMPRESSED_BYTES_MAX, &mut count).map_err(damaged)?;
         match (stay, go) {
-            (0, _) => Ok(Kept::Nothing),
-            (_, 0) => Ok(Kept::Whole),
+            (0, _) => Ok(RetainedRecords::Nothing),
+            (_, 0) => Ok(RetainedRecords::Whole),
             _ => self.recompressed(message, tombstones),
         }
     }
@@ -65,8 +70,12 @@ impl Rules {
             })
     }
 
-    fn recompressed(&self, message: &[u8], tombstones: LegacyTombstones) -> io::Result<Kept> {
-        let wrapper = Entries::new(message)
+    fn recompressed(
+        &self,
+        message: &[u8],
+        tombstones: LegacyTombstones,
+    ) -> io::Result<RetainedRecords> {
+        let wrapper = LegacyEntryIter::new(message)
             .next()
             .expect("the message was parsed before");
         let mut builder = builder(&wrapper.map_err(damaged)?)?;
@@ -77,21 +86,21 @@ impl Rules {
             }
         };
         read(message, DECOMPRESSED_BYTES_MAX, &mut each).map_err(damaged)?;
-        Ok(Kept::Rewritten(builder.finish()))
+        Ok(RetainedRecords::Rewritten(builder.finish()))
     }
 }
 
 /// A builder with the format and codec of a compressed message.
-fn builder(wrapper: &Entry<'_>) -> io::Result<LegacyBuilder> {
+fn builder(wrapper: &LegacyEntry<'_>) -> io::Result<LegacyRecordSetBuilder> {
     let by_log = wrapper.timestamp_type() == TimestampType::LogAppendTime;
     let (magic, compression): (_, Compression) = match wrapper.magic {
         0 => (LegacyMagic::V0, wrapper.compression().map_err(damaged)?),
         _ => (LegacyMagic::V1, wrapper.compression().map_err(damaged)?),
     };
     let append_time = wrapper.timestamp.filter(|_| by_log);
-    Ok(LegacyBuilder::new(magic, compression, append_time))
+    Ok(LegacyRecordSetBuilder::new(magic, compression, append_time))
 }
 
-fn damaged(error: LegacyError) -> io::Error {
+fn damaged(error: LegacyRecordError) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }

@@ -4,12 +4,12 @@
 
 use crate::disk;
 use crate::disk::atomic_file;
-use crate::index::entry::{Entry as _, relative};
-use crate::index::rule::{IndexRule, IndexedBatch};
-use crate::index::transactions::Entry;
-use crate::read::batch_walk::Located;
-use crate::segment::file_name::{FileName, Kind, Stage};
-use crate::segment::sealed::Lengths;
+use crate::index::entry::{IndexEntry as _, relative};
+use crate::index::indexing_rule::{IndexedBatch, IndexingRule};
+use crate::index::transactions::TxnIndexEntry;
+use crate::read::batch_walk::BatchLocation;
+use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
+use crate::segment::sealed::SegmentFileSizes;
 use protocol::ids::{Offset, Position};
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -18,38 +18,43 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 /// The kinds of files that a compacted segment has.
-pub(crate) const KINDS: [Kind; 4] = [
-    Kind::Log,
-    Kind::OffsetIndex,
-    Kind::TimeIndex,
-    Kind::TxnIndex,
+pub(crate) const KINDS: [SegmentFileKind; 4] = [
+    SegmentFileKind::Log,
+    SegmentFileKind::OffsetIndex,
+    SegmentFileKind::TimeIndex,
+    SegmentFileKind::TxnIndex,
 ];
 
 /// A segment that is being written.
 #[derive(Debug)]
-pub(crate) struct Rewrite {
+pub(crate) struct CleanedSegmentWriter {
     directory: Arc<Path>,
     base_offset: Offset,
     log: File,
     buffer: Vec<u8>,
     buffer_bytes: usize,
     end: Position,
-    rule: IndexRule,
+    rule: IndexingRule,
     offsets: Vec<u8>,
     times: Vec<u8>,
 }
 
 /// A compacted segment whose files are complete and durable, but not yet part of the log.
 #[derive(Debug)]
-pub(crate) struct Rewritten {
+pub(crate) struct CleanedSegment {
     pub(crate) directory: Arc<Path>,
     pub(crate) base_offset: Offset,
-    pub(crate) lengths: Lengths,
+    pub(crate) lengths: SegmentFileSizes,
 }
 
 /// Path of a file of a compacted segment.
-pub(crate) fn path(directory: &Path, base_offset: Offset, kind: Kind, stage: Stage) -> PathBuf {
-    let name = FileName {
+pub(crate) fn path(
+    directory: &Path,
+    base_offset: Offset,
+    kind: SegmentFileKind,
+    stage: SegmentFileStage,
+) -> PathBuf {
+    let name = SegmentFileName {
         base_offset,
         kind,
         stage,
@@ -57,7 +62,7 @@ pub(crate) fn path(directory: &Path, base_offset: Offset, kind: Kind, stage: Sta
     name.within(directory)
 }
 
-impl Rewrite {
+impl CleanedSegmentWriter {
     pub(crate) fn begin(
         directory: Arc<Path>,
         base_offset: Offset,
@@ -65,7 +70,12 @@ impl Rewrite {
         buffer_bytes: usize,
     ) -> io::Result<Self> {
         remove_unfinished(&directory, base_offset);
-        let log = path(&directory, base_offset, Kind::Log, Stage::Cleaned);
+        let log = path(
+            &directory,
+            base_offset,
+            SegmentFileKind::Log,
+            SegmentFileStage::Cleaned,
+        );
         let log = disk::open(OpenOptions::new().write(true).create_new(true), &log)?;
         Ok(Self {
             directory,
@@ -74,7 +84,7 @@ impl Rewrite {
             buffer: Vec::new(),
             buffer_bytes,
             end: Position::ZERO,
-            rule: IndexRule::new(base_offset, index_interval_bytes),
+            rule: IndexingRule::new(base_offset, index_interval_bytes),
             offsets: Vec::new(),
             times: Vec::new(),
         })
@@ -87,7 +97,7 @@ impl Rewrite {
         if self.end.0.checked_add(bytes).is_none() {
             return Err(too_large());
         }
-        let found = Located::parse(batch, self.end).map_err(io::Error::other)?;
+        let found = BatchLocation::parse(batch, self.end).map_err(io::Error::other)?;
         // The CRC does not cover base offsets.
         if relative(found.last_offset, self.base_offset).is_none() {
             let offset = found.last_offset;
@@ -123,9 +133,9 @@ impl Rewrite {
     /// sources.
     pub(crate) fn finish(
         mut self,
-        aborted: &[Entry],
+        aborted: &[TxnIndexEntry],
         modified: SystemTime,
-    ) -> io::Result<Rewritten> {
+    ) -> io::Result<CleanedSegment> {
         self.write_out()?;
         disk::set_modified(&self.log, modified)?;
         disk::sync_all(&self.log)?;
@@ -135,20 +145,25 @@ impl Rewrite {
         let mut transactions = Vec::new();
         aborted.iter().for_each(|e| e.encode(&mut transactions));
         for (kind, content) in [
-            (Kind::OffsetIndex, &self.offsets),
-            (Kind::TimeIndex, &self.times),
-            (Kind::TxnIndex, &transactions),
+            (SegmentFileKind::OffsetIndex, &self.offsets),
+            (SegmentFileKind::TimeIndex, &self.times),
+            (SegmentFileKind::TxnIndex, &transactions),
         ] {
-            if kind == Kind::TxnIndex && content.is_empty() {
+            if kind == SegmentFileKind::TxnIndex && content.is_empty() {
                 continue;
             }
-            let path = path(&self.directory, self.base_offset, kind, Stage::Cleaned);
+            let path = path(
+                &self.directory,
+                self.base_offset,
+                kind,
+                SegmentFileStage::Cleaned,
+            );
             let file = disk::create(&path)?;
             disk::write_at(&file, content, 0)?;
             disk::sync_all(&file)?;
         }
-        Ok(Rewritten {
-            lengths: Lengths {
+        Ok(CleanedSegment {
+            lengths: SegmentFileSizes {
                 log: self.end,
                 offset_index: self.offsets.len(),
                 time_index: self.times.len(),
@@ -163,7 +178,7 @@ impl Rewrite {
 /// Removes the files of an unfinished segment.
 pub(crate) fn remove_unfinished(directory: &Path, base_offset: Offset) {
     for kind in KINDS {
-        let path = path(directory, base_offset, kind, Stage::Cleaned);
+        let path = path(directory, base_offset, kind, SegmentFileStage::Cleaned);
         if let Err(error) = atomic_file::remove(&path) {
             tracing::warn!(path = %path.display(), %error, "cannot remove a file of an unfinished compaction");
         }

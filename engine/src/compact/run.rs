@@ -4,23 +4,23 @@
 //! Blocking. First the keys of the dirty part are read, as many as fit into the key map; then every
 //! segment up to that point is rewritten, including the clean ones.
 
-use super::dirty::Cleanable;
-use super::group::groups;
-use super::key_map::{Full, KeyMap};
+use super::dirty_range::CleanableRange;
+use super::filter_records::{CompactionRules, ProducerLastRecord, RetainedRecords};
+use super::group_segments::groups;
+use super::key_map::{KeyOffsetMap, OffsetMapFull};
 use super::old_format::{self, LegacyTombstones};
-use super::retain::{Kept, LastRecord, Rules};
-use super::rewrite::{Rewrite, Rewritten, remove_unfinished};
-use super::throttle::{StopSignal, Throttle};
-use super::transactions::{AbortedInLog, Transactions};
+use super::rewrite::{CleanedSegment, CleanedSegmentWriter, remove_unfinished};
+use super::throttle::{CompactionStopSignal, CompactionThrottler};
+use super::transactions::{CleanerTransactionTracker, LogAbortedTransactions};
 use crate::append::record_check::DECOMPRESSED_BYTES_MAX;
 use crate::config::LogConfig;
 use crate::disk;
-use crate::index::transactions::{ENTRY_BYTES, Entry};
+use crate::index::transactions::{ENTRY_BYTES, TxnIndexEntry};
 use crate::log::Log;
-use crate::read::batch_walk::Located;
+use crate::read::batch_walk::BatchLocation;
 use crate::segment::file_name;
-use crate::segment::file_name::Kind;
-use crate::segment::scan::{ScanError, Scanned, SegmentScan};
+use crate::segment::file_name::SegmentFileKind;
+use crate::segment::scan::{ScannedLogEntry, SegmentScan, SegmentScanError};
 use crate::segment::sealed::{SealedSegment, modified};
 use protocol::batch::BatchView;
 use protocol::ids::{Offset, Position, ProducerId, TimestampMs};
@@ -31,7 +31,7 @@ use std::sync::Arc;
 
 /// The resources of a compaction.
 #[derive(Clone, Debug)]
-pub struct Limits {
+pub struct CompactionLimits {
     /// One cleaner thread's share of `log.cleaner.dedupe.buffer.size`.
     pub key_map_bytes: usize,
     /// `log.cleaner.io.buffer.load.factor`: how full the key map may be, 0 to 1.
@@ -39,9 +39,9 @@ pub struct Limits {
     /// One cleaner thread's share of `log.cleaner.io.buffer.size`: half of it is used for reading.
     pub io_buffer_bytes: usize,
     /// `log.cleaner.io.max.bytes.per.second`.
-    pub throttle: Arc<Throttle>,
+    pub throttle: Arc<CompactionThrottler>,
     /// Stops this compaction.
-    pub stop_signal: Arc<StopSignal>,
+    pub stop_signal: Arc<CompactionStopSignal>,
 }
 
 /// A compaction in progress.
@@ -51,25 +51,25 @@ pub struct Compaction {
     config: Arc<LogConfig>,
     /// All segments below the first uncleanable one.
     segments: Vec<Arc<SealedSegment>>,
-    cleanable: Cleanable,
+    cleanable: CleanableRange,
     /// The rest of the log. Its indexes list aborted transactions that began earlier.
     later: Vec<Arc<SealedSegment>>,
     active_base: Offset,
     active_txn_index_bytes: usize,
-    producers: HashMap<ProducerId, LastRecord>,
-    limits: Limits,
+    producers: HashMap<ProducerId, ProducerLastRecord>,
+    limits: CompactionLimits,
     now: TimestampMs,
-    work: Option<Work>,
+    work: Option<SegmentRewriteState>,
     scratch: Vec<u8>,
-    cleaned: Cleaned,
+    cleaned: CompactionStats,
 }
 
 /// The state after the keys were read.
 #[derive(Debug)]
-struct Work {
-    rules: Rules,
-    aborted: AbortedInLog,
-    transactions: Transactions,
+struct SegmentRewriteState {
+    rules: CompactionRules,
+    aborted: LogAbortedTransactions,
+    transactions: CleanerTransactionTracker,
     groups: VecDeque<Vec<Arc<SealedSegment>>>,
     /// Segments modified after this time keep their tombstones of formats 0 and 1.
     old_horizon: TimestampMs,
@@ -77,23 +77,23 @@ struct Work {
 
 /// The result of a step.
 #[derive(Debug)]
-pub enum Step {
+pub enum CompactionStep {
     /// A group of segments was rewritten and must replace the old ones.
-    Group(CleanedGroup),
+    Group(CleanedSegmentGroup),
     /// All groups are done.
-    Finished(Cleaned),
+    Finished(CompactionStats),
 }
 
 /// Segments and their replacement.
 #[derive(Debug)]
-pub struct CleanedGroup {
+pub struct CleanedSegmentGroup {
     pub(super) old: Vec<Arc<SealedSegment>>,
-    pub(super) new: Rewritten,
+    pub(super) new: CleanedSegment,
 }
 
 /// The result of a compaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Cleaned {
+pub struct CompactionStats {
     /// End of the compacted part.
     pub end: Offset,
     /// Number of keys in the dirty part.
@@ -108,8 +108,8 @@ impl Log {
     /// Plans a compaction; `None` if the log is offline or cannot be compacted.
     pub fn start_compaction(
         &self,
-        cleanable: Cleanable,
-        limits: Limits,
+        cleanable: CleanableRange,
+        limits: CompactionLimits,
         now: TimestampMs,
     ) -> Option<Compaction> {
         if self.is_offline() || self.compaction.failed {
@@ -120,7 +120,7 @@ impl Log {
             .cloned()
             .partition(|s| s.base_offset < cleanable.first_uncleanable);
         let producers = self.producers.iter().map(|(producer, entry)| {
-            let last = LastRecord {
+            let last = ProducerLastRecord {
                 data: entry.batches().last().map(|batch| batch.last_offset),
                 epoch: entry.epoch,
             };
@@ -139,7 +139,7 @@ impl Log {
             now,
             work: None,
             scratch: Vec::new(),
-            cleaned: Cleaned::default(),
+            cleaned: CompactionStats::default(),
         })
     }
 }
@@ -147,20 +147,20 @@ impl Log {
 impl Compaction {
     /// Runs until a group is ready or the compaction is finished. An error of kind `Interrupted`
     /// means that it was stopped; for other errors see [`Log::fail_compaction`].
-    pub fn step_blocking(&mut self) -> io::Result<Step> {
+    pub fn step_blocking(&mut self) -> io::Result<CompactionStep> {
         let mut work = match self.work.take() {
             Some(work) => work,
             None => self.prepare()?,
         };
         let step = match work.groups.pop_front() {
-            None => Step::Finished(self.cleaned),
-            Some(group) => Step::Group(self.clean_group(group, &mut work)?),
+            None => CompactionStep::Finished(self.cleaned),
+            Some(group) => CompactionStep::Group(self.clean_group(group, &mut work)?),
         };
         self.work = Some(work);
         Ok(step)
     }
 
-    fn prepare(&mut self) -> io::Result<Work> {
+    fn prepare(&mut self) -> io::Result<SegmentRewriteState> {
         let aborted = self.read_aborted()?;
         let keys = self.read_keys(&aborted)?;
         let end = keys.latest().map_or(Offset::ZERO, |latest| latest.next());
@@ -174,34 +174,39 @@ impl Compaction {
             config.index_bytes_max,
             self.cleanable.first_uncleanable,
         );
-        Ok(Work {
+        Ok(SegmentRewriteState {
             old_horizon: self.old_tombstone_horizon()?,
-            rules: Rules {
+            rules: CompactionRules {
                 keys,
                 producers: std::mem::take(&mut self.producers),
                 now: self.now,
                 delete_retention_ms: config.delete_retention_ms,
             },
             aborted,
-            transactions: Transactions::default(),
+            transactions: CleanerTransactionTracker::default(),
             groups: groups.into(),
         })
     }
 
     /// Reads the indexes of aborted transactions of the whole log.
-    fn read_aborted(&self) -> io::Result<AbortedInLog> {
-        let mut aborted = AbortedInLog::default();
+    fn read_aborted(&self) -> io::Result<LogAbortedTransactions> {
+        let mut aborted = LogAbortedTransactions::default();
         let mut add = |base, content: &[u8]| {
-            aborted.add(base, content.chunks_exact(ENTRY_BYTES).map(Entry::decode));
+            aborted.add(
+                base,
+                content.chunks_exact(ENTRY_BYTES).map(TxnIndexEntry::decode),
+            );
         };
         for segment in self.segments.iter().chain(&self.later) {
             if segment.txn_index_bytes > 0 {
-                let content = segment.open_blocking(Kind::TxnIndex, |path| disk::read(path))?;
+                let content =
+                    segment.open_blocking(SegmentFileKind::TxnIndex, |path| disk::read(path))?;
                 add(segment.base_offset, &content);
             }
         }
         if self.active_txn_index_bytes > 0 {
-            let path = file_name::path(&self.directory, self.active_base, Kind::TxnIndex);
+            let path =
+                file_name::path(&self.directory, self.active_base, SegmentFileKind::TxnIndex);
             let mut content = disk::read(&path)?;
             content.truncate(self.active_txn_index_bytes);
             add(self.active_base, &content);
@@ -209,10 +214,10 @@ impl Compaction {
         Ok(aborted)
     }
 
-    fn read_keys(&mut self, aborted: &AbortedInLog) -> io::Result<KeyMap> {
-        let mut keys = KeyMap::new(self.limits.key_map_bytes, self.limits.load_factor);
-        let mut transactions = Transactions::default();
-        let Cleanable {
+    fn read_keys(&mut self, aborted: &LogAbortedTransactions) -> io::Result<KeyOffsetMap> {
+        let mut keys = KeyOffsetMap::new(self.limits.key_map_bytes, self.limits.load_factor);
+        let mut transactions = CleanerTransactionTracker::default();
+        let CleanableRange {
             first_dirty,
             first_uncleanable,
             ..
@@ -235,14 +240,16 @@ impl Compaction {
                 .map_or(first_uncleanable, |s| s.base_offset);
             let from = segment.floor_position_blocking(first_dirty)?;
             let whole = self.each_batch(segment, from, |found| match found {
-                Scanned::Batch(batch) => read_batch_keys(
+                ScannedLogEntry::Batch(batch) => read_batch_keys(
                     batch,
                     first_dirty,
                     &mut transactions,
                     &mut keys,
                     &mut scratch,
                 ),
-                Scanned::Legacy(message) => read_message_key(message, first_dirty, &mut keys),
+                ScannedLogEntry::Legacy(message) => {
+                    read_message_key(message, first_dirty, &mut keys)
+                }
             })?;
             if !whole {
                 break;
@@ -256,22 +263,22 @@ impl Compaction {
     fn clean_group(
         &mut self,
         group: Vec<Arc<SealedSegment>>,
-        work: &mut Work,
-    ) -> io::Result<CleanedGroup> {
+        work: &mut SegmentRewriteState,
+    ) -> io::Result<CleanedSegmentGroup> {
         let base = group[0].base_offset;
         let new = self
             .rewrite_group(&group, work)
             .inspect_err(|_| remove_unfinished(&self.directory, base))?;
         self.cleaned.kept_bytes += u64::from(new.lengths.log.0);
-        Ok(CleanedGroup { old: group, new })
+        Ok(CleanedSegmentGroup { old: group, new })
     }
 
     fn rewrite_group(
         &mut self,
         group: &[Arc<SealedSegment>],
-        work: &mut Work,
-    ) -> io::Result<Rewritten> {
-        let mut out = Rewrite::begin(
+        work: &mut SegmentRewriteState,
+    ) -> io::Result<CleanedSegment> {
+        let mut out = CleanedSegmentWriter::begin(
             self.directory.clone(),
             group[0].base_offset,
             self.config.index_interval_bytes,
@@ -279,7 +286,7 @@ impl Compaction {
         )?;
         let mut stay_aborted = Vec::new();
         let mut scratch = std::mem::take(&mut self.scratch);
-        let Work {
+        let SegmentRewriteState {
             rules,
             aborted,
             transactions,
@@ -294,25 +301,25 @@ impl Compaction {
             };
             transactions.expect(aborted.within(base, base, below));
             let mut kept_bytes = 0;
-            let changed = segment.open_blocking(Kind::Log, modified)?;
+            let changed = segment.open_blocking(SegmentFileKind::Log, modified)?;
             let tombstones = match changed > *old_horizon {
                 true => LegacyTombstones::Keep,
                 false => LegacyTombstones::Remove,
             };
             self.each_batch(segment, Position::ZERO, |found| {
                 let (kept, bytes) = match found {
-                    Scanned::Batch(batch) => (
+                    ScannedLogEntry::Batch(batch) => (
                         rules.retain(batch, transactions, &mut stay_aborted, &mut scratch)?,
                         batch.bytes,
                     ),
-                    Scanned::Legacy(message) => {
+                    ScannedLogEntry::Legacy(message) => {
                         (rules.retain_legacy(message, tombstones)?, *message)
                     }
                 };
                 let bytes = match &kept {
-                    Kept::Nothing => return Ok(true),
-                    Kept::Whole => bytes,
-                    Kept::Rewritten(bytes) => bytes,
+                    RetainedRecords::Nothing => return Ok(true),
+                    RetainedRecords::Whole => bytes,
+                    RetainedRecords::Rewritten(bytes) => bytes,
                 };
                 kept_bytes += bytes.len();
                 out.append(bytes)?;
@@ -325,7 +332,9 @@ impl Compaction {
         }
         self.scratch = scratch;
         let last = group.last().expect("a group has segments");
-        let modified = last.open_blocking(Kind::Log, |path| disk::metadata(path)?.modified())?;
+        let modified = last.open_blocking(SegmentFileKind::Log, |path| {
+            disk::metadata(path)?.modified()
+        })?;
         out.finish(&stay_aborted, modified)
     }
 
@@ -337,7 +346,7 @@ impl Compaction {
         let Some(last_seen) = seen.checked_sub(1) else {
             return Ok(TimestampMs(0));
         };
-        let changed = self.segments[last_seen].open_blocking(Kind::Log, modified)?;
+        let changed = self.segments[last_seen].open_blocking(SegmentFileKind::Log, modified)?;
         Ok(TimestampMs(changed.0 - self.config.delete_retention_ms))
     }
 
@@ -356,7 +365,7 @@ impl Compaction {
         &self,
         segment: &Arc<SealedSegment>,
         from: Position,
-        mut each: impl FnMut(&Scanned<'_>) -> io::Result<bool>,
+        mut each: impl FnMut(&ScannedLogEntry<'_>) -> io::Result<bool>,
     ) -> io::Result<bool> {
         let block_bytes = self.limits.io_buffer_bytes / 2;
         let file = segment.file_blocking()?;
@@ -370,8 +379,8 @@ impl Compaction {
                 break;
             };
             unthrottled_bytes += match &found {
-                Scanned::Batch(batch) => batch.bytes.len(),
-                Scanned::Legacy(message) => message.len(),
+                ScannedLogEntry::Batch(batch) => batch.bytes.len(),
+                ScannedLogEntry::Legacy(message) => message.len(),
             };
             if !each(&found)? {
                 return Ok(false);
@@ -395,8 +404,8 @@ impl Compaction {
 fn read_batch_keys(
     batch: &BatchView<'_>,
     first_dirty: Offset,
-    transactions: &mut Transactions,
-    keys: &mut KeyMap,
+    transactions: &mut CleanerTransactionTracker,
+    keys: &mut KeyOffsetMap,
     scratch: &mut Vec<u8>,
 ) -> io::Result<bool> {
     let damaged = |error| io::Error::new(io::ErrorKind::InvalidData, error);
@@ -409,7 +418,7 @@ fn read_batch_keys(
             let Some(key) = record.key.filter(|_| record.offset >= first_dirty) else {
                 continue;
             };
-            if let Err(Full) = keys.put(key, record.offset) {
+            if let Err(OffsetMapFull) = keys.put(key, record.offset) {
                 return Ok(false);
             }
         }
@@ -421,22 +430,26 @@ fn read_batch_keys(
 }
 
 /// The same for a message of format 0 or 1.
-fn read_message_key(message: &[u8], first_dirty: Offset, keys: &mut KeyMap) -> io::Result<bool> {
+fn read_message_key(
+    message: &[u8],
+    first_dirty: Offset,
+    keys: &mut KeyOffsetMap,
+) -> io::Result<bool> {
     if !old_format::read_key(message, first_dirty, keys)? {
         return Ok(false);
     }
-    let found = Located::parse(message, Position::ZERO).map_err(io::Error::other)?;
+    let found = BatchLocation::parse(message, Position::ZERO).map_err(io::Error::other)?;
     if found.last_offset >= first_dirty {
         keys.mark_processed_to(found.last_offset);
     }
     Ok(true)
 }
 
-fn unreadable(segment: &SealedSegment, stopped: ScanError) -> io::Error {
+fn unreadable(segment: &SealedSegment, stopped: SegmentScanError) -> io::Error {
     match stopped {
-        ScanError::Io(error) => error,
-        ScanError::Damaged(position, error) => {
-            let path = segment.path(Kind::Log);
+        SegmentScanError::Io(error) => error,
+        SegmentScanError::Damaged(position, error) => {
+            let path = segment.path(SegmentFileKind::Log);
             let text = format!("{} at position {position}: {error}", path.display());
             io::Error::new(io::ErrorKind::InvalidData, text)
         }

@@ -5,13 +5,13 @@
 //! crash, the next start discards the new segment if one of its files is still `.cleaned`, and
 //! completes the swap otherwise (`leftover_files`).
 
-use super::rewrite::{KINDS, Rewritten, path, remove_unfinished};
-use super::run::CleanedGroup;
+use super::rewrite::{CleanedSegment, KINDS, path, remove_unfinished};
+use super::run::CleanedSegmentGroup;
 use crate::disk;
 use crate::log::Log;
-use crate::segment::file_name::{Kind, Stage};
+use crate::segment::file_name::{SegmentFileKind, SegmentFileStage};
 use crate::segment::removal;
-use crate::segment::removal::Removal;
+use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::Offset;
 use std::fs::File;
@@ -21,9 +21,9 @@ use std::sync::Arc;
 /// A planned replacement, which renames the files.
 #[derive(Debug)]
 #[must_use = "a swap must be run"]
-pub struct Swap {
+pub struct SegmentSwap {
     old: Vec<Arc<SealedSegment>>,
-    new: Rewritten,
+    new: CleanedSegment,
     /// Producer snapshots at offsets where no segment will begin.
     snapshots: Vec<Offset>,
     index_interval_bytes: u32,
@@ -33,7 +33,7 @@ pub struct Swap {
 /// A replacement that is done on disk, but not yet in the log's memory.
 #[derive(Debug)]
 #[must_use = "a completed swap must be given to finish_swap"]
-pub struct Swapped {
+pub struct CompletedSegmentSwap {
     old: Vec<Arc<SealedSegment>>,
     new: Arc<SealedSegment>,
     snapshots: Vec<Offset>,
@@ -43,8 +43,8 @@ impl Log {
     /// Plans to replace a group. Returns `None` and removes the new files if the old segments are
     /// no longer part of the log. Until [`Log::finish_swap`], nothing may truncate the log or
     /// delete segments.
-    pub fn start_swap(&self, group: CleanedGroup) -> Option<Swap> {
-        let CleanedGroup { old, new } = group;
+    pub fn start_swap(&self, group: CleanedSegmentGroup) -> Option<SegmentSwap> {
+        let CleanedSegmentGroup { old, new } = group;
         let sealed = &self.segments.sealed;
         let is_current =
             |segment: &Arc<SealedSegment>| sealed.iter().any(|s| Arc::ptr_eq(s, segment));
@@ -54,7 +54,7 @@ impl Log {
         }
         let bases = old.iter().skip(1).map(|s| s.base_offset);
         let snapshots = bases.filter(|base| self.snapshots.offsets.contains(base));
-        Some(Swap {
+        Some(SegmentSwap {
             snapshots: snapshots.collect(),
             old,
             new,
@@ -64,8 +64,8 @@ impl Log {
     }
 
     /// Installs the new segment in place of the old ones.
-    pub fn finish_swap(&mut self, swapped: Swapped) {
-        let Swapped {
+    pub fn finish_swap(&mut self, swapped: CompletedSegmentSwap) {
+        let CompletedSegmentSwap {
             old,
             new,
             snapshots,
@@ -89,10 +89,10 @@ impl Log {
     }
 }
 
-impl Swap {
+impl SegmentSwap {
     /// Renames the files. If this is interrupted, the next start completes or reverts it. An error of
     /// kind `Other` means that some files are renamed.
-    pub fn run_blocking(self) -> io::Result<(Swapped, Removal)> {
+    pub fn run_blocking(self) -> io::Result<(CompletedSegmentSwap, DelayedFileRemoval)> {
         self.run_with(&mut || Ok(()))
     }
 
@@ -100,8 +100,8 @@ impl Swap {
     pub(crate) fn run_with(
         self,
         before: &mut dyn FnMut() -> io::Result<()>,
-    ) -> io::Result<(Swapped, Removal)> {
-        let Rewritten {
+    ) -> io::Result<(CompletedSegmentSwap, DelayedFileRemoval)> {
+        let CleanedSegment {
             directory,
             base_offset,
             ..
@@ -119,9 +119,9 @@ impl Swap {
         self,
         opened: &File,
         before: &mut dyn FnMut() -> io::Result<()>,
-    ) -> io::Result<(Swapped, Removal)> {
+    ) -> io::Result<(CompletedSegmentSwap, DelayedFileRemoval)> {
         let directory = self.new.directory.clone();
-        self.rename(Stage::Cleaned, Stage::Swap, before)?;
+        self.rename(SegmentFileStage::Cleaned, SegmentFileStage::Swap, before)?;
         disk::sync_all(opened)?;
         let mut renamed = Vec::new();
         for segment in &self.old {
@@ -132,7 +132,7 @@ impl Swap {
             before()?;
             renamed.extend(removal::mark_snapshot_deleted(&directory, *at)?);
         }
-        self.rename(Stage::Swap, Stage::Current, before)?;
+        self.rename(SegmentFileStage::Swap, SegmentFileStage::Current, before)?;
         disk::sync_all(opened)?;
         let new = SealedSegment::new(
             directory,
@@ -140,28 +140,31 @@ impl Swap {
             self.new.lengths,
             self.index_interval_bytes,
         );
-        let swapped = Swapped {
+        let swapped = CompletedSegmentSwap {
             old: self.old,
             new: Arc::new(new),
             snapshots: self.snapshots,
         };
-        Ok((swapped, Removal::of_files(renamed, self.delete_delay_ms)))
+        Ok((
+            swapped,
+            DelayedFileRemoval::of_files(renamed, self.delete_delay_ms),
+        ))
     }
 
     fn rename(
         &self,
-        from: Stage,
-        to: Stage,
+        from: SegmentFileStage,
+        to: SegmentFileStage,
         before: &mut dyn FnMut() -> io::Result<()>,
     ) -> io::Result<()> {
-        let Rewritten {
+        let CleanedSegment {
             directory,
             base_offset,
             lengths,
         } = &self.new;
         let has_aborted = lengths.txn_index > 0;
         for kind in KINDS {
-            if kind != Kind::TxnIndex || has_aborted {
+            if kind != SegmentFileKind::TxnIndex || has_aborted {
                 before()?;
                 let of = |stage| path(directory, *base_offset, kind, stage);
                 disk::rename(&of(from), &of(to))?;

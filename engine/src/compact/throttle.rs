@@ -15,24 +15,24 @@ const FOREVER: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
 /// Stops one compaction from another thread.
 #[derive(Debug, Default)]
-pub struct StopSignal {
+pub struct CompactionStopSignal {
     stopped: Mutex<bool>,
     changed: Condvar,
 }
 
 /// Limits the bytes a second that all compactions together read and write.
 #[derive(Debug)]
-pub struct Throttle {
-    state: Mutex<RateState>,
+pub struct CompactionThrottler {
+    state: Mutex<ThrottlerState>,
 }
 
 #[derive(Debug)]
-struct RateState {
+struct ThrottlerState {
     bytes_per_second: f64,
     limiter: RateLimiter,
 }
 
-impl StopSignal {
+impl CompactionStopSignal {
     /// Stops the compaction at its next check.
     pub fn stop(&self) {
         *self.stopped.lock().expect("lock poisoned") = true;
@@ -56,11 +56,11 @@ impl StopSignal {
     }
 }
 
-impl Throttle {
+impl CompactionThrottler {
     /// A throttle with a rate in bytes a second. As in Kafka, 0 stops compaction, and a negative rate
     /// is no limit.
     pub fn new(bytes_per_second: f64) -> Self {
-        let state = RateState {
+        let state = ThrottlerState {
             bytes_per_second,
             limiter: RateLimiter::default(),
         };
@@ -73,7 +73,7 @@ impl Throttle {
     pub fn set_rate(&self, bytes_per_second: f64) {
         let mut state = self.state.lock().expect("lock poisoned");
         if state.bytes_per_second != bytes_per_second {
-            *state = RateState {
+            *state = ThrottlerState {
                 bytes_per_second,
                 limiter: RateLimiter::default(),
             };
@@ -85,7 +85,7 @@ impl Throttle {
     }
 
     /// Accounts for `bytes` and waits as long as the rate requires.
-    pub(crate) fn take(&self, bytes: usize, stop_signal: &StopSignal) -> io::Result<()> {
+    pub(crate) fn take(&self, bytes: usize, stop_signal: &CompactionStopSignal) -> io::Result<()> {
         let rate = self.rate();
         let mut wait = self.delay(bytes, Instant::now());
         loop {
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn the_rate_is_kept_without_bursts_after_idle_time() {
-        let throttle = Throttle::new(1000.0);
+        let throttle = CompactionThrottler::new(1000.0);
         let now = Instant::now();
         let ms = Duration::from_millis;
         assert_eq!(throttle.delay(500, now), ms(500));
@@ -133,7 +133,7 @@ mod tests {
             (0.0, FOREVER),
             (f64::MIN_POSITIVE, FOREVER),
         ] {
-            let throttle = Throttle::new(rate);
+            let throttle = CompactionThrottler::new(rate);
             assert_eq!(throttle.delay(1 << 30, now), delay, "{rate}");
             assert!(throttle.delay(1 << 30, now) >= delay, "{rate}");
         }
@@ -141,8 +141,8 @@ mod tests {
 
     #[test]
     fn a_new_rate_ends_a_wait() {
-        let stop_signal = StopSignal::default();
-        let throttle = Throttle::new(0.0);
+        let stop_signal = CompactionStopSignal::default();
+        let throttle = CompactionThrottler::new(0.0);
         std::thread::scope(|scope| {
             let waiting = scope.spawn(|| throttle.take(1, &stop_signal));
             throttle.set_rate(f64::MAX);
@@ -152,8 +152,8 @@ mod tests {
 
     #[test]
     fn stopping_ends_a_wait() {
-        let stop_signal = StopSignal::default();
-        let throttle = Throttle::new(1e-3);
+        let stop_signal = CompactionStopSignal::default();
+        let throttle = CompactionThrottler::new(1e-3);
         std::thread::scope(|scope| {
             let waiting = scope.spawn(|| throttle.take(1_000_000, &stop_signal));
             stop_signal.stop();

@@ -3,9 +3,9 @@
 //!
 //! Pure. A producer has at most one transaction at a time.
 
-use crate::index::transactions::Entry;
+use crate::index::transactions::TxnIndexEntry;
 use protocol::batch::BatchView;
-use protocol::batch::control::ControlType;
+use protocol::batch::control::ControlRecordType;
 use protocol::ids::{Offset, ProducerId};
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::io;
@@ -13,44 +13,49 @@ use std::io;
 /// The aborted transactions of a whole log, with the base offset of the segment whose index
 /// contains them.
 #[derive(Debug, Default)]
-pub(crate) struct AbortedInLog {
-    entries: Vec<(Offset, Entry)>,
+pub(crate) struct LogAbortedTransactions {
+    entries: Vec<(Offset, TxnIndexEntry)>,
 }
 
 /// The transactions that are open at the current batch.
 #[derive(Debug, Default)]
-pub(crate) struct Transactions {
+pub(crate) struct CleanerTransactionTracker {
     /// Aborted ones that begin later, by first offset.
-    coming: BTreeMap<Offset, VecDeque<Entry>>,
-    aborted: HashMap<ProducerId, Ongoing>,
+    coming: BTreeMap<Offset, VecDeque<TxnIndexEntry>>,
+    aborted: HashMap<ProducerId, OngoingAbortedTransaction>,
     committed: HashSet<ProducerId>,
 }
 
 #[derive(Debug)]
-struct Ongoing {
-    entry: Entry,
+struct OngoingAbortedTransaction {
+    entry: TxnIndexEntry,
     /// A batch of it was processed.
     seen: bool,
 }
 
 /// What a control batch means for its transaction.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct MarkerVerdict {
+pub(crate) struct MarkerRetention {
     /// The transaction has no records left.
     pub(crate) is_removable: bool,
     /// Its entry, if it stays in the index of aborted transactions.
-    pub(crate) aborted: Option<Entry>,
+    pub(crate) aborted: Option<TxnIndexEntry>,
 }
 
-impl AbortedInLog {
+impl LogAbortedTransactions {
     /// Adds a segment's index.
-    pub(crate) fn add(&mut self, segment: Offset, entries: impl Iterator<Item = Entry>) {
+    pub(crate) fn add(&mut self, segment: Offset, entries: impl Iterator<Item = TxnIndexEntry>) {
         self.entries.extend(entries.map(|entry| (segment, entry)));
     }
 
     /// Aborted transactions with records in the range `from..below`, found from the index of
     /// `segment` on.
-    pub(crate) fn within(&self, segment: Offset, from: Offset, below: Offset) -> Vec<Entry> {
+    pub(crate) fn within(
+        &self,
+        segment: Offset,
+        from: Offset,
+        below: Offset,
+    ) -> Vec<TxnIndexEntry> {
         let mut found = Vec::new();
         for (_, entry) in self.entries.iter().filter(|(at, _)| *at >= segment) {
             if entry.last_offset >= from && entry.aborted.first_offset < below {
@@ -64,9 +69,9 @@ impl AbortedInLog {
     }
 }
 
-impl Transactions {
+impl CleanerTransactionTracker {
     /// Adds aborted transactions that may begin in the next batches.
-    pub(crate) fn expect(&mut self, aborted: Vec<Entry>) {
+    pub(crate) fn expect(&mut self, aborted: Vec<TxnIndexEntry>) {
         for entry in aborted {
             let first = entry.aborted.first_offset;
             self.coming.entry(first).or_default().push_back(entry);
@@ -92,36 +97,38 @@ impl Transactions {
     }
 
     /// Processes a control batch.
-    pub(crate) fn on_control(&mut self, batch: &BatchView<'_>) -> io::Result<MarkerVerdict> {
+    pub(crate) fn on_control(&mut self, batch: &BatchView<'_>) -> io::Result<MarkerRetention> {
         self.begin_up_to(batch.header.last_offset());
-        let stays = MarkerVerdict {
+        let stays = MarkerRetention {
             is_removable: false,
             aborted: None,
         };
-        let goes = MarkerVerdict {
+        let removable = MarkerRetention {
             is_removable: true,
             ..stays
         };
         let damaged = |error| io::Error::new(io::ErrorKind::InvalidData, error);
         let Some(record) = batch.records().map_err(damaged)?.next() else {
-            return Ok(goes);
+            return Ok(removable);
         };
         let record = record.map_err(damaged)?;
         let producer = batch.header.producer_id;
-        Ok(match ControlType::from_key(record.key.unwrap_or(&[])) {
-            Some(ControlType::Abort) => match self.aborted.remove(&producer) {
-                Some(ongoing) if ongoing.seen => MarkerVerdict {
-                    aborted: Some(ongoing.entry),
-                    ..stays
+        Ok(
+            match ControlRecordType::from_key(record.key.unwrap_or(&[])) {
+                Some(ControlRecordType::Abort) => match self.aborted.remove(&producer) {
+                    Some(ongoing) if ongoing.seen => MarkerRetention {
+                        aborted: Some(ongoing.entry),
+                        ..stays
+                    },
+                    _ => removable,
                 },
-                _ => goes,
+                Some(ControlRecordType::Commit) => match self.committed.remove(&producer) {
+                    true => stays,
+                    false => removable,
+                },
+                _ => stays,
             },
-            Some(ControlType::Commit) => match self.committed.remove(&producer) {
-                true => stays,
-                false => goes,
-            },
-            _ => stays,
-        })
+        )
     }
 
     fn begin_up_to(&mut self, offset: Offset) {
@@ -129,7 +136,7 @@ impl Transactions {
             && *first.key() <= offset
         {
             for entry in first.remove() {
-                let new = Ongoing { entry, seen: false };
+                let new = OngoingAbortedTransaction { entry, seen: false };
                 self.aborted.entry(entry.aborted.producer_id).or_insert(new);
             }
         }

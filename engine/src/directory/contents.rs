@@ -3,10 +3,10 @@
 //! Blocking; only reads.
 
 use crate::directory::meta_properties::MetaProperties;
-use crate::directory::partition_name::{DirectoryKind, TopicPartition};
+use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::directory::{METADATA_TOPIC, lock, meta_properties};
 use crate::disk;
-use crate::metadata::integrity::{self, Integrity};
+use crate::metadata::integrity::{self, MetadataLogIntegrity};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -53,7 +53,7 @@ impl DirectoryContents {
             };
             let parsed = TopicPartition::from_directory_name(&name);
             let holds_records = parsed.is_some_and(|(partition, kind)| {
-                kind != DirectoryKind::Deleted && &*partition.topic != METADATA_TOPIC
+                kind != PartitionDirectoryKind::Deleted && &*partition.topic != METADATA_TOPIC
             });
             if holds_records && disk::is_directory(&entry.path())? {
                 partitions.push(name);
@@ -94,9 +94,9 @@ fn metadata_log_files(path: &Path) -> io::Result<MetadataLogFiles> {
         return Ok(MetadataLogFiles::None);
     }
     Ok(match integrity::check(path)? {
-        Integrity::Empty => MetadataLogFiles::Empty,
-        Integrity::Complete => MetadataLogFiles::Used,
-        Integrity::Damaged(reason) => MetadataLogFiles::Damaged(reason),
+        MetadataLogIntegrity::Empty => MetadataLogFiles::Empty,
+        MetadataLogIntegrity::Complete => MetadataLogFiles::Used,
+        MetadataLogIntegrity::Damaged(reason) => MetadataLogFiles::Damaged(reason),
     })
 }
 

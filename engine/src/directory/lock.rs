@@ -33,7 +33,7 @@ pub(crate) struct DirectoryLock {
 
 /// Why a directory could not be locked.
 #[derive(Debug)]
-pub(crate) enum LockError {
+pub(crate) enum DirectoryLockError {
     /// Another user has the lock: the process with this id, if known.
     Held(Option<i32>),
     /// The file could not be created or locked.
@@ -42,24 +42,26 @@ pub(crate) enum LockError {
 
 impl DirectoryLock {
     /// Locks a directory, or reports the current holder.
-    pub(crate) fn take(directory: &Path) -> Result<Self, LockError> {
+    pub(crate) fn take(directory: &Path) -> Result<Self, DirectoryLockError> {
         let path = directory.join(FILE);
         let mut locked = locked();
         match id_of(&path) {
             Ok(id) if locked.contains_key(&id) => {
-                return Err(LockError::Held(i32::try_from(std::process::id()).ok()));
+                return Err(DirectoryLockError::Held(
+                    i32::try_from(std::process::id()).ok(),
+                ));
             }
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(LockError::Io(error));
+                return Err(DirectoryLockError::Io(error));
             }
             _ => {}
         }
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
-        let file = disk::open(&options, &path).map_err(LockError::Io)?;
+        let file = disk::open(&options, &path).map_err(DirectoryLockError::Io)?;
         fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive)
-            .map_err(|error| refused(&file, error))?;
-        let id = id_of(&path).map_err(LockError::Io)?;
+            .map_err(|error| to_lock_error(&file, error))?;
+        let id = id_of(&path).map_err(DirectoryLockError::Io)?;
         locked.insert(id, file);
         Ok(Self { file: id })
     }
@@ -80,15 +82,15 @@ fn id_of(path: &Path) -> io::Result<FileId> {
     Ok((found.dev(), found.ino()))
 }
 
-fn refused(file: &File, error: rustix::io::Errno) -> LockError {
+fn to_lock_error(file: &File, error: rustix::io::Errno) -> DirectoryLockError {
     use rustix::io::Errno;
     if !matches!(error, Errno::WOULDBLOCK | Errno::ACCESS) {
-        return LockError::Io(DiskError::of("lock", file)(error.into()));
+        return DirectoryLockError::Io(DiskError::of("lock", file)(error.into()));
     }
     let wanted = Flock::from(FlockType::WriteLock);
     let holder = fcntl_getlk(file, &wanted).ok().flatten();
     let pid = holder.and_then(|held| held.pid);
-    LockError::Held(pid.map(|pid| pid.as_raw_nonzero().get()))
+    DirectoryLockError::Held(pid.map(|pid| pid.as_raw_nonzero().get()))
 }
 
 #[cfg(test)]
@@ -115,14 +117,14 @@ mod tests {
                 .env(SECOND, directory.path());
             String::from_utf8(second.output().unwrap().stdout).unwrap()
         };
-        let refused = format!("Err(Held(Some({})))", std::process::id());
+        let rejected = format!("Err(Held(Some({})))", std::process::id());
         let lock = DirectoryLock::take(directory.path()).unwrap();
         // A failed attempt must not release the lock.
         for _ in 0..2 {
             let again = DirectoryLock::take(directory.path());
-            assert_eq!(format!("{again:?}"), refused);
+            assert_eq!(format!("{again:?}"), rejected);
             let other = in_other_process();
-            assert!(other.contains(&refused), "{other}");
+            assert!(other.contains(&rejected), "{other}");
         }
         drop(lock);
         assert!(in_other_process().contains("Ok("));

@@ -14,7 +14,7 @@ pub(crate) const FILE: &str = "meta.properties";
 
 /// Where a node stores its metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MetaVersion {
+pub enum MetaPropertiesVersion {
     /// Version 0, with `broker.id`: the metadata is in ZooKeeper.
     V0,
     /// In a metadata log.
@@ -25,7 +25,7 @@ pub enum MetaVersion {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaProperties {
     /// Decides whether the node's id is stored as `broker.id` or `node.id`.
-    pub version: MetaVersion,
+    pub version: MetaPropertiesVersion,
     /// The node's id; absent only in version 0 before the first start.
     pub node_id: Option<BrokerId>,
     /// The cluster's id, as text: Kafka does not require a UUID.
@@ -36,7 +36,7 @@ pub struct MetaProperties {
     pub others: BTreeMap<String, String>,
 }
 
-impl MetaVersion {
+impl MetaPropertiesVersion {
     const fn number(self) -> &'static str {
         match self {
             Self::V0 => "0",
@@ -84,8 +84,8 @@ impl MetaProperties {
         }
         let mut take = |key| values.remove(key).map(|value| value.trim().to_owned());
         let version = match take("version").as_deref() {
-            None | Some("0") => MetaVersion::V0,
-            Some("1") => MetaVersion::V1,
+            None | Some("0") => MetaPropertiesVersion::V0,
+            Some("1") => MetaPropertiesVersion::V1,
             Some(other) => return Err(format!("unknown version {other:?}")),
         };
         let node_id = match take(version.id_key()) {
@@ -104,7 +104,7 @@ impl MetaProperties {
         if cluster_id.as_deref() == Some("") {
             return Err("cluster.id is empty: the file is truncated".to_owned());
         }
-        if version == MetaVersion::V1 && (node_id.is_none() || cluster_id.is_none()) {
+        if version == MetaPropertiesVersion::V1 && (node_id.is_none() || cluster_id.is_none()) {
             return Err("node.id or cluster.id is missing".to_owned());
         }
         Ok(Self {
@@ -154,7 +154,7 @@ mod tests {
         let text = "#\n#Sun Nov 22 17:00:00 UTC 2026\ncluster.id=MkU3OEVBNTcwNTJENDM2Qg\n\
                     directory.id=ASNFZ4mrze_-3LqYdlQyEA\nnode.id=1\nversion=1\n";
         let read = MetaProperties::parse(text.as_bytes()).unwrap();
-        assert_eq!(read.version, MetaVersion::V1);
+        assert_eq!(read.version, MetaPropertiesVersion::V1);
         assert_eq!(read.node_id, Some(BrokerId(1)));
         assert_eq!(read.cluster_id.as_deref(), Some("MkU3OEVBNTcwNTJENDM2Qg"));
         assert_eq!(
@@ -165,7 +165,7 @@ mod tests {
         let read = MetaProperties::parse(text.as_bytes()).unwrap();
         assert_eq!(
             (read.version, read.node_id),
-            (MetaVersion::V0, Some(BrokerId(7)))
+            (MetaPropertiesVersion::V0, Some(BrokerId(7)))
         );
         assert_eq!(read.cluster_id.as_deref(), Some("a:b"));
         assert_eq!(read.others["other"], "x");
@@ -186,7 +186,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         assert_eq!(MetaProperties::read(directory.path()).unwrap(), None);
         let properties = MetaProperties {
-            version: MetaVersion::V1,
+            version: MetaPropertiesVersion::V1,
             node_id: Some(BrokerId(3)),
             cluster_id: Some("a=b#cé".to_owned()),
             directory_id: Some(Uuid([9; 16])),

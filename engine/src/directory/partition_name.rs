@@ -21,7 +21,7 @@ pub struct TopicPartition {
 
 /// The purpose of a partition's directory, given by its suffix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DirectoryKind {
+pub enum PartitionDirectoryKind {
     /// The log in use.
     Current,
     /// A deleted log that will be removed.
@@ -32,7 +32,7 @@ pub enum DirectoryKind {
     Stray,
 }
 
-impl DirectoryKind {
+impl PartitionDirectoryKind {
     const fn suffix(self) -> &'static str {
         match self {
             Self::Current => "",
@@ -56,16 +56,16 @@ impl TopicPartition {
     ///
     /// `a-b-7` is partition 7 of topic `a-b`.
     #[must_use]
-    pub fn from_directory_name(name: &str) -> Option<(Self, DirectoryKind)> {
+    pub fn from_directory_name(name: &str) -> Option<(Self, PartitionDirectoryKind)> {
         let marked = [
-            DirectoryKind::Deleted,
-            DirectoryKind::Future,
-            DirectoryKind::Stray,
+            PartitionDirectoryKind::Deleted,
+            PartitionDirectoryKind::Future,
+            PartitionDirectoryKind::Stray,
         ];
         let kind = marked.into_iter().find(|s| name.ends_with(s.suffix()));
         let (name, kind) = match kind {
             Some(kind) => (name.rsplit_once('.')?.0, kind),
-            None => (name, DirectoryKind::Current),
+            None => (name, PartitionDirectoryKind::Current),
         };
         let (topic, partition) = name.rsplit_once('-')?;
         let digits = !partition.is_empty() && partition.bytes().all(|b| b.is_ascii_digit());
@@ -83,7 +83,11 @@ impl TopicPartition {
     }
 
     /// The directory's name when it is no longer the current log. Long topic names are truncated.
-    pub(crate) fn directory_name_as(&self, kind: DirectoryKind, unique: [u8; 16]) -> String {
+    pub(crate) fn directory_name_as(
+        &self,
+        kind: PartitionDirectoryKind,
+        unique: [u8; 16],
+    ) -> String {
         let unique = u128::from_be_bytes(unique);
         let tail = format!("-{}.{unique:032x}{}", self.partition, kind.suffix());
         let kept = self.topic.len().min(NAME_BYTES_MAX - tail.len());
@@ -101,7 +105,7 @@ impl fmt::Display for TopicPartition {
 mod tests {
     use super::*;
 
-    fn parsed(name: &str) -> Option<(String, DirectoryKind)> {
+    fn parsed(name: &str) -> Option<(String, PartitionDirectoryKind)> {
         TopicPartition::from_directory_name(name).map(|(tp, s)| (tp.to_string(), s))
     }
 
@@ -109,20 +113,20 @@ mod tests {
     fn directory_names_are_parsed_like_kafkas() {
         assert_eq!(
             parsed("a-b-7"),
-            Some(("a-b-7".into(), DirectoryKind::Current))
+            Some(("a-b-7".into(), PartitionDirectoryKind::Current))
         );
         let deleted = "t-0.0f0e0d0c0b0a09080706050403020100-delete";
         assert_eq!(
             parsed(deleted),
-            Some(("t-0".into(), DirectoryKind::Deleted))
+            Some(("t-0".into(), PartitionDirectoryKind::Deleted))
         );
         assert_eq!(
             parsed("t-0.x-future"),
-            Some(("t-0".into(), DirectoryKind::Future))
+            Some(("t-0".into(), PartitionDirectoryKind::Future))
         );
         assert_eq!(
             parsed("t.u-1.x-stray"),
-            Some(("t.u-1".into(), DirectoryKind::Stray))
+            Some(("t.u-1".into(), PartitionDirectoryKind::Stray))
         );
         for not in [
             "lost+found",
@@ -141,7 +145,7 @@ mod tests {
     #[test]
     fn names_of_deleted_directories_fit_and_contain_the_partition() {
         let long = TopicPartition::new(&"x".repeat(249), PartitionIndex(12));
-        let name = long.directory_name_as(DirectoryKind::Deleted, [0xab; 16]);
+        let name = long.directory_name_as(PartitionDirectoryKind::Deleted, [0xab; 16]);
         assert_eq!(name.len(), NAME_BYTES_MAX);
         assert!(
             name.ends_with(&format!("-12.{}-delete", "ab".repeat(16))),
@@ -149,8 +153,8 @@ mod tests {
         );
         let short = TopicPartition::new("t", PartitionIndex(0));
         assert_eq!(
-            parsed(&short.directory_name_as(DirectoryKind::Stray, [1; 16])),
-            Some(("t-0".into(), DirectoryKind::Stray))
+            parsed(&short.directory_name_as(PartitionDirectoryKind::Stray, [1; 16])),
+            Some(("t-0".into(), PartitionDirectoryKind::Stray))
         );
     }
 }

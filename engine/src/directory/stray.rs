@@ -4,7 +4,7 @@
 //! Blocking. The new name is Kafka's (`<topic>-<partition>.<32 hex>-stray`). Stray directories are
 //! never removed: only an operator can decide that their records are not needed.
 
-use crate::directory::partition_name::{DirectoryKind, TopicPartition};
+use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::directory::{LogDirectory, METADATA_TOPIC, partition_files};
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
@@ -24,7 +24,7 @@ impl LogDirectory {
         for entry in disk::list(self.path())? {
             let name = entry.file_name();
             let parsed = name.to_str().and_then(TopicPartition::from_directory_name);
-            let Some((partition, DirectoryKind::Current)) = parsed else {
+            let Some((partition, PartitionDirectoryKind::Current)) = parsed else {
                 continue;
             };
             if &*partition.topic == METADATA_TOPIC || !disk::is_directory(&entry.path())? {
@@ -45,7 +45,8 @@ impl LogDirectory {
 
     /// Renames an existing directory with the name of a partition's log.
     pub fn rename_stray(&self, partition: &TopicPartition) -> io::Result<()> {
-        let name = partition.directory_name_as(DirectoryKind::Stray, crate::random::unique());
+        let name =
+            partition.directory_name_as(PartitionDirectoryKind::Stray, crate::random::unique());
         let (from, to) = (
             self.path().join(partition.to_string()),
             self.path().join(name),

@@ -37,38 +37,38 @@ pub(crate) enum InjectedFault {
 
 /// The state of a watched disk.
 #[derive(Debug, Default)]
-struct Watched {
+struct WatchedDisk {
     calls: u64,
     injected: Option<(u64, InjectedFault)>,
     crashed: bool,
-    sites: BTreeSet<Site>,
-    site: Option<Site>,
-    durable: Durable,
+    sites: BTreeSet<DiskCallSite>,
+    site: Option<DiskCallSite>,
+    durable: DurableDiskState,
 }
 
 /// A place in the source that makes a call: file and line.
-pub(crate) type Site = (&'static str, u32);
+pub(crate) type DiskCallSite = (&'static str, u32);
 
 /// The result of a watch.
 #[derive(Debug)]
-pub(crate) struct Seen {
+pub(crate) struct DiskWatchReport {
     /// Number of calls.
     pub(crate) calls: u64,
     /// The call sites of those calls.
-    pub(crate) sites: BTreeSet<Site>,
+    pub(crate) sites: BTreeSet<DiskCallSite>,
     /// What a power loss would leave.
-    pub(crate) durable: Durable,
+    pub(crate) durable: DurableDiskState,
 }
 
 /// The durable state: contents of files and names in directories, by inode.
 #[derive(Debug, Default)]
-pub(crate) struct Durable {
+pub(crate) struct DurableDiskState {
     contents: HashMap<u64, Vec<u8>>,
-    names: HashMap<u64, Names>,
+    names: HashMap<u64, DirectoryListing>,
 }
 
 /// The names in a directory, with their inodes.
-type Names = BTreeMap<String, u64>;
+type DirectoryListing = BTreeMap<String, u64>;
 
 thread_local! {
     static WRITE: Cell<Option<WriteFault>> = const { Cell::new(None) };
@@ -76,7 +76,7 @@ thread_local! {
     static COLD: Cell<bool> = const { Cell::new(false) };
     static BEFORE_RENAME: Cell<Option<Box<dyn FnOnce()>>> = const { Cell::new(None) };
     static UNFLUSHED_FULL: Cell<bool> = const { Cell::new(false) };
-    static WATCHED: RefCell<Option<Watched>> = const { RefCell::new(None) };
+    static WATCHED: RefCell<Option<WatchedDisk>> = const { RefCell::new(None) };
 }
 
 /// Makes the next write of this thread fail.
@@ -116,9 +116,9 @@ pub(crate) fn clear() {
 
 /// Counts this thread's calls from now on. The call with the given number fails.
 pub(crate) fn watch(injected: Option<(u64, InjectedFault)>) {
-    WATCHED.set(Some(Watched {
+    WATCHED.set(Some(WatchedDisk {
         injected,
-        ..Watched::default()
+        ..WatchedDisk::default()
     }));
 }
 
@@ -128,7 +128,7 @@ pub(crate) fn has_crashed() -> bool {
 }
 
 /// The place of the failed call, if the failure has occurred.
-pub(crate) fn injected_site() -> Option<Site> {
+pub(crate) fn injected_site() -> Option<DiskCallSite> {
     WATCHED.with_borrow(|watched| watched.as_ref()?.site)
 }
 
@@ -138,9 +138,9 @@ pub(crate) fn abort_watch() {
 }
 
 /// Ends the watch and returns its result.
-pub(crate) fn unwatch() -> Seen {
+pub(crate) fn unwatch() -> DiskWatchReport {
     let watched = WATCHED.take().expect("the disk is watched");
-    Seen {
+    DiskWatchReport {
         calls: watched.calls,
         sites: watched.sites,
         durable: watched.durable,
@@ -150,7 +150,7 @@ pub(crate) fn unwatch() -> Seen {
 /// Runs a blocking call: on this thread while its disk is watched, since the watch is per thread.
 pub(crate) fn offload<T: Send + 'static>(
     disk: ring::Disk,
-    work: ring::Work,
+    work: ring::DiskCallKind,
     call: impl FnOnce() -> T + Send + 'static,
 ) -> impl Future<Output = T> {
     let watched = WATCHED.with_borrow(Option::is_some);
@@ -272,7 +272,7 @@ pub(crate) fn is_durable(directory: &Path) {
     });
 }
 
-fn names(directory: &Path) -> io::Result<Names> {
+fn names(directory: &Path) -> io::Result<DirectoryListing> {
     let entries = fs::read_dir(directory)?;
     let entry = |entry: io::Result<fs::DirEntry>| {
         let entry = entry?;
@@ -284,8 +284,8 @@ fn names(directory: &Path) -> io::Result<Names> {
     entries.map(entry).collect()
 }
 
-impl Watched {
-    fn count(&mut self, site: Site) -> io::Result<()> {
+impl WatchedDisk {
+    fn count(&mut self, site: DiskCallSite) -> io::Result<()> {
         let number = self.calls;
         self.calls += 1;
         self.sites.insert(site);
@@ -305,7 +305,7 @@ impl Watched {
     }
 }
 
-impl Durable {
+impl DurableDiskState {
     fn all_below(&mut self, directory: &Path) -> io::Result<()> {
         self.names
             .insert(fs::metadata(directory)?.ino(), names(directory)?);
@@ -327,7 +327,7 @@ impl Durable {
         if !directory.exists() {
             return; // It was not created before the crash.
         }
-        let mut last = Durable::default();
+        let mut last = DurableDiskState::default();
         last.all_below(directory).expect("a readable path");
         let inode = fs::metadata(directory).expect("a readable path").ino();
         for entry in fs::read_dir(directory).expect("a readable path") {
@@ -345,10 +345,10 @@ impl Durable {
         &self,
         inode: u64,
         directory: &Path,
-        last: &Durable,
+        last: &DurableDiskState,
         below: &mut dyn FnMut(usize) -> usize,
     ) {
-        let nothing = Names::new();
+        let nothing = DirectoryListing::new();
         let before = self.names.get(&inode).unwrap_or(&nothing);
         let now = last.names.get(&inode).unwrap_or(before);
         let is_directory =
@@ -371,16 +371,16 @@ impl Durable {
 /// The names that a power loss leaves: of each file the old name, the new one, or both (directories
 /// have only one). If two files had the same name, one has it and the other has its new name.
 fn names_left(
-    before: &Names,
-    now: &Names,
+    before: &DirectoryListing,
+    now: &DirectoryListing,
     is_directory: &dyn Fn(&u64) -> bool,
     below: &mut dyn FnMut(usize) -> usize,
-) -> Names {
-    let mut left = Names::new();
+) -> DirectoryListing {
+    let mut left = DirectoryListing::new();
     let inodes: BTreeSet<u64> = before.values().chain(now.values()).copied().collect();
     let mut given_up = Vec::new();
     for inode in inodes {
-        let of = |names: &Names| {
+        let of = |names: &DirectoryListing| {
             let of = names.iter().filter(|(_, named)| **named == inode);
             of.map(|(name, _)| name.clone()).collect::<Vec<_>>()
         };

@@ -6,7 +6,7 @@
 //! Invariants: `tail_from <= stored <= len()`; the tail is empty only if the index is; entries
 //! below `tail_from` are in the file.
 
-use crate::index::entry::{Entry, is_valid};
+use crate::index::entry::{IndexEntry, is_valid};
 
 /// Number of newest entries that stay in memory after they were written. They serve nearly all
 /// look-ups, which are near the end of the log.
@@ -19,7 +19,7 @@ const _: () = assert!(WARM_ENTRIES > 0);
 
 /// Entries to be written to the index's file.
 #[derive(Debug)]
-pub(crate) struct PendingEntries {
+pub(crate) struct PendingIndexEntries {
     /// Position in the file.
     pub(crate) position: u64,
     /// The encoded entries.
@@ -28,7 +28,7 @@ pub(crate) struct PendingEntries {
 
 /// The result of a look-up in memory.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum MemoryLookup<E> {
+pub(crate) enum ActiveIndexLookup<E> {
     /// The entry, and the one before it if that is in memory.
     Entry(E, Option<E>),
     /// Every entry is greater than the target.
@@ -46,7 +46,7 @@ pub(crate) struct ActiveIndex<E> {
     tail: Vec<E>,
 }
 
-impl<E: Entry> ActiveIndex<E> {
+impl<E: IndexEntry> ActiveIndex<E> {
     /// An index without entries, and an empty file.
     pub(crate) fn new(index_bytes_max: u32) -> Self {
         let entries_max = index_bytes_max as usize / E::BYTES;
@@ -90,17 +90,17 @@ impl<E: Entry> ActiveIndex<E> {
     }
 
     /// The entries missing in the file, if there are enough for a write.
-    pub(crate) fn pending_if_due(&self) -> Option<PendingEntries> {
+    pub(crate) fn pending_if_due(&self) -> Option<PendingIndexEntries> {
         (self.len() - self.stored >= STORE_ENTRIES_MIN).then(|| self.pending())
     }
 
     /// All entries missing in the file.
-    pub(crate) fn pending(&self) -> PendingEntries {
+    pub(crate) fn pending(&self) -> PendingIndexEntries {
         let mut bytes = Vec::with_capacity((self.len() - self.stored) * E::BYTES);
         for entry in &self.tail[self.stored - self.tail_from..] {
             entry.encode(&mut bytes);
         }
-        PendingEntries {
+        PendingIndexEntries {
             position: (self.stored * E::BYTES) as u64,
             bytes,
         }
@@ -114,7 +114,7 @@ impl<E: Entry> ActiveIndex<E> {
     }
 
     /// Marks entries as written, and drops the oldest ones from memory.
-    pub(crate) fn mark_stored(&mut self, pending: &PendingEntries) {
+    pub(crate) fn mark_stored(&mut self, pending: &PendingIndexEntries) {
         let stored = (pending.position as usize + pending.bytes.len()) / E::BYTES;
         assert!(
             stored >= self.stored && stored <= self.len(),
@@ -152,13 +152,13 @@ impl<E: Entry> ActiveIndex<E> {
     }
 
     /// The last entry that satisfies `below`. Entries must be partitioned by `below`.
-    pub(crate) fn floor(&self, below: impl Fn(&E) -> bool) -> MemoryLookup<E> {
+    pub(crate) fn floor(&self, below: impl Fn(&E) -> bool) -> ActiveIndexLookup<E> {
         match self.tail.partition_point(below) {
-            0 if self.tail_from > 0 => MemoryLookup::InFile,
-            0 => MemoryLookup::None,
+            0 if self.tail_from > 0 => ActiveIndexLookup::InFile,
+            0 => ActiveIndexLookup::None,
             after => {
                 let before = after.checked_sub(2).map(|before| self.tail[before]);
-                MemoryLookup::Entry(self.tail[after - 1], before)
+                ActiveIndexLookup::Entry(self.tail[after - 1], before)
             }
         }
     }
@@ -167,18 +167,18 @@ impl<E: Entry> ActiveIndex<E> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::index::entry::OffsetEntry;
+    use crate::index::entry::OffsetIndexEntry;
     use proptest::prelude::*;
     use protocol::ids::Position;
 
-    fn entry(at: u32) -> OffsetEntry {
-        OffsetEntry {
+    fn entry(at: u32) -> OffsetIndexEntry {
+        OffsetIndexEntry {
             relative_offset: at * 10,
             position: Position(at * 100),
         }
     }
 
-    fn apply(file: &mut Vec<u8>, pending: &PendingEntries) {
+    fn apply(file: &mut Vec<u8>, pending: &PendingIndexEntries) {
         file.resize(
             file.len()
                 .max(pending.position as usize + pending.bytes.len()),
@@ -193,7 +193,7 @@ mod tests {
             steps in proptest::collection::vec((1..700u32, any::<bool>()), 1..12),
             target in 0..60_000u32,
         ) {
-            let mut index = ActiveIndex::<OffsetEntry>::new(10 << 20);
+            let mut index = ActiveIndex::<OffsetIndexEntry>::new(10 << 20);
             let (mut file, mut count) = (Vec::new(), 0);
             for (added, store) in steps {
                 for _ in 0..added {
@@ -209,21 +209,21 @@ mod tests {
                 prop_assert_eq!(index.last(), Some(entry(count)));
                 let expected = (1..=count).rev().map(entry).find(|e| e.relative_offset <= target);
                 match index.floor(|e| e.relative_offset <= target) {
-                    MemoryLookup::InFile => {
+                    ActiveIndexLookup::InFile => {
                         let in_file = &file[..index.bytes_only_in_file()];
                         let position = crate::index::entry::floor_position(in_file, target);
                         prop_assert_eq!(position, expected.map_or(Position(0), |e| e.position));
                     }
-                    MemoryLookup::Entry(found, before) => {
+                    ActiveIndexLookup::Entry(found, before) => {
                         prop_assert_eq!(Some(found), expected);
                         let before_it = before.is_none_or(|before| found.may_follow(&before));
                         prop_assert!(before_it);
                     }
-                    MemoryLookup::None => prop_assert_eq!(None, expected),
+                    ActiveIndexLookup::None => prop_assert_eq!(None, expected),
                 }
             }
             apply(&mut file, &index.pending());
-            let reloaded = ActiveIndex::<OffsetEntry>::from_file(&file, 10 << 20).unwrap();
+            let reloaded = ActiveIndex::<OffsetIndexEntry>::from_file(&file, 10 << 20).unwrap();
             prop_assert_eq!(reloaded.len(), index.len());
             prop_assert_eq!(reloaded.last(), index.last());
             prop_assert!(reloaded.pending().bytes.is_empty());
@@ -232,10 +232,10 @@ mod tests {
 
     #[test]
     fn a_damaged_file_is_refused() {
-        assert!(ActiveIndex::<OffsetEntry>::from_file(&[0; 7], 1024).is_none());
-        assert!(ActiveIndex::<OffsetEntry>::from_file(&[0; 16], 1024).is_none());
+        assert!(ActiveIndex::<OffsetIndexEntry>::from_file(&[0; 7], 1024).is_none());
+        assert!(ActiveIndex::<OffsetIndexEntry>::from_file(&[0; 16], 1024).is_none());
         assert_eq!(
-            ActiveIndex::<OffsetEntry>::from_file(&[], 1024)
+            ActiveIndex::<OffsetIndexEntry>::from_file(&[], 1024)
                 .unwrap()
                 .entries_max(),
             128

@@ -11,7 +11,7 @@ use protocol::ids::{Offset, Position, TimestampMs};
 pub(crate) const RELATIVE_OFFSET_MAX: i64 = i32::MAX as i64;
 
 /// An entry of an index file.
-pub(crate) trait Entry: Copy + PartialEq + std::fmt::Debug {
+pub(crate) trait IndexEntry: Copy + PartialEq + std::fmt::Debug {
     /// Size in the file.
     const BYTES: usize;
 
@@ -30,19 +30,19 @@ pub(crate) trait Entry: Copy + PartialEq + std::fmt::Debug {
 
 /// The position of the batch that ends with an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct OffsetEntry {
+pub(crate) struct OffsetIndexEntry {
     pub(crate) relative_offset: u32,
     pub(crate) position: Position,
 }
 
 /// The largest timestamp up to an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct TimeEntry {
+pub(crate) struct TimeIndexEntry {
     pub(crate) timestamp: TimestampMs,
     pub(crate) relative_offset: u32,
 }
 
-impl Entry for OffsetEntry {
+impl IndexEntry for OffsetIndexEntry {
     const BYTES: usize = 8;
 
     fn decode(bytes: &[u8]) -> Self {
@@ -66,7 +66,7 @@ impl Entry for OffsetEntry {
     }
 }
 
-impl Entry for TimeEntry {
+impl IndexEntry for TimeIndexEntry {
     const BYTES: usize = 12;
 
     fn decode(bytes: &[u8]) -> Self {
@@ -118,7 +118,7 @@ pub(crate) fn relative_to_search(offset: Offset, base: Offset) -> u32 {
 pub(crate) const WARM_BYTES: usize = 8192;
 
 /// Number of leading entries that satisfy `below`. Entries must be partitioned by `below`.
-pub(crate) fn count_while<E: Entry>(entries: &[u8], below: impl Fn(&E) -> bool) -> usize {
+pub(crate) fn count_while<E: IndexEntry>(entries: &[u8], below: impl Fn(&E) -> bool) -> usize {
     let count = entries.len() / E::BYTES;
     let warm = count.saturating_sub(WARM_BYTES / E::BYTES);
     let (mut low, mut high) = match warm > 0 && !below(&nth(entries, warm)) {
@@ -137,12 +137,12 @@ pub(crate) fn count_while<E: Entry>(entries: &[u8], below: impl Fn(&E) -> bool) 
 }
 
 /// The entry with an index.
-pub(crate) fn nth<E: Entry>(entries: &[u8], at: usize) -> E {
+pub(crate) fn nth<E: IndexEntry>(entries: &[u8], at: usize) -> E {
     E::decode(&entries[at * E::BYTES..(at + 1) * E::BYTES])
 }
 
 /// Whether the bytes are a valid index: complete entries in order, with offsets relative to a base.
-pub(crate) fn is_valid<E: Entry>(bytes: &[u8]) -> bool {
+pub(crate) fn is_valid<E: IndexEntry>(bytes: &[u8]) -> bool {
     let entries = bytes.chunks_exact(E::BYTES);
     if !entries.remainder().is_empty() {
         return false;
@@ -161,7 +161,7 @@ pub(crate) fn is_valid<E: Entry>(bytes: &[u8]) -> bool {
 /// The start of a look-up, with the range that the index gives for the last offset of the batch
 /// there. Used to detect damage, since entries with a flipped bit may still be in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Floor {
+pub(crate) struct IndexFloor {
     pub(crate) position: Position,
     /// The batch ends after this relative offset, that of the previous entry.
     pub(crate) after: Option<u32>,
@@ -170,7 +170,7 @@ pub(crate) struct Floor {
     pub(crate) up_to: Option<u32>,
 }
 
-impl Floor {
+impl IndexFloor {
     /// The beginning of the segment, which has no index entry.
     pub(crate) const BEGINNING: Self = Self {
         position: Position::ZERO,
@@ -178,7 +178,7 @@ impl Floor {
         up_to: None,
     };
 
-    pub(crate) fn of(entry: OffsetEntry, before: Option<OffsetEntry>) -> Self {
+    pub(crate) fn of(entry: OffsetIndexEntry, before: Option<OffsetIndexEntry>) -> Self {
         Self {
             position: entry.position,
             after: before.map(|before| before.relative_offset),
@@ -197,11 +197,11 @@ impl Floor {
 
 /// Where to start looking for the batch with `target`: the last indexed batch that ends at or
 /// before it.
-pub(crate) fn floor(entries: &[u8], target: u32) -> Floor {
-    let after = count_while::<OffsetEntry>(entries, |e| e.relative_offset <= target);
+pub(crate) fn floor(entries: &[u8], target: u32) -> IndexFloor {
+    let after = count_while::<OffsetIndexEntry>(entries, |e| e.relative_offset <= target);
     match after.checked_sub(1) {
-        None => Floor::BEGINNING,
-        Some(at) => Floor::of(
+        None => IndexFloor::BEGINNING,
+        Some(at) => IndexFloor::of(
             nth(entries, at),
             at.checked_sub(1).map(|before| nth(entries, before)),
         ),
@@ -215,15 +215,15 @@ pub(crate) fn floor_position(entries: &[u8], target: u32) -> Position {
 
 /// The last indexed batch start at or before `position`.
 pub(crate) fn boundary_before(entries: &[u8], position: Position) -> Option<Position> {
-    let after = count_while::<OffsetEntry>(entries, |e| e.position <= position);
-    Some(nth::<OffsetEntry>(entries, after.checked_sub(1)?).position)
+    let after = count_while::<OffsetIndexEntry>(entries, |e| e.position <= position);
+    Some(nth::<OffsetIndexEntry>(entries, after.checked_sub(1)?).position)
 }
 
 /// The last entry with a timestamp below `target`: no record up to its offset has `target` or a
 /// later timestamp. An entry with exactly `target` is not used, since checking it would take a walk
 /// from the previous entry.
-pub(crate) fn floor_time(entries: &[u8], target: TimestampMs) -> Option<TimeEntry> {
-    let after = count_while::<TimeEntry>(entries, |e| e.timestamp < target);
+pub(crate) fn floor_time(entries: &[u8], target: TimestampMs) -> Option<TimeIndexEntry> {
+    let after = count_while::<TimeIndexEntry>(entries, |e| e.timestamp < target);
     Some(nth(entries, after.checked_sub(1)?))
 }
 
@@ -234,7 +234,7 @@ mod tests {
     use std::cell::RefCell;
     use std::collections::BTreeSet;
 
-    fn encoded<E: Entry>(entries: &[E]) -> Vec<u8> {
+    fn encoded<E: IndexEntry>(entries: &[E]) -> Vec<u8> {
         let mut bytes = Vec::new();
         for entry in entries {
             entry.encode(&mut bytes);
@@ -244,12 +244,12 @@ mod tests {
 
     #[test]
     fn entries_have_kafkas_layout() {
-        let offset = OffsetEntry {
+        let offset = OffsetIndexEntry {
             relative_offset: 0x01020304,
             position: Position(0x05060708),
         };
         assert_eq!(encoded(&[offset]), [1, 2, 3, 4, 5, 6, 7, 8]);
-        let time = TimeEntry {
+        let time = TimeIndexEntry {
             timestamp: TimestampMs(-1),
             relative_offset: 0x01020304,
         };
@@ -257,7 +257,7 @@ mod tests {
             encoded(&[time]),
             [255, 255, 255, 255, 255, 255, 255, 255, 1, 2, 3, 4]
         );
-        assert_eq!(TimeEntry::decode(&encoded(&[time])), time);
+        assert_eq!(TimeIndexEntry::decode(&encoded(&[time])), time);
     }
 
     #[test]
@@ -275,34 +275,37 @@ mod tests {
 
     #[test]
     fn damage_is_detected() {
-        let entry = |relative_offset, position| OffsetEntry {
+        let entry = |relative_offset, position| OffsetIndexEntry {
             relative_offset,
             position: Position(position),
         };
-        assert!(is_valid::<OffsetEntry>(&[]));
+        assert!(is_valid::<OffsetIndexEntry>(&[]));
         let good = encoded(&[entry(4, 100), entry(9, 200)]);
-        assert!(is_valid::<OffsetEntry>(&good));
-        assert!(!is_valid::<OffsetEntry>(&good[..15]));
-        assert!(!is_valid::<OffsetEntry>(&encoded(&[
+        assert!(is_valid::<OffsetIndexEntry>(&good));
+        assert!(!is_valid::<OffsetIndexEntry>(&good[..15]));
+        assert!(!is_valid::<OffsetIndexEntry>(&encoded(&[
             entry(4, 100),
             entry(0, 0)
         ])));
-        assert!(!is_valid::<OffsetEntry>(&encoded(&[entry(u32::MAX, 100)])));
+        assert!(!is_valid::<OffsetIndexEntry>(&encoded(&[entry(
+            u32::MAX,
+            100
+        )])));
     }
 
     #[test]
     fn look_ups_near_the_end_touch_only_the_last_pages() {
         const ENTRIES: u32 = 1 << 20;
         const PAGE_BYTES: u32 = 4096;
-        let entry = |at| OffsetEntry {
+        let entry = |at| OffsetIndexEntry {
             relative_offset: at,
             position: Position(at),
         };
         let entries = encoded(&(1..=ENTRIES).map(entry).collect::<Vec<_>>());
         let pages_of = |target: u32| {
             let pages = RefCell::new(BTreeSet::new());
-            let count = count_while::<OffsetEntry>(&entries, |e| {
-                let at = (e.relative_offset - 1) * OffsetEntry::BYTES as u32;
+            let count = count_while::<OffsetIndexEntry>(&entries, |e| {
+                let at = (e.relative_offset - 1) * OffsetIndexEntry::BYTES as u32;
                 pages.borrow_mut().insert(at / PAGE_BYTES);
                 e.relative_offset <= target
             });
@@ -327,8 +330,8 @@ mod tests {
             let (mut offset, mut position, mut timestamp) = (0, 0, 0);
             for (o, p, t) in steps {
                 (offset, position, timestamp) = (offset + o, position + p, timestamp + t);
-                offsets.push(OffsetEntry { relative_offset: offset, position: Position(position) });
-                times.push(TimeEntry {
+                offsets.push(OffsetIndexEntry { relative_offset: offset, position: Position(position) });
+                times.push(TimeIndexEntry {
                     timestamp: TimestampMs(timestamp),
                     relative_offset: offset,
                 });
@@ -338,8 +341,8 @@ mod tests {
             prop_assert_eq!(floor_position(&encoded(&offsets), target), expected);
             let walked = times.iter().rev().find(|e| e.timestamp.0 < time).copied();
             prop_assert_eq!(floor_time(&encoded(&times), TimestampMs(time)), walked);
-            prop_assert!(is_valid::<OffsetEntry>(&encoded(&offsets)));
-            prop_assert!(is_valid::<TimeEntry>(&encoded(&times)));
+            prop_assert!(is_valid::<OffsetIndexEntry>(&encoded(&offsets)));
+            prop_assert!(is_valid::<TimeIndexEntry>(&encoded(&times)));
         }
     }
 }

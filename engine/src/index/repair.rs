@@ -3,17 +3,19 @@
 //! An index has no checksum, and with a flipped bit its entries may still be in order. Therefore
 //! each look-up compares the batch it finds with the index entry that it used. On a mismatch it
 //! logs a warning and rebuilds the segment's indexes from the batch headers. Blocking, except for
-//! the comparison itself ([`crate::index::entry::Floor`]).
+//! the comparison itself ([`crate::index::entry::IndexFloor`]).
 //!
 //! Invariant: look-ups are correct even if the index cannot be repaired: they then start at the
 //! beginning of the segment.
 
 use crate::disk;
-use crate::index::entry::{Entry, Floor, OffsetEntry, TimeEntry, is_valid, relative};
-use crate::index::map::Entries;
-use crate::index::rule::{IndexRule, IndexedBatch};
-use crate::read::batch_walk::{Located, Walk, find_blocking};
-use crate::segment::file_name::Kind;
+use crate::index::entry::{
+    IndexEntry, IndexFloor, OffsetIndexEntry, TimeIndexEntry, is_valid, relative,
+};
+use crate::index::indexing_rule::{IndexedBatch, IndexingRule};
+use crate::index::mapped::MappedIndexEntries;
+use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
+use crate::segment::file_name::SegmentFileKind;
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::{Offset, Position, TimestampMs};
 use std::io;
@@ -31,20 +33,20 @@ pub(crate) struct BuiltIndexes {
 
 /// A segment's batches, which index entries are compared with.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Batches<F> {
+pub(crate) struct SegmentBatchReader<F> {
     pub(crate) file: F,
     pub(crate) base_offset: Offset,
     pub(crate) end: Position,
 }
 
-impl<F: AsFd> Batches<F> {
+impl<F: AsFd> SegmentBatchReader<F> {
     /// Whether an offset entry leads to the expected batch.
-    pub(crate) fn confirms(&self, floor: &Floor) -> io::Result<bool> {
-        if *floor == Floor::BEGINNING {
+    pub(crate) fn confirms(&self, floor: &IndexFloor) -> io::Result<bool> {
+        if *floor == IndexFloor::BEGINNING {
             return Ok(true);
         }
         let mut first = None;
-        let walk = Walk::new(floor.position, self.end);
+        let walk = BatchHeaderWalk::new(floor.position, self.end);
         let walked = find_blocking(&self.file, walk, |batch| {
             let is_second = first.is_some();
             first.get_or_insert(*batch);
@@ -62,7 +64,11 @@ impl<F: AsFd> Batches<F> {
     }
 
     /// Whether the batch with a time entry's offset has its timestamp; `start` is at or before it.
-    pub(crate) fn confirms_time(&self, entry: &TimeEntry, start: Position) -> io::Result<bool> {
+    pub(crate) fn confirms_time(
+        &self,
+        entry: &TimeIndexEntry,
+        start: Position,
+    ) -> io::Result<bool> {
         let offset = self.base_offset + i64::from(entry.relative_offset);
         let found = self.find(start, |b| b.last_offset >= offset)?;
         Ok(found.is_some_and(|b| {
@@ -76,9 +82,9 @@ impl<F: AsFd> Batches<F> {
     fn find(
         &self,
         from: Position,
-        wanted: impl FnMut(&Located) -> bool,
-    ) -> io::Result<Option<Located>> {
-        match find_blocking(&self.file, Walk::new(from, self.end), wanted) {
+        wanted: impl FnMut(&BatchLocation) -> bool,
+    ) -> io::Result<Option<BatchLocation>> {
+        match find_blocking(&self.file, BatchHeaderWalk::new(from, self.end), wanted) {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => Ok(None),
             found => found,
         }
@@ -87,8 +93,8 @@ impl<F: AsFd> Batches<F> {
     /// Builds the content of both indexes from the batch headers.
     pub(crate) fn build(&self, index_interval_bytes: u32) -> io::Result<BuiltIndexes> {
         let (mut offsets, mut times) = (Vec::new(), Vec::new());
-        let mut rule = IndexRule::new(self.base_offset, index_interval_bytes);
-        let walk = Walk::new(Position::ZERO, self.end);
+        let mut rule = IndexingRule::new(self.base_offset, index_interval_bytes);
+        let walk = BatchHeaderWalk::new(Position::ZERO, self.end);
         let misplaced = find_blocking(&self.file, walk, |batch| {
             if relative(batch.last_offset, self.base_offset).is_none() {
                 return true;
@@ -110,7 +116,7 @@ impl<F: AsFd> Batches<F> {
             return Err(disk::invalid(&self.file, what));
         }
         rule.time_entry().inspect(|e| e.encode(&mut times));
-        if !is_valid::<OffsetEntry>(&offsets) || !is_valid::<TimeEntry>(&times) {
+        if !is_valid::<OffsetIndexEntry>(&offsets) || !is_valid::<TimeIndexEntry>(&times) {
             return Err(disk::invalid(
                 &self.file,
                 "the batches' offsets do not increase",
@@ -150,17 +156,17 @@ impl SealedSegment {
     pub(crate) fn floor_after_repair_blocking(
         self: &Arc<Self>,
         offset: Offset,
-        wrong: &Floor,
-    ) -> io::Result<Floor> {
+        wrong: &IndexFloor,
+    ) -> io::Result<IndexFloor> {
         let up_to = wrong.up_to.unwrap_or_default();
         let what = format!(
             "the batch at position {} does not end at offset {}",
             wrong.position,
             self.base_offset + i64::from(up_to)
         );
-        match self.repair_blocking(Kind::OffsetIndex, &what)? {
+        match self.repair_blocking(SegmentFileKind::OffsetIndex, &what)? {
             true => self.floor_blocking(offset),
-            false => Ok(Floor::BEGINNING),
+            false => Ok(IndexFloor::BEGINNING),
         }
     }
 
@@ -178,8 +184,8 @@ impl SealedSegment {
     /// is empty.
     pub(crate) fn max_timestamp_blocking(self: &Arc<Self>) -> io::Result<TimestampMs> {
         let last = self.checked_time_blocking(|times| {
-            let last = times.len().checked_sub(TimeEntry::BYTES)?;
-            Some(TimeEntry::decode(&times[last..]))
+            let last = times.len().checked_sub(TimeIndexEntry::BYTES)?;
+            Some(TimeIndexEntry::decode(&times[last..]))
         })?;
         Ok(last.map_or(TimestampMs::NONE, |last| last.timestamp))
     }
@@ -187,8 +193,8 @@ impl SealedSegment {
     /// The entry that `choose` returns, after a check against the batches.
     fn checked_time_blocking(
         self: &Arc<Self>,
-        choose: impl Fn(&[u8]) -> Option<TimeEntry>,
-    ) -> io::Result<Option<TimeEntry>> {
+        choose: impl Fn(&[u8]) -> Option<TimeIndexEntry>,
+    ) -> io::Result<Option<TimeIndexEntry>> {
         let chosen = || self.look_up_blocking(|_, times| times.read(&choose));
         let Some(entry) = chosen()? else {
             return Ok(None);
@@ -199,14 +205,14 @@ impl SealedSegment {
             return Ok(Some(entry));
         }
         let what = format!("the batch with offset {offset} has another timestamp");
-        match self.repair_blocking(Kind::TimeIndex, &what)? {
+        match self.repair_blocking(SegmentFileKind::TimeIndex, &what)? {
             true => chosen(),
             false => Ok(None),
         }
     }
 
     /// Logs the damage and rebuilds both indexes. Returns false if that is impossible.
-    fn repair_blocking(self: &Arc<Self>, kind: Kind, what: &str) -> io::Result<bool> {
+    fn repair_blocking(self: &Arc<Self>, kind: SegmentFileKind, what: &str) -> io::Result<bool> {
         if self.is_beyond_repair() {
             return Ok(false);
         }
@@ -224,18 +230,23 @@ impl SealedSegment {
     }
 
     /// Rebuilds both indexes, in the files and in memory.
-    pub(crate) fn rebuild_indexes_blocking(self: &Arc<Self>) -> io::Result<(Entries, Entries)> {
+    pub(crate) fn rebuild_indexes_blocking(
+        self: &Arc<Self>,
+    ) -> io::Result<(MappedIndexEntries, MappedIndexEntries)> {
         let BuiltIndexes { offsets, times } =
             self.batches_blocking()?.build(self.index_interval())?;
-        for (kind, entries) in [(Kind::OffsetIndex, &offsets), (Kind::TimeIndex, &times)] {
+        for (kind, entries) in [
+            (SegmentFileKind::OffsetIndex, &offsets),
+            (SegmentFileKind::TimeIndex, &times),
+        ] {
             self.file_state
                 .replace(|| crate::disk::atomic_file::replace_derived(&self.path(kind), entries))?;
         }
         Ok(self.set_rebuilt_indexes(offsets, times))
     }
 
-    fn batches_blocking(self: &Arc<Self>) -> io::Result<Batches<ring::file::File>> {
-        Ok(Batches {
+    fn batches_blocking(self: &Arc<Self>) -> io::Result<SegmentBatchReader<ring::file::File>> {
+        Ok(SegmentBatchReader {
             file: self.file_blocking()?,
             base_offset: self.base_offset,
             end: self.end,

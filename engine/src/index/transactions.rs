@@ -8,9 +8,9 @@
 
 use crate::disk;
 use crate::log::Log;
-use crate::producers::table::{CompletedTransaction, ProducerTable};
+use crate::producers::table::{CompletedTransaction, ProducerStateTable};
 use crate::segment::file_name;
-use crate::segment::file_name::Kind;
+use crate::segment::file_name::SegmentFileKind;
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::{Offset, ProducerId};
 use std::fs::OpenOptions;
@@ -33,7 +33,7 @@ pub struct AbortedTransaction {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Entry {
+pub(crate) struct TxnIndexEntry {
     pub(crate) aborted: AbortedTransaction,
     /// Offset of the marker.
     pub(crate) last_offset: Offset,
@@ -42,7 +42,7 @@ pub(crate) struct Entry {
 
 /// A look-up of aborted transactions.
 #[derive(Debug)]
-pub struct AbortedLookup {
+pub struct TxnIndexLookup {
     disk: ring::Disk,
     /// May be deleted before the look-up runs.
     sealed: Vec<Arc<SealedSegment>>,
@@ -53,7 +53,7 @@ pub struct AbortedLookup {
 
 /// Entries for the end of a segment's file.
 #[derive(Debug)]
-pub(crate) struct NewEntries {
+pub(crate) struct PendingTxnIndexEntries {
     pub(crate) base_offset: Offset,
     pub(crate) position: u64,
     pub(crate) bytes: Vec<u8>,
@@ -61,7 +61,7 @@ pub(crate) struct NewEntries {
 
 impl Log {
     /// The aborted transactions with records in the range `from..upper_bound`.
-    pub fn aborted_transactions(&self, from: Offset, upper_bound: Offset) -> AbortedLookup {
+    pub fn aborted_transactions(&self, from: Offset, upper_bound: Offset) -> TxnIndexLookup {
         let first = self.segments.floor(from);
         let sealed = self
             .segments
@@ -71,9 +71,14 @@ impl Log {
             .filter(|s| s.txn_index_bytes > 0);
         let sealed = sealed.cloned().collect();
         let active = &self.segments.active;
-        let active = (active.txn_index_bytes > 0)
-            .then(|| file_name::path(&self.directory, active.base_offset, Kind::TxnIndex));
-        AbortedLookup {
+        let active = (active.txn_index_bytes > 0).then(|| {
+            file_name::path(
+                &self.directory,
+                active.base_offset,
+                SegmentFileKind::TxnIndex,
+            )
+        });
+        TxnIndexLookup {
             disk: self.disk(),
             sealed,
             active,
@@ -83,11 +88,11 @@ impl Log {
     }
 }
 
-impl AbortedLookup {
+impl TxnIndexLookup {
     /// Limits the look-up to records below `end`.
     #[must_use]
-    pub fn below(self, end: Offset) -> AbortedLookup {
-        AbortedLookup {
+    pub fn below(self, end: Offset) -> TxnIndexLookup {
+        TxnIndexLookup {
             upper_bound: self.upper_bound.min(end),
             ..self
         }
@@ -103,16 +108,23 @@ impl AbortedLookup {
         if self.is_empty() {
             return Ok(Vec::new());
         }
-        disk::offload(self.disk, ring::Work::Read, move || self.run_blocking()).await
+        disk::offload(self.disk, ring::DiskCallKind::Read, move || {
+            self.run_blocking()
+        })
+        .await
     }
 
     fn run_blocking(&self) -> io::Result<Vec<AbortedTransaction>> {
         let mut found = Vec::new();
         let sealed = self.sealed.iter();
-        let sealed = sealed.map(|s| s.open_blocking(Kind::TxnIndex, |path| disk::read(path)));
+        let sealed =
+            sealed.map(|s| s.open_blocking(SegmentFileKind::TxnIndex, |path| disk::read(path)));
         for content in sealed.chain(self.active.iter().map(|path| disk::read(path))) {
-            for entry in content?.chunks_exact(ENTRY_BYTES).map(Entry::decode) {
-                let Entry {
+            for entry in content?
+                .chunks_exact(ENTRY_BYTES)
+                .map(TxnIndexEntry::decode)
+            {
+                let TxnIndexEntry {
                     aborted,
                     last_offset,
                     last_stable_offset,
@@ -129,7 +141,7 @@ impl AbortedLookup {
     }
 }
 
-impl Entry {
+impl TxnIndexEntry {
     pub(crate) fn decode(bytes: &[u8]) -> Self {
         let i64_at = |at: usize| i64::from_be_bytes(bytes[at..at + 8].try_into().expect("8 bytes"));
         Self {
@@ -161,7 +173,7 @@ pub(crate) fn encode(ended: &CompletedTransaction, stable: Offset, out: &mut Vec
     if !ended.aborted {
         return;
     }
-    let entry = Entry {
+    let entry = TxnIndexEntry {
         aborted: AbortedTransaction {
             producer_id: ended.producer,
             first_offset: ended.first_offset,
@@ -173,7 +185,7 @@ pub(crate) fn encode(ended: &CompletedTransaction, stable: Offset, out: &mut Vec
 }
 
 /// Encodes entries for the staged transaction markers.
-pub(crate) fn encode_staged(producers: &ProducerTable) -> Vec<u8> {
+pub(crate) fn encode_staged(producers: &ProducerStateTable) -> Vec<u8> {
     let mut entries = Vec::new();
     for ended in producers.staged_completions() {
         encode(ended, producers.last_stable_after(ended), &mut entries);
@@ -181,10 +193,10 @@ pub(crate) fn encode_staged(producers: &ProducerTable) -> Vec<u8> {
     entries
 }
 
-impl NewEntries {
+impl PendingTxnIndexEntries {
     /// Writes the entries. On failure, truncates the file to its old length.
     pub(crate) fn store_blocking(&self, directory: &Path) -> io::Result<()> {
-        let path = file_name::path(directory, self.base_offset, Kind::TxnIndex);
+        let path = file_name::path(directory, self.base_offset, SegmentFileKind::TxnIndex);
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(false);
         let file = disk::open(&options, &path)?;
@@ -200,7 +212,7 @@ impl NewEntries {
 pub(crate) fn is_valid(content: &[u8], base_offset: Offset) -> bool {
     let mut least = base_offset;
     let mut is_next = |bytes: &[u8]| {
-        let entry = Entry::decode(bytes);
+        let entry = TxnIndexEntry::decode(bytes);
         let aborted = entry.aborted;
         let sound = bytes.starts_with(&VERSION.to_be_bytes())
             && aborted.producer_id.0 >= 0
@@ -222,7 +234,7 @@ pub(crate) fn truncate(path: &Path, target: Offset) -> io::Result<usize> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
         content => content?,
     };
-    let entries = content.chunks_exact(ENTRY_BYTES).map(Entry::decode);
+    let entries = content.chunks_exact(ENTRY_BYTES).map(TxnIndexEntry::decode);
     let kept = entries
         .take_while(|entry| entry.last_offset < target)
         .count()

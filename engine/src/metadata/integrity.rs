@@ -8,8 +8,8 @@
 use crate::directory::{METADATA_TOPIC, RECOVERY_POINTS, checkpoint};
 use crate::disk;
 use crate::metadata::snapshot::SnapshotId;
-use crate::segment::file_name::{FileName, Kind, Stage};
-use crate::segment::scan::{ScanError, SegmentScan};
+use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
+use crate::segment::scan::{SegmentScan, SegmentScanError};
 use protocol::batch::{BATCH_OVERHEAD, BatchHeader, BatchView, LOG_OVERHEAD};
 use protocol::ids::{Offset, Position};
 use std::fs::OpenOptions;
@@ -21,7 +21,7 @@ const BLOCK_BYTES: usize = 512;
 
 /// The state of the metadata log's records.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Integrity {
+pub(crate) enum MetadataLogIntegrity {
     /// There are none.
     Empty,
     /// They are complete, except perhaps for a write that was in progress.
@@ -31,7 +31,7 @@ pub(crate) enum Integrity {
 }
 
 /// Checks the metadata log of a log directory.
-pub(crate) fn check(log_directory: &Path) -> io::Result<Integrity> {
+pub(crate) fn check(log_directory: &Path) -> io::Result<MetadataLogIntegrity> {
     let directory = log_directory.join(format!("{METADATA_TOPIC}-0"));
     let mut segments: Vec<(Offset, PathBuf)> = Vec::new();
     let mut snapshot = None;
@@ -41,11 +41,11 @@ pub(crate) fn check(log_directory: &Path) -> io::Result<Integrity> {
         if let Some((id, ".checkpoint")) = SnapshotId::parse(name) {
             snapshot = snapshot.max(Some(id.offset));
         }
-        if let Some(FileName {
+        if let Some(SegmentFileName {
             base_offset,
-            kind: Kind::Log,
-            stage: Stage::Current,
-        }) = FileName::parse(name)
+            kind: SegmentFileKind::Log,
+            stage: SegmentFileStage::Current,
+        }) = SegmentFileName::parse(name)
         {
             segments.push((base_offset, entry.path()));
         }
@@ -57,7 +57,7 @@ pub(crate) fn check(log_directory: &Path) -> io::Result<Integrity> {
     for (n, (base, path)) in segments.iter().enumerate().skip(first.saturating_sub(1)) {
         let found = match scan(path, *base)? {
             Ok(found) => found,
-            Err(damage) => return Ok(Integrity::Damaged(damage)),
+            Err(damage) => return Ok(MetadataLogIntegrity::Damaged(damage)),
         };
         let next = segments.get(n + 1).map(|(base, _)| *base);
         if next.is_some_and(|next| next != found.end || !found.ends_with_zeroes) {
@@ -66,7 +66,7 @@ pub(crate) fn check(log_directory: &Path) -> io::Result<Integrity> {
                 path.display(),
                 found.bytes
             );
-            return Ok(Integrity::Damaged(damage));
+            return Ok(MetadataLogIntegrity::Damaged(damage));
         }
         if found.bytes > 0 {
             end = end.max(Some(found.end));
@@ -74,9 +74,9 @@ pub(crate) fn check(log_directory: &Path) -> io::Result<Integrity> {
     }
     let known_end = known_end(log_directory)?;
     Ok(match end {
-        None if known_end == Offset::ZERO => Integrity::Empty,
-        Some(end) if end >= known_end => Integrity::Complete,
-        end => Integrity::Damaged(format!(
+        None if known_end == Offset::ZERO => MetadataLogIntegrity::Empty,
+        Some(end) if end >= known_end => MetadataLogIntegrity::Complete,
+        end => MetadataLogIntegrity::Damaged(format!(
             "{} ends at offset {}, and had records up to offset {known_end}",
             directory.display(),
             end.unwrap_or(Offset::ZERO)
@@ -99,7 +99,7 @@ fn known_end(log_directory: &Path) -> io::Result<Offset> {
 }
 
 /// The valid batches at the beginning of a segment.
-struct Valid {
+struct ValidSegmentPrefix {
     bytes: u32,
     /// The offset after them.
     end: Offset,
@@ -108,11 +108,11 @@ struct Valid {
 }
 
 /// Reads a segment up to the first invalid batch. The error says that valid batches follow it.
-fn scan(path: &Path, base: Offset) -> io::Result<Result<Valid, String>> {
+fn scan(path: &Path, base: Offset) -> io::Result<Result<ValidSegmentPrefix, String>> {
     let file = disk::open(OpenOptions::new().read(true), path)?;
     let length = u32::try_from(disk::length(&file)?).unwrap_or(u32::MAX);
     let mut scan = SegmentScan::new(&file, Position::ZERO, Position(length));
-    let mut valid = Valid {
+    let mut valid = ValidSegmentPrefix {
         bytes: 0,
         end: base,
         ends_with_zeroes: true,
@@ -124,8 +124,8 @@ fn scan(path: &Path, base: Offset) -> io::Result<Result<Valid, String>> {
                 valid.end = batch.header.next_offset();
             }
             Ok(None) => return Ok(Ok(valid)),
-            Err(ScanError::Io(error)) => return Err(error),
-            Err(ScanError::Damaged(..)) => break,
+            Err(SegmentScanError::Io(error)) => return Err(error),
+            Err(SegmentScanError::Damaged(..)) => break,
         }
     }
     let mut rest = vec![0; (length - valid.bytes) as usize];
@@ -193,13 +193,13 @@ mod tests {
         (directory, bytes, size)
     }
 
-    fn checked(directory: &tempfile::TempDir, bytes: &[u8]) -> Integrity {
+    fn checked(directory: &tempfile::TempDir, bytes: &[u8]) -> MetadataLogIntegrity {
         std::fs::write(directory.path().join(FILE), bytes).unwrap();
         check(directory.path()).unwrap()
     }
 
-    fn assert_damaged(integrity: Integrity, words: &str) {
-        let Integrity::Damaged(text) = integrity else {
+    fn assert_damaged(integrity: MetadataLogIntegrity, words: &str) {
+        let MetadataLogIntegrity::Damaged(text) = integrity else {
             panic!("{integrity:?} is not damaged");
         };
         assert!(text.contains(words), "{text}");
@@ -208,17 +208,20 @@ mod tests {
     #[test]
     fn an_interrupted_write_is_no_damage() {
         let (directory, bytes, size) = written();
-        assert_eq!(checked(&directory, &[]), Integrity::Empty);
-        assert_eq!(checked(&directory, &[0; 4096]), Integrity::Empty);
-        assert_eq!(checked(&directory, &bytes), Integrity::Complete);
-        assert_eq!(checked(&directory, &bytes[..size + 9]), Integrity::Complete);
+        assert_eq!(checked(&directory, &[]), MetadataLogIntegrity::Empty);
+        assert_eq!(checked(&directory, &[0; 4096]), MetadataLogIntegrity::Empty);
+        assert_eq!(checked(&directory, &bytes), MetadataLogIntegrity::Complete);
+        assert_eq!(
+            checked(&directory, &bytes[..size + 9]),
+            MetadataLogIntegrity::Complete
+        );
         // The last two batches were written together, and only the end of them arrived.
         let mut torn = bytes.clone();
         torn[size..1024].fill(0);
-        assert_eq!(checked(&directory, &torn), Integrity::Complete);
+        assert_eq!(checked(&directory, &torn), MetadataLogIntegrity::Complete);
         let mut torn = bytes;
         torn[1024..1536].fill(0);
-        assert_eq!(checked(&directory, &torn), Integrity::Complete);
+        assert_eq!(checked(&directory, &torn), MetadataLogIntegrity::Complete);
     }
 
     #[test]
@@ -241,7 +244,7 @@ mod tests {
         let (directory, bytes, size) = written();
         let points = directory.path().join(RECOVERY_POINTS);
         std::fs::write(&points, "0\n1\n__cluster_metadata 0 3\n").unwrap();
-        assert_eq!(checked(&directory, &bytes), Integrity::Complete);
+        assert_eq!(checked(&directory, &bytes), MetadataLogIntegrity::Complete);
         let short = &bytes[..2 * size];
         assert_damaged(checked(&directory, short), "ends at offset 2, and had");
         assert_damaged(checked(&directory, &[]), "ends at offset 0, and had");
@@ -255,9 +258,9 @@ mod tests {
         let second = directory.path().join(FILE.replace("0.log", "2.log"));
         std::fs::write(second, &bytes[2 * size..]).unwrap();
         let mut first = bytes[..2 * size].to_vec();
-        assert_eq!(checked(&directory, &first), Integrity::Complete);
+        assert_eq!(checked(&directory, &first), MetadataLogIntegrity::Complete);
         first.extend([0; 100]);
-        assert_eq!(checked(&directory, &first), Integrity::Complete);
+        assert_eq!(checked(&directory, &first), MetadataLogIntegrity::Complete);
         assert_damaged(checked(&directory, &first[..size]), "other segments follow");
     }
 }

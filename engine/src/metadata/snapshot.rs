@@ -7,7 +7,7 @@
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::disk::atomic_file::sync_directory;
-use crate::segment::scan::{ScanError, SegmentScan};
+use crate::segment::scan::{SegmentScan, SegmentScanError};
 use protocol::batch::BatchView;
 use protocol::ids::{LeaderEpoch, Offset, Position};
 use std::io;
@@ -102,8 +102,8 @@ pub fn read(
             Ok(Some((_, batch))) if each(&batch).is_break() => return Ok(()),
             Ok(Some(_)) => {}
             Ok(None) => return Ok(()),
-            Err(ScanError::Io(error)) => return Err(error),
-            Err(ScanError::Damaged(position, why)) => {
+            Err(SegmentScanError::Io(error)) => return Err(error),
+            Err(SegmentScanError::Damaged(position, why)) => {
                 let path = path.display();
                 let text = format!("{path}: invalid batch at position {position}: {why}");
                 return Err(io::Error::new(io::ErrorKind::InvalidData, text));

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 /// Why a log cannot be opened.
 #[derive(Debug, thiserror::Error)]
-pub enum OpenError {
+pub enum LogOpenError {
     /// A file could not be read or written.
     #[error("{}", crate::disk::error::naming(path, source))]
     Io {
@@ -22,7 +22,7 @@ pub enum OpenError {
     },
 }
 
-impl OpenError {
+impl LogOpenError {
     /// Adds a path to an I/O error.
     pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();

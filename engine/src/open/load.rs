@@ -5,7 +5,7 @@
 //! the last index entry are read; otherwise every segment from the recovery point on is checked
 //! (`repair`).
 
-use crate::append::reserve::Reserve;
+use crate::append::preallocate::SegmentPreallocation;
 use crate::append::roll;
 use crate::config::LogConfig;
 use crate::directory::health::DirectoryHealth;
@@ -14,23 +14,23 @@ use crate::directory::{checkpoint, partition_files};
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::active::ActiveIndex;
-use crate::index::entry::{OffsetEntry, floor_position};
-use crate::index::map::IndexMap;
-use crate::index::repair::Batches;
-use crate::index::rule::IndexRule;
-use crate::leader_epochs::LeaderEpochs;
-use crate::log::{FlushState, Log, Segments, Snapshots};
-use crate::open::error::OpenError;
-use crate::open::leftovers;
-use crate::open::repair::Extent;
-use crate::producers::load::Replay;
-use crate::read::hot_tail::HotTail;
-use crate::segment::active::{ActiveSegment, Age, Start};
+use crate::index::entry::{OffsetIndexEntry, floor_position};
+use crate::index::indexing_rule::IndexingRule;
+use crate::index::mapped::MappedIndex;
+use crate::index::repair::SegmentBatchReader;
+use crate::leader_epochs::LeaderEpochCache;
+use crate::log::{FlushState, Log, LogSegments, ProducerSnapshots};
+use crate::open::error::LogOpenError;
+use crate::open::leftover_files;
+use crate::open::repair::RecoveryExtent;
+use crate::producers::load::ProducerStateReplay;
+use crate::read::recent_batches::RecentBatchCache;
+use crate::segment::active::{ActiveSegment, SegmentAge, SegmentSearchStart};
 use crate::segment::file_name;
-use crate::segment::file_name::{FileName, Kind, Stage};
+use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
 use crate::segment::last_batch::{first_timestamp, last_batch};
-use crate::segment::removal::Removal;
-use crate::segment::sealed::{Lengths, SealedSegment};
+use crate::segment::removal::DelayedFileRemoval;
+use crate::segment::sealed::{SealedSegment, SegmentFileSizes};
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
 use std::collections::BTreeMap;
@@ -41,7 +41,7 @@ use std::sync::Arc;
 
 /// The location of a log, and its checkpoint entries.
 #[derive(Clone, Debug)]
-pub(crate) struct LoadFrom {
+pub(crate) struct LogLoadParams {
     pub(crate) directory: PathBuf,
     pub(crate) topic_partition: TopicPartition,
     pub(crate) config: Arc<LogConfig>,
@@ -59,7 +59,7 @@ pub(crate) struct LoadFrom {
 
 /// A segment's files on disk.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct OnDisk {
+pub(crate) struct SegmentOnDisk {
     pub(crate) log: Option<u64>,
     pub(crate) offset_index: Option<u64>,
     pub(crate) time_index: Option<u64>,
@@ -67,12 +67,12 @@ pub(crate) struct OnDisk {
 }
 
 /// A log that is being opened.
-pub(crate) struct Loader {
-    pub(crate) from: LoadFrom,
+pub(crate) struct LogLoader {
+    pub(crate) from: LogLoadParams,
     pub(crate) directory: Arc<Path>,
-    pub(crate) segments: BTreeMap<Offset, OnDisk>,
+    pub(crate) segments: BTreeMap<Offset, SegmentOnDisk>,
     pub(crate) snapshots: Vec<Offset>,
-    pub(crate) epochs: LeaderEpochs,
+    pub(crate) epochs: LeaderEpochCache,
     /// The first segment that was checked, because it may not be durable.
     pub(crate) recovered_from: Option<Offset>,
     /// The checked segments contain transaction markers.
@@ -80,35 +80,35 @@ pub(crate) struct Loader {
     /// The files of segments that were removed from the log.
     pub(crate) removed_files: Vec<PathBuf>,
     /// A segment was created.
-    made_files: bool,
+    created_files: bool,
 }
 
 impl Log {
     /// Opens the log in a directory, or creates it.
-    pub(crate) fn load(from: LoadFrom) -> Result<Self, OpenError> {
+    pub(crate) fn load(from: LogLoadParams) -> Result<Self, LogOpenError> {
         let directory: Arc<Path> = from.directory.as_path().into();
-        disk::make_directories(&directory).map_err(OpenError::at(&directory))?;
-        let files = leftovers::clean_up(&directory).map_err(OpenError::at(&directory))?;
+        disk::make_directories(&directory).map_err(LogOpenError::at(&directory))?;
+        let files = leftover_files::clean_up(&directory).map_err(LogOpenError::at(&directory))?;
         let epochs_path = directory.join(partition_files::EPOCHS);
         let stored =
-            checkpoint::read_sound_epochs(&epochs_path).map_err(OpenError::at(&epochs_path))?;
+            checkpoint::read_sound_epochs(&epochs_path).map_err(LogOpenError::at(&epochs_path))?;
         let entries = stored.clone().unwrap_or_default();
-        let mut loader = Loader {
+        let mut loader = LogLoader {
             from,
             directory,
             segments: BTreeMap::new(),
             snapshots: Vec::new(),
-            epochs: LeaderEpochs::from_checkpoint(&entries),
+            epochs: LeaderEpochCache::from_checkpoint(&entries),
             recovered_from: None,
             recovered_markers: false,
             removed_files: Vec::new(),
-            made_files: false,
+            created_files: false,
         };
         loader.set_files(files, Offset(i64::MIN))?;
         loader.repair_indexes()?;
         loader.check_txn_indexes()?;
         if stored.is_none() {
-            loader.recover_from(Offset::ZERO, Extent::ToLogEnd, Offset::ZERO)?;
+            loader.recover_from(Offset::ZERO, RecoveryExtent::ToLogEnd, Offset::ZERO)?;
         } else if !loader.from.clean {
             loader.recover()?;
         }
@@ -120,56 +120,67 @@ impl Log {
     }
 }
 
-impl Loader {
-    pub(crate) fn path(&self, base_offset: Offset, kind: Kind) -> PathBuf {
+impl LogLoader {
+    pub(crate) fn path(&self, base_offset: Offset, kind: SegmentFileKind) -> PathBuf {
         file_name::path(&self.directory, base_offset, kind)
     }
 
     /// Lists the files with base offsets from `first` on again. With many segments, most have not
     /// changed.
-    pub(crate) fn list_from(&mut self, first: Offset) -> Result<(), OpenError> {
-        let files = leftovers::list(&self.directory).map_err(OpenError::at(&self.directory))?;
+    pub(crate) fn list_from(&mut self, first: Offset) -> Result<(), LogOpenError> {
+        let files =
+            leftover_files::list(&self.directory).map_err(LogOpenError::at(&self.directory))?;
         self.set_files(files, first)
     }
 
-    fn set_files(&mut self, files: Vec<FileName>, first: Offset) -> Result<(), OpenError> {
+    fn set_files(
+        &mut self,
+        files: Vec<SegmentFileName>,
+        first: Offset,
+    ) -> Result<(), LogOpenError> {
         self.segments.split_off(&first);
         self.snapshots.retain(|at| *at < first);
-        for FileName {
+        for SegmentFileName {
             base_offset,
             kind,
             stage,
         } in files
         {
-            if stage != Stage::Current || base_offset < first {
+            if stage != SegmentFileStage::Current || base_offset < first {
                 continue;
             }
-            if kind == Kind::Snapshot {
+            if kind == SegmentFileKind::Snapshot {
                 self.snapshots.push(base_offset);
                 continue;
             }
             let path = self.path(base_offset, kind);
-            let bytes = disk::metadata(&path).map_err(OpenError::at(&path))?.len();
+            let bytes = disk::metadata(&path)
+                .map_err(LogOpenError::at(&path))?
+                .len();
             let segment = self.segments.entry(base_offset).or_default();
             match kind {
-                Kind::Log => segment.log = Some(bytes),
-                Kind::OffsetIndex => segment.offset_index = Some(bytes),
-                Kind::TimeIndex => segment.time_index = Some(bytes),
-                Kind::TxnIndex => segment.txn_index = bytes,
-                Kind::Snapshot => unreachable!("snapshots are not part of a segment"),
+                SegmentFileKind::Log => segment.log = Some(bytes),
+                SegmentFileKind::OffsetIndex => segment.offset_index = Some(bytes),
+                SegmentFileKind::TimeIndex => segment.time_index = Some(bytes),
+                SegmentFileKind::TxnIndex => segment.txn_index = bytes,
+                SegmentFileKind::Snapshot => unreachable!("snapshots are not part of a segment"),
             }
         }
         let orphans = self.segments.extract_if(.., |_, s| s.log.is_none());
         for (base_offset, _) in orphans.collect::<Vec<_>>() {
-            for kind in [Kind::OffsetIndex, Kind::TimeIndex, Kind::TxnIndex] {
+            for kind in [
+                SegmentFileKind::OffsetIndex,
+                SegmentFileKind::TimeIndex,
+                SegmentFileKind::TxnIndex,
+            ] {
                 let path = self.path(base_offset, kind);
-                atomic_file::remove(&path).map_err(OpenError::at(&path))?;
+                atomic_file::remove(&path).map_err(LogOpenError::at(&path))?;
             }
         }
         Ok(())
     }
 
-    fn finish(mut self) -> Result<Log, OpenError> {
+    fn finish(mut self) -> Result<Log, LogOpenError> {
         let (mut active, log_end) = self.open_end()?;
         let (&first_base, _) = self
             .segments
@@ -178,7 +189,7 @@ impl Loader {
         let log_start = self.from.log_start.max(first_base);
         self.epochs.truncate_from_end(log_end);
         self.epochs.truncate_from_start(self.from.log_start);
-        let in_directory = OpenError::at(&self.directory);
+        let in_directory = LogOpenError::at(&self.directory);
         let (snapshots, producers) = self
             .load_producers(&active, (log_start, log_end))
             .map_err(in_directory)?;
@@ -194,15 +205,16 @@ impl Loader {
         let flush = self.flush_state(&sealed);
         let delay_ms = self.from.config.file_delete_delay_ms;
         let removed_files = Some(self.removed_files).filter(|files| !files.is_empty());
-        let removed_files = removed_files.map(|files| Removal::of_files(files, delay_ms));
+        let removed_files =
+            removed_files.map(|files| DelayedFileRemoval::of_files(files, delay_ms));
         let topic_id = partition_files::read_topic_id(&self.directory)
-            .map_err(OpenError::at(&self.directory))?;
+            .map_err(LogOpenError::at(&self.directory))?;
         Ok(Log {
             topic_partition: self.from.topic_partition,
             topic_id,
             directory: self.directory,
             config: self.from.config,
-            segments: Segments {
+            segments: LogSegments {
                 sealed: Arc::new(sealed),
                 active,
             },
@@ -226,12 +238,12 @@ impl Loader {
     }
 
     /// Opens the last segment. A log that ends before its start offset is emptied.
-    fn open_end(&mut self) -> Result<(ActiveSegment, Offset), OpenError> {
+    fn open_end(&mut self) -> Result<(ActiveSegment, Offset), LogOpenError> {
         let (active, log_end) = self.open_last()?;
         let from = &self.from;
         if from.clean && log_end < from.recovery_point {
             tracing::warn!(
-                file = %self.path(active.base_offset, Kind::Log).display(), %log_end,
+                file = %self.path(active.base_offset, SegmentFileKind::Log).display(), %log_end,
                 recovery_point = %from.recovery_point,
                 "the end of the log is missing despite a clean shutdown"
             );
@@ -258,7 +270,7 @@ impl Loader {
         FlushState {
             in_flight: None,
             unsynced: unsynced.unwrap_or_default(),
-            new_names: self.made_files || self.recovered_from.is_some(),
+            new_names: self.created_files || self.recovered_from.is_some(),
         }
     }
 
@@ -266,8 +278,12 @@ impl Loader {
         &self,
         active: &ActiveSegment,
         (log_start, log_end): (Offset, Offset),
-    ) -> std::io::Result<(Snapshots, crate::producers::table::ProducerTable)> {
-        let length = |on_disk: &OnDisk| u32::try_from(on_disk.log.unwrap_or(0)).unwrap_or(u32::MAX);
+    ) -> std::io::Result<(
+        ProducerSnapshots,
+        crate::producers::table::ProducerStateTable,
+    )> {
+        let length =
+            |on_disk: &SegmentOnDisk| u32::try_from(on_disk.log.unwrap_or(0)).unwrap_or(u32::MAX);
         let mut segments: Vec<_> = self
             .segments
             .iter()
@@ -276,8 +292,8 @@ impl Loader {
         *segments.last_mut().expect("the log has a segment") = (active.base_offset, active.end);
         let bases: Vec<Offset> = segments.iter().map(|(base, _)| *base).collect();
         let found = self.snapshots.iter().copied();
-        let mut snapshots = Snapshots::without_strays(&self.directory, found, &bases)?;
-        let replay = Replay {
+        let mut snapshots = ProducerSnapshots::without_strays(&self.directory, found, &bases)?;
+        let replay = ProducerStateReplay {
             directory: &self.directory,
             segments: &segments,
             log_start,
@@ -292,48 +308,48 @@ impl Loader {
 
     /// Opens the last segment for writing, and finds the log's end. Creates a segment if none
     /// exists.
-    fn open_last(&mut self) -> Result<(ActiveSegment, Offset), OpenError> {
+    fn open_last(&mut self) -> Result<(ActiveSegment, Offset), LogOpenError> {
         let Some((&base, _)) = self.segments.last_key_value() else {
             let base = self.from.log_start;
-            let file = roll::make_segment(&self.directory, base)
-                .map_err(OpenError::at(&self.path(base, Kind::Log)))?;
+            let file = roll::create_segment(&self.directory, base)
+                .map_err(LogOpenError::at(&self.path(base, SegmentFileKind::Log)))?;
             self.segments.insert(
                 base,
-                OnDisk {
+                SegmentOnDisk {
                     log: Some(0),
-                    ..OnDisk::default()
+                    ..SegmentOnDisk::default()
                 },
             );
-            self.made_files = true;
+            self.created_files = true;
             let file = File::from_std(file);
             return Ok((
                 ActiveSegment::new(base, file, self.from.now, &self.from.config),
                 base,
             ));
         };
-        let path = self.path(base, Kind::Log);
+        let path = self.path(base, SegmentFileKind::Log);
         if let Some(opened) = open_active(&self.directory, base, &self.from.config, self.from.now)?
-            && last_time_entry_matches(&opened.0, &self.path(base, Kind::OffsetIndex))
-                .map_err(OpenError::at(&path))?
+            && last_time_entry_matches(&opened.0, &self.path(base, SegmentFileKind::OffsetIndex))
+                .map_err(LogOpenError::at(&path))?
         {
             return Ok(opened);
         }
         tracing::warn!(segment = %path.display(), "the last segment is damaged; recovering it");
-        self.recover_from(base, Extent::OneSegment, Offset::ZERO)?;
+        self.recover_from(base, RecoveryExtent::OneSegment, Offset::ZERO)?;
         open_active(&self.directory, base, &self.from.config, self.from.now)?.ok_or_else(|| {
-            OpenError::at(&path)(std::io::Error::other("still damaged after recovery"))
+            LogOpenError::at(&path)(std::io::Error::other("still damaged after recovery"))
         })
     }
 
-    fn sealed(&self) -> Result<Vec<Arc<SealedSegment>>, OpenError> {
+    fn sealed(&self) -> Result<Vec<Arc<SealedSegment>>, LogOpenError> {
         let count = self.segments.len() - 1;
         let sealed = self.segments.iter().take(count).map(|(base, on_disk)| {
             let log = on_disk.log.unwrap_or(0);
             let log = u32::try_from(log).map_err(|_| {
                 let error = std::io::Error::other("a segment exceeds 4 GiB");
-                OpenError::at(&self.path(*base, Kind::Log))(error)
+                LogOpenError::at(&self.path(*base, SegmentFileKind::Log))(error)
             })?;
-            let lengths = Lengths {
+            let lengths = SegmentFileSizes {
                 log: Position(log),
                 offset_index: on_disk.offset_index.unwrap_or(0) as usize,
                 time_index: on_disk.time_index.unwrap_or(0) as usize,
@@ -358,13 +374,15 @@ fn last_time_entry_matches(active: &ActiveSegment, offset_index: &Path) -> io::R
     };
     let offset = active.base_offset + i64::from(last.relative_offset);
     let start = match active.start_of(offset) {
-        Start::At(floor) => floor.position,
-        Start::InFile => match active.index_in_file.map::<OffsetEntry>(offset_index)? {
-            Some(entries) => entries.read(|e| floor_position(e, last.relative_offset))?,
-            None => return Ok(false),
-        },
+        SegmentSearchStart::At(floor) => floor.position,
+        SegmentSearchStart::InFile => {
+            match active.index_in_file.map::<OffsetIndexEntry>(offset_index)? {
+                Some(entries) => entries.read(|e| floor_position(e, last.relative_offset))?,
+                None => return Ok(false),
+            }
+        }
     };
-    let batches = Batches {
+    let batches = SegmentBatchReader {
         file: &active.file,
         base_offset: active.base_offset,
         end: active.end,
@@ -379,57 +397,57 @@ pub(crate) fn open_active(
     base: Offset,
     config: &LogConfig,
     now: TimestampMs,
-) -> Result<Option<(ActiveSegment, Offset)>, OpenError> {
-    let path = file_name::path(directory, base, Kind::Log);
+) -> Result<Option<(ActiveSegment, Offset)>, LogOpenError> {
+    let path = file_name::path(directory, base, SegmentFileKind::Log);
     let read_index = |kind| {
         let path = file_name::path(directory, base, kind);
-        disk::read(&path).map_err(OpenError::at(&path))
+        disk::read(&path).map_err(LogOpenError::at(&path))
     };
     let bytes_max = config.index_bytes_max;
-    let offsets = read_index(Kind::OffsetIndex)?;
-    let times = read_index(Kind::TimeIndex)?;
+    let offsets = read_index(SegmentFileKind::OffsetIndex)?;
+    let times = read_index(SegmentFileKind::TimeIndex)?;
     let indexes =
         ActiveIndex::from_file(&offsets, bytes_max).zip(ActiveIndex::from_file(&times, bytes_max));
     let Some((offset_index, time_index)) = indexes else {
         return Ok(None);
     };
     let file = disk::open(OpenOptions::new().read(true).write(true), &path)
-        .map_err(OpenError::at(&path))?;
-    let length = disk::length(&file).map_err(OpenError::at(&path))?;
+        .map_err(LogOpenError::at(&path))?;
+    let length = disk::length(&file).map_err(LogOpenError::at(&path))?;
     let Ok(length) = u32::try_from(length) else {
         return Ok(None);
     };
     let newest = offset_index.last();
     let Some(last) =
-        last_batch(&file, newest, base, Position(length)).map_err(OpenError::at(&path))?
+        last_batch(&file, newest, base, Position(length)).map_err(LogOpenError::at(&path))?
     else {
         return Ok(None);
     };
-    let txn_index = file_name::path(directory, base, Kind::TxnIndex);
+    let txn_index = file_name::path(directory, base, SegmentFileKind::TxnIndex);
     // Treating an unreadable index as empty would expose aborted records.
     let txn_index_bytes = match disk::metadata(&txn_index) {
         Ok(found) => found.len() as usize,
         Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
-        Err(error) => return Err(OpenError::at(&txn_index)(error)),
+        Err(error) => return Err(LogOpenError::at(&txn_index)(error)),
     };
-    let first = first_timestamp(&file, Position(length)).map_err(OpenError::at(&path))?;
-    let rule = IndexRule::new(base, config.index_interval_bytes).resume(time_index.last());
+    let first = first_timestamp(&file, Position(length)).map_err(LogOpenError::at(&path))?;
+    let rule = IndexingRule::new(base, config.index_interval_bytes).resume(time_index.last());
     let active = ActiveSegment {
         base_offset: base,
         file: File::from_std(file),
         end: Position(length),
-        index_in_file: Arc::new(IndexMap::new(offset_index.bytes_only_in_file())),
+        index_in_file: Arc::new(MappedIndex::new(offset_index.bytes_only_in_file())),
         index_damaged: Arc::default(),
         offset_index,
         time_index,
         rule,
-        age: Age {
+        age: SegmentAge {
             first_timestamp: first,
-            ..Age::new(now, config)
+            ..SegmentAge::new(now, config)
         },
         txn_index_bytes,
-        tail: HotTail::default(),
-        reserve: Reserve::new(u64::from(length)),
+        tail: RecentBatchCache::default(),
+        reserve: SegmentPreallocation::new(u64::from(length)),
     };
     let next = last.map_or(base, |batch| batch.last_offset.next());
     Ok(Some((active, next)))

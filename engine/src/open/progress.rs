@@ -10,7 +10,7 @@ use std::time::Instant;
 const PROGRESS_INTERVAL_MS: u64 = 1000;
 
 /// Counts loaded logs and writes a message in regular intervals.
-pub(crate) struct Progress {
+pub(crate) struct LogLoadProgress {
     began: Instant,
     done: AtomicUsize,
     of: usize,
@@ -18,7 +18,7 @@ pub(crate) struct Progress {
     next_line_ms: AtomicU64,
 }
 
-impl Progress {
+impl LogLoadProgress {
     pub(crate) fn of(logs: usize) -> Self {
         Self {
             began: Instant::now(),

@@ -6,17 +6,19 @@
 //! same damage and truncate again, and file systems do not restore truncated bytes after data
 //! written later.
 
-use crate::append::reserve;
+use crate::append::preallocate;
 use crate::disk;
 use crate::disk::atomic_file;
-use crate::index::entry::{Entry, OffsetEntry, TimeEntry, count_while, is_valid, relative};
-use crate::index::rule::{IndexRule, IndexedBatch};
-use crate::leader_epochs::LeaderEpochs;
-use crate::open::error::OpenError;
-use crate::read::batch_walk::{Located, Walk, find_blocking};
+use crate::index::entry::{
+    IndexEntry, OffsetIndexEntry, TimeIndexEntry, count_while, is_valid, relative,
+};
+use crate::index::indexing_rule::{IndexedBatch, IndexingRule};
+use crate::leader_epochs::LeaderEpochCache;
+use crate::open::error::LogOpenError;
+use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
 use crate::segment::file_name;
-use crate::segment::file_name::Kind;
-use crate::segment::scan::{ScanError, Scanned, SegmentScan};
+use crate::segment::file_name::SegmentFileKind;
+use crate::segment::scan::{ScannedLogEntry, SegmentScan, SegmentScanError};
 use protocol::batch::{BATCH_OVERHEAD, BatchHeader, LOG_OVERHEAD};
 use protocol::checksum::crc32;
 use protocol::ids::{Offset, Position};
@@ -26,7 +28,7 @@ use std::path::Path;
 
 /// The result of a segment's recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Recovered {
+pub(crate) struct RecoveredSegment {
     /// The offset after the last valid batch.
     pub(crate) next_offset: Offset,
     /// Number of bytes removed from the end.
@@ -38,9 +40,9 @@ pub(crate) struct Recovered {
 }
 
 #[derive(Clone)]
-struct Indexes {
+struct RecoveryIndexBuilder {
     base_offset: Offset,
-    rule: IndexRule,
+    rule: IndexingRule,
     offsets: Vec<u8>,
     times: Vec<u8>,
     next_offset: Offset,
@@ -54,20 +56,20 @@ pub(crate) fn recover_segment(
     base_offset: Offset,
     recovery_point: Offset,
     index_interval_bytes: u32,
-    epochs: &mut LeaderEpochs,
-) -> Result<Recovered, OpenError> {
-    let path = file_name::path(directory, base_offset, Kind::Log);
-    let at = || OpenError::at(&path);
+    epochs: &mut LeaderEpochCache,
+) -> Result<RecoveredSegment, LogOpenError> {
+    let path = file_name::path(directory, base_offset, SegmentFileKind::Log);
+    let at = || LogOpenError::at(&path);
     let file = disk::open(OpenOptions::new().read(true).write(true), &path).map_err(at())?;
     let length = disk::length(&file).map_err(at())?;
     let end = Position(u32::try_from(length).unwrap_or(u32::MAX));
-    let fresh = Indexes::new(base_offset, index_interval_bytes);
+    let fresh = RecoveryIndexBuilder::new(base_offset, index_interval_bytes);
     let mut from = Position::ZERO;
     let mut indexes = fresh.clone();
     if recovery_point > base_offset {
         let start = resume_at_entry(directory, &file, recovery_point, fresh.clone());
         let (resumed, start) = start.unwrap_or((fresh, Position::ZERO));
-        let durable = Walk::new(start, end);
+        let durable = BatchHeaderWalk::new(start, end);
         if let Some(walked) = walk_durable(&file, durable, recovery_point, resumed, epochs) {
             (indexes, from) = walked;
         }
@@ -78,8 +80,8 @@ pub(crate) fn recover_segment(
         let located = match scan.next_of_any_format() {
             Ok(Some(scanned)) => locate(&scanned, position),
             Ok(None) => break None,
-            Err(ScanError::Damaged(_, why)) => Err(why.to_string()),
-            Err(ScanError::Io(error)) => return Err(at()(error)),
+            Err(SegmentScanError::Damaged(_, why)) => Err(why.to_string()),
+            Err(SegmentScanError::Io(error)) => return Err(at()(error)),
         };
         let batch = match located {
             Ok(batch) => batch,
@@ -118,7 +120,7 @@ pub(crate) fn recover_segment(
         disk::trim(&file, u64::from(sound.0)).map_err(at())?;
     }
     indexes.store(directory)?;
-    Ok(Recovered {
+    Ok(RecoveredSegment {
         next_offset: indexes.next_offset,
         cut_bytes,
         cut_zeroes,
@@ -130,21 +132,21 @@ pub(crate) fn recover_segment(
 /// batch's offset and length fields may be the beginning of a batch.
 fn is_zeroes_ahead(file: &File, from: Position, end: Position) -> io::Result<bool> {
     let bytes = (end.0 - from.0) as usize;
-    if !(LOG_OVERHEAD..=reserve::ZEROES.len()).contains(&bytes) {
+    if !(LOG_OVERHEAD..=preallocate::ZEROES.len()).contains(&bytes) {
         return Ok(false);
     }
     let mut behind = vec![0; bytes];
     disk::read_exact_at(file, &mut behind, u64::from(from.0))?;
-    Ok(behind == reserve::ZEROES[..behind.len()])
+    Ok(behind == preallocate::ZEROES[..behind.len()])
 }
 
 /// Locates a batch, or returns why it is invalid. For messages of formats 0 and 1, also checks the
 /// CRC (IEEE, over all following bytes). Zeroes look like format 0, but have an invalid length.
-fn locate(scanned: &Scanned<'_>, position: Position) -> Result<Located, String> {
+fn locate(scanned: &ScannedLogEntry<'_>, position: Position) -> Result<BatchLocation, String> {
     const COVERED_FROM: usize = LOG_OVERHEAD + 4;
     let bytes = match scanned {
-        Scanned::Batch(batch) => batch.bytes,
-        Scanned::Legacy(message) => {
+        ScannedLogEntry::Batch(batch) => batch.bytes,
+        ScannedLogEntry::Legacy(message) => {
             let crc = crc32(&message[COVERED_FROM..]).to_be_bytes();
             if message[LOG_OVERHEAD..COVERED_FROM] != crc {
                 return Err("the CRC is wrong".to_owned());
@@ -152,7 +154,7 @@ fn locate(scanned: &Scanned<'_>, position: Position) -> Result<Located, String> 
             message
         }
     };
-    Located::parse(bytes, position).map_err(|error| error.to_string())
+    BatchLocation::parse(bytes, position).map_err(|error| error.to_string())
 }
 
 /// Resumes at the last index entry below the recovery point, if the index files are valid and the
@@ -162,33 +164,37 @@ fn resume_at_entry(
     directory: &Path,
     file: &File,
     recovery_point: Offset,
-    mut indexes: Indexes,
-) -> Option<(Indexes, Position)> {
+    mut indexes: RecoveryIndexBuilder,
+) -> Option<(RecoveryIndexBuilder, Position)> {
     let base = indexes.base_offset;
     let read = |kind| disk::read(&file_name::path(directory, base, kind)).ok();
-    let (mut offsets, mut times) = (read(Kind::OffsetIndex)?, read(Kind::TimeIndex)?);
-    if !is_valid::<OffsetEntry>(&offsets) || !is_valid::<TimeEntry>(&times) {
+    let (mut offsets, mut times) = (
+        read(SegmentFileKind::OffsetIndex)?,
+        read(SegmentFileKind::TimeIndex)?,
+    );
+    if !is_valid::<OffsetIndexEntry>(&offsets) || !is_valid::<TimeIndexEntry>(&times) {
         return None;
     }
-    let newest = TimeEntry::decode(times.chunks_exact(TimeEntry::BYTES).next_back()?);
-    let durable = |entry: &OffsetEntry| {
+    let newest = TimeIndexEntry::decode(times.chunks_exact(TimeIndexEntry::BYTES).next_back()?);
+    let durable = |entry: &OffsetIndexEntry| {
         base + i64::from(entry.relative_offset) < recovery_point
             && entry.relative_offset <= newest.relative_offset
     };
-    let kept = count_while::<OffsetEntry>(&offsets, durable);
-    offsets.truncate(kept * OffsetEntry::BYTES);
-    let last = offsets.len().checked_sub(OffsetEntry::BYTES)?;
-    let entry = OffsetEntry::decode(&offsets[last..]);
+    let kept = count_while::<OffsetIndexEntry>(&offsets, durable);
+    offsets.truncate(kept * OffsetIndexEntry::BYTES);
+    let last = offsets.len().checked_sub(OffsetIndexEntry::BYTES)?;
+    let entry = OffsetIndexEntry::decode(&offsets[last..]);
     let mut header = [0; BATCH_OVERHEAD];
     disk::read_exact_at(file, &mut header, u64::from(entry.position.0)).ok()?;
-    let batch = Located::parse(&header, entry.position).ok()?;
+    let batch = BatchLocation::parse(&header, entry.position).ok()?;
     if batch.last_offset != base + i64::from(entry.relative_offset) {
         return None;
     }
-    let kept = count_while::<TimeEntry>(&times, |t| t.relative_offset <= entry.relative_offset);
-    times.truncate(kept * TimeEntry::BYTES);
-    let newest = times.chunks_exact(TimeEntry::BYTES).next_back();
-    indexes.rule = indexes.rule.resume(newest.map(TimeEntry::decode));
+    let kept =
+        count_while::<TimeIndexEntry>(&times, |t| t.relative_offset <= entry.relative_offset);
+    times.truncate(kept * TimeIndexEntry::BYTES);
+    let newest = times.chunks_exact(TimeIndexEntry::BYTES).next_back();
+    indexes.rule = indexes.rule.resume(newest.map(TimeIndexEntry::decode));
     indexes.next_offset = first_offset(&batch);
     (indexes.offsets, indexes.times) = (offsets, times);
     Some((indexes, entry.position))
@@ -198,11 +204,11 @@ fn resume_at_entry(
 /// must be checked.
 fn walk_durable(
     file: &File,
-    walk: Walk,
+    walk: BatchHeaderWalk,
     recovery_point: Offset,
-    mut indexes: Indexes,
-    epochs: &mut LeaderEpochs,
-) -> Option<(Indexes, Position)> {
+    mut indexes: RecoveryIndexBuilder,
+    epochs: &mut LeaderEpochCache,
+) -> Option<(RecoveryIndexBuilder, Position)> {
     let (mut sound, mut end) = (true, None);
     let last = find_blocking(file, walk, |batch| {
         if batch.last_offset >= recovery_point {
@@ -220,11 +226,11 @@ fn walk_durable(
     Some((indexes, end?)).filter(|_| sound)
 }
 
-impl Indexes {
+impl RecoveryIndexBuilder {
     fn new(base_offset: Offset, index_interval_bytes: u32) -> Self {
         Self {
             base_offset,
-            rule: IndexRule::new(base_offset, index_interval_bytes),
+            rule: IndexingRule::new(base_offset, index_interval_bytes),
             offsets: Vec::new(),
             times: Vec::new(),
             next_offset: base_offset,
@@ -233,7 +239,7 @@ impl Indexes {
     }
 
     /// Adds a batch. Returns false if its offsets are out of order or out of range.
-    fn take(&mut self, batch: &Located) -> bool {
+    fn take(&mut self, batch: &BatchLocation) -> bool {
         let (first_offset, last_offset) = (first_offset(batch), batch.last_offset);
         let follows = first_offset >= self.next_offset && last_offset >= first_offset;
         if !follows || relative(last_offset, self.base_offset).is_none() {
@@ -254,28 +260,28 @@ impl Indexes {
     }
 
     /// Writes changed indexes to new files, since readers may have mapped the old ones.
-    fn store(&mut self, directory: &Path) -> Result<(), OpenError> {
+    fn store(&mut self, directory: &Path) -> Result<(), LogOpenError> {
         self.rule
             .time_entry()
             .inspect(|e| e.encode(&mut self.times));
         for (kind, entries) in [
-            (Kind::OffsetIndex, &self.offsets),
-            (Kind::TimeIndex, &self.times),
+            (SegmentFileKind::OffsetIndex, &self.offsets),
+            (SegmentFileKind::TimeIndex, &self.times),
         ] {
             let path = file_name::path(directory, self.base_offset, kind);
-            let there = disk::read(&path);
-            if there.as_ref().is_ok_and(|there| there == entries) {
+            let existing = disk::read(&path);
+            if existing.as_ref().is_ok_and(|existing| existing == entries) {
                 continue;
             }
             // After a crash the end may be missing. Entries in a wrong order are damage.
-            let sound = |there: &Vec<u8>| match kind {
-                Kind::OffsetIndex => is_valid::<OffsetEntry>(there),
-                _ => is_valid::<TimeEntry>(there),
+            let sound = |existing: &Vec<u8>| match kind {
+                SegmentFileKind::OffsetIndex => is_valid::<OffsetIndexEntry>(existing),
+                _ => is_valid::<TimeIndexEntry>(existing),
             };
-            if there.is_ok_and(|there| !sound(&there)) {
+            if existing.is_ok_and(|existing| !sound(&existing)) {
                 tracing::warn!(file = %path.display(), "rebuilt a damaged index from its segment");
             }
-            atomic_file::replace_derived(&path, entries).map_err(OpenError::at(&path))?;
+            atomic_file::replace_derived(&path, entries).map_err(LogOpenError::at(&path))?;
         }
         Ok(())
     }
@@ -283,13 +289,13 @@ impl Indexes {
 
 /// The smallest possible first offset of a batch: a message of format 0 or 1 only has its last
 /// offset.
-fn first_offset(batch: &Located) -> Offset {
+fn first_offset(batch: &BatchLocation) -> Offset {
     batch.header.map_or(batch.last_offset, |h| h.base_offset)
 }
 
 /// Adds the batch's leader epoch if it is newer than the checkpoint. Formats 0 and 1 have no
 /// epochs and end those before them, as in an append.
-fn add_epoch(epochs: &mut LeaderEpochs, batch: &Located) {
+fn add_epoch(epochs: &mut LeaderEpochCache, batch: &BatchLocation) {
     let Some(header) = batch.header else {
         return epochs.remove_through(batch.last_offset);
     };

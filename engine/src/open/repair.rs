@@ -11,56 +11,57 @@
 //! gaps, and segments that begin at or below the recovery point are durable.
 
 use crate::disk;
-use crate::index::entry::{Entry, OffsetEntry, TimeEntry};
+use crate::index::entry::{IndexEntry, OffsetIndexEntry, TimeIndexEntry};
 use crate::index::transactions;
-use crate::open::error::OpenError;
-use crate::open::load::{Loader, OnDisk};
+use crate::open::error::LogOpenError;
+use crate::open::load::{LogLoader, SegmentOnDisk};
 use crate::open::recovery;
-use crate::segment::file_name::Kind;
+use crate::segment::file_name::SegmentFileKind;
 use crate::segment::removal;
 use protocol::ids::Offset;
 
 /// How many segments are checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Extent {
+pub(crate) enum RecoveryExtent {
     OneSegment,
     ToLogEnd,
 }
 
-impl Loader {
+impl LogLoader {
     /// Segments whose indexes are missing or end within an entry are always recovered.
-    pub(crate) fn repair_indexes(&mut self) -> Result<(), OpenError> {
+    pub(crate) fn repair_indexes(&mut self) -> Result<(), LogOpenError> {
         let whole =
             |bytes: Option<u64>, entry: usize| bytes.is_some_and(|bytes| bytes % entry as u64 == 0);
-        let damaged = |s: &OnDisk| {
-            !whole(s.offset_index, OffsetEntry::BYTES) || !whole(s.time_index, TimeEntry::BYTES)
+        let damaged = |s: &SegmentOnDisk| {
+            !whole(s.offset_index, OffsetIndexEntry::BYTES)
+                || !whole(s.time_index, TimeIndexEntry::BYTES)
         };
         let bases: Vec<(Offset, bool)> = self
             .segments
             .iter()
             .filter(|(_, s)| damaged(s))
-            .map(|(base, s)| (*base, whole(s.offset_index, OffsetEntry::BYTES)))
+            .map(|(base, s)| (*base, whole(s.offset_index, OffsetIndexEntry::BYTES)))
             .collect();
         for (base, offsets_are_whole) in bases {
             let kind = match offsets_are_whole {
-                true => Kind::TimeIndex,
-                false => Kind::OffsetIndex,
+                true => SegmentFileKind::TimeIndex,
+                false => SegmentFileKind::OffsetIndex,
             };
             let path = self.path(base, kind);
             tracing::warn!(file = %path.display(), "rebuilding a missing or damaged index from its segment");
-            self.recover_from(base, Extent::OneSegment, Offset::ZERO)?;
+            self.recover_from(base, RecoveryExtent::OneSegment, Offset::ZERO)?;
         }
         Ok(())
     }
 
     /// Validates indexes of aborted transactions, which have no checksum, by their content.
-    pub(crate) fn check_txn_indexes(&mut self) -> Result<(), OpenError> {
+    pub(crate) fn check_txn_indexes(&mut self) -> Result<(), LogOpenError> {
         for (base, on_disk) in &self.segments {
             if on_disk.txn_index == 0 {
                 continue;
             }
-            let path = self.path(*base, Kind::TxnIndex);
-            let content = disk::read(&path).map_err(OpenError::at(&path))?;
+            let path = self.path(*base, SegmentFileKind::TxnIndex);
+            let content = disk::read(&path).map_err(LogOpenError::at(&path))?;
             if !transactions::is_valid(&content, *base) {
                 tracing::warn!(file = %path.display(), "rebuilding a damaged index from its segment");
                 self.recovered_markers = true;
@@ -71,7 +72,7 @@ impl Loader {
     }
 
     /// Recovers the segments from the one before the recovery point on.
-    pub(crate) fn recover(&mut self) -> Result<(), OpenError> {
+    pub(crate) fn recover(&mut self) -> Result<(), LogOpenError> {
         let point = self.from.recovery_point;
         let Some(&first) = self
             .segments
@@ -85,7 +86,7 @@ impl Loader {
             return Ok(());
         };
         self.recovered_from = Some(self.recovered_from.map_or(first, |from| from.min(first)));
-        self.recover_from(first, Extent::ToLogEnd, point)
+        self.recover_from(first, RecoveryExtent::ToLogEnd, point)
     }
 
     /// Recovers one segment, or all from it on, except for durable records. Removes segments after
@@ -93,16 +94,16 @@ impl Loader {
     pub(crate) fn recover_from(
         &mut self,
         first: Offset,
-        extent: Extent,
+        extent: RecoveryExtent,
         durable_to: Offset,
-    ) -> Result<(), OpenError> {
+    ) -> Result<(), LogOpenError> {
         let bases: Vec<Offset> = self
             .segments
             .range(first..)
             .map(|(base, _)| *base)
             .collect();
         for (at, base) in bases.iter().enumerate() {
-            if at > 0 && extent == Extent::OneSegment {
+            if at > 0 && extent == RecoveryExtent::OneSegment {
                 break;
             }
             let interval = self.from.config.index_interval_bytes;
@@ -117,10 +118,12 @@ impl Loader {
             let had_aborted = self.segments.get(base).is_some_and(|s| s.txn_index > 0);
             self.recovered_markers |= found.has_markers || had_aborted;
             let behind = &bases[at + 1..];
-            let next = behind.first().filter(|_| extent == Extent::ToLogEnd);
+            let next = behind
+                .first()
+                .filter(|_| extent == RecoveryExtent::ToLogEnd);
             // A power loss may restore zeroes at the end of a closed segment.
-            let goes_on = |next: &Offset| found.cut_zeroes && *next == found.next_offset;
-            if found.cut_bytes > 0 && !behind.first().is_some_and(goes_on) {
+            let continues = |next: &Offset| found.cut_zeroes && *next == found.next_offset;
+            if found.cut_bytes > 0 && !behind.first().is_some_and(continues) {
                 self.remove_segments(behind, "it follows damaged data")?;
                 break;
             }
@@ -143,9 +146,13 @@ impl Loader {
     }
 
     /// Removes segments from the log.
-    pub(crate) fn remove_segments(&mut self, bases: &[Offset], why: &str) -> Result<(), OpenError> {
+    pub(crate) fn remove_segments(
+        &mut self,
+        bases: &[Offset],
+        why: &str,
+    ) -> Result<(), LogOpenError> {
         for base in bases {
-            let path = self.path(*base, Kind::Log);
+            let path = self.path(*base, SegmentFileKind::Log);
             tracing::warn!(
                 file = %path.display(), base_offset = %base, why,
                 "removing a segment from the log; its files are renamed to .deleted and removed later"
@@ -154,10 +161,10 @@ impl Loader {
             self.snapshots.retain(|at| at != base);
             let renamed = removal::mark_deleted(&self.directory, *base);
             self.removed_files
-                .extend(renamed.map_err(OpenError::at(&path))?);
+                .extend(renamed.map_err(LogOpenError::at(&path))?);
             let snapshot = removal::mark_snapshot_deleted(&self.directory, *base);
             self.removed_files
-                .extend(snapshot.map_err(OpenError::at(&path))?);
+                .extend(snapshot.map_err(LogOpenError::at(&path))?);
         }
         Ok(())
     }

@@ -4,8 +4,8 @@
 
 use crate::disk;
 use crate::log::Log;
-use crate::read::batch_walk::{Walk, find_blocking};
-use crate::segment::scan::{ScanError, SegmentScan};
+use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use crate::segment::scan::{SegmentScan, SegmentScanError};
 use protocol::batch::BatchView;
 use protocol::ids::{Offset, Position};
 use ring::file::File;
@@ -39,7 +39,9 @@ fn replay_stretch(
     from: Offset,
     each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
 ) -> io::Result<ControlFlow<()>> {
-    let first = find_blocking(file, Walk::new(start, end), |b| b.last_offset >= from)?;
+    let first = find_blocking(file, BatchHeaderWalk::new(start, end), |b| {
+        b.last_offset >= from
+    })?;
     let Some(first) = first else {
         return Ok(ControlFlow::Continue(()));
     };
@@ -52,8 +54,8 @@ fn replay_stretch(
                 }
             }
             Ok(None) => return Ok(ControlFlow::Continue(())),
-            Err(ScanError::Io(error)) => return Err(error),
-            Err(ScanError::Damaged(position, why)) => {
+            Err(SegmentScanError::Io(error)) => return Err(error),
+            Err(SegmentScanError::Damaged(position, why)) => {
                 let what = format!("invalid batch at position {position}: {why}");
                 return Err(disk::invalid(file, what));
             }

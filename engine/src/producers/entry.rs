@@ -13,14 +13,14 @@ pub(crate) const BATCHES_REMEMBERED: usize = 5;
 
 /// A batch that a producer wrote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RememberedBatch {
+pub(crate) struct ProducerBatchMetadata {
     pub(crate) last_sequence: i32,
     pub(crate) last_offset: Offset,
     pub(crate) offset_delta: i32,
     pub(crate) timestamp: TimestampMs,
 }
 
-impl RememberedBatch {
+impl ProducerBatchMetadata {
     pub(crate) fn first_sequence(&self) -> i32 {
         sequence_after(self.last_sequence, -self.offset_delta)
     }
@@ -32,20 +32,20 @@ impl RememberedBatch {
 
 /// The state of a producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ProducerEntry {
+pub(crate) struct ProducerStateEntry {
     pub(crate) epoch: ProducerEpoch,
     /// Epoch of the transaction coordinator that wrote the last marker, -1 if none.
     pub(crate) coordinator_epoch: i32,
     pub(crate) last_timestamp: TimestampMs,
     /// First offset of its open transaction.
     pub(crate) transaction_start: Option<Offset>,
-    batches: [RememberedBatch; BATCHES_REMEMBERED],
+    batches: [ProducerBatchMetadata; BATCHES_REMEMBERED],
     batches_count: u8,
 }
 
 /// The properties of a data batch that the rules use.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct DataBatch {
+pub(crate) struct ProducerDataBatch {
     pub(crate) producer: ProducerId,
     pub(crate) epoch: ProducerEpoch,
     pub(crate) first_sequence: i32,
@@ -58,7 +58,7 @@ pub(crate) struct DataBatch {
 
 /// The end of a transaction.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Marker {
+pub(crate) struct ProducerTxnMarker {
     pub(crate) producer: ProducerId,
     pub(crate) epoch: ProducerEpoch,
     pub(crate) coordinator_epoch: i32,
@@ -69,7 +69,7 @@ pub(crate) struct Marker {
 
 /// Which epoch and sequence checks apply to a batch, depending on its origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Rules {
+pub(crate) enum ProducerValidation {
     /// Checks epoch and sequence numbers.
     Client,
     /// Checks only the epoch.
@@ -78,14 +78,14 @@ pub(crate) enum Rules {
     Replica,
 }
 
-const NO_BATCH: RememberedBatch = RememberedBatch {
+const NO_BATCH: ProducerBatchMetadata = ProducerBatchMetadata {
     last_sequence: -1,
     last_offset: Offset(-1),
     offset_delta: 0,
     timestamp: TimestampMs::NONE,
 };
 
-impl ProducerEntry {
+impl ProducerStateEntry {
     /// The state of an unknown producer.
     pub(crate) const UNKNOWN: Self = Self {
         epoch: ProducerEpoch::NONE,
@@ -97,18 +97,25 @@ impl ProducerEntry {
     };
 
     /// Adds a data batch, or returns why it is rejected.
-    pub(crate) fn add_data(&mut self, batch: &DataBatch, rules: Rules) -> Result<(), AppendError> {
+    pub(crate) fn add_data(
+        &mut self,
+        batch: &ProducerDataBatch,
+        rules: ProducerValidation,
+    ) -> Result<(), AppendError> {
         self.check_epoch(batch.producer, batch.epoch, rules)?;
-        if rules == Rules::Client {
+        if rules == ProducerValidation::Client {
             self.check_sequence(batch)?;
         }
-        if self.transaction_start.is_some() && !batch.transactional && rules != Rules::Replica {
+        if self.transaction_start.is_some()
+            && !batch.transactional
+            && rules != ProducerValidation::Replica
+        {
             return Err(AppendError::InvalidTransaction(
                 "the producer has an open transaction, but the batch is not transactional",
             ));
         }
         self.set_epoch(batch.epoch);
-        self.remember(RememberedBatch {
+        self.remember(ProducerBatchMetadata {
             last_sequence: batch.last_sequence,
             last_offset: batch.last_offset,
             offset_delta: (batch.last_offset - batch.first_offset) as i32,
@@ -124,12 +131,12 @@ impl ProducerEntry {
     /// Ends the producer's transaction. Returns its first offset if it has records.
     pub(crate) fn add_marker(
         &mut self,
-        marker: &Marker,
-        rules: Rules,
+        marker: &ProducerTxnMarker,
+        rules: ProducerValidation,
     ) -> Result<Option<Offset>, AppendError> {
         self.check_epoch(marker.producer, marker.epoch, rules)?;
         let (found, current) = (marker.coordinator_epoch, self.coordinator_epoch);
-        if rules != Rules::Replica && current > found {
+        if rules != ProducerValidation::Replica && current > found {
             return Err(AppendError::CoordinatorFenced { found, current });
         }
         self.set_epoch(marker.epoch);
@@ -139,7 +146,7 @@ impl ProducerEntry {
     }
 
     /// Stores a batch, and drops the oldest one if there are five.
-    pub(crate) fn remember(&mut self, batch: RememberedBatch) {
+    pub(crate) fn remember(&mut self, batch: ProducerBatchMetadata) {
         let count = usize::from(self.batches_count);
         if count < BATCHES_REMEMBERED {
             self.batches[count] = batch;
@@ -156,7 +163,7 @@ impl ProducerEntry {
         epoch: ProducerEpoch,
         first_sequence: i32,
         last_sequence: i32,
-    ) -> Option<&RememberedBatch> {
+    ) -> Option<&ProducerBatchMetadata> {
         if epoch != self.epoch {
             return None;
         }
@@ -166,7 +173,7 @@ impl ProducerEntry {
     }
 
     /// The batches stored, oldest first.
-    pub(crate) fn batches(&self) -> &[RememberedBatch] {
+    pub(crate) fn batches(&self) -> &[ProducerBatchMetadata] {
         &self.batches[..usize::from(self.batches_count)]
     }
 
@@ -186,10 +193,10 @@ impl ProducerEntry {
         &self,
         producer: ProducerId,
         found: ProducerEpoch,
-        rules: Rules,
+        rules: ProducerValidation,
     ) -> Result<(), AppendError> {
         let current = self.epoch;
-        if found < current && rules != Rules::Replica {
+        if found < current && rules != ProducerValidation::Replica {
             return Err(AppendError::InvalidProducerEpoch {
                 producer,
                 found,
@@ -199,7 +206,7 @@ impl ProducerEntry {
         Ok(())
     }
 
-    fn check_sequence(&self, batch: &DataBatch) -> Result<(), AppendError> {
+    fn check_sequence(&self, batch: &ProducerDataBatch) -> Result<(), AppendError> {
         let (found, last) = (batch.first_sequence, self.last_sequence());
         let follows = if self.epoch == ProducerEpoch::NONE {
             true
@@ -225,8 +232,8 @@ mod tests {
 
     const P: ProducerId = ProducerId(7);
 
-    fn data(epoch: i16, first_sequence: i32, count: i32, first_offset: i64) -> DataBatch {
-        DataBatch {
+    fn data(epoch: i16, first_sequence: i32, count: i32, first_offset: i64) -> ProducerDataBatch {
+        ProducerDataBatch {
             producer: P,
             epoch: ProducerEpoch(epoch),
             first_sequence,
@@ -248,8 +255,8 @@ mod tests {
 
     #[test]
     fn sequences_continue_without_gaps_and_wrap() {
-        let mut entry = ProducerEntry::UNKNOWN;
-        let client = Rules::Client;
+        let mut entry = ProducerStateEntry::UNKNOWN;
+        let client = ProducerValidation::Client;
         assert_eq!(
             entry.add_data(&data(0, 41, 3, 0), client),
             Ok(()),
@@ -265,16 +272,16 @@ mod tests {
             Err(out_of_order(44, 44))
         );
         assert_eq!(
-            entry.add_data(&data(0, 99, 1, 4), Rules::Coordinator),
+            entry.add_data(&data(0, 99, 1, 4), ProducerValidation::Coordinator),
             Ok(())
         );
-        let mut wrapping = ProducerEntry::UNKNOWN;
+        let mut wrapping = ProducerStateEntry::UNKNOWN;
         assert_eq!(
             wrapping.add_data(&data(0, i32::MAX - 1, 2, 0), client),
             Ok(())
         );
         assert_eq!(wrapping.add_data(&data(0, 0, 1, 2), client), Ok(()));
-        let mut across = ProducerEntry::UNKNOWN;
+        let mut across = ProducerStateEntry::UNKNOWN;
         assert_eq!(across.add_data(&data(0, i32::MAX, 3, 0), client), Ok(()));
         assert_eq!(across.last_sequence(), 1);
         assert_eq!(across.batches()[0].first_sequence(), i32::MAX);
@@ -282,13 +289,17 @@ mod tests {
 
     #[test]
     fn a_new_epoch_starts_at_zero_and_fences_the_old_one() {
-        let mut entry = ProducerEntry::UNKNOWN;
-        entry.add_data(&data(3, 0, 5, 0), Rules::Client).unwrap();
+        let mut entry = ProducerStateEntry::UNKNOWN;
+        entry
+            .add_data(&data(3, 0, 5, 0), ProducerValidation::Client)
+            .unwrap();
         assert_eq!(
-            entry.add_data(&data(4, 5, 1, 5), Rules::Client),
+            entry.add_data(&data(4, 5, 1, 5), ProducerValidation::Client),
             Err(out_of_order(5, 4))
         );
-        entry.add_data(&data(4, 0, 1, 5), Rules::Client).unwrap();
+        entry
+            .add_data(&data(4, 0, 1, 5), ProducerValidation::Client)
+            .unwrap();
         assert_eq!(
             entry.batches().len(),
             1,
@@ -300,22 +311,28 @@ mod tests {
             current: ProducerEpoch(4),
         };
         assert_eq!(
-            entry.add_data(&data(3, 5, 1, 6), Rules::Client),
+            entry.add_data(&data(3, 5, 1, 6), ProducerValidation::Client),
             Err(fenced.clone())
         );
         assert_eq!(
-            entry.add_data(&data(3, 5, 1, 6), Rules::Coordinator),
+            entry.add_data(&data(3, 5, 1, 6), ProducerValidation::Coordinator),
             Err(fenced)
         );
-        assert_eq!(entry.add_data(&data(3, 5, 1, 6), Rules::Replica), Ok(()));
+        assert_eq!(
+            entry.add_data(&data(3, 5, 1, 6), ProducerValidation::Replica),
+            Ok(())
+        );
     }
 
     #[test]
     fn the_last_five_batches_are_recognised() {
-        let mut entry = ProducerEntry::UNKNOWN;
+        let mut entry = ProducerStateEntry::UNKNOWN;
         for at in 0..6 {
             entry
-                .add_data(&data(0, at * 10, 10, i64::from(at) * 10), Rules::Client)
+                .add_data(
+                    &data(0, at * 10, 10, i64::from(at) * 10),
+                    ProducerValidation::Client,
+                )
                 .unwrap();
         }
         let duplicate = |epoch, first, last| entry.duplicate_of(ProducerEpoch(epoch), first, last);
@@ -330,21 +347,27 @@ mod tests {
 
     #[test]
     fn a_transaction_spans_its_batches_up_to_the_marker() {
-        let mut entry = ProducerEntry::UNKNOWN;
-        let transactional = |b: DataBatch| DataBatch {
+        let mut entry = ProducerStateEntry::UNKNOWN;
+        let transactional = |b: ProducerDataBatch| ProducerDataBatch {
             transactional: true,
             ..b
         };
         entry
-            .add_data(&transactional(data(0, 0, 2, 100)), Rules::Client)
+            .add_data(
+                &transactional(data(0, 0, 2, 100)),
+                ProducerValidation::Client,
+            )
             .unwrap();
         entry
-            .add_data(&transactional(data(0, 2, 2, 102)), Rules::Client)
+            .add_data(
+                &transactional(data(0, 2, 2, 102)),
+                ProducerValidation::Client,
+            )
             .unwrap();
         assert_eq!(entry.transaction_start, Some(Offset(100)));
-        let plain = entry.add_data(&data(0, 4, 1, 104), Rules::Client);
+        let plain = entry.add_data(&data(0, 4, 1, 104), ProducerValidation::Client);
         assert!(matches!(plain, Err(AppendError::InvalidTransaction(_))));
-        let mut marker = Marker {
+        let mut marker = ProducerTxnMarker {
             producer: P,
             epoch: ProducerEpoch(0),
             coordinator_epoch: 5,
@@ -353,10 +376,13 @@ mod tests {
             aborts: false,
         };
         assert_eq!(
-            entry.add_marker(&marker, Rules::Coordinator),
+            entry.add_marker(&marker, ProducerValidation::Coordinator),
             Ok(Some(Offset(100)))
         );
-        assert_eq!(entry.add_marker(&marker, Rules::Coordinator), Ok(None));
+        assert_eq!(
+            entry.add_marker(&marker, ProducerValidation::Coordinator),
+            Ok(None)
+        );
         assert_eq!(
             entry.last_sequence(),
             3,
@@ -364,12 +390,15 @@ mod tests {
         );
         marker.coordinator_epoch = 4;
         assert_eq!(
-            entry.add_marker(&marker, Rules::Coordinator),
+            entry.add_marker(&marker, ProducerValidation::Coordinator),
             Err(AppendError::CoordinatorFenced {
                 found: 4,
                 current: 5
             })
         );
-        assert_eq!(entry.add_marker(&marker, Rules::Replica), Ok(None));
+        assert_eq!(
+            entry.add_marker(&marker, ProducerValidation::Replica),
+            Ok(None)
+        );
     }
 }

@@ -7,13 +7,13 @@ use crate::append::record_check;
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::transactions;
-use crate::log::Snapshots;
-use crate::producers::entry::{DataBatch, Marker, Rules};
+use crate::log::ProducerSnapshots;
+use crate::producers::entry::{ProducerDataBatch, ProducerTxnMarker, ProducerValidation};
 use crate::producers::snapshot;
-use crate::producers::table::{ProducerTable, is_expired};
-use crate::read::batch_walk::{Located, Walk, find_blocking};
+use crate::producers::table::{ProducerStateTable, is_expired};
+use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
 use crate::segment::file_name;
-use crate::segment::file_name::Kind;
+use crate::segment::file_name::SegmentFileKind;
 use protocol::batch::control::TransactionResult;
 use protocol::batch::{BatchHeader, BatchView};
 use protocol::ids::{Offset, Position, TimestampMs};
@@ -23,7 +23,7 @@ use std::path::Path;
 
 /// The part of the log to replay, and options.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Replay<'a> {
+pub(crate) struct ProducerStateReplay<'a> {
     pub(crate) directory: &'a Path,
     /// Base offsets and ends of all segments, oldest first.
     pub(crate) segments: &'a [(Offset, Position)],
@@ -35,7 +35,7 @@ pub(crate) struct Replay<'a> {
     pub(crate) rebuild_from: Option<Offset>,
 }
 
-impl Snapshots {
+impl ProducerSnapshots {
     /// Registers the existing snapshots, and removes those that are not at the base of a segment.
     /// The newest one is kept if it is after all bases: it was written when the log was closed.
     pub(crate) fn without_strays(
@@ -84,13 +84,13 @@ impl Snapshots {
         &mut self,
         directory: &Path,
         at: Offset,
-        producers: &ProducerTable,
+        producers: &ProducerStateTable,
     ) -> io::Result<()> {
         if at <= self.covered {
             return Ok(());
         }
         let content = snapshot::encode(producers.iter());
-        let path = file_name::path(directory, at, Kind::Snapshot);
+        let path = file_name::path(directory, at, SegmentFileKind::Snapshot);
         atomic_file::replace_derived(&path, &content)?;
         self.offsets.insert(at);
         self.covered = at;
@@ -99,16 +99,24 @@ impl Snapshots {
 
     fn remove(&mut self, directory: &Path, offset: Offset) -> io::Result<()> {
         self.offsets.remove(&offset);
-        atomic_file::remove(&file_name::path(directory, offset, Kind::Snapshot))
+        atomic_file::remove(&file_name::path(
+            directory,
+            offset,
+            SegmentFileKind::Snapshot,
+        ))
     }
 }
 
-impl Replay<'_> {
+impl ProducerStateReplay<'_> {
     /// The producers at the log's end. If there is no snapshot after a clean shutdown, there are no
     /// producers: no idempotent producer has written to the log, or a Kafka version without support
     /// for them used it last.
-    pub(crate) fn load(&self, snapshots: &mut Snapshots, clean: bool) -> io::Result<ProducerTable> {
-        let mut producers = ProducerTable::default();
+    pub(crate) fn load(
+        &self,
+        snapshots: &mut ProducerSnapshots,
+        clean: bool,
+    ) -> io::Result<ProducerStateTable> {
+        let mut producers = ProducerStateTable::default();
         if clean && snapshots.offsets.is_empty() {
             for at in self.snapshot_offsets() {
                 snapshots.take(self.directory, at, &producers)?;
@@ -130,11 +138,11 @@ impl Replay<'_> {
     /// Loads the newest valid snapshot, and returns its offset.
     fn load_newest(
         &self,
-        snapshots: &mut Snapshots,
-        producers: &mut ProducerTable,
+        snapshots: &mut ProducerSnapshots,
+        producers: &mut ProducerStateTable,
     ) -> io::Result<Offset> {
         while let Some(&newest) = snapshots.offsets.last() {
-            let path = file_name::path(self.directory, newest, Kind::Snapshot);
+            let path = file_name::path(self.directory, newest, SegmentFileKind::Snapshot);
             match snapshot::decode(&disk::read(&path)?) {
                 Ok(entries) => {
                     for (producer, entry) in entries {
@@ -164,8 +172,8 @@ impl Replay<'_> {
     fn replay_from(
         &self,
         from: Offset,
-        snapshots: &mut Snapshots,
-        producers: &mut ProducerTable,
+        snapshots: &mut ProducerSnapshots,
+        producers: &mut ProducerStateTable,
     ) -> io::Result<()> {
         if from >= self.log_end {
             return Ok(());
@@ -179,7 +187,8 @@ impl Replay<'_> {
             if base > from && wanted.contains(&base) {
                 snapshots.take(self.directory, base, producers)?;
             }
-            let file = disk::open_to_read(&file_name::path(self.directory, base, Kind::Log))?;
+            let file =
+                disk::open_to_read(&file_name::path(self.directory, base, SegmentFileKind::Log))?;
             let aborted = replay_segment(&file, end, from, producers)?;
             if self
                 .rebuild_from
@@ -192,7 +201,7 @@ impl Replay<'_> {
     }
 
     fn replace_txn_index(&self, base: Offset, entries: &[u8]) -> io::Result<()> {
-        let path = file_name::path(self.directory, base, Kind::TxnIndex);
+        let path = file_name::path(self.directory, base, SegmentFileKind::TxnIndex);
         if entries.is_empty() {
             return atomic_file::remove(&path);
         }
@@ -213,9 +222,9 @@ fn replay_segment(
     file: &File,
     end: Position,
     from: Offset,
-    producers: &mut ProducerTable,
+    producers: &mut ProducerStateTable,
 ) -> io::Result<Vec<u8>> {
-    let mut walk = Walk::new(Position::ZERO, end);
+    let mut walk = BatchHeaderWalk::new(Position::ZERO, end);
     let mut aborted = Vec::new();
     loop {
         // For data batches the header is enough; markers are read in full.
@@ -242,8 +251,8 @@ fn replay_segment(
     }
 }
 
-fn replay_data(header: &BatchHeader, producers: &mut ProducerTable) {
-    let data = DataBatch {
+fn replay_data(header: &BatchHeader, producers: &mut ProducerStateTable) {
+    let data = ProducerDataBatch {
         producer: header.producer_id,
         epoch: header.producer_epoch,
         first_sequence: header.base_sequence,
@@ -255,11 +264,15 @@ fn replay_data(header: &BatchHeader, producers: &mut ProducerTable) {
     };
     producers.mark();
     producers
-        .stage_data(&data, Rules::Replica)
+        .stage_data(&data, ProducerValidation::Replica)
         .expect("replica rules accept every batch");
 }
 
-fn replay_marker(file: &File, batch: &Located, producers: &mut ProducerTable) -> io::Result<()> {
+fn replay_marker(
+    file: &File,
+    batch: &BatchLocation,
+    producers: &mut ProducerStateTable,
+) -> io::Result<()> {
     let mut bytes = vec![0; batch.bytes as usize];
     disk::read_exact_at(file, &mut bytes, u64::from(batch.position.0))?;
     let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
@@ -267,7 +280,7 @@ fn replay_marker(file: &File, batch: &Located, producers: &mut ProducerTable) ->
     let end = record_check::transaction_end(&view)
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
     let Some(end) = end else { return Ok(()) };
-    let marker = Marker {
+    let marker = ProducerTxnMarker {
         producer: view.header.producer_id,
         epoch: view.header.producer_epoch,
         coordinator_epoch: end.coordinator_epoch,
@@ -277,7 +290,7 @@ fn replay_marker(file: &File, batch: &Located, producers: &mut ProducerTable) ->
     };
     producers.mark();
     producers
-        .stage_marker(&marker, Rules::Replica)
+        .stage_marker(&marker, ProducerValidation::Replica)
         .expect("replica rules accept every marker");
     Ok(())
 }

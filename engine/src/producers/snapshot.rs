@@ -6,7 +6,7 @@
 //! Contains only the last batch of each producer. Entries are sorted by id, like Kafka's if there
 //! are few. Pure.
 
-use crate::producers::entry::{ProducerEntry, RememberedBatch};
+use crate::producers::entry::{ProducerBatchMetadata, ProducerStateEntry};
 use protocol::checksum::crc32c;
 use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
 
@@ -17,7 +17,7 @@ pub(crate) const ENTRY_BYTES: usize = 46;
 
 /// Why a file is not a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum SnapshotError {
+pub(crate) enum ProducerSnapshotError {
     #[error("the version is {0}, not 1")]
     Version(i16),
     #[error("the CRC is wrong")]
@@ -28,7 +28,7 @@ pub(crate) enum SnapshotError {
 
 /// Encodes a file's content.
 pub(crate) fn encode<'a>(
-    producers: impl ExactSizeIterator<Item = (ProducerId, &'a ProducerEntry)>,
+    producers: impl ExactSizeIterator<Item = (ProducerId, &'a ProducerStateEntry)>,
 ) -> Vec<u8> {
     let count = producers.len();
     let mut out = Vec::with_capacity(HEAD_BYTES + count * ENTRY_BYTES);
@@ -54,21 +54,23 @@ pub(crate) fn encode<'a>(
 }
 
 /// Decodes a file's content.
-pub(crate) fn decode(content: &[u8]) -> Result<Vec<(ProducerId, ProducerEntry)>, SnapshotError> {
+pub(crate) fn decode(
+    content: &[u8],
+) -> Result<Vec<(ProducerId, ProducerStateEntry)>, ProducerSnapshotError> {
     let Some((head, entries)) = content.split_first_chunk::<HEAD_BYTES>() else {
-        return Err(SnapshotError::Length);
+        return Err(ProducerSnapshotError::Length);
     };
     let version = i16::from_be_bytes([head[0], head[1]]);
     if version != VERSION {
-        return Err(SnapshotError::Version(version));
+        return Err(ProducerSnapshotError::Version(version));
     }
     let crc = u32::from_be_bytes([head[2], head[3], head[4], head[5]]);
     if crc != crc32c(&content[CRC_COVERS_FROM..]) {
-        return Err(SnapshotError::Crc);
+        return Err(ProducerSnapshotError::Crc);
     }
     let count = i32::from_be_bytes([head[6], head[7], head[8], head[9]]);
     if i64::from(count) * ENTRY_BYTES as i64 != entries.len() as i64 {
-        return Err(SnapshotError::Length);
+        return Err(ProducerSnapshotError::Length);
     }
     Ok(entries
         .chunks_exact(ENTRY_BYTES)
@@ -76,19 +78,19 @@ pub(crate) fn decode(content: &[u8]) -> Result<Vec<(ProducerId, ProducerEntry)>,
         .collect())
 }
 
-fn decode_entry(bytes: &[u8]) -> (ProducerId, ProducerEntry) {
+fn decode_entry(bytes: &[u8]) -> (ProducerId, ProducerStateEntry) {
     let i64_at = |at: usize| i64::from_be_bytes(bytes[at..at + 8].try_into().expect("8 bytes"));
     let i32_at = |at: usize| i32::from_be_bytes(bytes[at..at + 4].try_into().expect("4 bytes"));
     let last_offset = Offset(i64_at(14));
     let timestamp = TimestampMs(i64_at(26));
     let transaction_start = i64_at(38);
-    let mut entry = ProducerEntry::UNKNOWN;
+    let mut entry = ProducerStateEntry::UNKNOWN;
     entry.epoch = ProducerEpoch(i16::from_be_bytes([bytes[8], bytes[9]]));
     entry.coordinator_epoch = i32_at(34);
     entry.last_timestamp = timestamp;
     entry.transaction_start = (transaction_start >= 0).then_some(Offset(transaction_start));
     if last_offset.0 >= 0 {
-        entry.remember(RememberedBatch {
+        entry.remember(ProducerBatchMetadata {
             last_sequence: i32_at(10),
             last_offset,
             offset_delta: i32_at(22),
@@ -102,19 +104,19 @@ fn decode_entry(bytes: &[u8]) -> (ProducerId, ProducerEntry) {
 mod tests {
     use super::*;
 
-    fn some() -> Vec<(ProducerId, ProducerEntry)> {
-        let mut writer = ProducerEntry::UNKNOWN;
+    fn some() -> Vec<(ProducerId, ProducerStateEntry)> {
+        let mut writer = ProducerStateEntry::UNKNOWN;
         writer.epoch = ProducerEpoch(3);
         writer.coordinator_epoch = 4;
         writer.last_timestamp = TimestampMs(1234);
         writer.transaction_start = Some(Offset(77));
-        writer.remember(RememberedBatch {
+        writer.remember(ProducerBatchMetadata {
             last_sequence: 9,
             last_offset: Offset(80),
             offset_delta: 2,
             timestamp: TimestampMs(1234),
         });
-        let mut idle = ProducerEntry::UNKNOWN;
+        let mut idle = ProducerStateEntry::UNKNOWN;
         idle.epoch = ProducerEpoch(1);
         vec![(ProducerId(1000), writer), (ProducerId(1001), idle)]
     }

@@ -4,9 +4,12 @@
 //! are in the file, and dropped if it fails. Invariant: staged changes belong to the one write in
 //! flight.
 
-use crate::append::{AppendError, Origin};
-use crate::producers::entry::{DataBatch, Marker, ProducerEntry, RememberedBatch, Rules};
-use crate::producers::verification::{VerificationGuard, Verifications};
+use crate::append::{AppendError, AppendOrigin};
+use crate::producers::entry::{
+    ProducerBatchMetadata, ProducerDataBatch, ProducerStateEntry, ProducerTxnMarker,
+    ProducerValidation,
+};
+use crate::producers::verification::{TransactionVerifications, VerificationGuard};
 use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
 use std::collections::{BTreeMap, HashMap};
 
@@ -22,36 +25,36 @@ pub(crate) struct CompletedTransaction {
 
 /// The changes of the write in flight.
 #[derive(Debug, Default)]
-struct Staged {
-    entries: HashMap<ProducerId, ProducerEntry>,
+struct StagedProducerChanges {
+    entries: HashMap<ProducerId, ProducerStateEntry>,
     started: Vec<(Offset, ProducerId)>,
     completed: Vec<CompletedTransaction>,
     /// The previous entries of the append that is being staged.
-    undo: Vec<(ProducerId, Option<ProducerEntry>)>,
+    undo: Vec<(ProducerId, Option<ProducerStateEntry>)>,
 }
 
-/// The size of `Staged` before an append.
+/// The size of `StagedProducerChanges` before an append.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Mark {
+pub(crate) struct StagingSavepoint {
     started: usize,
     completed: usize,
 }
 
 /// The producers and transactions of one log.
 #[derive(Debug, Default)]
-pub(crate) struct ProducerTable {
-    producers: HashMap<ProducerId, ProducerEntry>,
+pub(crate) struct ProducerStateTable {
+    producers: HashMap<ProducerId, ProducerStateEntry>,
     /// Open transactions by their first offset.
     ongoing: BTreeMap<Offset, ProducerId>,
     /// Completed transactions whose marker may be above the high watermark: first to last offset.
     unreplicated: BTreeMap<Offset, Offset>,
-    verifications: Verifications,
-    staged: Staged,
+    verifications: TransactionVerifications,
+    staged: StagedProducerChanges,
 }
 
-impl ProducerTable {
+impl ProducerStateTable {
     /// Adds a producer from a snapshot.
-    pub(crate) fn load(&mut self, producer: ProducerId, entry: ProducerEntry) {
+    pub(crate) fn load(&mut self, producer: ProducerId, entry: ProducerStateEntry) {
         if let Some(start) = entry.transaction_start {
             self.ongoing.insert(start, producer);
         }
@@ -59,16 +62,16 @@ impl ProducerTable {
     }
 
     /// Starts staging an append, which may have several batches.
-    pub(crate) fn mark(&mut self) -> Mark {
+    pub(crate) fn mark(&mut self) -> StagingSavepoint {
         self.staged.undo.clear();
-        Mark {
+        StagingSavepoint {
             started: self.staged.started.len(),
             completed: self.staged.completed.len(),
         }
     }
 
     /// Reverts the changes since the mark, after an append was rejected.
-    pub(crate) fn unstage(&mut self, mark: Mark) {
+    pub(crate) fn unstage(&mut self, mark: StagingSavepoint) {
         let staged = &mut self.staged;
         staged.started.truncate(mark.started);
         staged.completed.truncate(mark.completed);
@@ -83,10 +86,11 @@ impl ProducerTable {
     /// Stages a batch of data.
     pub(crate) fn stage_data(
         &mut self,
-        batch: &DataBatch,
-        rules: Rules,
+        batch: &ProducerDataBatch,
+        rules: ProducerValidation,
     ) -> Result<(), AppendError> {
-        if rules == Rules::Client && !self.staged.entries.contains_key(&batch.producer) {
+        if rules == ProducerValidation::Client && !self.staged.entries.contains_key(&batch.producer)
+        {
             let (producer, sequence) = (batch.producer, batch.first_sequence);
             self.verifications.check_sequence(producer, sequence)?;
         }
@@ -105,8 +109,8 @@ impl ProducerTable {
     /// Stages the end of a transaction.
     pub(crate) fn stage_marker(
         &mut self,
-        marker: &Marker,
-        rules: Rules,
+        marker: &ProducerTxnMarker,
+        rules: ProducerValidation,
     ) -> Result<(), AppendError> {
         let mut entry = self.entry(marker.producer);
         if let Some(first_offset) = entry.add_marker(marker, rules)? {
@@ -174,7 +178,7 @@ impl ProducerTable {
         producer: ProducerId,
         epoch: ProducerEpoch,
         (first_sequence, last_sequence): (i32, i32),
-    ) -> Option<RememberedBatch> {
+    ) -> Option<ProducerBatchMetadata> {
         let staged = self.staged.entries.get(&producer);
         let entry = staged.or_else(|| self.producers.get(&producer))?;
         entry
@@ -201,14 +205,17 @@ impl ProducerTable {
 
     /// Whether a producer may write a transactional batch: its transaction has records here, or the
     /// partition was verified to be part of it. Includes staged changes.
-    pub(crate) fn may_be_in_transaction(&self, producer: ProducerId, origin: Origin) -> bool {
+    pub(crate) fn may_be_in_transaction(&self, producer: ProducerId, origin: AppendOrigin) -> bool {
         let verified = match origin {
-            Origin::Client | Origin::GuardedCoordinator(None) => false,
-            Origin::Guarded(guard) | Origin::GuardedCoordinator(Some(guard)) => {
+            AppendOrigin::Client | AppendOrigin::GuardedCoordinator(None) => false,
+            AppendOrigin::Guarded(guard) | AppendOrigin::GuardedCoordinator(Some(guard)) => {
                 let is_staged = self.staged.entries.contains_key(&producer);
                 !is_staged && self.verifications.is_valid(producer, guard)
             }
-            Origin::VerifiedClient | Origin::Coordinator | Origin::Leader | Origin::Raft => true,
+            AppendOrigin::VerifiedClient
+            | AppendOrigin::Coordinator
+            | AppendOrigin::Leader
+            | AppendOrigin::Raft => true,
         };
         verified || self.has_open_transaction(producer)
     }
@@ -246,7 +253,7 @@ impl ProducerTable {
         self.producers.clear();
         self.ongoing.clear();
         self.unreplicated.clear();
-        self.verifications = Verifications::default();
+        self.verifications = TransactionVerifications::default();
         self.drop_staged();
     }
 
@@ -254,26 +261,26 @@ impl ProducerTable {
         self.producers.contains_key(&producer)
     }
 
-    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (ProducerId, &ProducerEntry)> {
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (ProducerId, &ProducerStateEntry)> {
         self.producers
             .iter()
             .map(|(producer, entry)| (*producer, entry))
     }
 
-    fn entry(&self, producer: ProducerId) -> ProducerEntry {
+    fn entry(&self, producer: ProducerId) -> ProducerStateEntry {
         let staged = self.staged.entries.get(&producer);
         let known = staged.or_else(|| self.producers.get(&producer));
-        known.copied().unwrap_or(ProducerEntry::UNKNOWN)
+        known.copied().unwrap_or(ProducerStateEntry::UNKNOWN)
     }
 
-    fn stage(&mut self, producer: ProducerId, entry: ProducerEntry) {
+    fn stage(&mut self, producer: ProducerId, entry: ProducerStateEntry) {
         let before = self.staged.entries.insert(producer, entry);
         self.staged.undo.push((producer, before));
     }
 }
 
 /// Whether a producer can be removed.
-pub(crate) fn is_expired(entry: &ProducerEntry, now: TimestampMs, expiration_ms: i64) -> bool {
+pub(crate) fn is_expired(entry: &ProducerStateEntry, now: TimestampMs, expiration_ms: i64) -> bool {
     let silent_ms = now.0.saturating_sub(entry.last_timestamp.0);
     entry.transaction_start.is_none() && silent_ms >= expiration_ms
 }
@@ -282,8 +289,8 @@ pub(crate) fn is_expired(entry: &ProducerEntry, now: TimestampMs, expiration_ms:
 mod tests {
     use super::*;
 
-    fn data(producer: i64, sequence: i32, offset: i64, transactional: bool) -> DataBatch {
-        DataBatch {
+    fn data(producer: i64, sequence: i32, offset: i64, transactional: bool) -> ProducerDataBatch {
+        ProducerDataBatch {
             producer: ProducerId(producer),
             epoch: ProducerEpoch(0),
             first_sequence: sequence,
@@ -295,8 +302,8 @@ mod tests {
         }
     }
 
-    fn marker(producer: i64, offset: i64) -> Marker {
-        Marker {
+    fn marker(producer: i64, offset: i64) -> ProducerTxnMarker {
+        ProducerTxnMarker {
             producer: ProducerId(producer),
             epoch: ProducerEpoch(0),
             coordinator_epoch: 0,
@@ -308,16 +315,16 @@ mod tests {
 
     #[test]
     fn a_failed_write_changes_nothing() {
-        let mut table = ProducerTable::default();
+        let mut table = ProducerStateTable::default();
         table
-            .stage_data(&data(1, 0, 0, false), Rules::Client)
+            .stage_data(&data(1, 0, 0, false), ProducerValidation::Client)
             .unwrap();
         table.commit();
         table
-            .stage_data(&data(1, 1, 1, true), Rules::Client)
+            .stage_data(&data(1, 1, 1, true), ProducerValidation::Client)
             .unwrap();
         table
-            .stage_data(&data(2, 9, 2, false), Rules::Client)
+            .stage_data(&data(2, 9, 2, false), ProducerValidation::Client)
             .unwrap();
         let repeated = table.duplicate_of(ProducerId(2), ProducerEpoch(0), (9, 9));
         assert_eq!(
@@ -332,26 +339,26 @@ mod tests {
         );
         assert_eq!(table.first_unstable(Offset(0)), None);
         table
-            .stage_data(&data(1, 1, 1, false), Rules::Client)
+            .stage_data(&data(1, 1, 1, false), ProducerValidation::Client)
             .unwrap();
     }
 
     #[test]
     fn unstaging_reverts_only_one_append() {
-        let mut table = ProducerTable::default();
+        let mut table = ProducerStateTable::default();
         table
-            .stage_data(&data(1, 0, 0, true), Rules::Client)
+            .stage_data(&data(1, 0, 0, true), ProducerValidation::Client)
             .unwrap();
         let mark = table.mark();
         table
-            .stage_data(&data(1, 1, 1, true), Rules::Client)
+            .stage_data(&data(1, 1, 1, true), ProducerValidation::Client)
             .unwrap();
         table
-            .stage_data(&data(2, 0, 2, true), Rules::Client)
+            .stage_data(&data(2, 0, 2, true), ProducerValidation::Client)
             .unwrap();
         table.unstage(mark);
         table
-            .stage_data(&data(1, 1, 1, true), Rules::Client)
+            .stage_data(&data(1, 1, 1, true), ProducerValidation::Client)
             .unwrap();
         table.commit();
         assert_eq!(table.iter().len(), 1);
@@ -361,17 +368,17 @@ mod tests {
 
     #[test]
     fn open_transactions_and_unreplicated_markers_are_unstable() {
-        let mut table = ProducerTable::default();
+        let mut table = ProducerStateTable::default();
         table
-            .stage_data(&data(1, 0, 10, true), Rules::Client)
+            .stage_data(&data(1, 0, 10, true), ProducerValidation::Client)
             .unwrap();
         table
-            .stage_data(&data(2, 0, 11, true), Rules::Client)
+            .stage_data(&data(2, 0, 11, true), ProducerValidation::Client)
             .unwrap();
         table.commit();
         assert_eq!(table.first_unstable(Offset(12)), Some(Offset(10)));
         table
-            .stage_marker(&marker(1, 12), Rules::Coordinator)
+            .stage_marker(&marker(1, 12), ProducerValidation::Coordinator)
             .unwrap();
         let ended = table.staged_completions()[0];
         assert_eq!(table.last_stable_after(&ended), Offset(11));
@@ -384,7 +391,7 @@ mod tests {
         assert_eq!(table.first_unstable(Offset(13)), Some(Offset(11)));
         table.on_high_watermark(Offset(13));
         table
-            .stage_marker(&marker(2, 13), Rules::Coordinator)
+            .stage_marker(&marker(2, 13), ProducerValidation::Coordinator)
             .unwrap();
         let ended = table.staged_completions()[0];
         assert_eq!(table.last_stable_after(&ended), Offset(14));
@@ -395,12 +402,12 @@ mod tests {
 
     #[test]
     fn idle_producers_expire_unless_in_a_transaction() {
-        let mut table = ProducerTable::default();
+        let mut table = ProducerStateTable::default();
         table
-            .stage_data(&data(1, 0, 0, false), Rules::Client)
+            .stage_data(&data(1, 0, 0, false), ProducerValidation::Client)
             .unwrap();
         table
-            .stage_data(&data(2, 0, 1, true), Rules::Client)
+            .stage_data(&data(2, 0, 1, true), ProducerValidation::Client)
             .unwrap();
         table.commit();
         table.expire(TimestampMs(99), 100);

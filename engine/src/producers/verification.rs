@@ -16,7 +16,7 @@ pub struct VerificationGuard(u64);
 
 /// A producer whose transaction has no records here.
 #[derive(Debug)]
-struct Verification {
+struct VerificationStateEntry {
     guard: VerificationGuard,
     epoch: ProducerEpoch,
     /// The lowest sequence of the batches received so far. A batch that a later one overtook must
@@ -27,12 +27,12 @@ struct Verification {
 
 /// The verifications of one log.
 #[derive(Debug, Default)]
-pub(crate) struct Verifications {
-    by_producer: HashMap<ProducerId, Verification>,
+pub(crate) struct TransactionVerifications {
+    by_producer: HashMap<ProducerId, VerificationStateEntry>,
     last_guard: u64,
 }
 
-impl Verifications {
+impl TransactionVerifications {
     /// The guard for a batch that needs verification. Stays the same until the producer writes
     /// something.
     pub(crate) fn begin(
@@ -44,7 +44,7 @@ impl Verifications {
     ) -> VerificationGuard {
         let known = self.by_producer.entry(producer).or_insert_with(|| {
             self.last_guard += 1;
-            Verification {
+            VerificationStateEntry {
                 guard: VerificationGuard(self.last_guard),
                 epoch,
                 lowest_sequence: sequence,

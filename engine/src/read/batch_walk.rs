@@ -14,7 +14,7 @@ pub(crate) const BLOCK_BYTES: usize = 4096;
 
 /// A batch's position in a segment, and properties from its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Located {
+pub(crate) struct BatchLocation {
     pub(crate) position: Position,
     pub(crate) bytes: u32,
     pub(crate) last_offset: Offset,
@@ -24,7 +24,7 @@ pub(crate) struct Located {
     pub(crate) header: Option<BatchHeader>,
 }
 
-impl Located {
+impl BatchLocation {
     /// Parses a header. In formats 0 and 1 this is one message, perhaps a compressed set whose
     /// offset is that of its last record.
     pub(crate) fn parse(header: &[u8], position: Position) -> Result<Self, BatchError> {
@@ -81,51 +81,51 @@ impl Located {
 
 /// A walk over the batches of a part of a segment's file.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Walk {
+pub(crate) struct BatchHeaderWalk {
     next: Position,
     end: Position,
 }
 
 /// The next step of a walk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WalkStep {
+pub(crate) enum HeaderWalkStep {
     /// The batch that was searched.
-    Batch(Located),
+    Batch(BatchLocation),
     /// No batch was found.
     End,
     /// Needs this many bytes from a position in the file.
     Want(Position, usize),
 }
 
-impl Walk {
+impl BatchHeaderWalk {
     /// A walk from the beginning of a batch to `end`, which is the end of a batch.
     pub(crate) fn new(from: Position, end: Position) -> Self {
         Self { next: from, end }
     }
 
     /// A walk that continues after a batch.
-    pub(crate) fn after(self, batch: &Located) -> Self {
+    pub(crate) fn after(self, batch: &BatchLocation) -> Self {
         Self {
             next: batch.end(),
             end: self.end,
         }
     }
 
-    pub(crate) fn begin(&self) -> WalkStep {
+    pub(crate) fn begin(&self) -> HeaderWalkStep {
         if self.next >= self.end {
-            return WalkStep::End;
+            return HeaderWalkStep::End;
         }
         let left = (self.end - self.next) as usize;
-        WalkStep::Want(self.next, left.min(BLOCK_BYTES))
+        HeaderWalkStep::Want(self.next, left.min(BLOCK_BYTES))
     }
 
     /// Processes `block`, which the last step requested, up to the first batch that `wanted`
     /// accepts.
-    pub(crate) fn look(
+    pub(crate) fn scan_block(
         &mut self,
         block: &[u8],
-        mut wanted: impl FnMut(&Located) -> bool,
-    ) -> io::Result<WalkStep> {
+        mut wanted: impl FnMut(&BatchLocation) -> bool,
+    ) -> io::Result<HeaderWalkStep> {
         let block_at = self.next;
         let block_end = block_at + block.len() as u32;
         while self.next < self.end {
@@ -133,7 +133,7 @@ impl Walk {
                 true => &block[(self.next - block_at) as usize..],
                 false => &[],
             };
-            let batch = match Located::parse(header, self.next) {
+            let batch = match BatchLocation::parse(header, self.next) {
                 Ok(batch) => batch,
                 Err(BatchError::Truncated { .. }) if self.next > block_at => {
                     return Ok(self.begin());
@@ -151,11 +151,11 @@ impl Walk {
                 ));
             }
             if wanted(&batch) {
-                return Ok(WalkStep::Batch(batch));
+                return Ok(HeaderWalkStep::Batch(batch));
             }
             self.next = batch.end();
         }
-        Ok(WalkStep::End)
+        Ok(HeaderWalkStep::End)
     }
 }
 
@@ -167,18 +167,18 @@ fn damaged(position: Position, what: &dyn std::fmt::Display) -> io::Error {
 /// Walks to the first batch that `wanted` accepts, with blocking reads.
 pub(crate) fn find_blocking(
     file: impl std::os::fd::AsFd,
-    mut walk: Walk,
-    mut wanted: impl FnMut(&Located) -> bool,
-) -> io::Result<Option<Located>> {
+    mut walk: BatchHeaderWalk,
+    mut wanted: impl FnMut(&BatchLocation) -> bool,
+) -> io::Result<Option<BatchLocation>> {
     let mut block = [0; BLOCK_BYTES];
     let mut step = walk.begin();
     loop {
         match step {
-            WalkStep::Batch(batch) => return Ok(Some(batch)),
-            WalkStep::End => return Ok(None),
-            WalkStep::Want(position, bytes) => {
+            HeaderWalkStep::Batch(batch) => return Ok(Some(batch)),
+            HeaderWalkStep::End => return Ok(None),
+            HeaderWalkStep::Want(position, bytes) => {
                 disk::read_exact_at(&file, &mut block[..bytes], u64::from(position.0))?;
-                let looked = walk.look(&block[..bytes], &mut wanted);
+                let looked = walk.scan_block(&block[..bytes], &mut wanted);
                 step = looked.map_err(|what| disk::invalid(&file, what))?;
             }
         }

@@ -4,7 +4,7 @@
 //! for the current segments, so a truncation replaces the collection.
 
 use crate::disk;
-use crate::read::batch_walk::Located;
+use crate::read::batch_walk::BatchLocation;
 use protocol::batch::BATCH_OVERHEAD;
 use protocol::ids::{Offset, Position};
 use ring::file::File;
@@ -18,7 +18,7 @@ const CURSORS_MAX: usize = 8;
 pub(crate) struct ReadCursor {
     /// Base offset of its segment.
     pub(crate) segment: Offset,
-    pub(crate) batch: Located,
+    pub(crate) batch: BatchLocation,
     /// Its first offset, which the reader requests next.
     offset: Offset,
 }
@@ -48,7 +48,7 @@ impl ReadCursors {
         if !matches!(read, Ok(Some(BATCH_OVERHEAD))) {
             return;
         }
-        let Ok(batch) = Located::parse(&header, position) else {
+        let Ok(batch) = BatchLocation::parse(&header, position) else {
             return;
         };
         let Some(offset) = batch.header.map(|header| header.base_offset) else {

@@ -2,7 +2,7 @@
 
 use crate::disk;
 use protocol::ids::Offset;
-use ring::buffer::Buffer;
+use ring::buffer::PooledBuffer;
 use ring::file::File;
 use std::io;
 
@@ -42,9 +42,9 @@ impl LogSlice {
     }
 
     /// Reads the bytes, for callers that need the records.
-    pub async fn bytes(&self) -> io::Result<Buffer> {
+    pub async fn bytes(&self) -> io::Result<PooledBuffer> {
         let len = self.len as usize;
-        let buffer = Buffer::with_capacity(len);
+        let buffer = PooledBuffer::with_capacity(len);
         disk::read_in_ring(&self.file, buffer, len, self.position).await
     }
 }

@@ -6,17 +6,17 @@
 use crate::append::record_check;
 use crate::disk;
 use crate::index::active::ActiveIndex;
-use crate::index::entry::{Entry, floor, floor_time, relative_to_search};
+use crate::index::entry::{IndexEntry, floor, floor_time, relative_to_search};
 use crate::index::repair;
-use crate::index::repair::Batches;
+use crate::index::repair::SegmentBatchReader;
 use crate::log::Log;
-use crate::read::batch_walk::{Located, Walk, find_blocking};
-use crate::segment::file_name::Kind;
+use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
+use crate::segment::file_name::SegmentFileKind;
 use crate::segment::sealed::SealedSegment;
 use crate::segment::{file_name, sealed};
 use protocol::batch::BatchView;
 use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
-use protocol::legacy_record_set::{self, LegacyError};
+use protocol::legacy_record_set::{self, LegacyRecordError};
 use ring::file::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ use std::sync::atomic::AtomicBool;
 
 /// Which offset a ListOffsets request looks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OffsetQuery {
+pub enum ListOffsetsQuery {
     /// The first in the log (-2).
     Earliest,
     /// The first on local disk (-4); equals `Earliest`, as there is no tiered storage.
@@ -42,7 +42,7 @@ pub enum OffsetQuery {
 
 /// An offset, and properties of its record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FoundOffset {
+pub struct TimestampAndOffset {
     /// The record's timestamp; none for the ends of the log.
     pub timestamp: TimestampMs,
     /// The offset; -1 if no record matches.
@@ -55,36 +55,36 @@ pub struct FoundOffset {
 #[derive(Debug)]
 pub enum OffsetLookup {
     /// The result was found without file access.
-    Ready(Option<FoundOffset>),
+    Ready(Option<TimestampAndOffset>),
     /// Needs the files.
-    Search(Box<Search>),
+    Search(Box<TimestampSearch>),
 }
 
 /// A search through the segments.
 #[derive(Debug)]
-pub struct Search {
+pub struct TimestampSearch {
     target: Option<TimestampMs>,
     log_start: Offset,
     sealed: Arc<Vec<Arc<SealedSegment>>>,
-    active: ActiveView,
+    active: ActiveSegmentLookupView,
 }
 
 /// The active segment as it was when the look-up began.
 #[derive(Debug)]
-struct ActiveView {
+struct ActiveSegmentLookupView {
     base_offset: Offset,
     directory: Arc<Path>,
     file: File,
     end: Position,
     max_timestamp: TimestampMs,
     index_damaged: Arc<AtomicBool>,
-    offsets: IndexView,
-    times: IndexView,
+    offsets: ActiveIndexView,
+    times: ActiveIndexView,
 }
 
 /// An index with one part in its file and the rest in memory.
 #[derive(Debug)]
-struct IndexView {
+struct ActiveIndexView {
     path: PathBuf,
     bytes_in_file: usize,
     rest: Vec<u8>,
@@ -92,24 +92,24 @@ struct IndexView {
 
 impl Log {
     /// Looks up an offset.
-    pub fn offset_for_timestamp(&self, query: OffsetQuery) -> OffsetLookup {
+    pub fn offset_for_timestamp(&self, query: ListOffsetsQuery) -> OffsetLookup {
         let found = |offset, leader_epoch: Option<LeaderEpoch>| {
-            OffsetLookup::Ready(Some(FoundOffset {
+            OffsetLookup::Ready(Some(TimestampAndOffset {
                 timestamp: TimestampMs::NONE,
                 offset,
                 leader_epoch: leader_epoch.unwrap_or(LeaderEpoch::NONE),
             }))
         };
         let target = match query {
-            OffsetQuery::Earliest | OffsetQuery::EarliestLocal => {
+            ListOffsetsQuery::Earliest | ListOffsetsQuery::EarliestLocal => {
                 return found(self.log_start, self.epochs.epoch_of(self.log_start));
             }
-            OffsetQuery::Latest => return found(self.log_end, self.epochs.latest()),
-            OffsetQuery::LatestTiered => return found(Offset(-1), None),
-            OffsetQuery::MaxTimestamp => None,
-            OffsetQuery::At(target) => Some(target),
+            ListOffsetsQuery::Latest => return found(self.log_end, self.epochs.latest()),
+            ListOffsetsQuery::LatestTiered => return found(Offset(-1), None),
+            ListOffsetsQuery::MaxTimestamp => None,
+            ListOffsetsQuery::At(target) => Some(target),
         };
-        OffsetLookup::Search(Box::new(Search {
+        OffsetLookup::Search(Box::new(TimestampSearch {
             target,
             log_start: self.log_start,
             sealed: self.segments.sealed.clone(),
@@ -117,36 +117,39 @@ impl Log {
         }))
     }
 
-    fn view_active(&self) -> ActiveView {
+    fn view_active(&self) -> ActiveSegmentLookupView {
         let active = &self.segments.active;
         let path = |kind| file_name::path(&self.directory, active.base_offset, kind);
-        ActiveView {
+        ActiveSegmentLookupView {
             base_offset: active.base_offset,
             directory: self.directory.clone(),
             file: active.file.clone(),
             end: active.end,
             max_timestamp: active.rule.max_timestamp().0,
             index_damaged: active.index_damaged.clone(),
-            offsets: IndexView::of(&active.offset_index, path(Kind::OffsetIndex)),
-            times: IndexView::of(&active.time_index, path(Kind::TimeIndex)),
+            offsets: ActiveIndexView::of(&active.offset_index, path(SegmentFileKind::OffsetIndex)),
+            times: ActiveIndexView::of(&active.time_index, path(SegmentFileKind::TimeIndex)),
         }
     }
 }
 
 impl OffsetLookup {
     /// Returns the offset; `None` if no record matches.
-    pub async fn run(self) -> io::Result<Option<FoundOffset>> {
+    pub async fn run(self) -> io::Result<Option<TimestampAndOffset>> {
         match self {
             Self::Ready(found) => Ok(found),
             Self::Search(search) => {
                 let on = search.active.file.disk();
-                disk::offload(on, ring::Work::Lookup, move || search.run_blocking()).await
+                disk::offload(on, ring::DiskCallKind::Lookup, move || {
+                    search.run_blocking()
+                })
+                .await
             }
         }
     }
 
     /// Like `run`, on the calling thread.
-    pub fn run_blocking(self) -> io::Result<Option<FoundOffset>> {
+    pub fn run_blocking(self) -> io::Result<Option<TimestampAndOffset>> {
         match self {
             Self::Ready(found) => Ok(found),
             Self::Search(search) => search.run_blocking(),
@@ -154,15 +157,15 @@ impl OffsetLookup {
     }
 }
 
-impl Search {
-    fn run_blocking(&self) -> io::Result<Option<FoundOffset>> {
+impl TimestampSearch {
+    fn run_blocking(&self) -> io::Result<Option<TimestampAndOffset>> {
         match self.target {
             Some(target) => self.first_since(target),
             None => self.of_max_timestamp(),
         }
     }
 
-    fn first_since(&self, target: TimestampMs) -> io::Result<Option<FoundOffset>> {
+    fn first_since(&self, target: TimestampMs) -> io::Result<Option<TimestampAndOffset>> {
         let mut skipped = None;
         for segment in self.sealed.iter() {
             if segment.largest_timestamp_blocking()? < target {
@@ -185,9 +188,9 @@ impl Search {
         self.first_in_active(target)
     }
 
-    fn first_in_active(&self, target: TimestampMs) -> io::Result<Option<FoundOffset>> {
+    fn first_in_active(&self, target: TimestampMs) -> io::Result<Option<TimestampAndOffset>> {
         let from = self.active.floor_time(target)?.max(self.log_start);
-        let walk = Walk::new(self.active.floor_position(from)?, self.active.end);
+        let walk = BatchHeaderWalk::new(self.active.floor_position(from)?, self.active.end);
         scan_since(&self.active.file, walk, self.log_start, target)
     }
 
@@ -197,7 +200,7 @@ impl Search {
         &self,
         segment: Option<&Arc<SealedSegment>>,
         target: TimestampMs,
-    ) -> io::Result<Option<FoundOffset>> {
+    ) -> io::Result<Option<TimestampAndOffset>> {
         match segment {
             Some(segment) if segment.checked_timestamp_blocking()? >= target => {
                 self.first_in(segment, target)
@@ -210,16 +213,21 @@ impl Search {
         &self,
         segment: &Arc<SealedSegment>,
         target: TimestampMs,
-    ) -> io::Result<Option<FoundOffset>> {
+    ) -> io::Result<Option<TimestampAndOffset>> {
         let from = segment
             .floor_time_blocking(target)?
             .unwrap_or(segment.base_offset);
         let start = segment.floor_position_blocking(from.max(self.log_start))?;
         let file = segment.file_blocking()?;
-        scan_since(&file, Walk::new(start, segment.end), self.log_start, target)
+        scan_since(
+            &file,
+            BatchHeaderWalk::new(start, segment.end),
+            self.log_start,
+            target,
+        )
     }
 
-    fn of_max_timestamp(&self) -> io::Result<Option<FoundOffset>> {
+    fn of_max_timestamp(&self) -> io::Result<Option<TimestampAndOffset>> {
         let (mut best, mut owner) = (self.active.max_timestamp, None);
         for segment in self.sealed.iter().rev() {
             let candidate = segment.max_timestamp_blocking()?;
@@ -235,12 +243,12 @@ impl Search {
     }
 }
 
-impl ActiveView {
+impl ActiveSegmentLookupView {
     fn largest_timestamp(&self) -> io::Result<TimestampMs> {
         if self.max_timestamp >= TimestampMs(0) {
             return Ok(self.max_timestamp);
         }
-        let path = file_name::path(&self.directory, self.base_offset, Kind::Log);
+        let path = file_name::path(&self.directory, self.base_offset, SegmentFileKind::Log);
         sealed::modified(&path)
     }
 
@@ -267,8 +275,8 @@ impl ActiveView {
         Ok(Position::ZERO)
     }
 
-    fn batches(&self) -> Batches<&File> {
-        Batches {
+    fn batches(&self) -> SegmentBatchReader<&File> {
+        SegmentBatchReader {
             file: &self.file,
             base_offset: self.base_offset,
             end: self.end,
@@ -281,8 +289,8 @@ impl ActiveView {
     }
 }
 
-impl IndexView {
-    fn of<E: Entry>(index: &ActiveIndex<E>, path: PathBuf) -> Self {
+impl ActiveIndexView {
+    fn of<E: IndexEntry>(index: &ActiveIndex<E>, path: PathBuf) -> Self {
         Self {
             path,
             bytes_in_file: index.bytes_only_in_file(),
@@ -304,14 +312,14 @@ impl IndexView {
 /// The first record at or after the log start offset whose timestamp is at least `target`.
 fn scan_since(
     file: &File,
-    mut walk: Walk,
+    mut walk: BatchHeaderWalk,
     log_start: Offset,
     target: TimestampMs,
-) -> io::Result<Option<FoundOffset>> {
-    let wanted = |b: &Located| b.max_timestamp >= target && b.last_offset >= log_start;
+) -> io::Result<Option<TimestampAndOffset>> {
+    let wanted = |b: &BatchLocation| b.max_timestamp >= target && b.last_offset >= log_start;
     while let Some(batch) = find_blocking(file, walk, wanted)? {
         if let Some((timestamp, offset)) = record_since(file, &batch, log_start, target)? {
-            return Ok(Some(FoundOffset {
+            return Ok(Some(TimestampAndOffset {
                 timestamp,
                 offset,
                 leader_epoch: batch.leader_epoch,
@@ -324,7 +332,7 @@ fn scan_since(
 
 fn record_since(
     file: &File,
-    batch: &Located,
+    batch: &BatchLocation,
     log_start: Offset,
     target: TimestampMs,
 ) -> io::Result<Option<(TimestampMs, Offset)>> {
@@ -344,7 +352,7 @@ fn message_since(
     message: &[u8],
     log_start: Offset,
     target: TimestampMs,
-) -> Result<Option<(TimestampMs, Offset)>, LegacyError> {
+) -> Result<Option<(TimestampMs, Offset)>, LegacyRecordError> {
     let mut found = None;
     let limit = record_check::DECOMPRESSED_BYTES_MAX;
     legacy_record_set::read(message, limit, &mut |record| {

@@ -1,41 +1,42 @@
 //! Searches for a batch in a segment's file from header to header, starting at an index entry or
 //! any other batch.
 
-use super::SegmentView;
+use super::SegmentReadView;
 use crate::disk;
-use crate::index::entry::Floor;
-use crate::read::batch_walk::{BLOCK_BYTES, Located, Walk, WalkStep};
+use crate::index::entry::IndexFloor;
+use crate::read::batch_walk::{BLOCK_BYTES, BatchHeaderWalk, BatchLocation, HeaderWalkStep};
 use protocol::batch::BATCH_OVERHEAD;
 use protocol::ids::Offset;
-use ring::buffer::Buffer;
+use ring::buffer::PooledBuffer;
 use ring::file::File;
 use std::cell::Cell;
 use std::io;
 
 /// The result of a search that started at an index entry.
-pub(super) enum SearchResult {
+pub(super) enum BatchSearchResult {
     /// The batch , if it exists.
-    Batch(Option<Located>),
+    Batch(Option<BatchLocation>),
     /// The index entry does not match its batch.
     IndexMismatch,
 }
 
 /// Walks from an index position to the first batch that ends at or after an offset.
 pub(super) async fn find_from(
-    floor: &Floor,
-    view: &SegmentView,
+    floor: &IndexFloor,
+    view: &SegmentReadView,
     offset: Offset,
-) -> io::Result<SearchResult> {
+) -> io::Result<BatchSearchResult> {
     let first = Cell::new(None);
-    let is_confirmed_by = |batch: &Located| floor.is_confirmed_by(batch.last_offset, view.base);
-    let is_wanted = |batch: &Located| {
+    let is_confirmed_by =
+        |batch: &BatchLocation| floor.is_confirmed_by(batch.last_offset, view.base);
+    let is_wanted = |batch: &BatchLocation| {
         if first.get().is_none() {
             first.set(Some(*batch));
             return !is_confirmed_by(batch) || batch.last_offset >= offset;
         }
         batch.last_offset >= offset
     };
-    let walk = Walk::new(floor.position, view.end);
+    let walk = BatchHeaderWalk::new(floor.position, view.end);
     let found = find(&view.file, walk, is_wanted).await;
     let is_damaged = found
         .as_ref()
@@ -46,28 +47,28 @@ pub(super) async fn find_from(
         // row.
         Some(batch) => !is_confirmed_by(&batch) || (is_damaged && batch.header.is_none()),
     };
-    match is_other && *floor != Floor::BEGINNING {
-        true => Ok(SearchResult::IndexMismatch),
-        false => found.map(SearchResult::Batch),
+    match is_other && *floor != IndexFloor::BEGINNING {
+        true => Ok(BatchSearchResult::IndexMismatch),
+        false => found.map(BatchSearchResult::Batch),
     }
 }
 
 /// Walks to the first batch that `wanted` accepts. Reads cached data without blocking.
 pub(super) async fn find(
     file: &File,
-    mut walk: Walk,
-    wanted: impl Fn(&Located) -> bool,
-) -> io::Result<Option<Located>> {
+    mut walk: BatchHeaderWalk,
+    wanted: impl Fn(&BatchLocation) -> bool,
+) -> io::Result<Option<BatchLocation>> {
     let mut step = walk.begin();
     loop {
         step = match find_cached(file, &mut walk, step, &wanted)? {
-            WalkStep::Batch(batch) => return Ok(Some(batch)),
-            WalkStep::End => return Ok(None),
-            WalkStep::Want(position, bytes) => {
-                let buffer = Buffer::with_capacity(bytes);
+            HeaderWalkStep::Batch(batch) => return Ok(Some(batch)),
+            HeaderWalkStep::End => return Ok(None),
+            HeaderWalkStep::Want(position, bytes) => {
+                let buffer = PooledBuffer::with_capacity(bytes);
                 let position = u64::from(position.0);
                 let block = disk::read_in_ring(file, buffer, bytes, position).await?;
-                walk.look(&block, &wanted)
+                walk.scan_block(&block, &wanted)
                     .map_err(|what| disk::invalid(file, what))?
             }
         }
@@ -77,16 +78,16 @@ pub(super) async fn find(
 /// Continues the walk as long as data is cached.
 fn find_cached(
     file: &File,
-    walk: &mut Walk,
-    mut step: WalkStep,
-    wanted: impl Fn(&Located) -> bool,
-) -> io::Result<WalkStep> {
+    walk: &mut BatchHeaderWalk,
+    mut step: HeaderWalkStep,
+    wanted: impl Fn(&BatchLocation) -> bool,
+) -> io::Result<HeaderWalkStep> {
     let mut block = [0; BLOCK_BYTES];
-    while let WalkStep::Want(position, bytes) = step {
+    while let HeaderWalkStep::Want(position, bytes) = step {
         let read = disk::try_read_at(file, &mut block[..bytes], u64::from(position.0))?;
         match read {
             Some(read) if read >= bytes.min(BATCH_OVERHEAD) => {
-                let looked = walk.look(&block[..read], &wanted);
+                let looked = walk.scan_block(&block[..read], &wanted);
                 step = looked.map_err(|what| disk::invalid(file, what))?;
             }
             _ => return Ok(step),

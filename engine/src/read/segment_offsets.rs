@@ -4,9 +4,9 @@
 //! Blocking: the caller provides the thread.
 
 use crate::log::Log;
-use crate::read::offset_lookup::OffsetQuery;
+use crate::read::offset_lookup::ListOffsetsQuery;
 use crate::segment::file_name;
-use crate::segment::file_name::Kind;
+use crate::segment::file_name::SegmentFileKind;
 use crate::segment::sealed::{SealedSegment, modified};
 use protocol::ids::{Offset, TimestampMs};
 use std::io;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// A view of a log's segments.
 #[derive(Debug)]
-pub struct SegmentOffsets {
+pub struct SegmentBaseOffsets {
     sealed: Arc<Vec<Arc<SealedSegment>>>,
     active_base: Offset,
     active_path: PathBuf,
@@ -26,12 +26,12 @@ pub struct SegmentOffsets {
 
 impl Log {
     /// Returns a view of the segments.
-    pub fn segment_offsets(&self) -> SegmentOffsets {
+    pub fn segment_offsets(&self) -> SegmentBaseOffsets {
         let active_base = self.segments.active.base_offset;
-        SegmentOffsets {
+        SegmentBaseOffsets {
             sealed: self.segments.sealed.clone(),
             active_base,
-            active_path: file_name::path(&self.directory, active_base, Kind::Log),
+            active_path: file_name::path(&self.directory, active_base, SegmentFileKind::Log),
             active_is_empty: active_base == self.log_end,
             log_start: self.log_start,
             log_end: self.log_end,
@@ -39,13 +39,13 @@ impl Log {
     }
 }
 
-impl SegmentOffsets {
+impl SegmentBaseOffsets {
     /// The latest segment bases, newest first, at most `count_max`: of all segments, of the first
     /// one, or of those modified at or before the requested time. The log's end counts as the base
     /// of a segment modified `now`.
     pub fn run_blocking(
         self,
-        query: OffsetQuery,
+        query: ListOffsetsQuery,
         now: TimestampMs,
         count_max: usize,
     ) -> io::Result<Vec<Offset>> {
@@ -53,10 +53,10 @@ impl SegmentOffsets {
         let end = (!self.active_is_empty).then_some(self.log_end);
         let all: Vec<Offset> = bases.chain([self.active_base]).chain(end).collect();
         let mut count = match query {
-            OffsetQuery::Earliest => 1,
+            ListOffsetsQuery::Earliest => 1,
             _ => all.len(),
         };
-        if let OffsetQuery::At(time) = query {
+        if let ListOffsetsQuery::At(time) = query {
             while count > 0 && self.changed_blocking(count - 1, now)? > time {
                 count -= 1;
             }
@@ -67,7 +67,7 @@ impl SegmentOffsets {
 
     fn changed_blocking(&self, at: usize, now: TimestampMs) -> io::Result<TimestampMs> {
         match self.sealed.get(at) {
-            Some(segment) => segment.open_blocking(Kind::Log, modified),
+            Some(segment) => segment.open_blocking(SegmentFileKind::Log, modified),
             None if at == self.sealed.len() => modified(&self.active_path),
             None => Ok(now),
         }

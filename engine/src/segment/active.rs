@@ -3,13 +3,13 @@
 //! Does not access files: the data to write is returned to the caller. Invariant: `end` is the end
 //! of the last acknowledged batch; later bytes in the file are ignored.
 
-use crate::append::reserve::Reserve;
+use crate::append::preallocate::SegmentPreallocation;
 use crate::config::LogConfig;
-use crate::index::active::{ActiveIndex, MemoryLookup};
-use crate::index::entry::{Floor, OffsetEntry, TimeEntry, relative_to_search};
-use crate::index::map::IndexMap;
-use crate::index::rule::{IndexRule, IndexedBatch};
-use crate::read::hot_tail::{HotTail, TailBatch};
+use crate::index::active::{ActiveIndex, ActiveIndexLookup};
+use crate::index::entry::{IndexFloor, OffsetIndexEntry, TimeIndexEntry, relative_to_search};
+use crate::index::indexing_rule::{IndexedBatch, IndexingRule};
+use crate::index::mapped::MappedIndex;
+use crate::read::recent_batches::{RecentBatch, RecentBatchCache};
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
 use std::sync::Arc;
@@ -31,24 +31,24 @@ pub(crate) struct ActiveSegment {
     pub(crate) base_offset: Offset,
     pub(crate) file: File,
     pub(crate) end: Position,
-    pub(crate) offset_index: ActiveIndex<OffsetEntry>,
-    pub(crate) time_index: ActiveIndex<TimeEntry>,
+    pub(crate) offset_index: ActiveIndex<OffsetIndexEntry>,
+    pub(crate) time_index: ActiveIndex<TimeIndexEntry>,
     /// The part of the offset index that is only in the file, for readers.
-    pub(crate) index_in_file: Arc<IndexMap>,
+    pub(crate) index_in_file: Arc<MappedIndex>,
     /// Set when a look-up finds a wrong index entry. The indexes are then rebuilt when the segment
     /// is closed.
     pub(crate) index_damaged: Arc<AtomicBool>,
-    pub(crate) rule: IndexRule,
-    pub(crate) age: Age,
+    pub(crate) rule: IndexingRule,
+    pub(crate) age: SegmentAge,
     /// Size in bytes of its index of aborted transactions.
     pub(crate) txn_index_bytes: usize,
-    pub(crate) tail: HotTail,
-    pub(crate) reserve: Reserve,
+    pub(crate) tail: RecentBatchCache,
+    pub(crate) reserve: SegmentPreallocation,
 }
 
 /// The state that decides when a segment is closed because of its age.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Age {
+pub(crate) struct SegmentAge {
     /// Largest timestamp of the first batch.
     pub(crate) first_timestamp: Option<TimestampMs>,
     pub(crate) created: TimestampMs,
@@ -58,14 +58,14 @@ pub(crate) struct Age {
 
 /// Where a look-up in the active segment starts.
 #[derive(Clone, Debug)]
-pub(crate) enum Start {
+pub(crate) enum SegmentSearchStart {
     /// At the position of a batch.
-    At(Floor),
+    At(IndexFloor),
     /// At a position given by the part of the index that is only in the file.
     InFile,
 }
 
-impl Age {
+impl SegmentAge {
     /// The age of a new segment.
     pub(crate) fn new(created: TimestampMs, config: &LogConfig) -> Self {
         let jitter_ms = jitter_ms(config);
@@ -100,13 +100,13 @@ impl ActiveSegment {
             end: Position::ZERO,
             offset_index: ActiveIndex::new(config.index_bytes_max),
             time_index: ActiveIndex::new(config.index_bytes_max),
-            index_in_file: Arc::new(IndexMap::new(0)),
+            index_in_file: Arc::new(MappedIndex::new(0)),
             index_damaged: Arc::default(),
-            rule: IndexRule::new(base_offset, config.index_interval_bytes),
-            age: Age::new(now, config),
+            rule: IndexingRule::new(base_offset, config.index_interval_bytes),
+            age: SegmentAge::new(now, config),
             txn_index_bytes: 0,
-            tail: HotTail::default(),
-            reserve: Reserve::new(0),
+            tail: RecentBatchCache::default(),
+            reserve: SegmentPreallocation::new(0),
         }
     }
 
@@ -132,7 +132,7 @@ impl ActiveSegment {
         if let Some(entry) = entries.time {
             self.time_index.push(entry);
         }
-        self.tail.push(TailBatch {
+        self.tail.push(RecentBatch {
             base_offset: batch.base_offset,
             last_offset: batch.last_offset,
             position: batch.position,
@@ -141,12 +141,14 @@ impl ActiveSegment {
     }
 
     /// Where to start looking for an offset.
-    pub(crate) fn start_of(&self, offset: Offset) -> Start {
+    pub(crate) fn start_of(&self, offset: Offset) -> SegmentSearchStart {
         let target = relative_to_search(offset, self.base_offset);
         match self.offset_index.floor(|e| e.relative_offset <= target) {
-            MemoryLookup::Entry(entry, before) => Start::At(Floor::of(entry, before)),
-            MemoryLookup::None => Start::At(Floor::BEGINNING),
-            MemoryLookup::InFile => Start::InFile,
+            ActiveIndexLookup::Entry(entry, before) => {
+                SegmentSearchStart::At(IndexFloor::of(entry, before))
+            }
+            ActiveIndexLookup::None => SegmentSearchStart::At(IndexFloor::BEGINNING),
+            ActiveIndexLookup::InFile => SegmentSearchStart::InFile,
         }
     }
 
@@ -154,9 +156,9 @@ impl ActiveSegment {
     /// or mapped.
     pub(crate) fn boundary_before(&self, position: Position) -> Option<Position> {
         match self.offset_index.floor(|e| e.position <= position) {
-            MemoryLookup::Entry(entry, _) => Some(entry.position),
-            MemoryLookup::None => None,
-            MemoryLookup::InFile => self.index_in_file.boundary_before(position),
+            ActiveIndexLookup::Entry(entry, _) => Some(entry.position),
+            ActiveIndexLookup::None => None,
+            ActiveIndexLookup::InFile => self.index_in_file.boundary_before(position),
         }
     }
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 /// The kinds of files of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum SegmentFileKind {
     /// Record batches.
     Log,
     /// Maps offsets to positions.
@@ -23,7 +23,7 @@ pub(crate) enum Kind {
 
 /// The state of a file, given by its last suffix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub(crate) enum SegmentFileStage {
     /// In use.
     Current,
     /// Deleted, but not removed yet. The number distinguishes files of the same name.
@@ -34,7 +34,7 @@ pub(crate) enum Stage {
     Swap,
 }
 
-impl Kind {
+impl SegmentFileKind {
     pub(crate) const ALL: [Self; 5] = [
         Self::Log,
         Self::OffsetIndex,
@@ -54,7 +54,7 @@ impl Kind {
     }
 }
 
-impl Stage {
+impl SegmentFileStage {
     pub(crate) const fn suffix(self) -> &'static str {
         match self {
             Self::Current => "",
@@ -67,23 +67,27 @@ impl Stage {
 
 /// The name of a segment's file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FileName {
+pub(crate) struct SegmentFileName {
     pub(crate) base_offset: Offset,
-    pub(crate) kind: Kind,
-    pub(crate) stage: Stage,
+    pub(crate) kind: SegmentFileKind,
+    pub(crate) stage: SegmentFileStage,
 }
 
-impl FileName {
+impl SegmentFileName {
     /// Parses a name; `None` if it is not the name of a segment's file.
     pub(crate) fn parse(name: &str) -> Option<Self> {
-        let staged = [Stage::Deleted(0), Stage::Cleaned, Stage::Swap]
-            .into_iter()
-            .find_map(|stage| Some((name.strip_suffix(stage.suffix())?, stage)));
+        let staged = [
+            SegmentFileStage::Deleted(0),
+            SegmentFileStage::Cleaned,
+            SegmentFileStage::Swap,
+        ]
+        .into_iter()
+        .find_map(|stage| Some((name.strip_suffix(stage.suffix())?, stage)));
         let (name, stage) = match staged {
-            Some((name, Stage::Deleted(_))) => numbered(name),
-            staged => staged.unwrap_or((name, Stage::Current)),
+            Some((name, SegmentFileStage::Deleted(_))) => numbered(name),
+            staged => staged.unwrap_or((name, SegmentFileStage::Current)),
         };
-        let (digits, kind) = Kind::ALL
+        let (digits, kind) = SegmentFileKind::ALL
             .into_iter()
             .find_map(|kind| Some((name.strip_suffix(kind.suffix())?, kind)))?;
         if digits.len() != 20 || !digits.bytes().all(|b| b.is_ascii_digit()) {
@@ -104,7 +108,7 @@ impl FileName {
             stage,
         } = self;
         let number = match stage {
-            Stage::Deleted(number @ 1..) => format!(".{number}"),
+            SegmentFileStage::Deleted(number @ 1..) => format!(".{number}"),
             _ => String::new(),
         };
         let (kind, stage) = (kind.suffix(), stage.suffix());
@@ -114,21 +118,21 @@ impl FileName {
 
 /// Splits a name without `.deleted` into its base and an optional number, which the second file of
 /// that name has.
-fn numbered(name: &str) -> (&str, Stage) {
+fn numbered(name: &str) -> (&str, SegmentFileStage) {
     let number = name.rsplit_once('.').and_then(|(name, number)| {
         let plain = number.bytes().all(|b| b.is_ascii_digit());
         Some((name, number.parse().ok().filter(|_| plain)?))
     });
     let (name, number) = number.unwrap_or((name, 0));
-    (name, Stage::Deleted(number))
+    (name, SegmentFileStage::Deleted(number))
 }
 
 /// The path of a segment's file in use.
-pub(crate) fn path(directory: &Path, base_offset: Offset, kind: Kind) -> PathBuf {
-    FileName {
+pub(crate) fn path(directory: &Path, base_offset: Offset, kind: SegmentFileKind) -> PathBuf {
+    SegmentFileName {
         base_offset,
         kind,
-        stage: Stage::Current,
+        stage: SegmentFileStage::Current,
     }
     .within(directory)
 }
@@ -139,25 +143,25 @@ mod tests {
 
     #[test]
     fn names_are_written_and_read_back() {
-        for kind in Kind::ALL {
+        for kind in SegmentFileKind::ALL {
             for stage in [
-                Stage::Current,
-                Stage::Deleted(0),
-                Stage::Deleted(12),
-                Stage::Cleaned,
-                Stage::Swap,
+                SegmentFileStage::Current,
+                SegmentFileStage::Deleted(0),
+                SegmentFileStage::Deleted(12),
+                SegmentFileStage::Cleaned,
+                SegmentFileStage::Swap,
             ] {
-                let name = FileName {
+                let name = SegmentFileName {
                     base_offset: Offset(1234567),
                     kind,
                     stage,
                 };
                 let path = name.within(Path::new("/d"));
                 let text = path.file_name().unwrap().to_str().unwrap();
-                assert_eq!(FileName::parse(text), Some(name), "{text}");
+                assert_eq!(SegmentFileName::parse(text), Some(name), "{text}");
             }
         }
-        let log = path(Path::new("/d"), Offset(0), Kind::Log);
+        let log = path(Path::new("/d"), Offset(0), SegmentFileKind::Log);
         assert_eq!(log, Path::new("/d/00000000000000000000.log"));
     }
 
@@ -176,7 +180,7 @@ mod tests {
             "00000000000000000000.kafka_kraft_version.index2",
         ];
         for other in others {
-            assert_eq!(FileName::parse(other), None, "{other}");
+            assert_eq!(SegmentFileName::parse(other), None, "{other}");
         }
     }
 }

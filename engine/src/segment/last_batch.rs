@@ -3,8 +3,8 @@
 //! Blocking. Damage is reported as `None`, so that the caller can repair it; read failures are
 //! errors.
 
-use crate::index::entry::{OffsetEntry, relative};
-use crate::read::batch_walk::{Located, Walk, find_blocking};
+use crate::index::entry::{OffsetIndexEntry, relative};
+use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
 use protocol::ids::{Offset, Position, TimestampMs};
 use std::io;
 
@@ -13,15 +13,15 @@ use std::io;
 #[allow(clippy::option_option, reason = "the outer one reports damage")]
 pub(crate) fn last_batch(
     file: &std::fs::File,
-    newest: Option<OffsetEntry>,
+    newest: Option<OffsetIndexEntry>,
     base: Offset,
     end: Position,
-) -> io::Result<Option<Option<Located>>> {
+) -> io::Result<Option<Option<BatchLocation>>> {
     let start = newest.map_or(Position::ZERO, |entry| entry.position);
     let (mut first, mut last, mut sound) = (None, None, true);
-    let walked = find_blocking(file, Walk::new(start, end), |batch| {
+    let walked = find_blocking(file, BatchHeaderWalk::new(start, end), |batch| {
         // The CRC does not cover base offsets.
-        let follows = last.is_none_or(|last: Located| last.last_offset < batch.last_offset);
+        let follows = last.is_none_or(|last: BatchLocation| last.last_offset < batch.last_offset);
         sound &= follows && relative(batch.last_offset, base).is_some();
         first.get_or_insert(batch.last_offset);
         last = Some(*batch);
@@ -39,7 +39,7 @@ pub(crate) fn first_timestamp(
     file: &std::fs::File,
     end: Position,
 ) -> io::Result<Option<TimestampMs>> {
-    let first = find_blocking(file, Walk::new(Position::ZERO, end), |_| true);
+    let first = find_blocking(file, BatchHeaderWalk::new(Position::ZERO, end), |_| true);
     Ok(unless_damaged(first)?.flatten().map(|b| b.max_timestamp))
 }
 

@@ -26,11 +26,11 @@ const DEFAULT_MAX: usize = if cfg!(test) { 4096 } else { 256 };
 /// after a crash.
 const UNFLUSHED_MAX: usize = 1024;
 
-static OPEN: OpenSegments = OpenSegments::new(DEFAULT_MAX);
+static OPEN: OpenSegmentCache = OpenSegmentCache::new(DEFAULT_MAX);
 
 /// The open segments, in the order in which they are checked.
 #[derive(Debug)]
-pub(crate) struct OpenSegments {
+pub(crate) struct OpenSegmentCache {
     max: AtomicUsize,
     order: Mutex<VecDeque<Weak<SealedSegment>>>,
     unflushed_max: AtomicUsize,
@@ -39,7 +39,7 @@ pub(crate) struct OpenSegments {
 
 /// Permission to keep one unflushed sealed segment open; released on drop.
 #[derive(Debug)]
-pub(crate) struct UnflushedSlot(&'static OpenSegments);
+pub(crate) struct UnflushedSegmentPermit(&'static OpenSegmentCache);
 
 /// Sets the maximum number of open sealed segments in this process.
 pub fn set_open_segments_max(max: usize) {
@@ -59,11 +59,11 @@ const fn unflushed_of(max: usize) -> usize {
 }
 
 /// The open segments of this process.
-pub(crate) fn of_process() -> &'static OpenSegments {
+pub(crate) fn of_process() -> &'static OpenSegmentCache {
     &OPEN
 }
 
-impl OpenSegments {
+impl OpenSegmentCache {
     const fn new(max: usize) -> Self {
         let unflushed = unflushed_of(max);
         Self {
@@ -75,7 +75,7 @@ impl OpenSegments {
     }
 
     /// Reserves a slot for a segment that is about to be sealed; `None` if all are in use.
-    pub(crate) fn reserve_unflushed(&'static self) -> Option<UnflushedSlot> {
+    pub(crate) fn reserve_unflushed(&'static self) -> Option<UnflushedSegmentPermit> {
         #[cfg(test)]
         if crate::disk::fault::is_unflushed_full() {
             return None;
@@ -86,7 +86,7 @@ impl OpenSegments {
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |taken| {
                 (taken < max).then_some(taken + 1)
             });
-        taken.ok().map(|_| UnflushedSlot(self))
+        taken.ok().map(|_| UnflushedSegmentPermit(self))
     }
 
     /// Registers an opened segment, and closes others if there are too many.
@@ -150,7 +150,7 @@ fn out_of_descriptors(error: &io::Error) -> bool {
         .is_some_and(|errno| [Errno::MFILE, Errno::NFILE].contains(&errno))
 }
 
-impl Drop for UnflushedSlot {
+impl Drop for UnflushedSegmentPermit {
     fn drop(&mut self) {
         self.0.unflushed.fetch_sub(1, Ordering::Relaxed);
     }
@@ -160,14 +160,14 @@ impl Drop for UnflushedSlot {
 mod tests {
     use super::*;
     use crate::segment::file_name;
-    use crate::segment::file_name::Kind;
-    use crate::segment::sealed::Lengths;
+    use crate::segment::file_name::SegmentFileKind;
+    use crate::segment::sealed::SegmentFileSizes;
     use protocol::ids::{Offset, Position};
 
     fn segment(directory: &std::path::Path, base: i64) -> Arc<SealedSegment> {
-        let path = file_name::path(directory, Offset(base), Kind::Log);
+        let path = file_name::path(directory, Offset(base), SegmentFileKind::Log);
         std::fs::write(path, [0]).unwrap();
-        let lengths = Lengths {
+        let lengths = SegmentFileSizes {
             log: Position(1),
             offset_index: 0,
             time_index: 0,
@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn a_quarter_of_the_limit_is_for_unflushed_segments() {
-        static PLACES: OpenSegments = OpenSegments::new(8);
+        static PLACES: OpenSegmentCache = OpenSegmentCache::new(8);
         let first = PLACES.reserve_unflushed().unwrap();
         let _second = PLACES.reserve_unflushed().unwrap();
         assert!(PLACES.reserve_unflushed().is_none());
@@ -197,7 +197,7 @@ mod tests {
     #[test]
     fn the_least_recently_used_segment_is_closed() {
         let directory = tempfile::tempdir().unwrap();
-        let open = OpenSegments::new(3); // Too few for a quarter.
+        let open = OpenSegmentCache::new(3); // Too few for a quarter.
         let segments: Vec<_> = (0..4).map(|at| segment(directory.path(), at)).collect();
         for segment in &segments[..3] {
             segment.file_blocking_in(&open).unwrap();

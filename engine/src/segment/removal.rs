@@ -8,10 +8,10 @@
 use crate::directory::partition_files;
 use crate::disk;
 use crate::disk::atomic_file;
-use crate::segment::file_name::{FileName, Kind, Stage};
+use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::Offset;
-use ring::{Disk, Work};
+use ring::{Disk, DiskCallKind};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,32 +19,32 @@ use std::time::Duration;
 /// Files to remove after a delay. If the process ends before, the next start removes it.
 #[derive(Debug)]
 #[must_use = "a removal must be run"]
-pub struct Removal {
-    what: Target,
+pub struct DelayedFileRemoval {
+    what: RemovalTarget,
     disk: Disk,
     delay: Duration,
 }
 
 /// The files of a segment.
-const SEGMENT_FILES: [Kind; 4] = [
-    Kind::Log,
-    Kind::OffsetIndex,
-    Kind::TimeIndex,
-    Kind::TxnIndex,
+const SEGMENT_FILES: [SegmentFileKind; 4] = [
+    SegmentFileKind::Log,
+    SegmentFileKind::OffsetIndex,
+    SegmentFileKind::TimeIndex,
+    SegmentFileKind::TxnIndex,
 ];
 
 #[derive(Debug)]
-enum Target {
+enum RemovalTarget {
     Files(Vec<PathBuf>),
     Directory(PathBuf),
 }
 
-impl Removal {
+impl DelayedFileRemoval {
     /// Blocking.
     pub(crate) fn of_files(files: Vec<PathBuf>, delay_ms: i64) -> Self {
         Self {
             disk: Disk::holding(files.first().map_or(Path::new(""), PathBuf::as_path)),
-            what: Target::Files(files),
+            what: RemovalTarget::Files(files),
             delay: delay(delay_ms),
         }
     }
@@ -53,7 +53,7 @@ impl Removal {
     pub(crate) fn of_directory(directory: PathBuf, delay_ms: i64) -> Self {
         Self {
             disk: Disk::holding(&directory),
-            what: Target::Directory(directory),
+            what: RemovalTarget::Directory(directory),
             delay: delay(delay_ms),
         }
     }
@@ -62,11 +62,14 @@ impl Removal {
     /// what is left.
     pub async fn run(self) {
         ring::timer::sleep(self.delay).await;
-        disk::offload(self.disk, Work::LowPriority, move || self.run_blocking()).await;
+        disk::offload(self.disk, DiskCallKind::LowPriority, move || {
+            self.run_blocking()
+        })
+        .await;
     }
 
-    /// Like [`Removal::run`], on the given threads.
-    pub async fn run_on(self, helpers: &ring::ThreadPool) {
+    /// Like [`DelayedFileRemoval::run`], on the given threads.
+    pub async fn run_on(self, helpers: &ring::BackgroundThreadPool) {
         ring::timer::sleep(self.delay).await;
         helpers.run(move || self.run_blocking()).await;
     }
@@ -74,11 +77,11 @@ impl Removal {
     /// Removes the files at once, on the calling thread.
     pub fn run_blocking(self) {
         let (path, removed) = match self.what {
-            Target::Directory(path) => {
+            RemovalTarget::Directory(path) => {
                 let removed = remove_partition(&path);
                 (path, removed)
             }
-            Target::Files(files) => {
+            RemovalTarget::Files(files) => {
                 let mut last = (PathBuf::new(), Ok(()));
                 for path in files {
                     let removed = atomic_file::remove(&path);
@@ -121,7 +124,7 @@ fn remove_partition(directory: &Path) -> io::Result<()> {
 fn is_of_log(name: &str) -> bool {
     let name = name.strip_suffix(atomic_file::BESIDE).unwrap_or(name);
     [partition_files::EPOCHS, partition_files::METADATA].contains(&name)
-        || FileName::parse(name).is_some()
+        || SegmentFileName::parse(name).is_some()
 }
 
 /// Renames the files of a sealed segment, and returns their new paths. Reads in progress find them
@@ -145,17 +148,21 @@ pub(crate) fn mark_deleted(directory: &Path, base_offset: Offset) -> io::Result<
 
 /// Renames the snapshot at an offset, if it exists, and returns its new path.
 pub(crate) fn mark_snapshot_deleted(directory: &Path, at: Offset) -> io::Result<Vec<PathBuf>> {
-    let number = free_number(directory, at, &[Kind::Snapshot])?;
-    rename_all(directory, at, &[Kind::Snapshot], number)
+    let number = free_number(directory, at, &[SegmentFileKind::Snapshot])?;
+    rename_all(directory, at, &[SegmentFileKind::Snapshot], number)
 }
 
 /// The first number that no deleted file uses.
-fn free_number(directory: &Path, base_offset: Offset, kinds: &[Kind]) -> io::Result<u32> {
+fn free_number(
+    directory: &Path,
+    base_offset: Offset,
+    kinds: &[SegmentFileKind],
+) -> io::Result<u32> {
     let waits = |number, kind| {
-        let deleted = FileName {
+        let deleted = SegmentFileName {
             base_offset,
             kind,
-            stage: Stage::Deleted(number),
+            stage: SegmentFileStage::Deleted(number),
         };
         disk::exists(&deleted.within(directory))
     };
@@ -174,18 +181,18 @@ fn free_number(directory: &Path, base_offset: Offset, kinds: &[Kind]) -> io::Res
 fn rename_all(
     directory: &Path,
     base_offset: Offset,
-    kinds: &[Kind],
+    kinds: &[SegmentFileKind],
     number: u32,
 ) -> io::Result<Vec<PathBuf>> {
     let mut renamed = Vec::new();
     for kind in kinds {
-        let name = |stage| FileName {
+        let name = |stage| SegmentFileName {
             base_offset,
             kind: *kind,
             stage,
         };
-        let deleted = name(Stage::Deleted(number)).within(directory);
-        match disk::rename(&name(Stage::Current).within(directory), &deleted) {
+        let deleted = name(SegmentFileStage::Deleted(number)).within(directory);
+        match disk::rename(&name(SegmentFileStage::Current).within(directory), &deleted) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Err(_) => {}
             Ok(()) => renamed.push(deleted),

@@ -4,7 +4,7 @@
 //! batch is larger, and never beyond the end of the file.
 
 use crate::disk;
-use crate::read::batch_walk::Located;
+use crate::read::batch_walk::BatchLocation;
 use protocol::batch::{BATCH_OVERHEAD, BatchError, BatchHeader, BatchView};
 use protocol::ids::Position;
 use protocol::legacy_record_set;
@@ -15,7 +15,7 @@ const BLOCK_BYTES: usize = 1 << 20;
 
 /// Why a scan ended before the end.
 #[derive(Debug)]
-pub(crate) enum ScanError {
+pub(crate) enum SegmentScanError {
     /// The file could not be read.
     Io(io::Error),
     /// The data at this position is not a valid batch.
@@ -24,7 +24,7 @@ pub(crate) enum ScanError {
 
 /// A batch, or a message of an old format.
 #[derive(Debug)]
-pub(crate) enum Scanned<'a> {
+pub(crate) enum ScannedLogEntry<'a> {
     Batch(BatchView<'a>),
     /// One message of formats 0 or 1, perhaps compressed with many inside. Its CRC is not checked
     /// yet.
@@ -66,15 +66,15 @@ impl<F: AsFd> SegmentScan<F> {
     }
 
     /// The next batch and its position; `None` at the end.
-    pub(crate) fn next(&mut self) -> Result<Option<(Position, BatchView<'_>)>, ScanError> {
+    pub(crate) fn next(&mut self) -> Result<Option<(Position, BatchView<'_>)>, SegmentScanError> {
         let at = self.next;
         if at >= self.end {
             return Ok(None);
         }
-        let damaged = |error| ScanError::Damaged(at, error);
+        let damaged = |error| SegmentScanError::Damaged(at, error);
         let left = (self.end - at) as usize;
         self.have(at, left.min(BATCH_OVERHEAD))
-            .map_err(ScanError::Io)?;
+            .map_err(SegmentScanError::Io)?;
         let header = BatchHeader::parse(self.at(at)).map_err(damaged)?;
         if header.size() > left {
             return Err(damaged(BatchError::Truncated {
@@ -82,7 +82,7 @@ impl<F: AsFd> SegmentScan<F> {
                 available: left,
             }));
         }
-        self.have(at, header.size()).map_err(ScanError::Io)?;
+        self.have(at, header.size()).map_err(SegmentScanError::Io)?;
         let batch = BatchView::first_of(self.at(at)).map_err(damaged)?;
         batch.validate_relaxed().map_err(damaged)?;
         self.next = at + batch.bytes.len() as u32;
@@ -93,24 +93,26 @@ impl<F: AsFd> SegmentScan<F> {
     }
 
     /// The next batch or message of format 0 or 1; `None` at the end.
-    pub(crate) fn next_of_any_format(&mut self) -> Result<Option<Scanned<'_>>, ScanError> {
+    pub(crate) fn next_of_any_format(
+        &mut self,
+    ) -> Result<Option<ScannedLogEntry<'_>>, SegmentScanError> {
         let at = self.next;
         if at < self.end {
             let left = (self.end - at) as usize;
             self.have(at, left.min(BATCH_OVERHEAD))
-                .map_err(ScanError::Io)?;
+                .map_err(SegmentScanError::Io)?;
             if let Some(0 | 1) = legacy_record_set::magic_of(self.at(at)) {
                 return self
                     .next_legacy(at, left)
-                    .map(|old| Some(Scanned::Legacy(old)));
+                    .map(|old| Some(ScannedLogEntry::Legacy(old)));
             }
         }
-        Ok(self.next()?.map(|(_, batch)| Scanned::Batch(batch)))
+        Ok(self.next()?.map(|(_, batch)| ScannedLogEntry::Batch(batch)))
     }
 
-    fn next_legacy(&mut self, at: Position, left: usize) -> Result<&[u8], ScanError> {
-        let damaged = |error| ScanError::Damaged(at, error);
-        let found = Located::parse(self.at(at), at).map_err(damaged)?;
+    fn next_legacy(&mut self, at: Position, left: usize) -> Result<&[u8], SegmentScanError> {
+        let damaged = |error| SegmentScanError::Damaged(at, error);
+        let found = BatchLocation::parse(self.at(at), at).map_err(damaged)?;
         let bytes = found.bytes as usize;
         if bytes > left {
             return Err(damaged(BatchError::Truncated {
@@ -118,7 +120,7 @@ impl<F: AsFd> SegmentScan<F> {
                 available: left,
             }));
         }
-        self.have(at, bytes).map_err(ScanError::Io)?;
+        self.have(at, bytes).map_err(SegmentScanError::Io)?;
         self.next = at + found.bytes;
         Ok(&self.at(at)[..bytes])
     }

@@ -6,15 +6,17 @@
 
 use crate::disk;
 use crate::disk::error::DiskError;
-use crate::index::entry::{Entry, Floor, OffsetEntry, TimeEntry, floor, relative_to_search};
-use crate::index::map::{Entries, IndexMap};
-use crate::segment::file_name::{FileName, Kind, Stage};
+use crate::index::entry::{
+    IndexEntry, IndexFloor, OffsetIndexEntry, TimeIndexEntry, floor, relative_to_search,
+};
+use crate::index::mapped::{MappedIndex, MappedIndexEntries};
+use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
 use crate::segment::file_state::SegmentFileState;
-use crate::segment::open_files::{OpenSegments, UnflushedSlot};
+use crate::segment::open_files::{OpenSegmentCache, UnflushedSegmentPermit};
 use crate::segment::{file_name, open_files};
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
-use ring::{Disk, Work};
+use ring::{Disk, DiskCallKind};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -39,9 +41,9 @@ pub(crate) struct SealedSegment {
     /// Its batches and indexes are synced. Not set for segments sealed by an earlier process.
     durable: AtomicBool,
     /// Set while the segment is not durable and must keep the file that it was written through.
-    unflushed: Mutex<Option<UnflushedSlot>>,
-    offset_index: IndexMap,
-    time_index: IndexMap,
+    unflushed: Mutex<Option<UnflushedSegmentPermit>>,
+    offset_index: MappedIndex,
+    time_index: MappedIndex,
     beyond_repair: AtomicBool,
     largest_timestamp: OnceLock<TimestampMs>,
     /// The same, checked against the batches.
@@ -50,7 +52,7 @@ pub(crate) struct SealedSegment {
 
 /// Sizes of a sealed segment's files.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Lengths {
+pub(crate) struct SegmentFileSizes {
     pub(crate) log: Position,
     pub(crate) offset_index: usize,
     pub(crate) time_index: usize,
@@ -61,7 +63,7 @@ impl SealedSegment {
     pub(crate) fn new(
         directory: Arc<Path>,
         base_offset: Offset,
-        lengths: Lengths,
+        lengths: SegmentFileSizes,
         index_interval_bytes: u32,
     ) -> Self {
         Self {
@@ -76,8 +78,8 @@ impl SealedSegment {
             used: AtomicBool::new(false),
             durable: AtomicBool::new(false),
             unflushed: Mutex::new(None),
-            offset_index: IndexMap::new(lengths.offset_index),
-            time_index: IndexMap::new(lengths.time_index),
+            offset_index: MappedIndex::new(lengths.offset_index),
+            time_index: MappedIndex::new(lengths.time_index),
             beyond_repair: AtomicBool::new(false),
             largest_timestamp: OnceLock::new(),
             checked_timestamp: OnceLock::new(),
@@ -86,7 +88,7 @@ impl SealedSegment {
 
     /// Keeps the file that the segment was written through open until it is durable. A new
     /// descriptor might miss the error of a failed background write.
-    pub(crate) fn with_file(self, file: File, place: UnflushedSlot) -> Self {
+    pub(crate) fn with_file(self, file: File, place: UnflushedSegmentPermit) -> Self {
         *self.slot() = Some(file);
         *self.unflushed.lock().expect("lock poisoned") = Some(place);
         self
@@ -94,7 +96,7 @@ impl SealedSegment {
 
     /// The same segment, in a renamed directory. It must not have concurrent readers.
     pub(crate) fn moved_to(&self, directory: &Arc<Path>) -> Self {
-        let lengths = Lengths {
+        let lengths = SegmentFileSizes {
             log: self.end,
             offset_index: self.offset_index.bytes(),
             time_index: self.time_index.bytes(),
@@ -130,7 +132,7 @@ impl SealedSegment {
     }
 
     /// The path of one of its files.
-    pub(crate) fn path(&self, kind: Kind) -> PathBuf {
+    pub(crate) fn path(&self, kind: SegmentFileKind) -> PathBuf {
         file_name::path(&self.directory, self.base_offset, kind)
     }
 
@@ -142,14 +144,14 @@ impl SealedSegment {
     }
 
     /// The path of one of its files after its deletion.
-    fn deleted_path(&self, kind: Kind, number: u32) -> PathBuf {
+    fn deleted_path(&self, kind: SegmentFileKind, number: u32) -> PathBuf {
         if let Some(directory) = &*self.renamed_directory.lock().expect("lock poisoned") {
             return file_name::path(directory, self.base_offset, kind);
         }
-        let deleted = FileName {
+        let deleted = SegmentFileName {
             base_offset: self.base_offset,
             kind,
-            stage: Stage::Deleted(number),
+            stage: SegmentFileStage::Deleted(number),
         };
         deleted.within(&self.directory)
     }
@@ -157,7 +159,7 @@ impl SealedSegment {
     /// Opens one of its files with `open`, also after its deletion.
     pub(crate) fn open_blocking<T>(
         &self,
-        kind: Kind,
+        kind: SegmentFileKind,
         open: impl Fn(&Path) -> io::Result<T>,
     ) -> io::Result<T> {
         let deleted = |number| self.deleted_path(kind, number);
@@ -176,7 +178,7 @@ impl SealedSegment {
             return Ok(file);
         }
         let segment = self.clone();
-        disk::offload(on, Work::Read, move || segment.file_blocking()).await
+        disk::offload(on, DiskCallKind::Read, move || segment.file_blocking()).await
     }
 
     /// The file, opened on this thread if necessary.
@@ -184,11 +186,11 @@ impl SealedSegment {
         self.file_blocking_in(open_files::of_process())
     }
 
-    pub(crate) fn file_blocking_in(self: &Arc<Self>, open: &OpenSegments) -> io::Result<File> {
+    pub(crate) fn file_blocking_in(self: &Arc<Self>, open: &OpenSegmentCache) -> io::Result<File> {
         if let Some(file) = self.open_file() {
             return Ok(file);
         }
-        let opened = self.open_with_free_descriptor(Kind::Log, open)?;
+        let opened = self.open_with_free_descriptor(SegmentFileKind::Log, open)?;
         Ok(self.keep(File::from_std(opened), open))
     }
 
@@ -211,7 +213,7 @@ impl SealedSegment {
         self.slot().is_some()
     }
 
-    fn keep(self: &Arc<Self>, opened: File, open: &OpenSegments) -> File {
+    fn keep(self: &Arc<Self>, opened: File, open: &OpenSegmentCache) -> File {
         let mut slot = self.slot();
         if let Some(file) = &*slot {
             return file.clone(); // Another thread was faster.
@@ -225,8 +227,8 @@ impl SealedSegment {
     /// Opens one of its files. If the process has no free descriptor, closes unused segments first.
     fn open_with_free_descriptor(
         &self,
-        kind: Kind,
-        open: &OpenSegments,
+        kind: SegmentFileKind,
+        open: &OpenSegmentCache,
     ) -> io::Result<std::fs::File> {
         open.with_free_descriptor(|| self.open_blocking(kind, |path| disk::open_to_read(path)))
     }
@@ -237,7 +239,11 @@ impl SealedSegment {
 
     /// Where to start looking for an offset. Loads the index on a helper thread if necessary. The
     /// caller must check that the first batch matches the index.
-    pub(crate) async fn floor(self: &Arc<Self>, offset: Offset, on: Disk) -> io::Result<Floor> {
+    pub(crate) async fn floor(
+        self: &Arc<Self>,
+        offset: Offset,
+        on: Disk,
+    ) -> io::Result<IndexFloor> {
         self.used.store(true, Ordering::Relaxed);
         let mapped = self.offset_index.loaded_entries();
         if let Some(Ok(floor)) = mapped.map(|entries| self.floor_in(&entries, offset)) {
@@ -248,30 +254,32 @@ impl SealedSegment {
             segment.offset_index.load();
             segment.floor_blocking(offset)
         };
-        disk::offload(on, Work::Lookup, look_up).await
+        disk::offload(on, DiskCallKind::Lookup, look_up).await
     }
 
     /// Like `floor`, on the calling thread.
-    pub(crate) fn floor_blocking(self: &Arc<Self>, offset: Offset) -> io::Result<Floor> {
+    pub(crate) fn floor_blocking(self: &Arc<Self>, offset: Offset) -> io::Result<IndexFloor> {
         self.look_up_blocking(|offsets, _| self.floor_in(offsets, offset))
     }
 
-    fn floor_in(&self, entries: &Entries, offset: Offset) -> io::Result<Floor> {
+    fn floor_in(&self, entries: &MappedIndexEntries, offset: Offset) -> io::Result<IndexFloor> {
         let target = relative_to_search(offset, self.base_offset);
         entries.read(|entries| floor(entries, target))
     }
 
-    /// Calls `look` with the offset index and the time index. If an index cannot be read, it is
+    /// Calls `inspect` with the offset index and the time index. If an index cannot be read, it is
     /// mapped again, or rebuilt if it is truncated.
     pub(crate) fn look_up_blocking<T>(
         self: &Arc<Self>,
-        look: impl Fn(&Entries, &Entries) -> io::Result<T>,
+        inspect: impl Fn(&MappedIndexEntries, &MappedIndexEntries) -> io::Result<T>,
     ) -> io::Result<T> {
         let (offsets, times) = self.indexes_blocking()?;
-        look(&offsets, &times).or_else(|_| {
+        inspect(&offsets, &times).or_else(|_| {
             let (offsets, times) = self.indexes_blocking()?;
-            look(&offsets, &times)
-                .map_err(DiskError::at("read the indexes of", &self.path(Kind::Log)))
+            inspect(&offsets, &times).map_err(DiskError::at(
+                "read the indexes of",
+                &self.path(SegmentFileKind::Log),
+            ))
         })
     }
 
@@ -287,16 +295,17 @@ impl SealedSegment {
         if let Some(known) = checked.or(self.largest_timestamp.get()) {
             return Ok(*known);
         }
-        let file = self.open_blocking(Kind::TimeIndex, |path| disk::open_to_read(path))?;
+        let file =
+            self.open_blocking(SegmentFileKind::TimeIndex, |path| disk::open_to_read(path))?;
         let length = disk::length(&file)?;
         let mut timestamp = TimestampMs::NONE;
-        if let Some(last) = length.checked_sub(TimeEntry::BYTES as u64) {
-            let mut entry = [0; TimeEntry::BYTES];
+        if let Some(last) = length.checked_sub(TimeIndexEntry::BYTES as u64) {
+            let mut entry = [0; TimeIndexEntry::BYTES];
             disk::read_exact_at(&file, &mut entry, last / 12 * 12)?;
-            timestamp = TimeEntry::decode(&entry).timestamp;
+            timestamp = TimeIndexEntry::decode(&entry).timestamp;
         }
         if timestamp < TimestampMs(0) {
-            timestamp = self.open_blocking(Kind::Log, modified)?;
+            timestamp = self.open_blocking(SegmentFileKind::Log, modified)?;
         }
         Ok(*self.largest_timestamp.get_or_init(|| timestamp))
     }
@@ -309,29 +318,32 @@ impl SealedSegment {
         }
         let mut timestamp = self.max_timestamp_blocking()?;
         if timestamp < TimestampMs(0) {
-            timestamp = self.open_blocking(Kind::Log, modified)?;
+            timestamp = self.open_blocking(SegmentFileKind::Log, modified)?;
         }
         Ok(*self.checked_timestamp.get_or_init(|| timestamp))
     }
 
     /// Both indexes, mapped if necessary; a damaged or missing one is rebuilt.
-    pub(crate) fn indexes_blocking(self: &Arc<Self>) -> io::Result<(Entries, Entries)> {
+    pub(crate) fn indexes_blocking(
+        self: &Arc<Self>,
+    ) -> io::Result<(MappedIndexEntries, MappedIndexEntries)> {
         self.used.store(true, Ordering::Relaxed);
         if let Some(both) = self.offset_index.entries().zip(self.time_index.entries()) {
             return Ok(both);
         }
         // Registers the segment as open, which also limits the maps.
         self.file_blocking()?;
-        let offsets = missing_is_damaged(
-            self.map_index_blocking::<OffsetEntry>(&self.offset_index, Kind::OffsetIndex),
-        )?;
+        let offsets = missing_is_damaged(self.map_index_blocking::<OffsetIndexEntry>(
+            &self.offset_index,
+            SegmentFileKind::OffsetIndex,
+        ))?;
         let times = missing_is_damaged(
-            self.map_index_blocking::<TimeEntry>(&self.time_index, Kind::TimeIndex),
+            self.map_index_blocking::<TimeIndexEntry>(&self.time_index, SegmentFileKind::TimeIndex),
         )?;
         if let Some(both) = offsets.zip(times) {
             return Ok(both);
         }
-        let path = self.path(Kind::Log);
+        let path = self.path(SegmentFileKind::Log);
         tracing::warn!(segment = %path.display(), "rebuilding a damaged or missing index");
         self.rebuild_indexes_blocking()
     }
@@ -341,7 +353,7 @@ impl SealedSegment {
         &self,
         offsets: Vec<u8>,
         times: Vec<u8>,
-    ) -> (Entries, Entries) {
+    ) -> (MappedIndexEntries, MappedIndexEntries) {
         let times = self.time_index.set_rebuilt(times);
         (self.offset_index.set_rebuilt(offsets), times)
     }
@@ -359,11 +371,11 @@ impl SealedSegment {
         self.beyond_repair.store(true, Ordering::Relaxed);
     }
 
-    fn map_index_blocking<E: Entry>(
+    fn map_index_blocking<E: IndexEntry>(
         &self,
-        index: &IndexMap,
-        kind: Kind,
-    ) -> io::Result<Option<Entries>> {
+        index: &MappedIndex,
+        kind: SegmentFileKind,
+    ) -> io::Result<Option<MappedIndexEntries>> {
         if let Some(entries) = index.entries() {
             return Ok(Some(entries));
         }
@@ -371,7 +383,9 @@ impl SealedSegment {
     }
 }
 
-fn missing_is_damaged(mapped: io::Result<Option<Entries>>) -> io::Result<Option<Entries>> {
+fn missing_is_damaged(
+    mapped: io::Result<Option<MappedIndexEntries>>,
+) -> io::Result<Option<MappedIndexEntries>> {
     match mapped {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         other => other,

@@ -1,12 +1,12 @@
 //! Tests which appends are accepted, and what is written to disk.
 
 use super::*;
-use crate::append::pieces::copied_bytes;
-use crate::config::{Cleanup, TimestampType, Validation};
+use crate::append::write_buffers::copied_bytes;
+use crate::config::{BatchValidation, CleanupPolicy, MessageTimestampType};
 use protocol::batch::{Compression, TimestampType as BatchTimestampType};
 use protocol::error::ErrorCode;
 
-fn code(result: &Result<Appended, AppendError>) -> ErrorCode {
+fn code(result: &Result<LogAppendInfo, AppendError>) -> ErrorCode {
     result.as_ref().unwrap_err().code()
 }
 
@@ -19,13 +19,13 @@ fn only_offsets_and_epochs_are_changed() {
     let sent = [batch(3, 100), batch(500, 150), batch(2, 200), batch(1, 250)];
     let is_copied = sent.each_ref().map(|b| copied_bytes(b.len()) == b.len());
     assert_eq!(is_copied, [true, false, true, true]);
-    let appends = sent.clone().map(|batch| Append {
+    let appends = sent.clone().map(|batch| AppendRequest {
         leader_epoch: LeaderEpoch(7),
         ..of_client(batch)
     });
     let results = append_all(&mut log, appends);
     let expected = [(0, 2), (3, 502), (503, 504), (505, 505)].map(|(first, last)| {
-        Ok(Appended {
+        Ok(LogAppendInfo {
             first_offset: Offset(first),
             last_offset: Offset(last),
             log_append_time: TimestampMs::NONE,
@@ -34,7 +34,7 @@ fn only_offsets_and_epochs_are_changed() {
         })
     });
     assert_eq!(results, expected);
-    let stored = std::fs::read(dir.path(0, Kind::Log)).unwrap();
+    let stored = std::fs::read(dir.path(0, SegmentFileKind::Log)).unwrap();
     let mut rest = &stored[..];
     for (sent, base) in sent.iter().zip([0i64, 3, 503, 505]) {
         assert_eq!(rest[..8], base.to_be_bytes());
@@ -53,7 +53,7 @@ fn only_offsets_and_epochs_are_changed() {
     );
 }
 
-fn assert_refused(cases: impl IntoIterator<Item = (Bytes, ErrorCode)>) {
+fn assert_rejected(cases: impl IntoIterator<Item = (Bytes, ErrorCode)>) {
     let dir = TestLog::new(LogConfig {
         batch_bytes_max: 500,
         ..LogConfig::default()
@@ -63,7 +63,12 @@ fn assert_refused(cases: impl IntoIterator<Item = (Bytes, ErrorCode)>) {
         assert_eq!(code(&append(&mut log, bytes)), expected, "case {at}");
     }
     assert_eq!(log.log_end_offset(), Offset(0));
-    assert_eq!(std::fs::metadata(dir.path(0, Kind::Log)).unwrap().len(), 0);
+    assert_eq!(
+        std::fs::metadata(dir.path(0, SegmentFileKind::Log))
+            .unwrap()
+            .len(),
+        0
+    );
 }
 
 #[test]
@@ -80,7 +85,7 @@ fn damaged_batches_are_refused() {
         sealed[17..21].copy_from_slice(&crc.to_be_bytes());
         Bytes::from(sealed)
     };
-    assert_refused([
+    assert_rejected([
         (Bytes::new(), ErrorCode::InvalidRecord),
         (changed(0, &9i64.to_be_bytes()), ErrorCode::InvalidRecord),
         (changed(16, &[1]), ErrorCode::CorruptMessage),
@@ -134,8 +139,8 @@ fn invalid_client_batches_are_refused() {
             ErrorCode::InvalidTimestamp,
         ),
     ];
-    assert_refused(cases.map(|(options, code)| (batch_with(1, 100, options), code)));
-    assert_refused([(batch(30, 100), ErrorCode::MessageTooLarge)]);
+    assert_rejected(cases.map(|(options, code)| (batch_with(1, 100, options), code)));
+    assert_rejected([(batch(30, 100), ErrorCode::MessageTooLarge)]);
 }
 
 #[test]
@@ -182,7 +187,7 @@ fn timestamps_are_checked_against_limits() {
 #[test]
 fn log_append_time_replaces_the_producers() {
     let config = LogConfig {
-        timestamp_type: TimestampType::LogAppendTime,
+        timestamp_type: MessageTimestampType::LogAppendTime,
         ..LogConfig::default()
     };
     let dir = TestLog::new(config);
@@ -194,7 +199,7 @@ fn log_append_time_replaces_the_producers() {
     for bytes in [batch(3, 100), batch_with(3, 100, options)] {
         assert_eq!(append(&mut log, bytes).unwrap().log_append_time, NOW);
     }
-    for stored in Batches::new(&read_bytes(&log, Offset(0), 10_000)) {
+    for stored in BatchIter::new(&read_bytes(&log, Offset(0), 10_000)) {
         let stored = stored.unwrap();
         stored.validate_relaxed().unwrap();
         assert_eq!(stored.header.max_timestamp, NOW);
@@ -206,7 +211,7 @@ fn log_append_time_replaces_the_producers() {
 
 #[test]
 fn compacted_topics_refuse_records_without_keys() {
-    let cleanup = Cleanup {
+    let cleanup = CleanupPolicy {
         delete: false,
         compact: true,
     };
@@ -261,9 +266,9 @@ fn validation_depends_on_the_configured_level() {
     damaged[crc_at..crc_at + 4].copy_from_slice(&crc.to_be_bytes());
     let damaged = Bytes::from(damaged);
     for (validation, takes_wrong_crc, takes_damaged_record) in [
-        (Validation::None, true, true),
-        (Validation::Relaxed, false, true),
-        (Validation::Strict, false, false),
+        (BatchValidation::None, true, true),
+        (BatchValidation::Relaxed, false, true),
+        (BatchValidation::Strict, false, false),
     ] {
         let dir = TestLog::new(LogConfig {
             validation,
@@ -298,7 +303,12 @@ fn segments_are_closed_by_size_and_age() {
     let by_size = dir.bases();
     assert!(by_size.len() > 4, "{by_size:?}");
     for base in &by_size {
-        assert!(std::fs::metadata(dir.path(*base, Kind::Log)).unwrap().len() <= 1000);
+        assert!(
+            std::fs::metadata(dir.path(*base, SegmentFileKind::Log))
+                .unwrap()
+                .len()
+                <= 1000
+        );
     }
     append(&mut log, batch(1, 2000)).unwrap();
     assert_eq!(
@@ -329,13 +339,13 @@ fn a_segment_is_closed_when_its_index_is_full() {
     verify_indexes(&dir.directory);
     for base in dir.bases() {
         assert!(
-            std::fs::metadata(dir.path(base, Kind::OffsetIndex))
+            std::fs::metadata(dir.path(base, SegmentFileKind::OffsetIndex))
                 .unwrap()
                 .len()
                 <= 40
         );
         assert!(
-            std::fs::metadata(dir.path(base, Kind::TimeIndex))
+            std::fs::metadata(dir.path(base, SegmentFileKind::TimeIndex))
                 .unwrap()
                 .len()
                 <= 40
@@ -348,7 +358,7 @@ fn follower_appends_keep_offsets_and_epochs() {
     let leader = TestLog::new(small_segments());
     let mut log = leader.open(Shutdown::Closed);
     for at in 0..30 {
-        let append = Append {
+        let append = AppendRequest {
             leader_epoch: LeaderEpoch(at / 10),
             ..of_client(batch(3, at.into()))
         };
@@ -361,13 +371,13 @@ fn follower_appends_keep_offsets_and_epochs() {
     let mut copy = follower.open(Shutdown::Closed);
     while copy.log_end_offset() < log.log_end_offset() {
         let fetched = read_bytes(&log, copy.log_end_offset(), 700);
-        let whole: usize = Batches::new(&fetched)
+        let whole: usize = BatchIter::new(&fetched)
             .map_while(Result::ok)
             .map(|b| b.bytes.len())
             .sum();
         let batches = Bytes::from(fetched).slice(..whole);
-        let origin = Origin::Leader;
-        let append = Append {
+        let origin = AppendOrigin::Leader;
+        let append = AppendRequest {
             token: 0,
             batches,
             leader_epoch: LeaderEpoch(9),
@@ -378,14 +388,14 @@ fn follower_appends_keep_offsets_and_epochs() {
     assert_eq!(offsets(&copy), offsets(&log));
     assert_eq!(copy.epochs, log.epochs);
     let again = read_bytes(&log, Offset(0), 1);
-    let append = Append {
-        origin: Origin::Leader,
+    let append = AppendRequest {
+        origin: AppendOrigin::Leader,
         ..of_client(again.into())
     };
-    let refused = append_all(&mut copy, [append]).pop().unwrap();
+    let rejected = append_all(&mut copy, [append]).pop().unwrap();
     assert!(
-        matches!(refused, Err(AppendError::UnexpectedOffset { .. })),
-        "{refused:?}"
+        matches!(rejected, Err(AppendError::UnexpectedOffset { .. })),
+        "{rejected:?}"
     );
 }
 
@@ -399,8 +409,8 @@ fn followers_accept_gaps_and_roll_for_large_ones() {
             base_offset: Offset(base),
             ..BatchOptions::default()
         };
-        let append = Append {
-            origin: Origin::Leader,
+        let append = AppendRequest {
+            origin: AppendOrigin::Leader,
             ..of_client(batch_with(2, 1, options))
         };
         append_all(&mut log, [append]).pop().unwrap().unwrap();
@@ -454,7 +464,7 @@ fn a_write_takes_queued_appends_up_to_its_limit() {
     let mut log = dir.open(Shutdown::Closed);
     let one = batch(5, 1);
     for token in 0..10 {
-        log.enqueue(Append {
+        log.enqueue(AppendRequest {
             token,
             ..of_client(one.clone())
         })
@@ -474,8 +484,8 @@ fn a_write_takes_queued_appends_up_to_its_limit() {
 fn blocking_appends_work_like_others() {
     let dir = TestLog::new(small_segments());
     let mut log = dir.open(Shutdown::Closed);
-    let raft = |batches| Append {
-        origin: Origin::Raft,
+    let raft = |batches| AppendRequest {
+        origin: AppendOrigin::Raft,
         ..of_client(batches)
     };
     for at in 0..30 {

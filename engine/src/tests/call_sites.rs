@@ -8,7 +8,7 @@
 use super::scenarios::{ALL, Scenario};
 use super::world::World;
 use crate::disk::fault;
-use crate::disk::fault::{InjectedFault, Seen, Site};
+use crate::disk::fault::{DiskCallSite, DiskWatchReport, InjectedFault};
 use rustix::io::Errno;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -38,7 +38,7 @@ impl Drop for Context {
     }
 }
 
-fn run_scenario(scenario: &Scenario, injected: Option<(u64, usize)>) -> Seen {
+fn run_scenario(scenario: &Scenario, injected: Option<(u64, usize)>) -> DiskWatchReport {
     let mut world = World::new();
     (scenario.before)(&mut world).unwrap();
     let _context = injected.map(|(at, index)| Context(scenario.name, at, index));
@@ -101,7 +101,7 @@ fn no_failing_call_loses_acknowledged_records() {
     }
     let thorough = std::env::var_os("CHIPLOG_CRASH_RUNS").is_some();
     let mut work = Vec::new();
-    let mut reached: BTreeSet<Site> = BTreeSet::new();
+    let mut reached: BTreeSet<DiskCallSite> = BTreeSet::new();
     for scenario in ALL {
         let seen = run_scenario(scenario, None);
         reached.extend(seen.sites);

@@ -4,12 +4,15 @@
 //! `ENGINE_COMPACTION_SEED=<seed>` replays one history.
 
 use super::*;
-use crate::compact::{Cleaned, CompactionFailure, Limits, Step, StopSignal, Swap, Throttle};
-use crate::config::Cleanup;
+use crate::compact::{
+    CompactionFailure, CompactionLimits, CompactionStats, CompactionStep, CompactionStopSignal,
+    CompactionThrottler, SegmentSwap,
+};
+use crate::config::CleanupPolicy;
 use crate::disk::fault;
 use crate::disk::fault::InjectedFault;
-use crate::segment::removal::Removal;
-use protocol::batch::control::{EndMarker, TransactionResult};
+use crate::segment::removal::DelayedFileRemoval;
+use protocol::batch::control::{EndTransactionMarker, TransactionResult};
 use protocol::batch::{Compression, RecordView};
 use rustix::io::Errno;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +33,7 @@ struct Seen {
 
 fn compacted() -> TestLog {
     TestLog::new(LogConfig {
-        cleanup: Cleanup {
+        cleanup: CleanupPolicy {
             delete: false,
             compact: true,
         },
@@ -41,13 +44,13 @@ fn compacted() -> TestLog {
     })
 }
 
-fn limits() -> Limits {
-    Limits {
+fn limits() -> CompactionLimits {
+    CompactionLimits {
         key_map_bytes: 1 << 16,
         load_factor: 0.9,
         io_buffer_bytes: 8192,
-        throttle: Arc::new(Throttle::new(f64::MAX)),
-        stop_signal: Arc::new(StopSignal::default()),
+        throttle: Arc::new(CompactionThrottler::new(f64::MAX)),
+        stop_signal: Arc::new(CompactionStopSignal::default()),
     }
 }
 
@@ -55,9 +58,9 @@ fn limits() -> Limits {
 fn compact_with(
     log: &mut Log,
     now: i64,
-    limits: Limits,
-    mut swap: impl FnMut(&mut Log, Swap) -> io::Result<()>,
-) -> io::Result<Option<Cleaned>> {
+    limits: CompactionLimits,
+    mut swap: impl FnMut(&mut Log, SegmentSwap) -> io::Result<()>,
+) -> io::Result<Option<CompactionStats>> {
     let check = log
         .check_dirty(log.log_end_offset())
         .expect("the topic is compacted");
@@ -69,11 +72,11 @@ fn compact_with(
         .expect("the log can be compacted");
     loop {
         match compaction.step_blocking()? {
-            Step::Group(group) => {
+            CompactionStep::Group(group) => {
                 let planned = log.start_swap(group).expect("nothing else has changed");
                 swap(log, planned)?;
             }
-            Step::Finished(cleaned) => {
+            CompactionStep::Finished(cleaned) => {
                 log.finish_compaction(&cleaned);
                 return Ok(Some(cleaned));
             }
@@ -81,14 +84,14 @@ fn compact_with(
     }
 }
 
-fn replace(log: &mut Log, swap: Swap) -> io::Result<()> {
+fn replace(log: &mut Log, swap: SegmentSwap) -> io::Result<()> {
     let (swapped, removal) = swap.run_blocking()?;
     log.finish_swap(swapped);
     removal.run_blocking();
     Ok(())
 }
 
-fn compact(log: &mut Log, now: i64) -> Option<Cleaned> {
+fn compact(log: &mut Log, now: i64) -> Option<CompactionStats> {
     compact_with(log, now, limits(), replace).unwrap()
 }
 
@@ -130,8 +133,8 @@ fn random_history(rng: &mut Rng, log: &mut Log, batches: i64) {
                 headers: &[("h", Some(b"x"))],
             });
         }
-        let append = Append {
-            origin: Origin::VerifiedClient,
+        let append = AppendRequest {
+            origin: AppendOrigin::VerifiedClient,
             ..of_client(builder.finish().into())
         };
         append_all(log, [append]).pop().unwrap().unwrap();
@@ -149,14 +152,14 @@ fn end(log: &mut Log, producer: i64, commits: bool, at: i64) {
         true => TransactionResult::Commit,
         false => TransactionResult::Abort,
     };
-    let marker = EndMarker {
+    let marker = EndTransactionMarker {
         result,
         coordinator_epoch: 0,
     };
     let time = TimestampMs(NOW.0 + at);
     let batches = marker.batch(ProducerId(producer), ProducerEpoch(0), time);
-    let append = Append {
-        origin: Origin::Coordinator,
+    let append = AppendRequest {
+        origin: AppendOrigin::Coordinator,
         ..of_client(batches.into())
     };
     append_all(log, [append]).pop().unwrap().unwrap();
@@ -283,8 +286,8 @@ fn sequence_numbers_survive_compaction_and_replay() {
         "the last batch is kept without records"
     );
     log.close().unwrap();
-    for file in crate::open::leftovers::list(&dir.directory).unwrap() {
-        if file.kind == Kind::Snapshot {
+    for file in crate::open::leftover_files::list(&dir.directory).unwrap() {
+        if file.kind == SegmentFileKind::Snapshot {
             std::fs::remove_file(file.within(&dir.directory)).unwrap();
         }
     }
@@ -327,8 +330,12 @@ fn a_crash_during_the_swap_loses_nothing() {
             assert_eq!(newest(&found), newest(&all), "seed {seed}, step {steps}");
             assert!(found.iter().all(|(at, record)| all.get(at) == Some(record)));
             verify_indexes(&dir.directory);
-            let settled = crate::open::leftovers::list(&dir.directory).unwrap();
-            assert!(settled.iter().all(|file| file.stage == Stage::Current));
+            let settled = crate::open::leftover_files::list(&dir.directory).unwrap();
+            assert!(
+                settled
+                    .iter()
+                    .all(|file| file.stage == SegmentFileStage::Current)
+            );
             compact(&mut log, NOW.0).unwrap();
             assert_eq!(committed(&log), newest(&all), "seed {seed}, step {steps}");
             if done.is_ok() && steps > 0 {
@@ -346,7 +353,7 @@ fn a_full_key_map_limits_the_compaction() {
     let mut log = dir.open(Shutdown::Closed);
     random_history(&mut Rng(1), &mut log, 200);
     let all = committed(&log);
-    let small = || Limits {
+    let small = || CompactionLimits {
         key_map_bytes: 24 * 9,
         ..limits()
     };
@@ -397,7 +404,7 @@ fn damaged_segments_are_not_compacted() {
     let dir = compacted();
     let mut log = dir.open(Shutdown::Closed);
     random_history(&mut Rng(3), &mut log, 60);
-    let path = dir.path(dir.bases()[1], Kind::Log);
+    let path = dir.path(dir.bases()[1], SegmentFileKind::Log);
     let mut content = std::fs::read(&path).unwrap();
     let last = content.len() - 1;
     content[last] ^= 1;
@@ -455,8 +462,12 @@ fn a_stopped_compaction_leaves_no_files() {
     limits.stop_signal.stop();
     let stopped = compact_with(&mut log, NOW.0, limits, |_, _| unreachable!());
     assert_eq!(stopped.unwrap_err().kind(), io::ErrorKind::Interrupted);
-    let files = crate::open::leftovers::list(&dir.directory).unwrap();
-    assert!(files.iter().all(|file| file.stage == Stage::Current));
+    let files = crate::open::leftover_files::list(&dir.directory).unwrap();
+    assert!(
+        files
+            .iter()
+            .all(|file| file.stage == SegmentFileStage::Current)
+    );
 }
 
 /// A reader rebuilds a damaged index while a compacted segment replaces its segment: the new
@@ -467,7 +478,10 @@ fn an_index_repair_during_the_swap_does_not_affect_the_new_segment() {
     let mut log = dir.open(Shutdown::Closed);
     random_history(&mut Rng(6), &mut log, 60);
     let damaged = log.segments.sealed[0].clone();
-    let (path, bytes) = (damaged.path(Kind::OffsetIndex), damaged.index_bytes().0);
+    let (path, bytes) = (
+        damaged.path(SegmentFileKind::OffsetIndex),
+        damaged.index_bytes().0,
+    );
     assert!(bytes > 0);
     compact_with(&mut log, NOW.0, limits(), |log, swap| {
         let (swapped, done) = std::sync::mpsc::channel();
@@ -505,7 +519,7 @@ fn an_index_repair_during_the_swap_does_not_affect_the_new_segment() {
 
 /// All records of a log in any format: offset, key, value.
 fn of_any_format(log: &Log) -> Vec<(i64, Vec<u8>, Option<Vec<u8>>)> {
-    use crate::segment::scan::{Scanned, SegmentScan};
+    use crate::segment::scan::{ScannedLogEntry, SegmentScan};
     let mut found = Vec::new();
     let mut scratch = Vec::new();
     for segment in log.segments.sealed.iter() {
@@ -513,14 +527,14 @@ fn of_any_format(log: &Log) -> Vec<(i64, Vec<u8>, Option<Vec<u8>>)> {
         let mut scan = SegmentScan::new(file, protocol::ids::Position::ZERO, segment.end);
         while let Some(next) = scan.next_of_any_format().unwrap() {
             match next {
-                Scanned::Batch(batch) => {
+                ScannedLogEntry::Batch(batch) => {
                     for record in batch.records_in(&mut scratch, 1 << 20).unwrap() {
                         let record = record.unwrap();
                         let value = record.value.map(<[u8]>::to_vec);
                         found.push((record.offset.0, record.key.unwrap().to_vec(), value));
                     }
                 }
-                Scanned::Legacy(message) => {
+                ScannedLogEntry::Legacy(message) => {
                     let mut each = |record: protocol::legacy_record_set::LegacyRecord<'_>| {
                         let value = record.value.map(<[u8]>::to_vec);
                         found.push((record.offset.0, record.key.unwrap_or(b"-").to_vec(), value));
@@ -536,7 +550,7 @@ fn of_any_format(log: &Log) -> Vec<(i64, Vec<u8>, Option<Vec<u8>>)> {
 /// Segments of every old format and codec; later ones have newer records of the same keys.
 #[test]
 fn old_formats_are_kept_by_compaction() {
-    use protocol::legacy_record_set::{LegacyBuilder, LegacyMagic};
+    use protocol::legacy_record_set::{LegacyMagic, LegacyRecordSetBuilder};
     let dir = compacted();
     dir.open(Shutdown::Closed).close().unwrap();
     let sets = [LegacyMagic::V0, LegacyMagic::V1]
@@ -548,7 +562,7 @@ fn old_formats_are_kept_by_compaction() {
         });
     let mut next = 0;
     for (magic, codec) in sets {
-        let mut set = LegacyBuilder::new(magic, codec, None);
+        let mut set = LegacyRecordSetBuilder::new(magic, codec, None);
         let base = next;
         for (key, value) in [(0, Some(b"v")), (1, None), (2, Some(b"v"))] {
             // A key of this set, a key common to all sets, and no key.
@@ -558,8 +572,8 @@ fn old_formats_are_kept_by_compaction() {
             set.append(Offset(next), time, key, value.map(|value| &value[..]));
             next += 1;
         }
-        std::fs::write(dir.path(base, Kind::Log), set.finish()).unwrap();
-        for index in [Kind::OffsetIndex, Kind::TimeIndex] {
+        std::fs::write(dir.path(base, SegmentFileKind::Log), set.finish()).unwrap();
+        for index in [SegmentFileKind::OffsetIndex, SegmentFileKind::TimeIndex] {
             std::fs::write(dir.path(base, index), "").unwrap();
         }
     }
@@ -583,7 +597,7 @@ fn old_formats_are_kept_by_compaction() {
     assert!(left.len() < before.len() / 2 && left.iter().any(|(_, _, value)| value.is_none()));
     // Later, when the clean part is old enough, tombstones are removed.
     let first = log.segments.sealed[0].clone();
-    let file = std::fs::File::open(first.path(Kind::Log)).unwrap();
+    let file = std::fs::File::open(first.path(SegmentFileKind::Log)).unwrap();
     file.set_modified(std::time::UNIX_EPOCH).unwrap();
     append(&mut log, batch(1, NOW.0)).unwrap();
     let write = log.start_roll(NOW).unwrap();
@@ -618,12 +632,14 @@ fn readers_skip_aborted_records_across_the_swap() {
     .unwrap();
     assert!(!all.is_empty());
     assert_eq!(run(begun.run()).unwrap(), all, "the files were renamed");
-    removals.into_iter().for_each(Removal::run_blocking);
+    removals
+        .into_iter()
+        .for_each(DelayedFileRemoval::run_blocking);
 }
 
 /// The offsets that a `read_committed` consumer gets from one read, and its next offset.
 fn handed_out(log: &Log, from: Offset) -> (Vec<i64>, Offset) {
-    let slice = log.read(ReadFrom {
+    let slice = log.read(LogReadRange {
         offset: from,
         upper_bound: log.log_end_offset(),
         bytes_max: 500,
@@ -635,7 +651,7 @@ fn handed_out(log: &Log, from: Offset) -> (Vec<i64>, Offset) {
     let mut aborted = run(aborted.below(slice.segment_end).run()).unwrap();
     let (mut skipping, mut offsets, mut next) = (BTreeSet::new(), Vec::new(), from);
     let mut scratch = Vec::new();
-    for batch in Batches::new(&bytes).map_while(Result::ok) {
+    for batch in BatchIter::new(&bytes).map_while(Result::ok) {
         let header = &batch.header;
         aborted.retain(|aborted| {
             let begins = aborted.first_offset <= header.last_offset();
@@ -663,7 +679,7 @@ fn aborted_records_are_skipped_from_any_offset() {
         let mut log = dir.open(Shutdown::Closed);
         random_history(&mut Rng(seed), &mut log, 90);
         // A small key map: after its end, aborted records are still present.
-        let few = Limits {
+        let few = CompactionLimits {
             key_map_bytes: 24 * 9,
             ..limits()
         };

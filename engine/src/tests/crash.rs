@@ -6,9 +6,9 @@
 //! error; otherwise one of them.
 
 use super::*;
-use crate::append::flush::FlushTo;
+use crate::append::flush::FlushTarget;
 use crate::disk::fault;
-use crate::disk::fault::{Durable, InjectedFault};
+use crate::disk::fault::{DurableDiskState, InjectedFault};
 use rustix::io::Errno;
 use test_rng::Rng;
 
@@ -60,7 +60,7 @@ fn history(dir: &TestLog, rng: &mut Rng) -> WriterState {
                     base_sequence: sequence,
                     ..BatchOptions::default()
                 };
-                let append = Append {
+                let append = AppendRequest {
                     leader_epoch: LeaderEpoch(epoch),
                     ..of_client(batch_with(records, timestamp, options))
                 };
@@ -82,7 +82,7 @@ fn history(dir: &TestLog, rng: &mut Rng) -> WriterState {
                 }
             }
             13..17 => {
-                let Some(flush) = log.start_flush(FlushTo::LogEnd) else {
+                let Some(flush) = log.start_flush(FlushTarget::LogEnd) else {
                     continue;
                 };
                 match log.finish_flush(flush.run_blocking()) {
@@ -150,9 +150,9 @@ fn check(dir: &TestLog, state: &WriterState, recovery_point: i64, at_least: i64)
 
 /// Base and last offsets of the batches in the segments' files.
 fn stored(dir: &TestLog) -> Vec<(i64, i64)> {
-    let content = |base| std::fs::read(dir.path(base, Kind::Log)).unwrap();
+    let content = |base| std::fs::read(dir.path(base, SegmentFileKind::Log)).unwrap();
     let contents: Vec<_> = dir.bases().into_iter().map(content).collect();
-    let batches = contents.iter().flat_map(|content| Batches::new(content));
+    let batches = contents.iter().flat_map(|content| BatchIter::new(content));
     let header = |batch: Result<protocol::batch::BatchView<'_>, _>| batch.unwrap().header;
     batches
         .map(header)
@@ -167,7 +167,11 @@ fn calls_of(seed: u64) -> u64 {
     fault::unwatch().calls
 }
 
-fn run_with_fault(seed: u64, at: u64, strike: InjectedFault) -> (TestLog, WriterState, Durable) {
+fn run_with_fault(
+    seed: u64,
+    at: u64,
+    strike: InjectedFault,
+) -> (TestLog, WriterState, DurableDiskState) {
     let dir = TestLog::new(config());
     fault::watch(Some((at, strike)));
     let state = history(&dir, &mut Rng(seed));

@@ -6,13 +6,13 @@
 
 use super::producers::{marker, transactional};
 use super::*;
-use crate::directory::meta_properties::{MetaProperties, MetaVersion};
-use crate::directory::{LoadOptions, LogDirectory};
+use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
+use crate::directory::{LogDirectory, LogLoadOptions};
 use crate::metadata::quorum_state::QuorumState;
 use crate::metadata::snapshot;
 use crate::metadata::snapshot::SnapshotId;
-use crate::read::Read;
-use crate::read::offset_lookup::OffsetQuery;
+use crate::read::LogRead;
+use crate::read::offset_lookup::ListOffsetsQuery;
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 use std::collections::BTreeSet;
@@ -47,7 +47,7 @@ fn topic_config(_: &str) -> Arc<LogConfig> {
 fn intact(root: &Path) -> BTreeSet<Vec<u8>> {
     let directory = LogDirectory::open(root).unwrap();
     let identity = MetaProperties {
-        version: MetaVersion::V1,
+        version: MetaPropertiesVersion::V1,
         node_id: Some(BrokerId(1)),
         cluster_id: Some("c".to_owned()),
         directory_id: Some(Uuid([9; 16])),
@@ -59,7 +59,10 @@ fn intact(root: &Path) -> BTreeSet<Vec<u8>> {
     let mut log = created.unwrap();
     for round in 0..ROUNDS as i32 {
         log.begin_leader_epoch(LeaderEpoch(round));
-        append_all(&mut log, [transactional(1, round * 2, Origin::Coordinator)]);
+        append_all(
+            &mut log,
+            [transactional(1, round * 2, AppendOrigin::Coordinator)],
+        );
         append(&mut log, batch(3, NOW.0 + i64::from(round))).unwrap();
         let result = match round % 2 {
             0 => TransactionResult::Abort,
@@ -99,15 +102,15 @@ fn served(log: &Log) -> Vec<Vec<u8>> {
     let mut next = log.log_start_offset();
     while next < log.log_end_offset() {
         let before = next;
-        let from = ReadFrom {
+        let from = LogReadRange {
             offset: next,
             upper_bound: log.log_end_offset(),
             bytes_max: 1500,
             min_one_batch: true,
         };
         let slice = match log.read(from).map(|read| match read {
-            Read::Ready(slice) => Ok(slice),
-            Read::Pending(plan) => run(plan.run()),
+            LogRead::Ready(slice) => Ok(slice),
+            LogRead::Pending(plan) => run(plan.run()),
         }) {
             Ok(Ok(slice)) => slice,
             Ok(Err(error)) => {
@@ -126,7 +129,7 @@ fn served(log: &Log) -> Vec<Vec<u8>> {
                 break;
             }
         };
-        for batch in Batches::new(&bytes).map_while(Result::ok) {
+        for batch in BatchIter::new(&bytes).map_while(Result::ok) {
             batches.push(batch.bytes.to_vec());
             next = batch.header.next_offset();
         }
@@ -202,7 +205,7 @@ fn use_directory(root: &Path, clean: bool, known: &BTreeSet<Vec<u8>>) -> bool {
     let _ = directory
         .high_watermarks()
         .map_err(|error| captured_log::add(&error));
-    let options = LoadOptions {
+    let options = LogLoadOptions {
         threads: 1,
         now: NOW,
         config: &topic_config,
@@ -227,7 +230,7 @@ fn use_directory(root: &Path, clean: bool, known: &BTreeSet<Vec<u8>>) -> bool {
                 "an unknown batch"
             );
         }
-        for query in [OffsetQuery::MaxTimestamp, OffsetQuery::At(NOW)] {
+        for query in [ListOffsetsQuery::MaxTimestamp, ListOffsetsQuery::At(NOW)] {
             let found = run(log.offset_for_timestamp(query).run());
             let _ = found.map_err(|error| captured_log::add(&error));
         }
@@ -243,7 +246,7 @@ fn use_directory(root: &Path, clean: bool, known: &BTreeSet<Vec<u8>>) -> bool {
 
 /// The results of all look-ups that use an index.
 #[derive(Debug, PartialEq, Eq)]
-struct Answers {
+struct Responses {
     /// Offset, bound, and first offset returned by the read.
     reads: Vec<(i64, i64, Option<i64>)>,
     times: Vec<(i64, Option<(i64, i64)>)>,
@@ -253,13 +256,13 @@ struct Answers {
 
 const ROUNDS: i64 = 6;
 
-impl Answers {
+impl Responses {
     fn of(log: &mut Log) -> Self {
         let end = log.log_end_offset().0;
         let bounds = |offset: i64| [offset + 1, offset + 9, end];
-        let questions = (0..end).flat_map(|at| bounds(at).map(|bound| (at, bound.min(end))));
-        let reads = questions.map(|(offset, bound)| {
-            let from = ReadFrom {
+        let shard_requests = (0..end).flat_map(|at| bounds(at).map(|bound| (at, bound.min(end))));
+        let reads = shard_requests.map(|(offset, bound)| {
+            let from = LogReadRange {
                 offset: Offset(offset),
                 upper_bound: Offset(bound),
                 bytes_max: 500,
@@ -267,7 +270,7 @@ impl Answers {
             };
             let slice = run(log.read(from).unwrap().run()).unwrap();
             let bytes = run(slice.bytes()).unwrap();
-            let batches = Batches::new(&bytes).map_while(Result::ok);
+            let batches = BatchIter::new(&bytes).map_while(Result::ok);
             let firsts: Vec<_> = batches.map(|batch| batch.header.base_offset.0).collect();
             assert!(firsts.iter().all(|first| *first < bound), "beyond {bound}");
             (offset, bound, firsts.first().copied())
@@ -276,8 +279,8 @@ impl Answers {
         let look_up = |query| run(log.offset_for_timestamp(query).run()).unwrap();
         let times = (-1..=ROUNDS).map(|at| {
             let query = match at {
-                -1 => OffsetQuery::MaxTimestamp,
-                at => OffsetQuery::At(TimestampMs(NOW.0 + at)),
+                -1 => ListOffsetsQuery::MaxTimestamp,
+                at => ListOffsetsQuery::At(TimestampMs(NOW.0 + at)),
             };
             (
                 at,
@@ -305,7 +308,7 @@ impl Answers {
 
     fn of_directory(root: &Path) -> Self {
         let directory = LogDirectory::open(root).unwrap();
-        let options = LoadOptions {
+        let options = LogLoadOptions {
             threads: 1,
             now: NOW,
             config: &topic_config,
@@ -329,7 +332,7 @@ fn flipped_index_bits_change_no_result() {
     intact(&intact_at);
     let dir = root.path().join("place");
     let files = copy(&intact_at, &dir);
-    let expected = Answers::of_directory(&dir);
+    let expected = Responses::of_directory(&dir);
     let is_index = |file: &&PathBuf| file.display().to_string().ends_with("index");
     let indexes: Vec<_> = files.iter().filter(is_index).collect();
     let every = match std::env::var_os("CHIPLOG_DAMAGE_RUNS") {
@@ -349,10 +352,14 @@ fn flipped_index_bits_change_no_result() {
             content[bit as usize / 8] ^= 1 << (bit % 8);
             std::fs::write(file, content).unwrap();
             let context = Context(bit, format!("bit {bit} of {name}"));
-            let (answers, logged) = captured_log::during(|| Answers::of_directory(&dir));
-            assert_eq!(answers.reads, expected.reads, "{}: {logged}", context.1);
-            assert_eq!(answers.times, expected.times, "{}: {logged}", context.1);
-            assert_eq!(answers.too_old, expected.too_old, "{}: {logged}", context.1);
+            let (responses, logged) = captured_log::during(|| Responses::of_directory(&dir));
+            assert_eq!(responses.reads, expected.reads, "{}: {logged}", context.1);
+            assert_eq!(responses.times, expected.times, "{}: {logged}", context.1);
+            assert_eq!(
+                responses.too_old, expected.too_old,
+                "{}: {logged}",
+                context.1
+            );
             all += 1;
             let segment = name.split('.').next().unwrap();
             named += u64::from(logged.contains(name) || logged.contains(&format!("{segment}.log")));
@@ -467,7 +474,7 @@ fn may_go_unseen(name: &str, before: &[u8], after: &[u8]) -> bool {
 
 fn batch_starts(content: &[u8]) -> Vec<usize> {
     let mut starts = vec![0];
-    for batch in Batches::new(content) {
+    for batch in BatchIter::new(content) {
         starts.push(starts.last().unwrap() + batch.unwrap().bytes.len());
     }
     starts

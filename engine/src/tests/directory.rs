@@ -1,8 +1,8 @@
 //! Log directories: ownership, checkpoints, clean and unclean shutdowns, deletion.
 
 use super::*;
-use crate::directory::meta_properties::{MetaProperties, MetaVersion};
-use crate::directory::{DirectoryError, LoadOptions, LogDirectory};
+use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
+use crate::directory::{LogDirectory, LogDirectoryError, LogLoadOptions};
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
 const ID: Uuid = Uuid([7; 16]);
@@ -11,8 +11,8 @@ fn config(_: &str) -> Arc<LogConfig> {
     Arc::new(small_segments())
 }
 
-fn options() -> LoadOptions<'static> {
-    LoadOptions {
+fn options() -> LogLoadOptions<'static> {
+    LogLoadOptions {
         threads: 3,
         now: NOW,
         config: &config,
@@ -29,7 +29,7 @@ fn a_second_user_is_refused_with_the_holders_id() {
     let path = root.path().join("data");
     let directory = LogDirectory::open(&path).unwrap();
     match LogDirectory::open(&path) {
-        Err(error @ DirectoryError::InUse { .. }) => {
+        Err(error @ LogDirectoryError::InUse { .. }) => {
             let text = error.to_string();
             assert!(text.contains(&std::process::id().to_string()), "{text}");
         }
@@ -37,7 +37,7 @@ fn a_second_user_is_refused_with_the_holders_id() {
     }
     assert_eq!(directory.identity(), None);
     let identity = MetaProperties {
-        version: MetaVersion::V1,
+        version: MetaPropertiesVersion::V1,
         node_id: Some(BrokerId(1)),
         cluster_id: Some("c".to_owned()),
         directory_id: Some(ID),
@@ -167,7 +167,7 @@ fn a_deleted_log_is_renamed_at_once_and_then_removed() {
     let mut log = directory.create_log(&tp, ID, short.clone(), NOW).unwrap();
     append(&mut log, batch(1, 1)).unwrap();
     let again = directory.create_log(&tp, ID, short.clone(), NOW);
-    assert!(matches!(again, Err(crate::OpenError::Exists { .. })));
+    assert!(matches!(again, Err(crate::LogOpenError::Exists { .. })));
     let removal = log.delete().unwrap();
     let names = || {
         let entries = std::fs::read_dir(root.path()).unwrap();
@@ -259,7 +259,7 @@ fn gaps_of_compacted_logs_are_kept() {
         // Removes the segment with base offset 90.
         drop((log, directory));
         let partition = root.path().join("t-0");
-        for kind in Kind::ALL {
+        for kind in SegmentFileKind::ALL {
             let _ = std::fs::remove_file(crate::segment::file_name::path(
                 &partition,
                 Offset(90),

@@ -16,7 +16,9 @@ fn no_space(bytes_written: usize) -> WriteFault {
 }
 
 fn length(dir: &TestLog) -> u64 {
-    std::fs::metadata(dir.path(0, Kind::Log)).unwrap().len()
+    std::fs::metadata(dir.path(0, SegmentFileKind::Log))
+        .unwrap()
+        .len()
 }
 
 #[test]
@@ -68,7 +70,7 @@ fn a_write_to_a_full_disk_is_undone_and_retried() {
 }
 
 /// Appends on this thread, whose disk is watched.
-fn append_here(log: &mut Log) -> Result<Appended, AppendError> {
+fn append_here(log: &mut Log) -> Result<LogAppendInfo, AppendError> {
     log.enqueue(of_client(batch(1, 1)))?;
     let write = log.start_write(NOW).unwrap();
     let mut done = Vec::new();
@@ -134,7 +136,7 @@ fn an_io_error_or_failed_truncation_takes_the_log_offline() {
         fault::inject(fault);
         log.enqueue(of_client(batch(1, 2))).unwrap();
         let write = log.start_write(NOW).unwrap();
-        log.enqueue(Append {
+        log.enqueue(AppendRequest {
             token: 2,
             ..of_client(batch(1, 3))
         })
@@ -153,10 +155,10 @@ fn an_io_error_or_failed_truncation_takes_the_log_offline() {
                 .all(|(_, r)| matches!(r, Err(AppendError::Offline(_)))),
             "{done:?}"
         );
-        let refused = log.enqueue(of_client(batch(1, 4)));
-        assert!(matches!(refused, Err(AppendError::Offline(_))));
+        let rejected = log.enqueue(of_client(batch(1, 4)));
+        assert!(matches!(rejected, Err(AppendError::Offline(_))));
         assert_eq!(offsets(&log), [(0, 0)], "existing records can be read");
-        assert!(log.start_flush(crate::FlushTo::LogEnd).is_none());
+        assert!(log.start_flush(crate::FlushTarget::LogEnd).is_none());
         assert!(
             log.close().is_err(),
             "the directory must not be marked clean"
@@ -210,7 +212,7 @@ fn a_failure_in_one_log_takes_every_log_of_its_directory_offline() {
         ..dir.open(Shutdown::Closed)
     });
     append(&mut other, batch(1, 1)).unwrap();
-    let flush = other.start_flush(crate::FlushTo::LogEnd).unwrap();
+    let flush = other.start_flush(crate::FlushTarget::LogEnd).unwrap();
     other.enqueue(of_client(batch(1, 2))).unwrap();
     let write = other.start_write(NOW).unwrap();
     fault::inject(WriteFault {
@@ -244,23 +246,23 @@ fn writes_continue_during_a_flush() {
     });
     let mut log = dir.open(Shutdown::Closed);
     append(&mut log, batch(2, 1)).unwrap();
-    assert_eq!(log.flush_due(), Some(crate::FlushTo::LogEnd));
-    let first = log.start_flush(crate::FlushTo::LogEnd).unwrap();
+    assert_eq!(log.flush_due(), Some(crate::FlushTarget::LogEnd));
+    let first = log.start_flush(crate::FlushTarget::LogEnd).unwrap();
     assert_eq!(
         log.flush_due(),
         None,
         "the flush in flight covers the log end"
     );
     append(&mut log, batch(3, 1)).unwrap();
-    assert_eq!(log.flush_due(), Some(crate::FlushTo::LogEnd));
+    assert_eq!(log.flush_due(), Some(crate::FlushTarget::LogEnd));
     assert!(
-        log.start_flush(crate::FlushTo::LogEnd).is_none(),
+        log.start_flush(crate::FlushTarget::LogEnd).is_none(),
         "one flush at a time"
     );
     let flushed = run(first.run());
     log.finish_flush(flushed).unwrap();
     assert_eq!(log.recovery_point(), Offset(2));
-    let second = log.start_flush(crate::FlushTo::LogEnd).unwrap();
+    let second = log.start_flush(crate::FlushTarget::LogEnd).unwrap();
     let flushed = run(second.run());
     log.finish_flush(flushed).unwrap();
     assert_eq!((log.recovery_point(), log.flush_due()), (Offset(5), None));

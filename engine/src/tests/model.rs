@@ -4,11 +4,11 @@
 //! replays it; `ENGINE_MODEL_SEEDS=<count>` sets the number of runs.
 
 use super::*;
-use crate::append::flush::FlushTo;
+use crate::append::flush::FlushTarget;
 use crate::disk::fault;
 use crate::disk::fault::WriteFault;
-use crate::read::Read;
-use crate::read::offset_lookup::OffsetQuery;
+use crate::read::LogRead;
+use crate::read::offset_lookup::ListOffsetsQuery;
 use protocol::batch::{Compression, PATCHED_LEN};
 use protocol::error::ErrorCode;
 use test_rng::Rng;
@@ -141,11 +141,11 @@ impl Model {
         for token in 0..count as u64 {
             let (bytes, outcome) = self.one_batch();
             let leader_epoch = LeaderEpoch(self.epoch);
-            let append = Append {
+            let append = AppendRequest {
                 token,
                 batches: bytes,
                 leader_epoch,
-                origin: Origin::Client,
+                origin: AppendOrigin::Client,
             };
             log.enqueue(append).unwrap();
             expected.push(outcome);
@@ -191,7 +191,7 @@ impl Model {
         let mut next = self.end;
         let mut bytes = stored;
         while next < log.log_end_offset().0 {
-            for batch in Batches::new(&bytes).map(Result::unwrap) {
+            for batch in BatchIter::new(&bytes).map(Result::unwrap) {
                 let header = batch.header;
                 self.batches.push(Expected {
                     first: header.base_offset.0,
@@ -256,7 +256,7 @@ impl Model {
         }
         let bytes = batch_with(records, timestamp, options);
         if let Ok((first, last)) = outcome {
-            let view = Batches::new(&bytes).next().unwrap().unwrap();
+            let view = BatchIter::new(&bytes).next().unwrap().unwrap();
             let prefix = view.patched_prefix(Offset(first), LeaderEpoch(self.epoch));
             let stored = [&prefix[..], &bytes[PATCHED_LEN..]].concat();
             let epoch = self.epoch;
@@ -280,7 +280,7 @@ impl Model {
             .below(self.end + 1)
             .max(self.rng.below(self.end + 1));
         let bytes_max = self.rng.below(3000) as u32;
-        let from = ReadFrom {
+        let from = LogReadRange {
             offset: Offset(offset),
             upper_bound: Offset(upper),
             bytes_max,
@@ -327,18 +327,18 @@ impl Model {
         let mut all = Vec::new();
         let mut next = Offset(0);
         while next < log.log_end_offset() {
-            let from = ReadFrom {
+            let from = LogReadRange {
                 offset: next,
                 upper_bound: log.log_end,
                 bytes_max: 2000,
                 min_one_batch: true,
             };
             let read = log.read(from).unwrap();
-            let hot = matches!(read, Read::Ready(_));
+            let hot = matches!(read, LogRead::Ready(_));
             let slice = run(read.run()).unwrap();
             let bytes = run(slice.bytes()).unwrap();
             let before = next;
-            for batch in Batches::new(&bytes).map_while(Result::ok) {
+            for batch in BatchIter::new(&bytes).map_while(Result::ok) {
                 all.extend_from_slice(batch.bytes);
                 next = batch.header.next_offset();
             }
@@ -347,7 +347,7 @@ impl Model {
                 break;
             }
         }
-        let found: Vec<_> = Batches::new(&all)
+        let found: Vec<_> = BatchIter::new(&all)
             .map(|b| b.unwrap().header.base_offset.0)
             .collect();
         let expected: Vec<_> = self.batches.iter().map(|b| b.first).collect();
@@ -356,7 +356,9 @@ impl Model {
                 eprintln!(
                     "{:?} file {}",
                     s,
-                    std::fs::metadata(s.path(Kind::Log)).unwrap().len()
+                    std::fs::metadata(s.path(SegmentFileKind::Log))
+                        .unwrap()
+                        .len()
                 );
             }
             eprintln!(
@@ -377,7 +379,7 @@ impl Model {
 
     fn look_up(&mut self, log: &Log) {
         let time = self.clock - self.rng.below(1500);
-        let query = OffsetQuery::At(TimestampMs(time));
+        let query = ListOffsetsQuery::At(TimestampMs(time));
         let found = run(log.offset_for_timestamp(query).run()).unwrap();
         let expected = self
             .batches
@@ -385,7 +387,10 @@ impl Model {
             .find(|b| b.timestamp >= time)
             .map(|b| (b.timestamp, b.first));
         assert_eq!(found.map(|f| (f.timestamp.0, f.offset.0)), expected);
-        let found = run(log.offset_for_timestamp(OffsetQuery::MaxTimestamp).run()).unwrap();
+        let found = run(log
+            .offset_for_timestamp(ListOffsetsQuery::MaxTimestamp)
+            .run())
+        .unwrap();
         let max = self.batches.iter().map(|b| b.timestamp).max();
         let expected = max.map(|max| self.batches.iter().find(|b| b.timestamp == max).unwrap());
         assert_eq!(
@@ -416,16 +421,16 @@ impl Model {
 
     fn flush(&mut self, log: &mut Log) {
         let to = if self.rng.one_in(2) {
-            FlushTo::LogEnd
+            FlushTarget::LogEnd
         } else {
-            FlushTo::ActiveSegment
+            FlushTarget::ActiveSegment
         };
         if let Some(flush) = log.start_flush(to) {
             let flushed = run(flush.run());
             log.finish_flush(flushed).unwrap();
         }
         self.flushed = log.recovery_point().0;
-        assert!(to == FlushTo::ActiveSegment || self.flushed == self.end);
+        assert!(to == FlushTarget::ActiveSegment || self.flushed == self.end);
     }
 
     fn truncate(&mut self, log: &mut Log) {
@@ -457,7 +462,7 @@ impl Model {
                     break made;
                 }
             };
-            let append = Append {
+            let append = AppendRequest {
                 leader_epoch: LeaderEpoch(self.epoch),
                 ..of_client(bytes)
             };
@@ -481,7 +486,7 @@ impl Model {
         let recovery_point = log.recovery_point();
         drop(log);
         let base = *self.dir.bases().last().unwrap();
-        let path = self.dir.path(base, Kind::Log);
+        let path = self.dir.path(base, SegmentFileKind::Log);
         if self.rng.one_in(2) {
             let length = std::fs::metadata(&path).unwrap().len();
             let in_segment = self.batches.iter().filter(|b| b.first >= base);

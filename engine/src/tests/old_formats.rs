@@ -2,9 +2,9 @@
 //! and by time, and deleted by the age of their files.
 
 use super::*;
-use crate::read::offset_lookup::OffsetQuery;
+use crate::read::offset_lookup::ListOffsetsQuery;
 use protocol::batch::Compression;
-use protocol::legacy_record_set::{LegacyBuilder, LegacyMagic};
+use protocol::legacy_record_set::{LegacyMagic, LegacyRecordSetBuilder};
 use protocol::log_entry::LogEntry;
 use std::time::{Duration, SystemTime};
 
@@ -17,7 +17,7 @@ const CODECS: [Compression; 4] = [
 
 /// Messages whose timestamps are ten times their offsets.
 fn messages(magic: LegacyMagic, compression: Compression, offsets: &[i64]) -> Vec<u8> {
-    let mut builder = LegacyBuilder::new(magic, compression, None);
+    let mut builder = LegacyRecordSetBuilder::new(magic, compression, None);
     for offset in offsets {
         let (timestamp, value) = (TimestampMs(10 * offset), [*offset as u8; 30]);
         builder.append(Offset(*offset), timestamp, Some(b"k"), Some(&value));
@@ -50,9 +50,9 @@ fn mixed_parts() -> Vec<Vec<u8>> {
     parts
 }
 
-fn follow(log: &mut Log, entries: &[u8]) -> Result<Appended, AppendError> {
-    let append = Append {
-        origin: Origin::Leader,
+fn follow(log: &mut Log, entries: &[u8]) -> Result<LogAppendInfo, AppendError> {
+    let append = AppendRequest {
+        origin: AppendOrigin::Leader,
         ..of_client(Bytes::copy_from_slice(entries))
     };
     append_all(log, [append]).pop().unwrap()
@@ -67,7 +67,7 @@ fn mixed_log(dir: &TestLog) -> Log {
 }
 
 fn content(dir: &TestLog) -> Vec<u8> {
-    let read = |base| std::fs::read(dir.path(base, Kind::Log)).unwrap();
+    let read = |base| std::fs::read(dir.path(base, SegmentFileKind::Log)).unwrap();
     dir.bases().into_iter().flat_map(read).collect()
 }
 
@@ -89,7 +89,7 @@ fn assert_each_offset_is_found(log: &Log, all: &[u8]) {
 
 fn assert_segments_begin_below_their_records(dir: &TestLog) {
     for base in dir.bases() {
-        let segment = std::fs::read(dir.path(base, Kind::Log)).unwrap();
+        let segment = std::fs::read(dir.path(base, SegmentFileKind::Log)).unwrap();
         let first = LogEntry::first_of(&segment).unwrap().first_offset(1 << 20);
         assert!(base <= first.0, "segment {base} has offset {first}");
     }
@@ -199,11 +199,11 @@ fn a_time_is_found_within_a_wrapper() {
             let found = log.offset_for_timestamp(query).run_blocking().unwrap();
             found.map(|found| (found.offset.0, found.timestamp.0))
         };
-        let at = |time| OffsetQuery::At(TimestampMs(time));
+        let at = |time| ListOffsetsQuery::At(TimestampMs(time));
         assert_eq!(found(&log, at(0)), Some((3, 30)), "{compression:?}");
         assert_eq!(found(&log, at(41)), Some((6, 60)), "{compression:?}");
         assert_eq!(found(&log, at(91)), None);
-        assert_eq!(found(&log, OffsetQuery::MaxTimestamp), Some((9, 90)));
+        assert_eq!(found(&log, ListOffsetsQuery::MaxTimestamp), Some((9, 90)));
         log.advance_log_start(Offset(4));
         assert_eq!(found(&log, at(0)), Some((4, 40)), "{compression:?}");
     }
@@ -227,10 +227,10 @@ fn log_of_kafka_0_9() -> (TestLog, Vec<u8>) {
             let offsets = [at, at + 1, at + 2];
             segment.extend(messages(LegacyMagic::V0, Compression::Gzip, &offsets));
         }
-        std::fs::write(dir.path(base, Kind::OffsetIndex), index).unwrap();
-        std::fs::write(dir.path(base, Kind::Log), segment).unwrap();
+        std::fs::write(dir.path(base, SegmentFileKind::OffsetIndex), index).unwrap();
+        std::fs::write(dir.path(base, SegmentFileKind::Log), segment).unwrap();
         let now = SystemTime::UNIX_EPOCH + Duration::from_millis(NOW.0 as u64);
-        let file = std::fs::File::open(dir.path(base, Kind::Log)).unwrap();
+        let file = std::fs::File::open(dir.path(base, SegmentFileKind::Log)).unwrap();
         file.set_modified(now - days * DAY).unwrap();
     }
     let all = content(&dir);

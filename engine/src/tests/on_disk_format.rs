@@ -4,11 +4,11 @@
 
 use super::producers::{marker, transactional};
 use super::*;
-use crate::append::reserve;
+use crate::append::preallocate;
 use crate::compact::KEY_BYTES;
 use crate::directory::LogDirectory;
 use crate::directory::checkpoint::{EpochStart, write_epochs, write_offsets};
-use crate::directory::partition_name::DirectoryKind;
+use crate::directory::partition_name::PartitionDirectoryKind;
 use crate::index::active::{STORE_ENTRIES_MIN, WARM_ENTRIES};
 use crate::index::entry::RELATIVE_OFFSET_MAX;
 use crate::index::transactions;
@@ -16,12 +16,12 @@ use crate::metadata::snapshot;
 use crate::metadata::snapshot::SnapshotId;
 use crate::producers::entry::BATCHES_REMEMBERED;
 use crate::producers::snapshot as producer_snapshot;
-use crate::read::hot_tail::BATCHES_MAX;
-use crate::{MetaProperties, MetaVersion, QuorumState};
-use protocol::batch::control::{ControlType, TransactionResult};
-use protocol::batch::{Attributes, BATCH_OVERHEAD, Compression, LOG_OVERHEAD};
+use crate::read::recent_batches::BATCHES_MAX;
+use crate::{MetaProperties, MetaPropertiesVersion, QuorumState};
+use protocol::batch::control::{ControlRecordType, TransactionResult};
+use protocol::batch::{BATCH_OVERHEAD, BatchAttributes, Compression, LOG_OVERHEAD};
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
-use protocol::legacy_record_set::{LegacyBuilder, LegacyMagic};
+use protocol::legacy_record_set::{LegacyMagic, LegacyRecordSetBuilder};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
@@ -144,12 +144,12 @@ fn names_in(directory: &Path) -> BTreeSet<String> {
 fn written() -> (TestLog, Log) {
     let dir = TestLog::new(small_segments());
     let mut log = dir.open(Shutdown::Closed);
-    let of_epoch_4 = |batches| Append {
+    let of_epoch_4 = |batches| AppendRequest {
         leader_epoch: LeaderEpoch(4),
         ..of_client(batches)
     };
     let first = [
-        transactional(5, 3, Origin::VerifiedClient),
+        transactional(5, 3, AppendOrigin::VerifiedClient),
         marker(5, TransactionResult::Abort),
         of_epoch_4(idempotent(6, 2, 10, 3)),
     ];
@@ -166,7 +166,7 @@ fn log_directory_files_are_documented() {
     let directory = LogDirectory::open(dir.path()).unwrap();
     let offsets = [(TopicPartition::new("orders", PartitionIndex(7)), Offset(1))];
     directory
-        .write_identity(&identity(MetaVersion::V1))
+        .write_identity(&identity(MetaPropertiesVersion::V1))
         .unwrap();
     directory.write_recovery_points(&offsets).unwrap();
     directory.write_log_start_offsets(&offsets).unwrap();
@@ -189,7 +189,7 @@ fn log_directory_files_are_documented() {
     assert_eq!(marker, example(".kafka_cleanshutdown"));
 }
 
-fn identity(version: MetaVersion) -> MetaProperties {
+fn identity(version: MetaPropertiesVersion) -> MetaProperties {
     MetaProperties {
         version,
         node_id: Some(BrokerId(3)),
@@ -204,9 +204,9 @@ fn partition_directory_names_are_documented() {
     let partition = TopicPartition::new("orders", PartitionIndex(7));
     let unique: [u8; 16] = std::array::from_fn(|at| 15 - at as u8);
     let marked = [
-        DirectoryKind::Deleted,
-        DirectoryKind::Future,
-        DirectoryKind::Stray,
+        PartitionDirectoryKind::Deleted,
+        PartitionDirectoryKind::Future,
+        PartitionDirectoryKind::Stray,
     ];
     let marked = marked.map(|file_state| partition.directory_name_as(file_state, unique));
     let all = marked.into_iter().chain([partition.to_string()]);
@@ -222,18 +222,22 @@ fn partition_files_are_documented() {
     let directory = dir.directory.clone();
     crate::directory::partition_files::write_topic_id(&directory, ID).unwrap();
     log.close().unwrap();
-    let kind = |name: String| match FileName::parse(&name) {
+    let kind = |name: String| match SegmentFileName::parse(&name) {
         Some(file) => format!("<offset>{}", file.kind.suffix()),
         None => name,
     };
     let found: BTreeSet<_> = names_in(&directory).into_iter().map(kind).collect();
     assert_eq!(found, names("Files of a partition"));
     assert_eq!(
-        Kind::ALL.len() + 2,
+        SegmentFileKind::ALL.len() + 2,
         found.len(),
         "every kind of file exists"
     );
-    let stages = [Stage::Deleted(0), Stage::Cleaned, Stage::Swap];
+    let stages = [
+        SegmentFileStage::Deleted(0),
+        SegmentFileStage::Cleaned,
+        SegmentFileStage::Swap,
+    ];
     let suffixes = stages.map(|stage| stage.suffix().to_owned());
     let suffixes = suffixes.into_iter().chain([".tmp".to_owned()]);
     assert_eq!(
@@ -282,8 +286,8 @@ fn examples_of_small_files_are_correct() {
     let at = |name: &str| dir.path().join(name);
     let read = |name: &str| fs::read_to_string(at(name)).unwrap();
     for (version, heading) in [
-        (MetaVersion::V0, "meta.properties, version 0"),
-        (MetaVersion::V1, "meta.properties, version 1"),
+        (MetaPropertiesVersion::V0, "meta.properties, version 0"),
+        (MetaPropertiesVersion::V1, "meta.properties, version 1"),
     ] {
         identity(version).write(dir.path()).unwrap();
         assert_eq!(read("meta.properties"), example(heading) + "\n");
@@ -315,8 +319,8 @@ fn examples_of_small_files_are_correct() {
 #[test]
 fn the_batch_layout_is_documented() {
     let (dir, _log) = written();
-    let log = fs::read(dir.path(0, Kind::Log)).unwrap();
-    let third = Batches::new(&log).nth(2).unwrap().unwrap().bytes;
+    let log = fs::read(dir.path(0, SegmentFileKind::Log)).unwrap();
+    let third = BatchIter::new(&log).nth(2).unwrap().unwrap().bytes;
     let heading = "Batch, format 2";
     assert_eq!(size(heading), BATCH_OVERHEAD);
     let expected = [
@@ -348,7 +352,7 @@ fn the_batch_layout_is_documented() {
 fn attribute_bits_and_control_types_are_documented() {
     let rows = table("Attributes");
     let mask = |row: &Vec<String>| row[1].parse::<i16>().unwrap();
-    let one = Attributes::default();
+    let one = BatchAttributes::default();
     let expected = [
         (
             "codec",
@@ -370,7 +374,7 @@ fn attribute_bits_and_control_types_are_documented() {
     assert_eq!(found, expected);
     let codecs = Compression::ALL.map(|codec| format!("{} {}", codec as u8, codec.name()));
     assert_eq!(rows[0][2], codecs.join(", "));
-    let types = ControlType::ALL.map(|t| vec![(t as i16).to_string(), format!("{t:?}")]);
+    let types = ControlRecordType::ALL.map(|t| vec![(t as i16).to_string(), format!("{t:?}")]);
     assert_eq!(table("Control records"), types);
 }
 
@@ -447,7 +451,7 @@ fn the_record_layout_is_documented() {
 fn the_layout_of_old_messages_is_documented() {
     let heading = "Message, formats 0 and 1";
     for (magic, number) in [(LegacyMagic::V0, 0), (LegacyMagic::V1, 1)] {
-        let mut set = LegacyBuilder::new(magic, Compression::None, None);
+        let mut set = LegacyRecordSetBuilder::new(magic, Compression::None, None);
         set.append(Offset(17), NOW, Some(b"key"), Some(b"value"));
         let set = set.finish();
         let mut expected = vec![
@@ -475,15 +479,15 @@ fn the_index_layout_is_documented() {
     let (dir, log) = written();
     drop(log);
     let read = |kind| fs::read(dir.path(0, kind)).unwrap();
-    let batches = read(Kind::Log);
+    let batches = read(SegmentFileKind::Log);
     let mut position = 0;
     let mut indexed = Vec::new();
-    for batch in Batches::new(&batches).map(Result::unwrap) {
+    for batch in BatchIter::new(&batches).map(Result::unwrap) {
         let last = batch.header.last_offset().0;
         indexed.push((last, position, batch.header.max_timestamp.0));
         position += batch.bytes.len() as i64;
     }
-    let offsets = read(Kind::OffsetIndex);
+    let offsets = read(SegmentFileKind::OffsetIndex);
     assert_eq!(offsets.len() % size(".index entry"), 0);
     let entry = &offsets[..size(".index entry")];
     let (offset, position, _) = *indexed.iter().find(|b| b.0 == number(&entry[..4])).unwrap();
@@ -492,7 +496,7 @@ fn the_index_layout_is_documented() {
         ("position", Some(position)),
     ];
     assert_fields(".index entry", entry, &expected);
-    let times = read(Kind::TimeIndex);
+    let times = read(SegmentFileKind::TimeIndex);
     assert_eq!(times.len() % size(".timeindex entry"), 0);
     let entry = &times[times.len() - size(".timeindex entry")..];
     let (offset, _, time) = *indexed.last().unwrap();
@@ -505,7 +509,11 @@ fn the_index_layout_is_documented() {
         ("last offset", Some(1)),
         ("last stable offset", Some(2)),
     ];
-    assert_fields(".txnindex entry", &read(Kind::TxnIndex), &expected);
+    assert_fields(
+        ".txnindex entry",
+        &read(SegmentFileKind::TxnIndex),
+        &expected,
+    );
 }
 
 #[test]
@@ -513,7 +521,7 @@ fn the_producer_snapshot_layout_is_documented() {
     let (dir, log) = written();
     let end = log.log_end_offset();
     log.close().unwrap();
-    let content = fs::read(dir.path(end.0, Kind::Snapshot)).unwrap();
+    let content = fs::read(dir.path(end.0, SegmentFileKind::Snapshot)).unwrap();
     let (head, entries) = content.split_at(size(".snapshot head"));
     let expected = [("version", Some(1)), ("CRC", None), ("producers", Some(2))];
     assert_fields(".snapshot head", head, &expected);
@@ -566,8 +574,11 @@ fn documented_numbers_match_the_code() {
             "smallest length field of a batch",
             (BATCH_OVERHEAD - LOG_OVERHEAD) as i64,
         ),
-        ("bytes of an `.index` entry", OffsetEntry::BYTES as i64),
-        ("bytes of a `.timeindex` entry", TimeEntry::BYTES as i64),
+        ("bytes of an `.index` entry", OffsetIndexEntry::BYTES as i64),
+        (
+            "bytes of a `.timeindex` entry",
+            TimeIndexEntry::BYTES as i64,
+        ),
         (
             "bytes of a `.txnindex` entry",
             transactions::ENTRY_BYTES as i64,
@@ -598,19 +609,19 @@ fn documented_numbers_match_the_code() {
         ),
         (
             "bytes written before blocks are reserved",
-            reserve::WRITTEN_BYTES_MIN as i64,
+            preallocate::WRITTEN_BYTES_MIN as i64,
         ),
         (
             "bytes reserved ahead at most",
-            reserve::BLOCKS_AHEAD_MAX as i64,
+            preallocate::BLOCKS_AHEAD_MAX as i64,
         ),
         (
             "bytes of a flush that zeroes are written ahead for, at most",
-            reserve::SMALL_FLUSH_BYTES_MAX as i64,
+            preallocate::SMALL_FLUSH_BYTES_MAX as i64,
         ),
         (
             "bytes of zeroes ahead at most, and the rest of a page",
-            reserve::ZEROES_AHEAD_MAX as i64,
+            preallocate::ZEROES_AHEAD_MAX as i64,
         ),
         (
             "bytes of one cleaned key in the cleaner's map",
@@ -620,8 +631,8 @@ fn documented_numbers_match_the_code() {
     let expected = numbers.map(|(name, value)| vec![name.to_owned(), value.to_string()]);
     assert_eq!(table("Numbers"), expected);
     for (entry, bytes) in [
-        (".index entry", OffsetEntry::BYTES),
-        (".timeindex entry", TimeEntry::BYTES),
+        (".index entry", OffsetIndexEntry::BYTES),
+        (".timeindex entry", TimeIndexEntry::BYTES),
         (".txnindex entry", transactions::ENTRY_BYTES),
         (".snapshot head", producer_snapshot::HEAD_BYTES),
         (".snapshot entry", producer_snapshot::ENTRY_BYTES),

@@ -7,7 +7,7 @@
 use super::scenarios::{ALL, Scenario};
 use super::world::World;
 use crate::disk::fault;
-use crate::disk::fault::{InjectedFault, Site};
+use crate::disk::fault::{DiskCallSite, InjectedFault};
 use test_rng::Rng;
 
 /// Excludes scenarios that damage files, and truncations, which no flush makes durable.
@@ -24,7 +24,7 @@ const SCENARIOS: [&str; 8] = [
 const DEFAULT_LOSSES: u64 = 1;
 
 /// Prints how to replay a run that panics.
-struct Context(&'static str, u64, u64, Option<Site>);
+struct Context(&'static str, u64, u64, Option<DiskCallSite>);
 
 impl Drop for Context {
     fn drop(&mut self) {

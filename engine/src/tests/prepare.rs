@@ -1,13 +1,13 @@
 //! Appends whose records are checked one by one, or whose batches are encoded again.
 
 use super::*;
-use crate::append::enqueue::Checked;
-use crate::config::{Cleanup, StoredCompression, TimestampType, Validation};
+use crate::append::enqueue::AppendCheckOutcome;
+use crate::config::{BatchValidation, CleanupPolicy, MessageTimestampType, StoredCompression};
 use proptest::prelude::*;
 use protocol::batch::{BatchView, Compression, TimestampType as BatchTimestampType};
-use protocol::compression::Encoding;
+use protocol::compression::CodecAndLevel;
 use protocol::error::ErrorCode;
-use protocol::legacy_record_set::{LegacyBuilder, LegacyMagic};
+use protocol::legacy_record_set::{LegacyMagic, LegacyRecordSetBuilder};
 
 /// Offset, timestamp, key and value.
 type Record = (i64, i64, Option<Vec<u8>>, Option<Vec<u8>>);
@@ -29,7 +29,7 @@ fn open(config: LogConfig) -> (TestLog, Log) {
 /// The log's batches from the start: headers and records.
 fn stored(log: &Log) -> Vec<(protocol::batch::BatchHeader, Vec<Record>)> {
     let bytes = read_bytes(log, Offset(0), 1 << 30);
-    let batches = Batches::new(&bytes).map(|batch| {
+    let batches = BatchIter::new(&bytes).map(|batch| {
         let batch = batch.unwrap();
         batch
             .validate_strict(&mut Vec::new(), usize::MAX >> 1)
@@ -51,7 +51,7 @@ fn records_of(batch: &BatchView<'_>) -> Vec<Record> {
     records.map(record).collect()
 }
 
-fn error_of(result: Result<Appended, AppendError>) -> (ErrorCode, Vec<i32>) {
+fn error_of(result: Result<LogAppendInfo, AppendError>) -> (ErrorCode, Vec<i32>) {
     let error = result.unwrap_err();
     let indexes = error.record_errors().iter().map(|e| e.batch_index);
     (error.code(), indexes.collect())
@@ -74,7 +74,7 @@ fn topic_compression_replaces_the_producers() {
             assert_eq!(appended.first_offset, Offset(50 * at as i64));
             let (header, records) = stored(&log).pop().unwrap();
             assert_eq!(header.attributes.compression(), Ok(target));
-            let sent = Batches::new(&sent).next().unwrap().unwrap();
+            let sent = BatchIter::new(&sent).next().unwrap().unwrap();
             let expected: Vec<Record> = records_of(&sent)
                 .into_iter()
                 .map(|(offset, time, key, value)| (offset + 50 * at as i64, time, key, value))
@@ -103,7 +103,7 @@ fn compression_levels_reach_the_codec() {
     for (compression, weak, strong) in [(Compression::Gzip, 1, 9), (Compression::Zstd, -5, 19)] {
         let sizes = [weak, strong].map(|level| {
             let mut config = always(compression);
-            config.compression = StoredCompression::Always(Encoding {
+            config.compression = StoredCompression::Always(CodecAndLevel {
                 compression,
                 level: Some(level),
             });
@@ -141,12 +141,12 @@ fn max_message_bytes_applies_before_and_after_recompression() {
         ..always(compression)
     };
     let (_place, mut log) = open(config(Compression::Zstd));
-    let refused = append(&mut log, plain.into());
-    assert_eq!(error_of(refused).0, ErrorCode::MessageTooLarge, "before");
+    let rejected = append(&mut log, plain.into());
+    assert_eq!(error_of(rejected).0, ErrorCode::MessageTooLarge, "before");
     assert!(append(&mut log, compressed.clone()).is_ok());
     let (_place, mut log) = open(config(Compression::None));
-    let refused = append(&mut log, compressed);
-    assert_eq!(error_of(refused).0, ErrorCode::MessageTooLarge, "after");
+    let rejected = append(&mut log, compressed);
+    assert_eq!(error_of(rejected).0, ErrorCode::MessageTooLarge, "after");
     let (_place, mut log) = open(LogConfig {
         segment_bytes_max: 1_000,
         ..always(Compression::None)
@@ -159,8 +159,8 @@ fn max_message_bytes_applies_before_and_after_recompression() {
             ..BatchOptions::default()
         },
     );
-    let refused = append(&mut log, large);
-    assert_eq!(error_of(refused).0, ErrorCode::RecordListTooLarge);
+    let rejected = append(&mut log, large);
+    assert_eq!(error_of(rejected).0, ErrorCode::RecordListTooLarge);
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn batches_that_decompress_to_too_much_are_refused() {
             compression: came,
             ..BatchOptions::default()
         });
-        let mut old = LegacyBuilder::new(LegacyMagic::V1, Compression::Gzip, None);
+        let mut old = LegacyRecordSetBuilder::new(LegacyMagic::V1, Compression::Gzip, None);
         for at in 0..4 {
             sent.append(&NewRecord {
                 value: Some(&zeroes),
@@ -197,12 +197,12 @@ fn batches_that_decompress_to_too_much_are_refused() {
         };
         for target in [other, Compression::None] {
             let (_place, mut log) = open(config(StoredCompression::Always(target.into())));
-            let refused = append(&mut log, sent.clone());
-            assert_eq!(error_of(refused).0, ErrorCode::MessageTooLarge, "{came:?}");
+            let rejected = append(&mut log, sent.clone());
+            assert_eq!(error_of(rejected).0, ErrorCode::MessageTooLarge, "{came:?}");
         }
         let (_place, mut log) = open(config(StoredCompression::Producer));
-        let refused = append(&mut log, old.finish().into());
-        assert_eq!(error_of(refused).0, ErrorCode::MessageTooLarge);
+        let rejected = append(&mut log, old.finish().into());
+        assert_eq!(error_of(rejected).0, ErrorCode::MessageTooLarge);
         assert_eq!(log.log_end_offset(), Offset(0));
     }
 }
@@ -227,7 +227,7 @@ fn records_with_invalid_timestamps_are_listed() {
         }
         let sent = of_client(sent.finish().into());
         let (_place, log) = open(config.clone());
-        let Ok(Checked::Unprepared(preparation)) = log.check(sent) else {
+        let Ok(AppendCheckOutcome::Unprepared(preparation)) = log.check(sent) else {
             panic!("the records must be checked");
         };
         let error = preparation.run(Some(NOW)).unwrap_err();
@@ -259,11 +259,11 @@ fn claimed_append_time_becomes_create_time() {
     );
     assert_eq!(header.max_timestamp, TimestampMs(777));
     let (_place, mut log) = open(LogConfig {
-        timestamp_type: TimestampType::LogAppendTime,
+        timestamp_type: MessageTimestampType::LogAppendTime,
         ..LogConfig::default()
     });
-    let refused = append(&mut log, batch_with(2, 5, claimed));
-    assert_eq!(error_of(refused).0, ErrorCode::InvalidTimestamp);
+    let rejected = append(&mut log, batch_with(2, 5, claimed));
+    assert_eq!(error_of(rejected).0, ErrorCode::InvalidTimestamp);
 }
 
 #[test]
@@ -272,7 +272,10 @@ fn strict_validation_corrects_the_maximum_timestamp() {
     sent[35..43].copy_from_slice(&9_i64.to_be_bytes());
     let crc = protocol::checksum::crc32c(&sent[21..]);
     sent[17..21].copy_from_slice(&crc.to_be_bytes());
-    for (validation, expected) in [(Validation::Strict, 500), (Validation::Relaxed, 9)] {
+    for (validation, expected) in [
+        (BatchValidation::Strict, 500),
+        (BatchValidation::Relaxed, 9),
+    ] {
         let (_place, mut log) = open(LogConfig {
             validation,
             ..LogConfig::default()
@@ -284,7 +287,7 @@ fn strict_validation_corrects_the_maximum_timestamp() {
 
 /// A record set of an old format: three records, the second without a key.
 fn old_set(magic: LegacyMagic, compression: Compression) -> Vec<u8> {
-    let mut old = LegacyBuilder::new(magic, compression, None);
+    let mut old = LegacyRecordSetBuilder::new(magic, compression, None);
     old.append(Offset(10), TimestampMs(1000), Some(b"k"), Some(b"one"));
     old.append(Offset(12), TimestampMs(900), None, Some(b"two"));
     old.append(Offset(13), TimestampMs(1100), Some(b"gone"), None);
@@ -337,21 +340,21 @@ fn old_record_sets_are_stored_as_one_batch() {
 #[test]
 fn old_record_sets_follow_the_topic_configuration() {
     let compacted = LogConfig {
-        cleanup: Cleanup {
+        cleanup: CleanupPolicy {
             delete: false,
             compact: true,
         },
         ..LogConfig::default()
     };
     let stamped = LogConfig {
-        timestamp_type: TimestampType::LogAppendTime,
+        timestamp_type: MessageTimestampType::LogAppendTime,
         ..always(Compression::Zstd)
     };
     for compression in OLD_CODECS {
         let sent = Bytes::from(old_set(LegacyMagic::V1, compression));
         let (_place, mut log) = open(compacted.clone());
-        let refused = append(&mut log, sent.clone());
-        assert_eq!(error_of(refused), (ErrorCode::InvalidRecord, vec![1]));
+        let rejected = append(&mut log, sent.clone());
+        assert_eq!(error_of(rejected), (ErrorCode::InvalidRecord, vec![1]));
         let (_place, mut log) = open(stamped.clone());
         assert_eq!(append(&mut log, sent).unwrap().log_append_time, NOW);
         let (header, records) = stored(&log).pop().unwrap();
@@ -384,8 +387,8 @@ fn damaged_old_record_sets_are_refused() {
     assert_eq!(
         append_all(
             &mut log,
-            [Append {
-                origin: Origin::Coordinator,
+            [AppendRequest {
+                origin: AppendOrigin::Coordinator,
                 ..of_client(plain.into())
             }]
         )
@@ -402,7 +405,7 @@ fn damaged_old_record_sets_are_refused() {
 fn expensive_preparation_is_deferred() {
     let (_place, log) = open(always(Compression::Zstd));
     let preparation = |sent| match log.check(of_client(sent)) {
-        Ok(Checked::Unprepared(preparation)) => preparation,
+        Ok(AppendCheckOutcome::Unprepared(preparation)) => preparation,
         other => panic!("{other:?}"),
     };
     assert!(preparation(batch(50, 1)).run_if_small(None).is_some());

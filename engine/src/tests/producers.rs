@@ -1,7 +1,7 @@
 //! Idempotent and transactional producers during writes, restarts and truncations.
 
 use super::*;
-use protocol::batch::control::{EndMarker, TransactionResult};
+use protocol::batch::control::{EndTransactionMarker, TransactionResult};
 use protocol::error::ErrorCode;
 
 fn crash() -> Shutdown {
@@ -10,19 +10,19 @@ fn crash() -> Shutdown {
     }
 }
 
-pub(super) fn marker(producer: i64, result: TransactionResult) -> Append {
-    let marker = EndMarker {
+pub(super) fn marker(producer: i64, result: TransactionResult) -> AppendRequest {
+    let marker = EndTransactionMarker {
         result,
         coordinator_epoch: 1,
     };
     let batches = marker.batch(ProducerId(producer), ProducerEpoch(0), NOW);
-    Append {
-        origin: Origin::Coordinator,
+    AppendRequest {
+        origin: AppendOrigin::Coordinator,
         ..of_client(batches.into())
     }
 }
 
-pub(super) fn transactional(producer: i64, sequence: i32, origin: Origin) -> Append {
+pub(super) fn transactional(producer: i64, sequence: i32, origin: AppendOrigin) -> AppendRequest {
     let options = BatchOptions {
         producer_id: ProducerId(producer),
         producer_epoch: ProducerEpoch(0),
@@ -30,7 +30,7 @@ pub(super) fn transactional(producer: i64, sequence: i32, origin: Origin) -> App
         transactional: true,
         ..BatchOptions::default()
     };
-    Append {
+    AppendRequest {
         origin,
         ..of_client(batch_with(1, NOW.0, options))
     }
@@ -155,10 +155,10 @@ fn snapshots_are_kept_for_segments_and_the_log_end() {
         append(&mut log, idempotent(7, 0, at, 1)).unwrap();
     }
     let snapshots = || {
-        let files = crate::open::leftovers::list(&dir.directory).unwrap();
+        let files = crate::open::leftover_files::list(&dir.directory).unwrap();
         let mut at: Vec<i64> = files
             .iter()
-            .filter(|f| f.kind == Kind::Snapshot)
+            .filter(|f| f.kind == SegmentFileKind::Snapshot)
             .map(|f| f.base_offset.0)
             .collect();
         at.sort_unstable();
@@ -173,7 +173,7 @@ fn snapshots_are_kept_for_segments_and_the_log_end() {
     let closed: Vec<i64> = dir.bases()[1..].iter().copied().chain([60]).collect();
     assert_eq!(snapshots(), closed);
     for offset in [1, 59] {
-        std::fs::write(dir.path(offset, Kind::Snapshot), b"stray").unwrap();
+        std::fs::write(dir.path(offset, SegmentFileKind::Snapshot), b"stray").unwrap();
     }
     dir.open(Shutdown::Closed);
     assert_eq!(snapshots(), closed, "strays are removed");
@@ -188,7 +188,7 @@ fn damaged_snapshots_are_skipped() {
     }
     log.close().unwrap();
     for base in dir.bases().iter().skip(2).copied().chain([60]) {
-        std::fs::write(dir.path(base, Kind::Snapshot), b"not a snapshot").unwrap();
+        std::fs::write(dir.path(base, SegmentFileKind::Snapshot), b"not a snapshot").unwrap();
     }
     let mut log = dir.open(Shutdown::Closed);
     assert!(append(&mut log, idempotent(7, 0, 59, 1)).unwrap().duplicate);
@@ -218,14 +218,14 @@ fn a_transaction_must_be_verified_once_and_ends_with_its_marker() {
     let dir = TestLog::new(LogConfig::default());
     let mut log = dir.open(Shutdown::Closed);
     let mut send = |append| append_all(&mut log, [append]).pop().unwrap();
-    let refused = send(transactional(5, 0, Origin::Client)).unwrap_err();
-    assert_eq!(refused.code(), ErrorCode::InvalidTxnState);
-    send(transactional(5, 0, Origin::VerifiedClient)).unwrap();
-    send(transactional(5, 1, Origin::Client)).unwrap();
+    let rejected = send(transactional(5, 0, AppendOrigin::Client)).unwrap_err();
+    assert_eq!(rejected.code(), ErrorCode::InvalidTxnState);
+    send(transactional(5, 0, AppendOrigin::VerifiedClient)).unwrap();
+    send(transactional(5, 1, AppendOrigin::Client)).unwrap();
     let outside = send(of_client(idempotent(5, 0, 2, 1))).unwrap_err();
     assert_eq!(outside.code(), ErrorCode::InvalidTxnState);
     send(marker(5, TransactionResult::Commit)).unwrap();
-    let after = send(transactional(5, 2, Origin::Client)).unwrap_err();
+    let after = send(transactional(5, 2, AppendOrigin::Client)).unwrap_err();
     assert_eq!(after.code(), ErrorCode::InvalidTxnState);
 }
 
@@ -245,16 +245,16 @@ fn guards_become_void_after_a_write_or_marker() {
     );
     let send = |log: &mut Log, append| append_all(log, [append]).pop().unwrap();
     send(&mut log, marker(5, TransactionResult::Abort)).unwrap();
-    let late = send(&mut log, transactional(5, 0, Origin::Guarded(stale)));
+    let late = send(&mut log, transactional(5, 0, AppendOrigin::Guarded(stale)));
     assert_eq!(late.unwrap_err().code(), ErrorCode::InvalidTxnState);
 
     let guard = begin(&mut log).expect("the producer has not written");
     assert_ne!(guard, stale);
     let in_one_write = [
-        transactional(5, 0, Origin::Guarded(guard)),
-        transactional(5, 1, Origin::Client),
+        transactional(5, 0, AppendOrigin::Guarded(guard)),
+        transactional(5, 1, AppendOrigin::Client),
         marker(5, TransactionResult::Commit),
-        transactional(5, 2, Origin::Guarded(guard)),
+        transactional(5, 2, AppendOrigin::Guarded(guard)),
     ];
     let outcomes = append_all(&mut log, in_one_write);
     assert!(outcomes[..3].iter().all(Result::is_ok), "{outcomes:?}");
@@ -266,7 +266,7 @@ fn guards_become_void_after_a_write_or_marker() {
     );
 
     let guard = begin(&mut log).expect("the transaction has ended");
-    send(&mut log, transactional(5, 2, Origin::Guarded(guard))).unwrap_err();
+    send(&mut log, transactional(5, 2, AppendOrigin::Guarded(guard))).unwrap_err();
     assert_eq!(
         log.last_stable_offset(log.log_end_offset()),
         log.log_end_offset()
@@ -281,15 +281,15 @@ fn coordinator_writes_need_an_open_transaction_or_a_guard() {
         let append = transactional(5, 0, origin);
         append_all(log, [append]).pop().unwrap()
     };
-    let unopened = send(&mut log, Origin::GuardedCoordinator(None));
+    let unopened = send(&mut log, AppendOrigin::GuardedCoordinator(None));
     assert_eq!(unopened.unwrap_err().code(), ErrorCode::InvalidTxnState);
     let guard = log.begin_verification(ProducerId(5), ProducerEpoch(0), -1, NOW);
     assert!(guard.is_some());
-    send(&mut log, Origin::GuardedCoordinator(guard)).unwrap();
-    send(&mut log, Origin::GuardedCoordinator(None)).unwrap();
+    send(&mut log, AppendOrigin::GuardedCoordinator(guard)).unwrap();
+    send(&mut log, AppendOrigin::GuardedCoordinator(None)).unwrap();
     append_all(&mut log, [marker(5, TransactionResult::Abort)]);
     for late in [guard, None] {
-        let late = send(&mut log, Origin::GuardedCoordinator(late));
+        let late = send(&mut log, AppendOrigin::GuardedCoordinator(late));
         assert_eq!(late.unwrap_err().code(), ErrorCode::InvalidTxnState);
     }
 }
@@ -306,19 +306,25 @@ fn a_batch_cannot_overtake_an_unverified_one() {
     begin(&mut log, 0, 4);
     begin(&mut log, 0, 3);
     let guard = begin(&mut log, 0, 4);
-    let early = send(&mut log, transactional(5, 4, Origin::Guarded(guard)));
+    let early = send(&mut log, transactional(5, 4, AppendOrigin::Guarded(guard)));
     let early = early.unwrap_err().code();
     assert_eq!(early, ErrorCode::OutOfOrderSequenceNumber);
-    send(&mut log, transactional(5, 3, Origin::Guarded(guard))).unwrap();
-    send(&mut log, transactional(5, 4, Origin::Guarded(guard))).unwrap();
+    send(&mut log, transactional(5, 3, AppendOrigin::Guarded(guard))).unwrap();
+    send(&mut log, transactional(5, 4, AppendOrigin::Guarded(guard))).unwrap();
 }
 
 #[test]
 fn active_producers_are_listed() {
     let dir = TestLog::new(LogConfig::default());
     let mut log = dir.open(Shutdown::Closed);
-    append_all(&mut log, [transactional(5, 0, Origin::VerifiedClient)]);
-    append_all(&mut log, [transactional(6, 3, Origin::VerifiedClient)]);
+    append_all(
+        &mut log,
+        [transactional(5, 0, AppendOrigin::VerifiedClient)],
+    );
+    append_all(
+        &mut log,
+        [transactional(6, 3, AppendOrigin::VerifiedClient)],
+    );
     append_all(&mut log, [marker(5, TransactionResult::Commit)]);
     let mut active: Vec<_> = log.active_producers().collect();
     active.sort_by_key(|producer| producer.id);
@@ -341,11 +347,14 @@ fn the_last_stable_offset_follows_transactions_and_survives_restarts() {
             &mut log,
             [
                 plain(),
-                transactional(5, 0, Origin::VerifiedClient),
+                transactional(5, 0, AppendOrigin::VerifiedClient),
                 plain(),
             ],
         );
-        append_all(&mut log, [transactional(6, 0, Origin::VerifiedClient)]);
+        append_all(
+            &mut log,
+            [transactional(6, 0, AppendOrigin::VerifiedClient)],
+        );
         append_all(&mut log, [marker(5, TransactionResult::Abort), plain()]);
         let stable = |log: &Log, mark| log.last_stable_offset(Offset(mark)).0;
         assert_eq!(stable(&log, 1), 1);
@@ -369,7 +378,7 @@ fn the_last_stable_offset_follows_transactions_and_survives_restarts() {
 fn with_aborted(dir: &TestLog) -> Log {
     let mut log = dir.open(Shutdown::Closed);
     let plain = || of_client(batch(3, NOW.0));
-    let origin = Origin::VerifiedClient;
+    let origin = AppendOrigin::VerifiedClient;
     for round in 0..8 {
         append_all(
             &mut log,
@@ -392,9 +401,11 @@ fn aborted(log: &Log, from: i64, to: i64) -> Vec<(i64, i64)> {
 }
 
 fn txn_indexes(dir: &TestLog) -> Vec<(i64, Vec<u8>)> {
-    let listed = crate::open::leftovers::list(&dir.directory).unwrap();
-    let indexes = listed.into_iter().filter(|f| f.kind == Kind::TxnIndex);
-    let content = |f: FileName| std::fs::read(f.within(&dir.directory)).unwrap();
+    let listed = crate::open::leftover_files::list(&dir.directory).unwrap();
+    let indexes = listed
+        .into_iter()
+        .filter(|f| f.kind == SegmentFileKind::TxnIndex);
+    let content = |f: SegmentFileName| std::fs::read(f.within(&dir.directory)).unwrap();
     let mut files: Vec<_> = indexes.map(|f| (f.base_offset.0, content(f))).collect();
     files.sort();
     files
@@ -438,7 +449,7 @@ fn the_index_of_aborted_transactions_survives_restarts_and_truncations() {
     assert_eq!(aborted(&log, 0, end), expected);
     drop(log);
     for (base, _) in &written {
-        std::fs::write(dir.path(*base, Kind::TxnIndex), b"rubbish").unwrap();
+        std::fs::write(dir.path(*base, SegmentFileKind::TxnIndex), b"rubbish").unwrap();
     }
     let mut log = dir.open(crash());
     assert_eq!(txn_indexes(&dir), written, "the indexes are rebuilt");

@@ -1,8 +1,8 @@
 //! The range of records that a read returns.
 
 use super::*;
-use crate::read::offset_lookup::{FoundOffset, OffsetQuery};
-use crate::read::{Read, ReadError};
+use crate::read::offset_lookup::{ListOffsetsQuery, TimestampAndOffset};
+use crate::read::{LogRead, LogReadError};
 use protocol::batch::Compression;
 
 /// Three batches of ten records in each of many small segments.
@@ -33,7 +33,7 @@ fn every_offset_is_found_in_memory_and_on_disk() {
         let bytes = read_bytes(&log, Offset(offset), 1);
         assert_eq!(first_offset(&bytes), Some(offset / 10 * 10));
         assert_eq!(
-            Batches::new(&bytes).count(),
+            BatchIter::new(&bytes).count(),
             1,
             "one batch, even if it exceeds the limit"
         );
@@ -44,7 +44,7 @@ fn every_offset_is_found_in_memory_and_on_disk() {
 #[test]
 fn truncated_indexes_are_rebuilt_during_reads() {
     let (dir, log) = filled();
-    let indexes = [Kind::OffsetIndex, Kind::TimeIndex];
+    let indexes = [SegmentFileKind::OffsetIndex, SegmentFileKind::TimeIndex];
     for segment in log.segments.sealed.iter() {
         segment.indexes_blocking().unwrap();
         for kind in indexes {
@@ -55,7 +55,7 @@ fn truncated_indexes_are_rebuilt_during_reads() {
         let bytes = read_bytes(&log, Offset(offset), 1);
         assert_eq!(first_offset(&bytes), Some(offset));
         let found = run(log
-            .offset_for_timestamp(OffsetQuery::At(TimestampMs(1000 + offset)))
+            .offset_for_timestamp(ListOffsetsQuery::At(TimestampMs(1000 + offset)))
             .run());
         assert_eq!(found.unwrap().unwrap().offset, Offset(offset));
     }
@@ -68,16 +68,16 @@ fn offsets_outside_the_log_are_refused() {
     let (_place, log) = filled();
     let (log_start, log_end) = (Offset(0), Offset(200));
     for offset in [Offset(-1), Offset(201)] {
-        let from = ReadFrom {
+        let from = LogReadRange {
             offset,
             upper_bound: log_end,
             bytes_max: 1,
             min_one_batch: true,
         };
-        let refused = log.read(from).unwrap_err();
+        let rejected = log.read(from).unwrap_err();
         assert_eq!(
-            refused,
-            ReadError::OffsetOutOfRange {
+            rejected,
+            LogReadError::OffsetOutOfRange {
                 offset,
                 log_start,
                 log_end
@@ -94,14 +94,14 @@ fn nothing_is_read_beyond_the_upper_bound() {
     append(&mut log, batch(10, 5000)).unwrap();
     for upper in (0..=210).step_by(10) {
         for offset in 0..=210 {
-            let from = ReadFrom {
+            let from = LogReadRange {
                 offset: Offset(offset),
                 upper_bound: Offset(upper),
                 bytes_max: 1 << 20,
                 min_one_batch: true,
             };
             let bytes = read(&log, from);
-            let last = Batches::new(&bytes)
+            let last = BatchIter::new(&bytes)
                 .last()
                 .map(|b| b.unwrap().header.last_offset().0);
             if offset >= upper {
@@ -123,7 +123,7 @@ fn the_byte_limit_applies_unless_one_batch_is_required() {
     let (_place, log) = filled();
     let size = read_bytes(&log, Offset(0), 1).len() as u32;
     for offset in [0, 195] {
-        let from = |bytes_max, min_one_batch| ReadFrom {
+        let from = |bytes_max, min_one_batch| LogReadRange {
             offset: Offset(offset),
             upper_bound: Offset(200),
             bytes_max,
@@ -137,15 +137,15 @@ fn the_byte_limit_applies_unless_one_batch_is_required() {
         let none = slice(from(0, false));
         assert_eq!((none.len, none.first_batch_bytes), (0, size));
     }
-    let hot = ReadFrom {
+    let hot = LogReadRange {
         offset: Offset(180),
         upper_bound: Offset(200),
         bytes_max: size + size / 2,
         min_one_batch: true,
     };
     match log.read(hot).unwrap() {
-        Read::Ready(slice) => assert_eq!(slice.len, size, "hot reads end with a complete batch"),
-        Read::Pending(_) => panic!("reads at the log's end use memory"),
+        LogRead::Ready(slice) => assert_eq!(slice.len, size, "hot reads end with a complete batch"),
+        LogRead::Pending(_) => panic!("reads at the log's end use memory"),
     }
 }
 
@@ -162,17 +162,17 @@ fn sequential_reads_use_cursors() {
     log.close().unwrap();
     let mut log = dir.open(Shutdown::Closed);
     assert!(log.segment_count() > 2);
-    let size = std::fs::read(dir.path(0, Kind::Log)).unwrap()[11] as u32 + 256 + 12;
+    let size = std::fs::read(dir.path(0, SegmentFileKind::Log)).unwrap()[11] as u32 + 256 + 12;
     let (mut next, mut ready, mut pending) = (0, 0, 0);
     while next < 2000 {
-        let from = ReadFrom {
+        let from = LogReadRange {
             offset: Offset(next),
             upper_bound: Offset(2000),
             bytes_max: 8 * size + 10,
             min_one_batch: true,
         };
         let read = log.read(from).unwrap();
-        *(if matches!(read, Read::Ready(_)) {
+        *(if matches!(read, LogRead::Ready(_)) {
             &mut ready
         } else {
             &mut pending
@@ -180,7 +180,7 @@ fn sequential_reads_use_cursors() {
         let slice = run(read.run()).unwrap();
         let bytes = run(slice.bytes()).unwrap();
         assert_eq!(first_offset(&bytes), Some(next));
-        next = Batches::new(&bytes)
+        next = BatchIter::new(&bytes)
             .map_while(Result::ok)
             .last()
             .unwrap()
@@ -197,14 +197,14 @@ fn sequential_reads_use_cursors() {
 #[test]
 fn deleted_files_stay_readable_for_open_reads() {
     let (dir, log) = filled();
-    let from = ReadFrom {
+    let from = LogReadRange {
         offset: Offset(0),
         upper_bound: Offset(200),
         bytes_max: 100,
         min_one_batch: true,
     };
     let slice = run(log.read(from).unwrap().run()).unwrap();
-    std::fs::remove_file(dir.path(0, Kind::Log)).unwrap();
+    std::fs::remove_file(dir.path(0, SegmentFileKind::Log)).unwrap();
     assert_eq!(first_offset(&run(slice.bytes()).unwrap()), Some(0));
 }
 
@@ -213,7 +213,7 @@ fn damaged_indexes_are_rebuilt_on_use() {
     let (dir, log) = filled();
     log.close().unwrap();
     for base in dir.bases() {
-        for kind in [Kind::OffsetIndex, Kind::TimeIndex] {
+        for kind in [SegmentFileKind::OffsetIndex, SegmentFileKind::TimeIndex] {
             let path = dir.path(base, kind);
             let length = std::fs::metadata(&path).unwrap().len() as usize;
             std::fs::write(&path, vec![0; length.max(24)]).unwrap();
@@ -226,13 +226,13 @@ fn damaged_indexes_are_rebuilt_on_use() {
             Some(offset / 10 * 10)
         );
     }
-    let found = lookup(&log, OffsetQuery::At(TimestampMs(1055)));
+    let found = lookup(&log, ListOffsetsQuery::At(TimestampMs(1055)));
     assert_eq!(found.map(|f| f.offset), Some(Offset(60)));
     log.close().unwrap();
     verify_indexes(&dir.directory);
 }
 
-fn lookup(log: &Log, query: OffsetQuery) -> Option<FoundOffset> {
+fn lookup(log: &Log, query: ListOffsetsQuery) -> Option<TimestampAndOffset> {
     run(log.offset_for_timestamp(query).run()).unwrap()
 }
 
@@ -240,26 +240,29 @@ fn lookup(log: &Log, query: OffsetQuery) -> Option<FoundOffset> {
 fn offsets_are_found_by_timestamp() {
     let (dir, mut log) = filled();
     let found = |timestamp, offset| {
-        Some(FoundOffset {
+        Some(TimestampAndOffset {
             timestamp: TimestampMs(timestamp),
             offset: Offset(offset),
             leader_epoch: LeaderEpoch(0),
         })
     };
-    let at = |time| OffsetQuery::At(TimestampMs(time));
+    let at = |time| ListOffsetsQuery::At(TimestampMs(time));
     for reopened in [false, true] {
         if reopened {
             log.close().unwrap();
             log = dir.open(Shutdown::Closed);
         }
-        assert_eq!(lookup(&log, OffsetQuery::Earliest), found(-1, 0));
-        assert_eq!(lookup(&log, OffsetQuery::EarliestLocal), found(-1, 0));
-        assert_eq!(lookup(&log, OffsetQuery::Latest), found(-1, 200));
+        assert_eq!(lookup(&log, ListOffsetsQuery::Earliest), found(-1, 0));
+        assert_eq!(lookup(&log, ListOffsetsQuery::EarliestLocal), found(-1, 0));
+        assert_eq!(lookup(&log, ListOffsetsQuery::Latest), found(-1, 200));
         assert_eq!(
-            lookup(&log, OffsetQuery::LatestTiered).unwrap().offset,
+            lookup(&log, ListOffsetsQuery::LatestTiered).unwrap().offset,
             Offset(-1)
         );
-        assert_eq!(lookup(&log, OffsetQuery::MaxTimestamp), found(1190, 190));
+        assert_eq!(
+            lookup(&log, ListOffsetsQuery::MaxTimestamp),
+            found(1190, 190)
+        );
         assert_eq!(lookup(&log, at(0)), found(1000, 0));
         for step in 0..20 {
             assert_eq!(
@@ -297,17 +300,17 @@ fn timestamps_are_found_within_batches() {
             append(&mut log, builder.finish().into()).unwrap();
         }
         // Within a batch, record i has the timestamp start + 7 i mod 50.
-        let at = |time| lookup(&log, OffsetQuery::At(TimestampMs(time))).unwrap();
+        let at = |time| lookup(&log, ListOffsetsQuery::At(TimestampMs(time))).unwrap();
         assert_eq!(at(49).offset, Offset(7), "{compression:?}");
         assert_eq!(at(48).offset, Offset(7));
         assert_eq!(at(36).offset, Offset(6));
         assert_eq!(at(50).offset, Offset(50));
         assert_eq!(at(149).offset, Offset(57));
         assert_eq!(
-            lookup(&log, OffsetQuery::MaxTimestamp).unwrap().offset,
+            lookup(&log, ListOffsetsQuery::MaxTimestamp).unwrap().offset,
             Offset(57)
         );
-        assert_eq!(lookup(&log, OffsetQuery::At(TimestampMs(150))), None);
+        assert_eq!(lookup(&log, ListOffsetsQuery::At(TimestampMs(150))), None);
     }
 }
 
@@ -315,8 +318,8 @@ fn timestamps_are_found_within_batches() {
 fn a_log_without_timestamps_has_no_maximum_timestamp() {
     let dir = TestLog::new(LogConfig::default());
     let mut log = dir.open(Shutdown::Closed);
-    assert_eq!(lookup(&log, OffsetQuery::MaxTimestamp), None);
+    assert_eq!(lookup(&log, ListOffsetsQuery::MaxTimestamp), None);
     append(&mut log, batch(1, -1)).unwrap();
-    assert_eq!(lookup(&log, OffsetQuery::MaxTimestamp), None);
-    assert_eq!(lookup(&log, OffsetQuery::At(TimestampMs(5))), None);
+    assert_eq!(lookup(&log, ListOffsetsQuery::MaxTimestamp), None);
+    assert_eq!(lookup(&log, ListOffsetsQuery::At(TimestampMs(5))), None);
 }

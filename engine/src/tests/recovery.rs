@@ -1,7 +1,7 @@
 //! Recovery after unclean shutdowns: complete batches stay, everything else is removed.
 
 use super::*;
-use crate::index::entry::{Entry, OffsetEntry};
+use crate::index::entry::{IndexEntry, OffsetIndexEntry};
 use protocol::batch::BatchHeader;
 
 fn crash(recovery_point: i64) -> Shutdown {
@@ -13,7 +13,7 @@ fn crash(recovery_point: i64) -> Shutdown {
 fn filled(dir: &TestLog, batches: i64) -> Log {
     let mut log = dir.open(Shutdown::Closed);
     for at in 0..batches {
-        let append = Append {
+        let append = AppendRequest {
             leader_epoch: LeaderEpoch(at as i32 / 7),
             ..of_client(batch(3, 1000 + at))
         };
@@ -37,7 +37,7 @@ fn truncation_at_any_byte_keeps_complete_batches() {
         ..LogConfig::default()
     });
     drop(filled(&original, 12));
-    let size = std::fs::metadata(original.path(0, Kind::Log))
+    let size = std::fs::metadata(original.path(0, SegmentFileKind::Log))
         .unwrap()
         .len();
     let one = size / 12;
@@ -46,7 +46,7 @@ fn truncation_at_any_byte_keeps_complete_batches() {
         copy(&original.directory, &dir.directory);
         std::fs::File::options()
             .write(true)
-            .open(dir.path(0, Kind::Log))
+            .open(dir.path(0, SegmentFileKind::Log))
             .unwrap()
             .set_len(cut)
             .unwrap();
@@ -55,7 +55,9 @@ fn truncation_at_any_byte_keeps_complete_batches() {
         assert_eq!(log.log_end_offset(), Offset(whole * 3), "cut at {cut}");
         assert_eq!(offsets(&log).len() as i64, whole);
         assert_eq!(
-            std::fs::metadata(dir.path(0, Kind::Log)).unwrap().len(),
+            std::fs::metadata(dir.path(0, SegmentFileKind::Log))
+                .unwrap()
+                .len(),
             whole as u64 * one
         );
         assert_eq!(
@@ -80,7 +82,7 @@ fn a_flipped_bit_truncates_the_log_before_its_batch() {
         let dir = TestLog::new((*original.config).clone());
         copy(&original.directory, &dir.directory);
         let base = bases[(seed >> 33) as usize % bases.len()];
-        let path = dir.path(base, Kind::Log);
+        let path = dir.path(base, SegmentFileKind::Log);
         let mut bytes = std::fs::read(&path).unwrap();
         let bit = (seed >> 20) as usize % (bytes.len() * 8);
         bytes[bit / 8] ^= 1 << (bit % 8);
@@ -102,7 +104,7 @@ fn only_segments_from_the_recovery_point_on_are_checked() {
     let dir = TestLog::new(small_segments());
     drop(filled(&dir, 60));
     let bases = dir.bases();
-    let path = dir.path(bases[0], Kind::Log);
+    let path = dir.path(bases[0], SegmentFileKind::Log);
     let mut bytes = std::fs::read(&path).unwrap();
     let at = bytes.len() - 3;
     bytes[at] ^= 1;
@@ -124,9 +126,9 @@ fn only_segments_from_the_recovery_point_on_are_checked() {
 fn with_a_gap(dir: &TestLog) -> Vec<i64> {
     drop(filled(dir, 60));
     let bases = dir.bases();
-    let path = dir.path(bases[1], Kind::Log);
+    let path = dir.path(bases[1], SegmentFileKind::Log);
     let content = std::fs::read(&path).unwrap();
-    let last = Batches::new(&content).map(Result::unwrap).last().unwrap();
+    let last = BatchIter::new(&content).map(Result::unwrap).last().unwrap();
     let kept = content.len() - last.bytes.len();
     std::fs::write(&path, &content[..kept]).unwrap();
     bases
@@ -140,15 +142,20 @@ fn a_log_is_truncated_before_a_gap() {
     let end = bases[2] - 3;
     assert_eq!(log.log_end_offset(), Offset(end));
     assert_eq!(dir.bases(), bases[..2]);
-    let aside = |base: i64, kind: Kind| {
+    let aside = |base: i64, kind: SegmentFileKind| {
         let mut path = dir.path(base, kind).into_os_string();
         path.push(".deleted");
         PathBuf::from(path)
     };
     for base in &bases[2..] {
-        let path = dir.path(*base, Kind::Log).display().to_string();
+        let path = dir.path(*base, SegmentFileKind::Log).display().to_string();
         assert!(said.contains(&path), "{path} is not reported: {said}");
-        assert!(std::fs::metadata(aside(*base, Kind::Log)).unwrap().len() > 0);
+        assert!(
+            std::fs::metadata(aside(*base, SegmentFileKind::Log))
+                .unwrap()
+                .len()
+                > 0
+        );
     }
     assert!(said.contains(&format!("end={end}")), "{said}");
     // The log continues with the same file names.
@@ -159,7 +166,10 @@ fn a_log_is_truncated_before_a_gap() {
     assert_eq!(offsets(&log), expected);
     log.take_removed_files().unwrap().run_blocking();
     assert!(log.take_removed_files().is_none());
-    assert!(!aside(bases[2], Kind::Log).exists() && !aside(bases[2], Kind::OffsetIndex).exists());
+    assert!(
+        !aside(bases[2], SegmentFileKind::Log).exists()
+            && !aside(bases[2], SegmentFileKind::OffsetIndex).exists()
+    );
     log.close().unwrap();
     assert_eq!(offsets(&dir.open(Shutdown::Closed)), expected);
     verify_indexes(&dir.directory);
@@ -168,7 +178,7 @@ fn a_log_is_truncated_before_a_gap() {
 #[test]
 fn legitimate_gaps_are_kept() {
     let compacted = LogConfig {
-        cleanup: crate::config::Cleanup {
+        cleanup: crate::config::CleanupPolicy {
             delete: false,
             compact: true,
         },
@@ -224,13 +234,13 @@ fn missing_indexes_are_rebuilt_and_orphans_removed() {
     let dir = TestLog::new(small_segments());
     filled(&dir, 60).close().unwrap();
     let bases = dir.bases();
-    std::fs::remove_file(dir.path(bases[1], Kind::OffsetIndex)).unwrap();
-    std::fs::remove_file(dir.path(bases[2], Kind::TimeIndex)).unwrap();
-    std::fs::write(dir.path(bases[3], Kind::OffsetIndex), [0; 13]).unwrap();
-    std::fs::write(dir.path(7777, Kind::TimeIndex), [0; 12]).unwrap();
+    std::fs::remove_file(dir.path(bases[1], SegmentFileKind::OffsetIndex)).unwrap();
+    std::fs::remove_file(dir.path(bases[2], SegmentFileKind::TimeIndex)).unwrap();
+    std::fs::write(dir.path(bases[3], SegmentFileKind::OffsetIndex), [0; 13]).unwrap();
+    std::fs::write(dir.path(7777, SegmentFileKind::TimeIndex), [0; 12]).unwrap();
     let log = dir.open(Shutdown::Closed);
     assert_eq!(offsets(&log).len(), 60);
-    assert!(!dir.path(7777, Kind::TimeIndex).exists());
+    assert!(!dir.path(7777, SegmentFileKind::TimeIndex).exists());
     log.close().unwrap();
     verify_indexes(&dir.directory);
 }
@@ -281,7 +291,7 @@ fn records_before_the_log_start_offset_are_hidden() {
     filled(&dir, 20).close().unwrap();
     let log = dir.open_from(Shutdown::Closed, Offset(31));
     assert_eq!(log.log_start_offset(), Offset(31));
-    let from = ReadFrom {
+    let from = LogReadRange {
         offset: Offset(30),
         upper_bound: Offset(60),
         bytes_max: 1,
@@ -320,14 +330,14 @@ fn advancing_the_log_start_truncates_epochs() {
 /// of three records.
 fn log_of_all_formats() -> (TestLog, Vec<u8>) {
     use protocol::batch::Compression;
-    use protocol::legacy_record_set::{LegacyBuilder, LegacyMagic};
+    use protocol::legacy_record_set::{LegacyMagic, LegacyRecordSetBuilder};
     let dir = TestLog::new(LogConfig {
         index_interval_bytes: 1,
         ..LogConfig::default()
     });
     dir.open(Shutdown::Closed).close().unwrap();
     let set = |magic, compression, offsets: std::ops::Range<i64>| {
-        let mut set = LegacyBuilder::new(magic, compression, None);
+        let mut set = LegacyRecordSetBuilder::new(magic, compression, None);
         for at in offsets {
             set.append(Offset(at), TimestampMs(1000 + at), Some(b"k"), Some(b"v"));
         }
@@ -338,7 +348,7 @@ fn log_of_all_formats() -> (TestLog, Vec<u8>) {
         set(LegacyMagic::V1, Compression::None, 2..4),
         set(LegacyMagic::V1, Compression::Gzip, 4..7),
     ];
-    std::fs::write(dir.path(0, Kind::Log), old.concat()).unwrap();
+    std::fs::write(dir.path(0, SegmentFileKind::Log), old.concat()).unwrap();
     let mut log = dir.open(crash(0));
     assert_eq!(log.log_end_offset(), Offset(7));
     append_all(&mut log, [of_client(batch(3, 2000))])
@@ -346,7 +356,7 @@ fn log_of_all_formats() -> (TestLog, Vec<u8>) {
         .unwrap()
         .unwrap();
     drop(log);
-    let content = std::fs::read(dir.path(0, Kind::Log)).unwrap();
+    let content = std::fs::read(dir.path(0, SegmentFileKind::Log)).unwrap();
     (dir, content)
 }
 
@@ -355,14 +365,17 @@ fn messages_of_old_formats_are_recovered_like_batches() {
     let (dir, content) = log_of_all_formats();
     for recovery_point in [0, 3, 6, 7, 10] {
         let torn = [&content[..], &content[..20]].concat();
-        std::fs::write(dir.path(0, Kind::Log), torn).unwrap();
+        std::fs::write(dir.path(0, SegmentFileKind::Log), torn).unwrap();
         let log = dir.open(crash(recovery_point));
         assert_eq!(log.log_end_offset(), Offset(10), "from {recovery_point}");
         drop(log);
-        assert_eq!(std::fs::read(dir.path(0, Kind::Log)).unwrap(), content);
-        let index = std::fs::read(dir.path(0, Kind::OffsetIndex)).unwrap();
-        let entries = index.chunks_exact(OffsetEntry::BYTES);
-        let entries = entries.map(|entry| OffsetEntry::decode(entry).relative_offset);
+        assert_eq!(
+            std::fs::read(dir.path(0, SegmentFileKind::Log)).unwrap(),
+            content
+        );
+        let index = std::fs::read(dir.path(0, SegmentFileKind::OffsetIndex)).unwrap();
+        let entries = index.chunks_exact(OffsetIndexEntry::BYTES);
+        let entries = entries.map(|entry| OffsetIndexEntry::decode(entry).relative_offset);
         assert_eq!(entries.collect::<Vec<_>>(), [1, 2, 3, 6, 9]);
     }
 }
@@ -375,11 +388,11 @@ fn a_damaged_message_of_an_old_format_truncates_the_log() {
     let two_of_format_0 = 2 * (12 + 14 + 2);
     let mut damaged = content.clone();
     damaged[two_of_format_0 + one_of_format_1 - 1] ^= 1;
-    std::fs::write(dir.path(0, Kind::Log), damaged).unwrap();
+    std::fs::write(dir.path(0, SegmentFileKind::Log), damaged).unwrap();
     let log = dir.open(crash(0));
     assert_eq!(log.log_end_offset(), Offset(2));
     drop(log);
-    let left = std::fs::read(dir.path(0, Kind::Log)).unwrap();
+    let left = std::fs::read(dir.path(0, SegmentFileKind::Log)).unwrap();
     assert_eq!(left, content[..two_of_format_0]);
 }
 
@@ -391,7 +404,7 @@ fn flushed_log(dir: &TestLog) -> Offset {
         if at == 30 {
             log.begin_leader_epoch(LeaderEpoch(4));
         }
-        let append = Append {
+        let append = AppendRequest {
             leader_epoch: log.latest_epoch().unwrap(),
             ..of_client(batch(2, 1000 + at))
         };
@@ -409,11 +422,12 @@ fn records_below_the_recovery_point_are_not_checked() {
         ..LogConfig::default()
     });
     let end = flushed_log(&dir);
-    let path = dir.path(0, Kind::Log);
+    let path = dir.path(0, SegmentFileKind::Log);
     let sound = std::fs::read(&path).unwrap();
-    let indexes = [Kind::OffsetIndex, Kind::TimeIndex].map(|kind| dir.path(0, kind));
+    let indexes =
+        [SegmentFileKind::OffsetIndex, SegmentFileKind::TimeIndex].map(|kind| dir.path(0, kind));
     let before = indexes.each_ref().map(|path| std::fs::read(path).unwrap());
-    assert!(before[0].len() > 10 * OffsetEntry::BYTES);
+    assert!(before[0].len() > 10 * OffsetIndexEntry::BYTES);
     for (lost, recovery_point) in [
         (false, 100),
         (false, 61),
@@ -460,11 +474,11 @@ fn indexes_of_the_segment_that_ends_at_the_recovery_point_are_completed() {
     drop(filled(&original, 60));
     let bases = original.bases();
     let (closed, active) = (bases[bases.len() - 2], bases[bases.len() - 1]);
-    for kind in [Kind::OffsetIndex, Kind::TimeIndex] {
+    for kind in [SegmentFileKind::OffsetIndex, SegmentFileKind::TimeIndex] {
         let whole = std::fs::read(original.path(closed, kind)).unwrap();
         let entry = match kind {
-            Kind::OffsetIndex => OffsetEntry::BYTES,
-            _ => TimeEntry::BYTES,
+            SegmentFileKind::OffsetIndex => OffsetIndexEntry::BYTES,
+            _ => TimeIndexEntry::BYTES,
         };
         assert!(whole.len() > entry);
         for left in [0, entry, whole.len() - entry] {
@@ -507,11 +521,11 @@ fn impossible_base_offsets_are_errors() {
             filled(&dir, 60).close().unwrap();
             let bases = dir.bases();
             let base = [bases[0], *bases.last().unwrap()][damaged];
-            let path = dir.path(base, Kind::Log);
+            let path = dir.path(base, SegmentFileKind::Log);
             let mut bytes = std::fs::read(&path).unwrap();
             bytes[..8].copy_from_slice(&i64::to_be_bytes(offset));
             std::fs::write(&path, bytes).unwrap();
-            for kind in [Kind::OffsetIndex, Kind::TimeIndex] {
+            for kind in [SegmentFileKind::OffsetIndex, SegmentFileKind::TimeIndex] {
                 std::fs::write(dir.path(bases[0], kind), [255; 24]).unwrap();
             }
             let Ok(mut log) = dir.try_open(Shutdown::Closed) else {
@@ -521,7 +535,7 @@ fn impossible_base_offsets_are_errors() {
                 if from >= log.log_end_offset().0 {
                     continue;
                 }
-                let from = ReadFrom {
+                let from = LogReadRange {
                     offset: Offset(from),
                     upper_bound: log.log_end_offset(),
                     bytes_max: 500,
@@ -546,7 +560,7 @@ fn reserved_blocks_are_released_after_a_crash() {
     let mut log = dir.open(Shutdown::Closed);
     append(&mut log, batch(3, 1)).unwrap();
     drop(log);
-    let path = dir.path(0, Kind::Log);
+    let path = dir.path(0, SegmentFileKind::Log);
     let file = std::fs::OpenOptions::new().write(true).open(&path).unwrap();
     let before = file.metadata().unwrap();
     fallocate(

@@ -5,16 +5,16 @@ use super::{
 };
 use crate::config::LogConfig;
 use crate::log::Log;
-use crate::read::ReadFrom;
-use crate::read::offset_lookup::OffsetQuery;
-use crate::segment::file_name::{Kind, Stage};
-use crate::segment::removal::Removal;
+use crate::read::LogReadRange;
+use crate::read::offset_lookup::ListOffsetsQuery;
+use crate::segment::file_name::{SegmentFileKind, SegmentFileStage};
+use crate::segment::removal::DelayedFileRemoval;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 
 const HOUR_MS: i64 = 3_600_000;
 
 /// Applies retention like the server: checks, closes the active segment if it expired, deletes.
-fn expire(log: &mut Log, high_watermark: Offset, now: TimestampMs) -> Option<Removal> {
+fn expire(log: &mut Log, high_watermark: Offset, now: TimestampMs) -> Option<DelayedFileRemoval> {
     let expired = log
         .check_retention(high_watermark)?
         .run_blocking(now)
@@ -174,20 +174,20 @@ fn snapshots_and_epochs_of_expired_segments_are_deleted() {
     }
     let end = log.log_end_offset();
     let removal = expire(&mut log, end, NOW).unwrap();
-    let files = || crate::open::leftovers::list(&dir.directory).unwrap();
+    let files = || crate::open::leftover_files::list(&dir.directory).unwrap();
     let snapshots = |stage| {
         let found = files().into_iter().filter(move |f| f.stage == stage);
         let mut found: Vec<i64> = found
-            .filter(|f| f.kind == Kind::Snapshot)
+            .filter(|f| f.kind == SegmentFileKind::Snapshot)
             .map(|f| f.base_offset.0)
             .collect();
         found.sort_unstable();
         found
     };
-    assert_eq!(snapshots(Stage::Current), [120]);
-    assert_eq!(snapshots(Stage::Deleted(0)), [40, 80]);
+    assert_eq!(snapshots(SegmentFileStage::Current), [120]);
+    assert_eq!(snapshots(SegmentFileStage::Deleted(0)), [40, 80]);
     removal.run_blocking();
-    assert!(files().iter().all(|f| f.stage == Stage::Current));
+    assert!(files().iter().all(|f| f.stage == SegmentFileStage::Current));
     assert_eq!(log.epoch_of(end), Some(LeaderEpoch(3)));
     assert_eq!(log.epoch_of(Offset(0)), None);
 }
@@ -200,7 +200,7 @@ fn reads_continue_after_retention() {
     });
     hourly(&dir, 4).close().unwrap();
     let log = dir.open(Shutdown::Closed);
-    let from = ReadFrom {
+    let from = LogReadRange {
         offset: Offset(40),
         upper_bound: log.log_end_offset(),
         bytes_max: 10_000,
@@ -230,7 +230,7 @@ fn segments_are_found_by_modification_time() {
         let mut options = std::fs::File::options();
         let file = options
             .append(true)
-            .open(dir.path(base, Kind::Log))
+            .open(dir.path(base, SegmentFileKind::Log))
             .unwrap();
         let since = std::time::Duration::from_millis((NOW.0 + hours * HOUR_MS) as u64);
         file.set_modified(std::time::UNIX_EPOCH + since).unwrap();
@@ -244,10 +244,10 @@ fn segments_are_found_by_modification_time() {
             .map(|offset| offset.0)
             .collect::<Vec<_>>()
     };
-    let at = |hours: i64| OffsetQuery::At(TimestampMs(NOW.0 + hours * HOUR_MS));
-    assert_eq!(ask(&log, OffsetQuery::Latest, 9), [120, 80, 40, 0]);
-    assert_eq!(ask(&log, OffsetQuery::Latest, 2), [120, 80]);
-    assert_eq!(ask(&log, OffsetQuery::Earliest, 9), [0]);
+    let at = |hours: i64| ListOffsetsQuery::At(TimestampMs(NOW.0 + hours * HOUR_MS));
+    assert_eq!(ask(&log, ListOffsetsQuery::Latest, 9), [120, 80, 40, 0]);
+    assert_eq!(ask(&log, ListOffsetsQuery::Latest, 2), [120, 80]);
+    assert_eq!(ask(&log, ListOffsetsQuery::Earliest, 9), [0]);
     assert_eq!(ask(&log, at(2), 9), [40, 0]);
     assert_eq!(ask(&log, at(9), 1), [120]);
     assert!(ask(&log, at(0), 9).is_empty());

@@ -3,11 +3,11 @@
 
 use super::world::{ID, Stop, World, config, keyed, of_leader, partition};
 use super::*;
-use crate::append::flush::FlushTo;
-use crate::compact::{Limits, Step, StopSignal, Throttle};
+use crate::append::flush::FlushTarget;
+use crate::compact::{CompactionLimits, CompactionStep, CompactionStopSignal, CompactionThrottler};
 use crate::directory::contents::{DirectoryContents, MetadataLogFiles};
-use crate::directory::meta_properties::{MetaProperties, MetaVersion};
-use crate::directory::partition_name::DirectoryKind;
+use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
+use crate::directory::partition_name::PartitionDirectoryKind;
 use crate::disk::fault;
 use crate::metadata::quorum_state::QuorumState;
 use crate::metadata::snapshot;
@@ -62,7 +62,7 @@ pub(super) const ALL: &[Scenario] = &[
     Scenario {
         name: "log end",
         before: filled,
-        steps: super::log_end::copy_and_set_epoch,
+        steps: super::unreplicated_tail::copy_and_set_epoch,
     },
     Scenario {
         name: "retention",
@@ -102,7 +102,7 @@ pub(super) const ALL: &[Scenario] = &[
     Scenario {
         name: "move",
         before: with_transactions,
-        steps: super::moving::move_with_a_restart,
+        steps: super::move_log::move_with_a_restart,
     },
     Scenario {
         name: "metadata files",
@@ -114,7 +114,7 @@ pub(super) const ALL: &[Scenario] = &[
 fn write_and_come_back(world: &mut World) -> Result<(), Stop> {
     world.open()?;
     let identity = MetaProperties {
-        version: MetaVersion::V1,
+        version: MetaPropertiesVersion::V1,
         node_id: Some(BrokerId(1)),
         cluster_id: Some("c".to_owned()),
         directory_id: Some(ID),
@@ -125,9 +125,9 @@ fn write_and_come_back(world: &mut World) -> Result<(), Stop> {
     for epoch in 0..3 {
         log.begin_leader_epoch(LeaderEpoch(epoch));
         world.fill(&mut log, 3)?;
-        world.flush(&mut log, FlushTo::LogEnd)?;
+        world.flush(&mut log, FlushTarget::LogEnd)?;
     }
-    world.flush(&mut log, FlushTo::ActiveSegment)?;
+    world.flush(&mut log, FlushTarget::ActiveSegment)?;
     world.read(&log)?;
     fault::set_cold(true);
     let read = world.read(&log);
@@ -149,7 +149,7 @@ fn write_and_come_back(world: &mut World) -> Result<(), Stop> {
     world.read(&log)?;
     for _ in 0..2 {
         world.fill(&mut log, 1)?;
-        world.flush(&mut log, FlushTo::LogEnd)?;
+        world.flush(&mut log, FlushTarget::LogEnd)?;
     }
     world.close(log).map(drop)
 }
@@ -167,7 +167,7 @@ fn large(world: &mut World) -> Result<(), Stop> {
     let mut log = world.load_one("large")?;
     world.append(&mut log, &of_leader(1100, 1200))?;
     world.append(&mut log, &of_leader(2300, 1))?;
-    let from = ReadFrom {
+    let from = LogReadRange {
         offset: Offset(3),
         upper_bound: log.log_end_offset(),
         bytes_max: 64 << 10,
@@ -187,7 +187,7 @@ fn transactions(world: &mut World) -> Result<(), Stop> {
         world.fill(&mut log, 3)?;
     }
     world.read(&log)?;
-    let sent = super::producers::transactional(2, 0, Origin::Coordinator);
+    let sent = super::producers::transactional(2, 0, AppendOrigin::Coordinator);
     let now = |log: &mut Log, append| log.append_now(append, NOW);
     world.append_by(&mut log, &sent, now)?;
     let result = protocol::batch::control::TransactionResult::Abort;
@@ -258,7 +258,7 @@ fn truncate(world: &mut World) -> Result<(), Stop> {
     cut(world, &mut log, end - 3, false)?;
     cut(world, &mut log, 11, false)?;
     world.fill(&mut log, 4)?;
-    world.flush(&mut log, FlushTo::LogEnd)?;
+    world.flush(&mut log, FlushTarget::LogEnd)?;
     cut(world, &mut log, 9, false)?;
     world.fill(&mut log, 4)?;
     cut(world, &mut log, 100, true)?;
@@ -279,7 +279,7 @@ fn too_many_closed(world: &mut World) -> Result<(), Stop> {
         world.append_by(&mut log, &sent, now)?;
     }
     assert!(log.segments.sealed.iter().all(|segment| !segment.is_open()));
-    world.flush(&mut log, FlushTo::ActiveSegment)?;
+    world.flush(&mut log, FlushTarget::ActiveSegment)?;
     world.read(&log)?;
     world.close(log).map(drop)
 }
@@ -404,12 +404,12 @@ fn compact_once(world: &mut World, log: &mut Log) -> Result<(), Stop> {
     let Some(cleanable) = world.step(|_| check.run_blocking(NOW))? else {
         return Ok(());
     };
-    let limits = Limits {
+    let limits = CompactionLimits {
         key_map_bytes: 1 << 16,
         load_factor: 0.9,
         io_buffer_bytes: 8192,
-        throttle: Arc::new(Throttle::new(f64::MAX)),
-        stop_signal: Arc::new(StopSignal::default()),
+        throttle: Arc::new(CompactionThrottler::new(f64::MAX)),
+        stop_signal: Arc::new(CompactionStopSignal::default()),
     };
     let mut compaction = log.start_compaction(cleanable, limits, NOW).ok_or(Stop)?;
     loop {
@@ -421,7 +421,7 @@ fn compact_once(world: &mut World, log: &mut Log) -> Result<(), Stop> {
             }
         };
         match step {
-            Step::Group(group) => {
+            CompactionStep::Group(group) => {
                 let swap = log.start_swap(group).expect("nothing else has changed");
                 match swap.run_blocking() {
                     Ok((swapped, removal)) => {
@@ -434,7 +434,7 @@ fn compact_once(world: &mut World, log: &mut Log) -> Result<(), Stop> {
                     }
                 }
             }
-            Step::Finished(cleaned) => {
+            CompactionStep::Finished(cleaned) => {
                 log.finish_compaction(&cleaned);
                 return Ok(());
             }
@@ -463,10 +463,10 @@ fn leftovers_before(world: &mut World) -> Result<(), Stop> {
 }
 
 pub(super) fn bases(directory: &Path) -> Vec<i64> {
-    let files = crate::open::leftovers::list(directory).unwrap();
+    let files = crate::open::leftover_files::list(directory).unwrap();
     let logs = files
         .iter()
-        .filter(|f| f.kind == Kind::Log && f.stage == Stage::Current);
+        .filter(|f| f.kind == SegmentFileKind::Log && f.stage == SegmentFileStage::Current);
     let mut bases: Vec<i64> = logs.map(|f| f.base_offset.0).collect();
     bases.sort_unstable();
     bases
@@ -484,14 +484,14 @@ fn torn_before(world: &mut World) -> Result<(), Stop> {
     world.open()?;
     let mut log = world.create("t")?;
     world.fill(&mut log, 3)?;
-    world.flush(&mut log, FlushTo::LogEnd)?;
+    world.flush(&mut log, FlushTarget::LogEnd)?;
     world.checkpoint(&log)?;
     world.fill(&mut log, 4)?;
     drop(log);
     world.directory = None;
     let directory = world.path("t");
     let last = *bases(&directory).last().unwrap();
-    let path = crate::segment::file_name::path(&directory, Offset(last), Kind::Log);
+    let path = crate::segment::file_name::path(&directory, Offset(last), SegmentFileKind::Log);
     let mut content = std::fs::read(&path).unwrap();
     content.extend([7; 100]);
     std::fs::write(path, content).unwrap();
@@ -530,14 +530,14 @@ fn strays(world: &mut World) -> Result<(), Stop> {
         .may_be_deleted = true;
     world.step(|world| world.directory().rename_stray(&partition("second")))?;
     // Deleted directories left by an earlier process.
-    let name = partition("u").directory_name_as(DirectoryKind::Deleted, [1; 16]);
+    let name = partition("u").directory_name_as(PartitionDirectoryKind::Deleted, [1; 16]);
     let _ = std::fs::create_dir(world.root.path().join(name));
     let behind_link = world.root.path().join("behind a link");
     let _ = std::fs::create_dir(&behind_link);
     for name in [crate::directory::partition_files::METADATA, "notes"] {
         let _ = std::fs::write(behind_link.join(name), "");
     }
-    let link = partition("v").directory_name_as(DirectoryKind::Deleted, [1; 16]);
+    let link = partition("v").directory_name_as(PartitionDirectoryKind::Deleted, [1; 16]);
     let _ = std::os::unix::fs::symlink("behind a link", world.root.path().join(link));
     let mut log = world.load_one("t")?;
     world.step(|_| log.restore_topic_id(ID))?;
@@ -554,13 +554,13 @@ fn damage_before(world: &mut World) -> Result<(), Stop> {
     let directory = world.path("t");
     let bases = bases(&directory);
     let path = |base, kind| crate::segment::file_name::path(&directory, Offset(base), kind);
-    let index = path(bases[0], Kind::OffsetIndex);
+    let index = path(bases[0], SegmentFileKind::OffsetIndex);
     let bytes = std::fs::metadata(&index).unwrap().len() as usize;
     std::fs::write(&index, vec![255; bytes]).unwrap();
     let last = *bases.last().unwrap();
-    std::fs::write(path(last, Kind::TimeIndex), [255; 24]).unwrap();
-    for file in crate::open::leftovers::list(&directory).unwrap() {
-        if file.kind == Kind::Snapshot {
+    std::fs::write(path(last, SegmentFileKind::TimeIndex), [255; 24]).unwrap();
+    for file in crate::open::leftover_files::list(&directory).unwrap() {
+        if file.kind == SegmentFileKind::Snapshot {
             std::fs::write(file.within(&directory), "damaged").unwrap();
         }
     }
@@ -581,14 +581,15 @@ fn damage(world: &mut World) -> Result<(), Stop> {
 }
 
 fn old_format_before(world: &mut World) -> Result<(), Stop> {
-    use protocol::legacy_record_set::{LegacyBuilder, LegacyMagic};
+    use protocol::legacy_record_set::{LegacyMagic, LegacyRecordSetBuilder};
     world.open()?;
     let log = world.create("old")?;
     world.state(&log).may_be_deleted = true;
     world.close(log)?;
-    let mut old = LegacyBuilder::new(LegacyMagic::V1, protocol::batch::Compression::None, None);
+    let mut old =
+        LegacyRecordSetBuilder::new(LegacyMagic::V1, protocol::batch::Compression::None, None);
     old.append(Offset(0), TimestampMs(5), Some(b"k"), Some(b"v"));
-    let path = crate::segment::file_name::path(&world.path("old"), Offset(0), Kind::Log);
+    let path = crate::segment::file_name::path(&world.path("old"), Offset(0), SegmentFileKind::Log);
     std::fs::write(path, old.finish()).unwrap();
     world.directory = None;
     Ok(())
@@ -596,7 +597,7 @@ fn old_format_before(world: &mut World) -> Result<(), Stop> {
 
 fn old_format(world: &mut World) -> Result<(), Stop> {
     let loaded = open_old_format(world);
-    let path = crate::segment::file_name::path(&world.path("old"), Offset(0), Kind::Log);
+    let path = crate::segment::file_name::path(&world.path("old"), Offset(0), SegmentFileKind::Log);
     assert!(
         std::fs::metadata(path).unwrap().len() > 0,
         "the segment is not truncated"

@@ -1,12 +1,12 @@
 //! Truncation of a log's end.
 
 use super::*;
-use crate::read::offset_lookup::OffsetQuery;
+use crate::read::offset_lookup::ListOffsetsQuery;
 
 fn filled(dir: &TestLog) -> Log {
     let mut log = dir.open(Shutdown::Closed);
     for at in 0..60 {
-        let append = Append {
+        let append = AppendRequest {
             leader_epoch: LeaderEpoch(at / 7),
             ..of_client(batch(3, 1000 + i64::from(at)))
         };
@@ -30,7 +30,10 @@ fn truncation_works_at_every_offset() {
                 .iter()
                 .all(|e| e.start_offset < Offset(target))
         );
-        let latest = run(log.offset_for_timestamp(OffsetQuery::MaxTimestamp).run()).unwrap();
+        let latest = run(log
+            .offset_for_timestamp(ListOffsetsQuery::MaxTimestamp)
+            .run())
+        .unwrap();
         assert_eq!(
             latest.map(|f| f.timestamp.0),
             (whole > 0).then_some(999 + whole),
@@ -39,8 +42,8 @@ fn truncation_works_at_every_offset() {
         removals
             .into_iter()
             .for_each(|removal| removal.run_blocking());
-        let deleted = crate::open::leftovers::list(&dir.directory).unwrap();
-        assert!(deleted.iter().all(|f| f.stage == Stage::Current));
+        let deleted = crate::open::leftover_files::list(&dir.directory).unwrap();
+        assert!(deleted.iter().all(|f| f.stage == SegmentFileStage::Current));
         let appended = append(&mut log, batch(3, 2000)).unwrap();
         assert_eq!(appended.first_offset, Offset(target));
         for at in 0..20 {
@@ -142,7 +145,7 @@ fn deleted_files_of_the_same_name_are_kept_apart() {
             append(&mut log, batch(3, 1000 * (generation + 1) + at)).unwrap();
         }
         let base = log.segments.sealed[1].base_offset;
-        let from = |upper_bound: Offset| ReadFrom {
+        let from = |upper_bound: Offset| LogReadRange {
             offset: base,
             upper_bound,
             bytes_max: 1,
@@ -154,10 +157,10 @@ fn deleted_files_of_the_same_name_are_kept_apart() {
         removals.extend(log.truncate_to(Offset(6), NOW).unwrap());
     }
     let deleted = || {
-        let files = crate::open::leftovers::list(&dir.directory).unwrap();
+        let files = crate::open::leftover_files::list(&dir.directory).unwrap();
         files
             .iter()
-            .filter(|f| matches!(f.stage, Stage::Deleted(_)))
+            .filter(|f| matches!(f.stage, SegmentFileStage::Deleted(_)))
             .count()
     };
     let waiting = deleted();
@@ -165,7 +168,7 @@ fn deleted_files_of_the_same_name_are_kept_apart() {
     for (generation, read) in (1..).zip(reads) {
         let slice = run(read.run()).unwrap();
         let bytes = run(slice.bytes()).unwrap();
-        let timestamp = Batches::new(&bytes).next().unwrap().unwrap();
+        let timestamp = BatchIter::new(&bytes).next().unwrap().unwrap();
         let timestamp = timestamp.header.max_timestamp.0;
         assert_eq!(timestamp / 1000, generation, "{timestamp}");
         let before = deleted();
@@ -185,7 +188,7 @@ fn slices_never_contain_records_that_replaced_others() {
             append(&mut log, batch(3, at)).unwrap();
         }
         let before = read_bytes(&log, Offset(12), 1 << 20);
-        let from = ReadFrom {
+        let from = LogReadRange {
             offset: Offset(12),
             upper_bound: log.log_end_offset(),
             bytes_max: 1 << 20,

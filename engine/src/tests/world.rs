@@ -5,12 +5,12 @@
 //! the path.
 
 use super::*;
-use crate::append::flush::FlushTo;
-use crate::close::Closed;
-use crate::directory::partition_name::DirectoryKind;
-use crate::directory::{LoadOptions, LogDirectory};
+use crate::append::flush::FlushTarget;
+use crate::close::ClosedLogCheckpoint;
+use crate::directory::partition_name::PartitionDirectoryKind;
+use crate::directory::{LogDirectory, LogLoadOptions};
 use crate::disk::fault;
-use crate::disk::fault::Durable;
+use crate::disk::fault::DurableDiskState;
 use protocol::ids::Uuid;
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -67,7 +67,7 @@ pub(super) fn config(topic: &str) -> Arc<LogConfig> {
             ..LogConfig::default()
         },
         "compacted" => LogConfig {
-            cleanup: crate::config::Cleanup {
+            cleanup: crate::config::CleanupPolicy {
                 delete: false,
                 compact: true,
             },
@@ -87,7 +87,7 @@ pub(super) fn partition(topic: &str) -> TopicPartition {
 }
 
 /// A batch of one record with a key.
-pub(super) fn keyed(key: u8, timestamp: i64) -> Append {
+pub(super) fn keyed(key: u8, timestamp: i64) -> AppendRequest {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(&NewRecord {
         timestamp: TimestampMs(timestamp),
@@ -192,13 +192,15 @@ impl World {
         let here = self.directory().partitions().unwrap();
         for found in self.second().future_logs().unwrap() {
             if !here.contains(&found.partition) {
-                let renamed = self.second().rename_future(&found, DirectoryKind::Current);
+                let renamed = self
+                    .second()
+                    .rename_future(&found, PartitionDirectoryKind::Current);
                 renamed.unwrap();
             }
         }
         let there = self.second().partitions().unwrap();
         assert!(there.iter().all(|moved| !here.contains(moved)), "{there:?}");
-        let options = LoadOptions {
+        let options = LogLoadOptions {
             threads: 1,
             now: NOW,
             config: &config,
@@ -220,7 +222,7 @@ impl World {
     /// Loads all logs, and tries again for those that fail.
     pub(super) fn load(&mut self) -> Result<Vec<Log>, Stop> {
         let mut loaded = self.step(|world| {
-            world.directory().load_logs(&LoadOptions {
+            world.directory().load_logs(&LogLoadOptions {
                 threads: 1,
                 now: NOW,
                 config: &config,
@@ -245,7 +247,7 @@ impl World {
     }
 
     /// Appends one batch, or several from a leader.
-    pub(super) fn append(&mut self, log: &mut Log, append: &Append) -> Result<(), Stop> {
+    pub(super) fn append(&mut self, log: &mut Log, append: &AppendRequest) -> Result<(), Stop> {
         self.append_by(log, append, |log, append| {
             append_all(log, [append]).pop().unwrap()
         })
@@ -254,13 +256,13 @@ impl World {
     pub(super) fn append_by(
         &mut self,
         log: &mut Log,
-        append: &Append,
-        write: impl Fn(&mut Log, Append) -> Result<Appended, AppendError>,
+        append: &AppendRequest,
+        write: impl Fn(&mut Log, AppendRequest) -> Result<LogAppendInfo, AppendError>,
     ) -> Result<(), Stop> {
         let first = log.log_end_offset().0;
         let mut next = first;
         let mut batches = BTreeMap::new();
-        for batch in Batches::new(&append.batches) {
+        for batch in BatchIter::new(&append.batches) {
             let header = batch.unwrap().header;
             let last = next + i64::from(header.last_offset_delta);
             batches.insert(next, (last, header.max_timestamp.0));
@@ -296,7 +298,7 @@ impl World {
     /// Appends an aborted transaction with one record.
     pub(super) fn abort(&mut self, log: &mut Log, producer: i64, round: i32) -> Result<(), Stop> {
         let first = log.log_end_offset().0;
-        let sent = super::producers::transactional(producer, round, Origin::Coordinator);
+        let sent = super::producers::transactional(producer, round, AppendOrigin::Coordinator);
         self.append(log, &sent)?;
         let result = protocol::batch::control::TransactionResult::Abort;
         self.append(log, &super::producers::marker(producer, result))?;
@@ -304,7 +306,7 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn flush(&mut self, log: &mut Log, to: FlushTo) -> Result<(), Stop> {
+    pub(super) fn flush(&mut self, log: &mut Log, to: FlushTarget) -> Result<(), Stop> {
         self.step(|_| match log.start_flush(to) {
             Some(flush) => {
                 let flushed = run(flush.run());
@@ -338,7 +340,7 @@ impl World {
     pub(super) fn read(&mut self, log: &Log) -> Result<(), Stop> {
         let mut next = log.log_start_offset();
         while next < log.log_end_offset() {
-            let from = ReadFrom {
+            let from = LogReadRange {
                 offset: next,
                 upper_bound: Offset(log.log_end_offset().0 - 1),
                 bytes_max: 400,
@@ -348,7 +350,7 @@ impl World {
                 let slice = run(log.read(from).unwrap().run())?;
                 run(slice.bytes())
             })?;
-            let last = Batches::new(&bytes).map_while(Result::ok).last();
+            let last = BatchIter::new(&bytes).map_while(Result::ok).last();
             match last {
                 Some(batch) => next = batch.header.next_offset(),
                 None => break,
@@ -366,11 +368,11 @@ impl World {
     }
 
     pub(super) fn look_up(&mut self, log: &Log) -> Result<(), Stop> {
-        use crate::read::offset_lookup::OffsetQuery;
+        use crate::read::offset_lookup::ListOffsetsQuery;
         for query in [
-            OffsetQuery::MaxTimestamp,
-            OffsetQuery::At(TimestampMs(NOW.0 + 3)),
-            OffsetQuery::At(TimestampMs(self.clock)),
+            ListOffsetsQuery::MaxTimestamp,
+            ListOffsetsQuery::At(TimestampMs(NOW.0 + 3)),
+            ListOffsetsQuery::At(TimestampMs(self.clock)),
         ] {
             let found = self.step(|_| run(log.offset_for_timestamp(query).run()))?;
             assert!(found.is_some(), "{query:?}");
@@ -391,7 +393,7 @@ impl World {
     }
 
     /// A log that cannot be closed is left as after a crash.
-    pub(super) fn close(&mut self, log: Log) -> Result<Closed, Stop> {
+    pub(super) fn close(&mut self, log: Log) -> Result<ClosedLogCheckpoint, Stop> {
         let partition = log.topic_partition().clone();
         let closed = log.close().map_err(|error| {
             let _ = self.record_error(&error);
@@ -410,7 +412,11 @@ impl World {
     }
 
     /// The power fails: unflushed records may be lost, and deleted ones may reappear.
-    pub(super) fn lose_power(&mut self, durable: &Durable, below: &mut dyn FnMut(usize) -> usize) {
+    pub(super) fn lose_power(
+        &mut self,
+        durable: &DurableDiskState,
+        below: &mut dyn FnMut(usize) -> usize,
+    ) {
         self.directory = None;
         self.second = None;
         for state in self.state.values_mut() {
@@ -505,7 +511,7 @@ fn stored(log: &Log) -> BTreeMap<i64, StoredBatch> {
 }
 
 /// Batches as a leader sends them, in one append.
-pub(super) fn of_leader(first: i64, count: i64) -> Append {
+pub(super) fn of_leader(first: i64, count: i64) -> AppendRequest {
     let mut bytes = Vec::new();
     for at in first..first + count {
         let mut builder = BatchBuilder::new(BatchOptions {
@@ -520,8 +526,8 @@ pub(super) fn of_leader(first: i64, count: i64) -> Append {
         });
         bytes.extend(builder.finish());
     }
-    Append {
-        origin: Origin::Leader,
+    AppendRequest {
+        origin: AppendOrigin::Leader,
         ..of_client(bytes.into())
     }
 }

@@ -2,24 +2,26 @@
 //! the segment is active, and are never mistaken for data.
 
 use super::*;
-use crate::append::flush::FlushTo;
+use crate::append::flush::FlushTarget;
 
 /// Appends and flushes, like a topic with `flush.messages=1`.
 fn append_flushed(log: &mut Log, batches: usize) {
     for n in 0..batches {
         append(log, batch(2, n as i64)).unwrap();
-        let flush = log.start_flush(FlushTo::LogEnd).unwrap();
+        let flush = log.start_flush(FlushTarget::LogEnd).unwrap();
         let flushed = run(flush.run());
         log.finish_flush(flushed).unwrap();
     }
 }
 
 fn length(dir: &TestLog, base: i64) -> u64 {
-    std::fs::metadata(dir.path(base, Kind::Log)).unwrap().len()
+    std::fs::metadata(dir.path(base, SegmentFileKind::Log))
+        .unwrap()
+        .len()
 }
 
 fn set_length(dir: &TestLog, base: i64, bytes: u64) {
-    let path = dir.path(base, Kind::Log);
+    let path = dir.path(base, SegmentFileKind::Log);
     let file = std::fs::OpenOptions::new().write(true).open(path).unwrap();
     file.set_len(bytes).unwrap();
 }
@@ -36,7 +38,7 @@ fn closing_a_segment_removes_the_zeroes() {
     let mut log = dir.open(Shutdown::Closed);
     append_flushed(&mut log, 5);
     let first = log.size_bytes();
-    let bytes = std::fs::read(dir.path(0, Kind::Log)).unwrap();
+    let bytes = std::fs::read(dir.path(0, SegmentFileKind::Log)).unwrap();
     let behind = &bytes[first as usize..];
     assert!(!behind.is_empty() && behind.iter().all(|byte| *byte == 0));
     assert_eq!(offsets(&log).len(), 5);

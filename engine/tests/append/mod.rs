@@ -1,7 +1,7 @@
 //! Appends a batch and waits for the result, at a fixed time.
 
 use bytes::Bytes;
-use engine::append::{Append, Origin};
+use engine::append::{AppendOrigin, AppendRequest};
 use engine::log::Log;
 use protocol::ids::{LeaderEpoch, TimestampMs};
 
@@ -10,11 +10,11 @@ pub const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
 
 /// Appends one batch like a client, and writes it.
 pub fn append(runtime: &mut ring::Runtime, log: &mut Log, batch: Bytes) {
-    log.enqueue(Append {
+    log.enqueue(AppendRequest {
         token: 0,
         batches: batch,
         leader_epoch: LeaderEpoch(0),
-        origin: Origin::Client,
+        origin: AppendOrigin::Client,
     })
     .unwrap();
     let write = log.start_write(NOW).unwrap();

@@ -5,7 +5,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use protocol::batch::{
-    BATCH_OVERHEAD, BatchBuilder, BatchOptions, BatchView, Batches, CRC_AT, CRC_COVERS_FROM,
+    BATCH_OVERHEAD, BatchBuilder, BatchOptions, BatchView, BatchIter, CRC_AT, CRC_COVERS_FROM,
     LENGTH_AT, LOG_OVERHEAD, MAGIC_AT, NewRecord,
 };
 use protocol::checksum;
@@ -14,7 +14,7 @@ use protocol::ids::{Offset, TimestampMs};
 const LIMIT: usize = 64 * 1024;
 
 fuzz_target!(|input: &[u8]| {
-    for batch in Batches::new(input) {
+    for batch in BatchIter::new(input) {
         let Ok(batch) = batch else { break };
         check(&batch);
     }

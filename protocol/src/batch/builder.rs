@@ -2,10 +2,10 @@
 //! Produce requests are stored as the client built them.
 
 use super::header::{
-    Attributes, BATCH_OVERHEAD, BatchHeader, CRC_AT, CRC_COVERS_FROM, Compression, LOG_OVERHEAD,
-    TimestampType,
+    BATCH_OVERHEAD, BatchAttributes, BatchHeader, CRC_AT, CRC_COVERS_FROM, Compression,
+    LOG_OVERHEAD, TimestampType,
 };
-use crate::compression::{self, Encoding};
+use crate::compression::{self, CodecAndLevel};
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
 use crate::wire::{Encoder, varint_len, varlong_len};
 
@@ -180,9 +180,9 @@ impl BatchBuilder {
         }
     }
 
-    fn attributes(&self) -> Attributes {
+    fn attributes(&self) -> BatchAttributes {
         let options = &self.options;
-        let mut attributes = Attributes::default().with_compression(options.compression);
+        let mut attributes = BatchAttributes::default().with_compression(options.compression);
         if options.log_append_time.is_some() {
             attributes = attributes.with_timestamp_type(TimestampType::LogAppendTime);
         }
@@ -215,7 +215,7 @@ impl BatchBuilder {
     ///
     /// As [`BatchBuilder::finish`].
     #[must_use]
-    pub fn finish_with(mut self, encoding: Encoding) -> Vec<u8> {
+    pub fn finish_with(mut self, encoding: CodecAndLevel) -> Vec<u8> {
         self.options.compression = encoding.compression;
         assert!(
             self.last_offset_delta >= 0,
@@ -253,7 +253,7 @@ impl BatchBuilder {
 ///
 /// If the batch would have 2 GiB or more.
 #[must_use]
-pub fn encode_batch(header: &BatchHeader, records: &[u8], encoding: Encoding) -> Vec<u8> {
+pub fn encode_batch(header: &BatchHeader, records: &[u8], encoding: CodecAndLevel) -> Vec<u8> {
     let mut bytes = vec![0; BATCH_OVERHEAD];
     compression::compress(encoding, records, &mut bytes);
     let attributes = header.attributes.with_compression(encoding.compression);

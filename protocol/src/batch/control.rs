@@ -13,7 +13,7 @@ const END_MARKER_VERSION: i16 = 0;
 /// The type of a control record, which is in its key.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[repr(i16)]
-pub enum ControlType {
+pub enum ControlRecordType {
     /// The producer's open transaction on this partition was aborted.
     Abort = 0,
     /// The producer's open transaction on this partition was committed.
@@ -30,29 +30,29 @@ pub enum ControlType {
     KraftVoters = 6,
 }
 
-impl ControlType {
+impl ControlRecordType {
     /// All types.
-    pub const ALL: [ControlType; 7] = [
-        ControlType::Abort,
-        ControlType::Commit,
-        ControlType::LeaderChange,
-        ControlType::SnapshotHeader,
-        ControlType::SnapshotFooter,
-        ControlType::KraftVersion,
-        ControlType::KraftVoters,
+    pub const ALL: [ControlRecordType; 7] = [
+        ControlRecordType::Abort,
+        ControlRecordType::Commit,
+        ControlRecordType::LeaderChange,
+        ControlRecordType::SnapshotHeader,
+        ControlRecordType::SnapshotFooter,
+        ControlRecordType::KraftVersion,
+        ControlRecordType::KraftVoters,
     ];
 
     /// The type of a control record with this key; `None` if the key is too short or the type is
     /// newer than Kafka 3.9. Such records are skipped.
     #[must_use]
-    pub fn from_key(key: &[u8]) -> Option<ControlType> {
+    pub fn from_key(key: &[u8]) -> Option<ControlRecordType> {
         let &[_, _, high, low, ..] = key else {
             return None;
         };
         let id = i16::from_be_bytes([high, low]);
         usize::try_from(id)
             .ok()
-            .and_then(|at| ControlType::ALL.get(at))
+            .and_then(|at| ControlRecordType::ALL.get(at))
             .copied()
     }
 
@@ -76,26 +76,26 @@ pub enum TransactionResult {
 
 /// The control record that ends a transaction in a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub struct EndMarker {
+pub struct EndTransactionMarker {
     /// The result of the transaction.
     pub result: TransactionResult,
     /// The epoch of the transaction coordinator that ended the transaction.
     pub coordinator_epoch: i32,
 }
 
-impl EndMarker {
+impl EndTransactionMarker {
     /// Parses a control record; `None` if it has another type or is damaged.
     #[must_use]
-    pub fn parse(key: &[u8], value: Option<&[u8]>) -> Option<EndMarker> {
-        let result = match ControlType::from_key(key)? {
-            ControlType::Commit => TransactionResult::Commit,
-            ControlType::Abort => TransactionResult::Abort,
+    pub fn parse(key: &[u8], value: Option<&[u8]>) -> Option<EndTransactionMarker> {
+        let result = match ControlRecordType::from_key(key)? {
+            ControlRecordType::Commit => TransactionResult::Commit,
+            ControlRecordType::Abort => TransactionResult::Abort,
             _ => return None,
         };
         let &[_, _, a, b, c, d, ..] = value? else {
             return None;
         };
-        Some(EndMarker {
+        Some(EndTransactionMarker {
             result,
             coordinator_epoch: i32::from_be_bytes([a, b, c, d]),
         })
@@ -118,8 +118,8 @@ impl EndMarker {
         timestamp: TimestampMs,
     ) -> Vec<u8> {
         let key = match self.result {
-            TransactionResult::Commit => ControlType::Commit.key(),
-            TransactionResult::Abort => ControlType::Abort.key(),
+            TransactionResult::Commit => ControlRecordType::Commit.key(),
+            TransactionResult::Abort => ControlRecordType::Abort.key(),
         };
         let mut builder = BatchBuilder::new(BatchOptions {
             producer_id,
@@ -145,21 +145,21 @@ mod tests {
 
     #[test]
     fn keys_contain_the_type() {
-        for control_type in ControlType::ALL {
+        for control_type in ControlRecordType::ALL {
             assert_eq!(
-                ControlType::from_key(&control_type.key()),
+                ControlRecordType::from_key(&control_type.key()),
                 Some(control_type)
             );
         }
-        assert_eq!(ControlType::from_key(&[0, 0, 0, 7]), None);
-        assert_eq!(ControlType::from_key(&[0, 0, 0xff, 0xff]), None);
-        assert_eq!(ControlType::from_key(&[0, 0, 0]), None);
+        assert_eq!(ControlRecordType::from_key(&[0, 0, 0, 7]), None);
+        assert_eq!(ControlRecordType::from_key(&[0, 0, 0xff, 0xff]), None);
+        assert_eq!(ControlRecordType::from_key(&[0, 0, 0]), None);
     }
 
     #[test]
     fn end_markers_round_trip() {
         for result in [TransactionResult::Commit, TransactionResult::Abort] {
-            let marker = EndMarker {
+            let marker = EndTransactionMarker {
                 result,
                 coordinator_epoch: 17,
             };
@@ -171,7 +171,7 @@ mod tests {
             assert_eq!(batch.header.last_sequence(), -1);
             let record = batch.records().unwrap().next().unwrap().unwrap();
             assert_eq!(
-                EndMarker::parse(record.key.unwrap(), record.value),
+                EndTransactionMarker::parse(record.key.unwrap(), record.value),
                 Some(marker)
             );
         }

@@ -113,9 +113,9 @@ pub enum TimestampType {
 
 /// The attributes of a batch, as bits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
-pub struct Attributes(pub i16);
+pub struct BatchAttributes(pub i16);
 
-impl Attributes {
+impl BatchAttributes {
     /// The compression type; an error if it is unknown.
     pub const fn compression(self) -> Result<Compression, BatchError> {
         let id = (self.0 & COMPRESSION_BITS) as u8;
@@ -199,7 +199,7 @@ pub struct BatchHeader {
     /// The CRC-32C of all bytes from the attributes on.
     pub crc: u32,
     /// The compression, the timestamp type, and the type of records.
-    pub attributes: Attributes,
+    pub attributes: BatchAttributes,
     /// The last offset minus the base offset. Compaction does not change it, even if it removes the
     /// last record.
     pub last_offset_delta: i32,
@@ -236,7 +236,7 @@ impl BatchHeader {
             length,
             leader_epoch: LeaderEpoch(i32_at(header, LEADER_EPOCH_AT)),
             crc: i32_at(header, CRC_AT) as u32,
-            attributes: Attributes(i16_at(header, ATTRIBUTES_AT)),
+            attributes: BatchAttributes(i16_at(header, ATTRIBUTES_AT)),
             last_offset_delta: i32_at(header, LAST_OFFSET_DELTA_AT),
             base_timestamp: TimestampMs(i64_at(header, BASE_TIMESTAMP_AT)),
             max_timestamp: TimestampMs(i64_at(header, MAX_TIMESTAMP_AT)),

@@ -20,17 +20,17 @@ pub struct RecordView<'a> {
     /// The value; `None` makes the record a tombstone.
     pub value: Option<&'a [u8]>,
     /// In the producer's order; a name may occur more than once.
-    pub headers: Headers<'a>,
+    pub headers: RecordHeaders<'a>,
 }
 
 /// The headers of a record: names with optional values. They are already checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Headers<'a> {
+pub struct RecordHeaders<'a> {
     left: i32,
     bytes: &'a [u8],
 }
 
-impl Headers<'_> {
+impl RecordHeaders<'_> {
     /// The number of remaining headers.
     #[must_use]
     pub const fn len(&self) -> usize {
@@ -44,7 +44,7 @@ impl Headers<'_> {
     }
 }
 
-impl<'a> Iterator for Headers<'a> {
+impl<'a> Iterator for RecordHeaders<'a> {
     type Item = (&'a str, Option<&'a [u8]>);
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -116,7 +116,7 @@ impl<'a> RecordIter<'a> {
         if decoder.status().is_err() || count < 0 || count as usize > decoder.remaining() / 2 {
             return Err("its fields exceed its length");
         }
-        let headers = Headers {
+        let headers = RecordHeaders {
             left: count,
             bytes: decoder.rest(),
         };

@@ -93,7 +93,7 @@ fn iteration_ends_at_a_torn_tail() {
     let one = batch_of_three();
     let mut log = [one.clone(), one.clone()].concat();
     log.extend_from_slice(&one[..20]);
-    let mut batches = Batches::new(&log);
+    let mut batches = BatchIter::new(&log);
     assert!(batches.next().unwrap().is_ok());
     assert!(batches.next().unwrap().is_ok());
     let torn = BatchError::Truncated {

@@ -12,16 +12,16 @@ use crate::ids::{LeaderEpoch, Offset, TimestampMs};
 
 /// An iterator over the batches of a record set.
 ///
-/// It ends after an error; [`Batches::position`] is then the start of the damaged batch. Only the
+/// It ends after an error; [`BatchIter::position`] is then the start of the damaged batch. Only the
 /// length and magic of each batch are checked.
 #[derive(Clone, Debug)]
-pub struct Batches<'a> {
+pub struct BatchIter<'a> {
     bytes: &'a [u8],
     position: usize,
     failed: bool,
 }
 
-impl<'a> Batches<'a> {
+impl<'a> BatchIter<'a> {
     /// Creates an iterator over the batches in `bytes`.
     #[must_use]
     pub const fn new(bytes: &'a [u8]) -> Self {
@@ -39,7 +39,7 @@ impl<'a> Batches<'a> {
     }
 }
 
-impl<'a> Iterator for Batches<'a> {
+impl<'a> Iterator for BatchIter<'a> {
     type Item = Result<BatchView<'a>, BatchError>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -131,18 +131,18 @@ impl<'a> BatchView<'a> {
     /// control records, a sequence number if there is a producer id. Does not compute the CRC.
     pub fn validate_from_client(&self) -> Result<(), BatchError> {
         let header = &self.header;
-        let refuse = |why| Err(BatchError::NotFromClient(why));
+        let reject = |why| Err(BatchError::NotFromClient(why));
         if header.records_count < 1 {
-            return refuse("it has no records");
+            return reject("it has no records");
         }
         if i64::from(header.records_count) != i64::from(header.last_offset_delta) + 1 {
-            return refuse("its count of records does not match its offsets");
+            return reject("its count of records does not match its offsets");
         }
         if header.attributes.is_control() {
-            return refuse("it is a control batch");
+            return reject("it is a control batch");
         }
         if header.has_producer() && header.base_sequence < 0 {
-            return refuse("it has a producer id and no sequence number");
+            return reject("it has a producer id and no sequence number");
         }
         Ok(())
     }

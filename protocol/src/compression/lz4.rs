@@ -28,7 +28,7 @@ const RATIO_MAX: usize = 255;
 
 /// Whether the checksum of a frame's header is checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum HeaderChecksum {
+pub(crate) enum Lz4HeaderChecksum {
     /// The checksum must be correct.
     Checked,
     /// The checksum is not read, because messages of magic 0 have a wrong one.
@@ -85,12 +85,12 @@ pub(super) fn break_header_checksum(frame: &mut [u8]) {
 /// Decompresses the frame at the start of `input`. `out` must be empty.
 pub(super) fn decompress(
     input: &[u8],
-    checksum: HeaderChecksum,
+    checksum: Lz4HeaderChecksum,
     limit: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), DecompressError> {
-    let mut reader = Reader(input);
-    let frame = Frame::read(&mut reader, checksum)?;
+    let mut reader = Lz4Input(input);
+    let frame = Lz4FrameHeader::read(&mut reader, checksum)?;
     loop {
         let len = reader.u32()?;
         if len == 0 {
@@ -120,13 +120,16 @@ pub(super) fn decompress(
 }
 
 /// The properties in a frame's header.
-struct Frame {
+struct Lz4FrameHeader {
     flags: u8,
     block_bytes_max: usize,
 }
 
-impl Frame {
-    fn read(reader: &mut Reader<'_>, checksum: HeaderChecksum) -> Result<Frame, DecompressError> {
+impl Lz4FrameHeader {
+    fn read(
+        reader: &mut Lz4Input<'_>,
+        checksum: Lz4HeaderChecksum,
+    ) -> Result<Lz4FrameHeader, DecompressError> {
         if reader.u32()? != MAGIC {
             return Err(DecompressError::Damaged);
         }
@@ -148,10 +151,10 @@ impl Frame {
         }
         let descriptor = &descriptor[..descriptor.len() - reader.0.len()];
         let stored = reader.take(1)?[0];
-        if checksum == HeaderChecksum::Checked && stored != header_checksum(descriptor) {
+        if checksum == Lz4HeaderChecksum::Checked && stored != header_checksum(descriptor) {
             return Err(DecompressError::Damaged);
         }
-        Ok(Frame {
+        Ok(Lz4FrameHeader {
             flags,
             block_bytes_max,
         })
@@ -195,9 +198,9 @@ impl Frame {
 }
 
 /// The remaining input.
-struct Reader<'a>(&'a [u8]);
+struct Lz4Input<'a>(&'a [u8]);
 
-impl<'a> Reader<'a> {
+impl<'a> Lz4Input<'a> {
     fn take(&mut self, len: usize) -> Result<&'a [u8], DecompressError> {
         let (bytes, rest) = self
             .0

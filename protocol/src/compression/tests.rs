@@ -217,7 +217,7 @@ fn compression_levels_differ_and_round_trip() {
     let compressed = |compression, level| {
         let level = Some(level);
         let mut out = Vec::new();
-        compress(Encoding { compression, level }, &text, &mut out);
+        compress(CodecAndLevel { compression, level }, &text, &mut out);
         let mut back = Vec::new();
         decompress(compression, &out, text.len(), &mut back).unwrap();
         assert_eq!(back, text, "{compression:?} {level:?}");
@@ -256,7 +256,7 @@ fn lz4_frames_have_independent_blocks_without_checksums() {
     for level in [None, Some(1), Some(9), Some(12)] {
         let compression = Compression::Lz4;
         let mut frame = Vec::new();
-        compress(Encoding { compression, level }, &content, &mut frame);
+        compress(CodecAndLevel { compression, level }, &content, &mut frame);
         let flags = frame[4];
         assert_ne!(flags & INDEPENDENT_BLOCKS, 0, "level {level:?}");
         assert_eq!(flags & BLOCK_CHECKSUMS, 0, "level {level:?}");

@@ -1,7 +1,7 @@
 //! Builds record sets of magic 0 and 1, for old clients and for tests.
 
 use super::ENTRY_OVERHEAD;
-use crate::batch::{Attributes, Compression, TimestampType};
+use crate::batch::{BatchAttributes, Compression, TimestampType};
 use crate::checksum;
 use crate::compression;
 use crate::ids::{Offset, TimestampMs};
@@ -17,7 +17,7 @@ pub enum LegacyMagic {
 
 /// Builds a record set. With compression, all records are in one wrapper.
 #[derive(Debug)]
-pub struct LegacyBuilder {
+pub struct LegacyRecordSetBuilder {
     magic: LegacyMagic,
     compression: Compression,
     log_append_time: Option<TimestampMs>,
@@ -27,7 +27,7 @@ pub struct LegacyBuilder {
     max_timestamp: TimestampMs,
 }
 
-impl LegacyBuilder {
+impl LegacyRecordSetBuilder {
     /// Creates a builder for a set without records. With `log_append_time`, all records have the
     /// broker's time.
     ///
@@ -86,8 +86,8 @@ impl LegacyBuilder {
         );
     }
 
-    fn attributes(&self, compression: Compression) -> Attributes {
-        let attributes = Attributes::default().with_compression(compression);
+    fn attributes(&self, compression: Compression) -> BatchAttributes {
+        let attributes = BatchAttributes::default().with_compression(compression);
         match self.log_append_time {
             Some(_) if self.magic == LegacyMagic::V1 => {
                 attributes.with_timestamp_type(TimestampType::LogAppendTime)
@@ -126,7 +126,7 @@ fn write_entry(
     out: &mut Vec<u8>,
     offset: Offset,
     magic: LegacyMagic,
-    attributes: Attributes,
+    attributes: BatchAttributes,
     timestamp: TimestampMs,
     key: Option<&[u8]>,
     value: Option<&[u8]>,

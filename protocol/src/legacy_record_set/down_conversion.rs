@@ -1,7 +1,7 @@
 //! Converts batches for clients that support only magic 0 and 1. Headers and control records are
 //! dropped, and Zstandard is not supported.
 
-use super::{LegacyBuilder, LegacyMagic};
+use super::{LegacyMagic, LegacyRecordSetBuilder};
 use crate::batch::{BatchError, BatchView, Compression, RecordView, TimestampType};
 use crate::ids::Offset;
 
@@ -37,7 +37,7 @@ pub fn down_convert(
         TimestampType::CreateTime => None,
         TimestampType::LogAppendTime => Some(header.max_timestamp),
     };
-    let mut builder = LegacyBuilder::new(magic, compression, log_append_time);
+    let mut builder = LegacyRecordSetBuilder::new(magic, compression, log_append_time);
     let mut scratch = Vec::new();
     for record in batch.records_in(&mut scratch, bytes_max)? {
         let RecordView {

@@ -11,7 +11,7 @@ const CODECS: [Compression; 4] = [
 
 type Owned = (i64, Option<i64>, Option<Vec<u8>>, Option<Vec<u8>>);
 
-fn read_all(set: &[u8], limit: usize) -> Result<Vec<Owned>, LegacyError> {
+fn read_all(set: &[u8], limit: usize) -> Result<Vec<Owned>, LegacyRecordError> {
     let mut records = Vec::new();
     read(set, limit, &mut |record| {
         records.push((
@@ -25,7 +25,7 @@ fn read_all(set: &[u8], limit: usize) -> Result<Vec<Owned>, LegacyError> {
 }
 
 fn set(magic: LegacyMagic, compression: Compression, append: Option<i64>) -> Vec<u8> {
-    let mut builder = LegacyBuilder::new(magic, compression, append.map(TimestampMs));
+    let mut builder = LegacyRecordSetBuilder::new(magic, compression, append.map(TimestampMs));
     builder.append(Offset(10), TimestampMs(1000), Some(b"k"), Some(b"one"));
     builder.append(Offset(11), TimestampMs(900), None, Some(b"two"));
     builder.append(Offset(13), TimestampMs(1100), Some(b"gone"), None);
@@ -79,7 +79,7 @@ fn damage_is_detected() {
         }
     }
     let good = set(LegacyMagic::V1, Compression::None, None);
-    let mut entries = Entries::new(&good[..good.len() - 1]);
+    let mut entries = LegacyEntryIter::new(&good[..good.len() - 1]);
     assert_eq!(entries.by_ref().filter(Result::is_ok).count(), 2);
     assert!(entries.position() > 0);
 }
@@ -91,7 +91,10 @@ fn wrappers_share_one_limit() {
     let two = [one.clone(), one].concat();
     assert_eq!(read_all(&two, 2 * content).unwrap().len(), 6);
     let limit = 2 * content - 1;
-    assert_eq!(read_all(&two, limit), Err(LegacyError::TooLarge { limit }));
+    assert_eq!(
+        read_all(&two, limit),
+        Err(LegacyRecordError::TooLarge { limit })
+    );
 }
 
 #[test]
@@ -99,7 +102,7 @@ fn wrappers_do_not_nest() {
     let inner = set(LegacyMagic::V1, Compression::Gzip, None);
     let mut content = Vec::new();
     compression::compress(Compression::Gzip, &inner, &mut content);
-    let mut builder = LegacyBuilder::new(LegacyMagic::V1, Compression::None, None);
+    let mut builder = LegacyRecordSetBuilder::new(LegacyMagic::V1, Compression::None, None);
     builder.append(Offset(0), TimestampMs(0), None, Some(&content));
     let mut nested = builder.finish();
     // Turn the plain message into a wrapper: set its compression type and update the CRC.
@@ -108,13 +111,13 @@ fn wrappers_do_not_nest() {
     nested[12..16].copy_from_slice(&crc.to_be_bytes());
     assert_eq!(
         read_all(&nested, 1000),
-        Err(LegacyError::Damaged("a wrapper contains a wrapper"))
+        Err(LegacyRecordError::Damaged("a wrapper contains a wrapper"))
     );
 }
 
 mod down {
     use super::*;
-    use crate::batch::control::EndMarker;
+    use crate::batch::control::EndTransactionMarker;
     use crate::batch::{BatchBuilder, BatchOptions, BatchView, NewRecord};
     use crate::ids::{ProducerEpoch, ProducerId};
     use proptest::prelude::*;
@@ -164,7 +167,7 @@ mod down {
                         (12, time(1100), text("gone"), None),
                     ]
                 );
-                let first = Entries::new(&set).next().unwrap().unwrap();
+                let first = LegacyEntryIter::new(&set).next().unwrap().unwrap();
                 assert_eq!(first.compression(), Ok(compression));
                 let expected = match append_time {
                     Some(_) => TimestampType::LogAppendTime,
@@ -202,7 +205,7 @@ mod down {
 
     #[test]
     fn unsupported_batches_are_dropped_or_refused() {
-        let marker = EndMarker {
+        let marker = EndTransactionMarker {
             result: crate::batch::control::TransactionResult::Commit,
             coordinator_epoch: 1,
         };
@@ -218,7 +221,7 @@ mod down {
             Err(DownConversionError::Zstandard)
         );
         let message = too_large_message();
-        assert_eq!(read_all(&message, 0), Err(LegacyError::Truncated));
+        assert_eq!(read_all(&message, 0), Err(LegacyRecordError::Truncated));
     }
 
     proptest! {

@@ -15,7 +15,7 @@ pub use tagged::Tags;
 use super::varint::{unzigzag32, unzigzag64};
 use super::{DecodeError, Elements, Layout, Records};
 use crate::ids::Uuid;
-use budget::Budget;
+use budget::DecodeBudget;
 use std::borrow::Cow;
 
 /// The memory budget for arrays, per byte of the frame.
@@ -30,7 +30,7 @@ const BUDGET_BASE_BYTES: usize = 64 * 1024;
 #[derive(Clone, Debug)]
 pub struct Decoder<'a> {
     rest: &'a [u8],
-    budget: Budget,
+    budget: DecodeBudget,
     elements: usize,
     unknown_tags: u32,
     layout: Layout,
@@ -59,7 +59,7 @@ impl<'a> Decoder<'a> {
     pub fn with_budget(frame: &'a [u8], budget_bytes: usize) -> Self {
         Self {
             rest: frame,
-            budget: Budget::new(budget_bytes),
+            budget: DecodeBudget::new(budget_bytes),
             elements: 0,
             unknown_tags: 0,
             layout: Layout::Fixed,

@@ -7,7 +7,7 @@
 use super::{Decoder, Layout};
 use std::fmt;
 
-type Read<'a, T> = fn(&mut Decoder<'a>, i16) -> T;
+type ElementDecoder<'a, T> = fn(&mut Decoder<'a>, i16) -> T;
 
 /// An array of `T` in a frame.
 pub struct Elements<'a, T> {
@@ -15,7 +15,7 @@ pub struct Elements<'a, T> {
     count: usize,
     version: i16,
     layout: Layout,
-    read: Read<'a, T>,
+    read: ElementDecoder<'a, T>,
 }
 
 impl<'a, T> Elements<'a, T> {
@@ -37,7 +37,7 @@ impl<'a, T> Elements<'a, T> {
         count: usize,
         version: i16,
         layout: Layout,
-        read: Read<'a, T>,
+        read: ElementDecoder<'a, T>,
     ) -> Self {
         Self {
             bytes,
@@ -64,10 +64,10 @@ impl<'a, T> Elements<'a, T> {
     /// Returns an iterator that decodes the elements.
     #[inline]
     #[must_use]
-    pub fn iter(&self) -> Iter<'a, T> {
+    pub fn iter(&self) -> ElementIter<'a, T> {
         let mut decoder = Decoder::new(self.bytes);
         decoder.set_layout(self.layout);
-        Iter {
+        ElementIter {
             decoder,
             left: self.count,
             version: self.version,
@@ -75,7 +75,7 @@ impl<'a, T> Elements<'a, T> {
         }
     }
 
-    /// The element before which [`Iter::bytes_left`] returned `bytes_left`.
+    /// The element before which [`ElementIter::bytes_left`] returned `bytes_left`.
     ///
     /// # Panics
     ///
@@ -105,22 +105,22 @@ impl<T: fmt::Debug> fmt::Debug for Elements<'_, T> {
 
 impl<'a, T> IntoIterator for &Elements<'a, T> {
     type Item = T;
-    type IntoIter = Iter<'a, T>;
+    type IntoIter = ElementIter<'a, T>;
 
-    fn into_iter(self) -> Iter<'a, T> {
+    fn into_iter(self) -> ElementIter<'a, T> {
         self.iter()
     }
 }
 
 /// An iterator that decodes the elements of an array.
-pub struct Iter<'a, T> {
+pub struct ElementIter<'a, T> {
     decoder: Decoder<'a>,
     left: usize,
     version: i16,
-    read: Read<'a, T>,
+    read: ElementDecoder<'a, T>,
 }
 
-impl<T> Clone for Iter<'_, T> {
+impl<T> Clone for ElementIter<'_, T> {
     fn clone(&self) -> Self {
         Self {
             decoder: self.decoder.clone(),
@@ -129,7 +129,7 @@ impl<T> Clone for Iter<'_, T> {
     }
 }
 
-impl<T> Iter<'_, T> {
+impl<T> ElementIter<'_, T> {
     /// The number of remaining bytes, which identifies the next element. Frames are smaller than 2
     /// GiB.
     #[must_use]
@@ -138,7 +138,7 @@ impl<T> Iter<'_, T> {
     }
 }
 
-impl<T> Iterator for Iter<'_, T> {
+impl<T> Iterator for ElementIter<'_, T> {
     type Item = T;
 
     #[inline]
@@ -152,4 +152,4 @@ impl<T> Iterator for Iter<'_, T> {
     }
 }
 
-impl<T> ExactSizeIterator for Iter<'_, T> {}
+impl<T> ExactSizeIterator for ElementIter<'_, T> {}

@@ -1,7 +1,7 @@
 //! Writes the primitives of the wire format to a buffer.
 //!
 //! Record batches need not be in memory: the encoder writes their length and records their position
-//! as a [`Splice`], so that they can be sent from a file to a socket without being copied to the
+//! as a [`FrameSplice`], so that they can be sent from a file to a socket without being copied to the
 //! frame.
 
 use super::varint::{unsigned_varint_len, zigzag32, zigzag64};
@@ -12,24 +12,24 @@ use crate::ids::Uuid;
 #[derive(Debug, Default)]
 pub struct Encoder {
     bytes: Vec<u8>,
-    splices: Vec<Splice>,
+    splices: Vec<FrameSplice>,
     layout: Layout,
     error: Option<EncodeError>,
 }
 
 /// The bytes of a frame, and the places where bytes from elsewhere are spliced in.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Encoded {
+pub struct EncodedFrame {
     /// The bytes of the frame, without spliced ones.
     pub bytes: Vec<u8>,
     /// The spliced bytes, in ascending order.
-    pub splices: Vec<Splice>,
+    pub splices: Vec<FrameSplice>,
 }
 
 /// Bytes that must be sent before `bytes[at]`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Splice {
-    /// The position, as an index into [`Encoded::bytes`].
+pub struct FrameSplice {
+    /// The position, as an index into [`EncodedFrame::bytes`].
     pub at: usize,
     /// Identifies the bytes, as in [`Records::External`].
     pub token: u64,
@@ -37,7 +37,7 @@ pub struct Splice {
     pub len: u32,
 }
 
-impl Encoded {
+impl EncodedFrame {
     /// The size of the frame on the wire, including spliced bytes.
     #[must_use]
     pub fn wire_len(&self) -> usize {
@@ -152,8 +152,8 @@ impl Encoder {
 
     /// Returns the frame, which is complete if [`Encoder::status`] returns no error.
     #[must_use]
-    pub fn finish(self) -> Encoded {
-        Encoded {
+    pub fn finish(self) -> EncodedFrame {
+        EncodedFrame {
             bytes: self.bytes,
             splices: self.splices,
         }
@@ -292,7 +292,7 @@ impl Encoder {
             Some(Records::Bytes(bytes)) => self.bytes(bytes),
             Some(&Records::External { token, len }) => {
                 self.write_len(Some(len as usize));
-                self.splices.push(Splice {
+                self.splices.push(FrameSplice {
                     at: self.bytes.len(),
                     token,
                     len,

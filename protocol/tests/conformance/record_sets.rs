@@ -1,8 +1,8 @@
 //! Record sets that Kafka's own code built: see ../golden/README.md.
 
 use crate::golden::from_hex;
-use protocol::batch::control::{EndMarker, TransactionResult};
-use protocol::batch::{Batches, Compression, TimestampType};
+use protocol::batch::control::{EndTransactionMarker, TransactionResult};
+use protocol::batch::{BatchIter, Compression, TimestampType};
 use protocol::legacy_record_set;
 
 const SETS: &str = include_str!("../golden/batches.txt");
@@ -52,7 +52,7 @@ fn batches_of_every_compression_are_read() {
     {
         let mut records = Vec::new();
         let mut scratch = Vec::new();
-        for batch in Batches::new(&set.bytes) {
+        for batch in BatchIter::new(&set.bytes) {
             let batch = batch.unwrap();
             batch
                 .validate_strict(&mut scratch, CONTENT_BYTES_MAX)
@@ -110,7 +110,7 @@ fn headers_are_those_of_kafka() {
         if legacy_record_set::magic_of(&set.bytes) != Some(2) {
             continue;
         }
-        let batch = Batches::new(&set.bytes).next().unwrap().unwrap();
+        let batch = BatchIter::new(&set.bytes).next().unwrap().unwrap();
         let header = batch.header;
         match set.name {
             "idempotent" => {
@@ -128,21 +128,22 @@ fn headers_are_those_of_kafka() {
                 assert!(header.attributes.is_control());
                 assert!(batch.validate_from_client().is_err());
                 let record = batch.records().unwrap().next().unwrap().unwrap();
-                let marker = EndMarker::parse(record.key.unwrap(), record.value).unwrap();
+                let marker =
+                    EndTransactionMarker::parse(record.key.unwrap(), record.value).unwrap();
                 let (result, epoch) = match set.name {
                     "commit" => (TransactionResult::Commit, 19),
                     _ => (TransactionResult::Abort, 20),
                 };
                 assert_eq!(
                     marker,
-                    EndMarker {
+                    EndTransactionMarker {
                         result,
                         coordinator_epoch: epoch
                     }
                 );
                 let ours =
                     marker.batch(header.producer_id, header.producer_epoch, record.timestamp);
-                let ours = Batches::new(&ours).next().unwrap().unwrap();
+                let ours = BatchIter::new(&ours).next().unwrap().unwrap();
                 let mut stored = ours
                     .patched_prefix(header.base_offset, header.leader_epoch)
                     .to_vec();

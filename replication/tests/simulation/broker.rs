@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use controller::zookeeper::ControllerEpoch;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
-use replication::control_request::{Assignment, Replica, ReplicaLog};
-use replication::duty::{Duty, DutyChange};
-use replication::{Follower, Leader, Role};
+use replication::control_request::{LocalReplica, ReplicaLogState, RoleAssignment};
+use replication::role_transition::{RoleKind, RoleTransition};
+use replication::{FollowerState, LeaderState, ReplicaRole};
 
 use crate::cluster::Backup;
 use crate::control::State;
@@ -22,7 +22,7 @@ pub const LAG_MAX: Duration = Duration::from_secs(30);
 pub struct Process {
     pub run: u64,
     pub broker_epoch: BrokerEpoch,
-    pub role: Role,
+    pub role: ReplicaRole,
     /// The process has loaded the groups and transactions of the partition.
     pub is_coordinator: bool,
     /// The connection on which a fetch has no response yet.
@@ -79,7 +79,7 @@ pub struct Broker {
 
 impl Process {
     /// A process that does not know its role yet.
-    fn new(run: u64, broker_epoch: BrokerEpoch, role: Role, now: Instant) -> Process {
+    fn new(run: u64, broker_epoch: BrokerEpoch, role: ReplicaRole, now: Instant) -> Process {
         Process {
             run,
             broker_epoch,
@@ -101,22 +101,22 @@ impl Process {
     }
 
     /// Takes another role. Writes that wait get no acknowledgement, unless it leads again.
-    pub fn change_role(&mut self, change: impl FnOnce(&mut Role)) {
-        let before = Duty::of(&self.role);
+    pub fn change_role(&mut self, change: impl FnOnce(&mut ReplicaRole)) {
+        let before = RoleKind::of(&self.role);
         change(&mut self.role);
-        self.change_duty(before, Duty::of(&self.role));
+        self.change_duty(before, RoleKind::of(&self.role));
         if self.role.leader().is_none() {
             self.writes.clear();
         }
     }
 
-    fn change_duty(&mut self, before: Duty, next: Duty) {
+    fn change_duty(&mut self, before: RoleKind, next: RoleKind) {
         for change in before.changes_to(next) {
             match change {
-                DutyChange::BeginLeading => self.is_coordinator = true,
-                DutyChange::EndLeading => self.is_coordinator = false,
-                DutyChange::BeginFollowing => self.awaits_epoch = false,
-                DutyChange::EndFollowing => self.awaits_epoch = true,
+                RoleTransition::BeginLeading => self.is_coordinator = true,
+                RoleTransition::EndLeading => self.is_coordinator = false,
+                RoleTransition::BeginFollowing => self.awaits_epoch = false,
+                RoleTransition::EndFollowing => self.awaits_epoch = true,
             }
         }
     }
@@ -153,7 +153,7 @@ impl Broker {
         process.filter(|process| process.paused_until <= now)
     }
 
-    pub fn leader(&self) -> Option<&Leader> {
+    pub fn leader(&self) -> Option<&LeaderState> {
         self.process.as_ref()?.role.leader()
     }
 
@@ -162,11 +162,11 @@ impl Broker {
             .insert(Process::new(run, broker_epoch, self.no_role(), now))
     }
 
-    fn no_role(&self) -> Role {
+    fn no_role(&self) -> ReplicaRole {
         let log = self.log.range();
         let high_watermark = self.checkpoint.clamp(log.start, log.end);
-        let follower = Follower::new(LeaderEpoch::NONE, None, high_watermark, log.end);
-        Role::Following(follower)
+        let follower = FollowerState::new(LeaderEpoch::NONE, None, high_watermark, log.end);
+        ReplicaRole::Following(follower)
     }
 
     /// Writes what is in memory to disk.
@@ -197,15 +197,15 @@ impl Broker {
         let (Some(process), Some(replica)) = (&self.process, self.replica()) else {
             return false;
         };
-        let assignment = Assignment {
+        let assignment = RoleAssignment {
             topic_id: None,
             epoch: state.leader_epoch,
             is_replica: state.assigned.contains(&self.me),
             is_leader: state.leader == Some(self.me),
         };
         let is_same_leader = match &process.role {
-            Role::Following(follower) => follower.leader() == state.leader,
-            Role::Leading(_) | Role::Retired { .. } => false,
+            ReplicaRole::Following(follower) => follower.leader() == state.leader,
+            ReplicaRole::Leading(_) | ReplicaRole::Retired { .. } => false,
         };
         if replica.on_assignment(&assignment).is_err()
             || is_same_leader && self.lacks(Fault::KeepsFetchingFromSameLeader)
@@ -218,7 +218,7 @@ impl Broker {
                 if !self.lacks(Fault::HidesEpochStart) {
                     self.log.begin_epoch(state.leader_epoch);
                 }
-                Role::Leading(self.lead(state, high_watermark, min_insync_replicas, now))
+                ReplicaRole::Leading(self.lead(state, high_watermark, min_insync_replicas, now))
             }
             false => {
                 if self.lacks(Fault::TruncatesToHighWatermark) {
@@ -226,7 +226,12 @@ impl Broker {
                 }
                 let log_end = self.log.end();
                 let epoch = state.leader_epoch;
-                Role::Following(Follower::new(epoch, state.leader, high_watermark, log_end))
+                ReplicaRole::Following(FollowerState::new(
+                    epoch,
+                    state.leader,
+                    high_watermark,
+                    log_end,
+                ))
             }
         };
         let process = self.process.as_mut().expect("checked");
@@ -235,13 +240,13 @@ impl Broker {
         true
     }
 
-    fn replica(&self) -> Option<Replica> {
+    fn replica(&self) -> Option<LocalReplica> {
         let process = self.process.as_ref()?;
-        Some(Replica {
+        Some(LocalReplica {
             topic_id: None,
             log: match self.is_offline() {
-                true => ReplicaLog::Offline,
-                false => ReplicaLog::Online(process.role.epoch()),
+                true => ReplicaLogState::Offline,
+                false => ReplicaLogState::Online(process.role.epoch()),
             },
         })
     }
@@ -258,7 +263,7 @@ impl Broker {
         (self.flushed, self.checkpoint) = (Offset::ZERO, Offset::ZERO);
         let (role, process) = (self.no_role(), self.process.as_mut().expect("checked"));
         if self.fault != Some(Fault::CoordinatesAfterDeletion) {
-            process.change_duty(Duty::of(&process.role), Duty::None);
+            process.change_duty(RoleKind::of(&process.role), RoleKind::None);
         }
         process.role = role;
         process.writes.clear();

@@ -12,10 +12,10 @@ use std::time::Instant;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
-use replication::NextStep;
+use replication::FollowerAction;
 
 use crate::broker::{Broker, LAG_MAX};
-use crate::control::{Answering, Controller, Kind, State};
+use crate::control::{Controller, Kind, Responding, State};
 use crate::fault::Fault;
 use crate::model::Model;
 use crate::network::{Message, Network, Node};
@@ -32,7 +32,7 @@ pub enum Event {
     Joined,
     Left,
     /// The controller rejected a replica.
-    Refused,
+    Rejected,
     /// The controller has another state.
     Outdated,
     /// A leader found an earlier controller.
@@ -60,7 +60,7 @@ pub enum Event {
     /// All brokers accepted a restored ZooKeeper.
     OlderZooKeeperAccepted,
     /// A broker found that ZooKeeper went back in time.
-    OlderZooKeeperRefused,
+    OlderZooKeeperRejected,
     /// A restored or empty ZooKeeper was recovered from the logs.
     ZooKeeperRecovered,
     /// The schedule ended early at a known limit: no disk shows which of two logs a recovery has to keep.
@@ -77,7 +77,7 @@ impl Event {
         Event::SessionExpired,
         Event::Joined,
         Event::Left,
-        Event::Refused,
+        Event::Rejected,
         Event::Outdated,
         Event::Earlier,
         Event::Truncated,
@@ -99,7 +99,7 @@ impl Event {
                 Event::EligibleElected,
                 Event::Restored,
                 Event::OlderZooKeeperAccepted,
-                Event::OlderZooKeeperRefused,
+                Event::OlderZooKeeperRejected,
                 Event::ZooKeeperRecovered,
                 Event::OtherLogCompared,
             ],
@@ -248,7 +248,7 @@ impl Cluster {
                 let follower = self.process(fetched.fetch.from, fetched.fetch.run)?;
                 let step = follower.on_fetched(&fetched)?;
                 self.note_step(step);
-                (step == NextStep::AskRange).then_some(Message::AskRange(from, fetched))
+                (step == FollowerAction::RequestRange).then_some(Message::AskRange(from, fetched))
             }
             Message::AskRange(to, fetched) => {
                 let broker = self.running(to)?;
@@ -263,12 +263,14 @@ impl Cluster {
                 self.note_step(step);
                 None
             }
-            Message::Propose(proposal, answering) => self.answer_proposal(proposal, answering),
-            Message::Proposed(proposal, answer) => {
-                self.note_refusal(answer.as_ref().err());
+            Message::Propose(proposal, responding) => {
+                self.respond_to_proposal(proposal, responding)
+            }
+            Message::Proposed(proposal, response) => {
+                self.note_rejection(response.as_ref().err());
                 let leader = self.process(proposal.from, proposal.run)?;
-                let is_changed = answer.is_ok();
-                leader.on_isr_answer(&proposal, answer);
+                let is_changed = response.is_ok();
+                leader.on_isr_response(&proposal, response);
                 if is_changed && self.kind == Kind::Real {
                     self.raise_change_count(proposal.from);
                 }
@@ -287,8 +289,10 @@ impl Cluster {
                 None
             }
             Message::Request(request) => self.obey(request),
-            Message::Answered(request, answer) => {
-                self.controller.real()?.on_answer(&request, answer.as_ref());
+            Message::Responded(request, response) => {
+                self.controller
+                    .real()?
+                    .on_response(&request, response.as_ref());
                 None
             }
             Message::Read(from, run, mut range) => {
@@ -305,10 +309,10 @@ impl Cluster {
         }
     }
 
-    fn note_step(&mut self, step: NextStep) {
+    fn note_step(&mut self, step: FollowerAction) {
         match step {
-            NextStep::Truncate(_) => self.note(Event::Truncated),
-            NextStep::BeginAt(_) => self.note(Event::BegunAnew),
+            FollowerAction::Truncate(_) => self.note(Event::Truncated),
+            FollowerAction::BeginAt(_) => self.note(Event::BegunAnew),
             _ => {}
         }
     }
@@ -322,20 +326,20 @@ impl Cluster {
 
     /// A leader sends its proposal, but not to an earlier controller than before: that one may reject what the
     /// present one has accepted.
-    pub fn propose(&mut self, broker: BrokerId, answering: Answering) -> Option<Message> {
+    pub fn propose(&mut self, broker: BrokerId, responding: Responding) -> Option<Message> {
         let (connection, controller_epoch) = (self.number(), self.controller.epoch());
         let broker = self.running(broker)?;
         let proposal = broker.propose(connection)?;
         let process = broker.process.as_mut()?;
-        if answering == Answering::Earlier && process.controller_epoch < controller_epoch {
-            return Some(Message::Propose(proposal, Answering::Earlier));
+        if responding == Responding::Earlier && process.controller_epoch < controller_epoch {
+            return Some(Message::Propose(proposal, Responding::Earlier));
         }
         process.controller_epoch = controller_epoch;
-        let answering = match answering {
-            Answering::Earlier => Answering::Present,
-            answering => answering,
+        let responding = match responding {
+            Responding::Earlier => Responding::Present,
+            responding => responding,
         };
-        Some(Message::Propose(proposal, answering))
+        Some(Message::Propose(proposal, responding))
     }
 
     /// The controller sends the partition's state.
@@ -363,7 +367,7 @@ impl Cluster {
     }
 
     /// Responds to producers. Returns the number of writes that are stored.
-    pub fn answer_writes(&mut self, broker: BrokerId) -> usize {
+    pub fn complete_writes(&mut self, broker: BrokerId) -> usize {
         let Some(leader) = self.running(broker) else {
             return 0;
         };

@@ -1,6 +1,6 @@
 //! What the cluster needs of its controller, which is a model of Kafka's (`model`) or chiplog's own (`real`).
 
-use controller::cluster_control::Stored;
+use controller::zk_controller::VersionedPartitionState;
 use controller::zookeeper::ReplicaAssignment;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
 
@@ -40,7 +40,7 @@ pub trait Controller {
     /// Another controller is elected. The earlier one does not know it yet.
     fn fail_over(&mut self);
     /// AlterPartition. Returns the response, if there is one at once.
-    fn alter(&mut self, proposal: Proposal, answering: Answering) -> Option<Message>;
+    fn alter(&mut self, proposal: Proposal, responding: Responding) -> Option<Message>;
     /// What a broker is sent next.
     fn publish(&self, broker: BrokerId) -> Option<Message>;
     /// Does everything that needs no broker. Returns the responses to proposals.
@@ -72,7 +72,7 @@ pub enum Work {
 pub enum Link {
     Works,
     LosesRequest,
-    LosesAnswer,
+    LosesResponse,
     /// The response is lost, and the repeated write is rejected.
     Repeats,
 }
@@ -92,10 +92,10 @@ pub struct State {
 
 /// Which controller handles a proposal, and what becomes of its write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answering {
+pub enum Responding {
     Present,
     /// ZooKeeper's response to the write is lost, and the controller does not know that it was done.
-    WithoutZooKeepersAnswer,
+    WithoutZooKeepersResponse,
     /// A controller that has been replaced and does not know it.
     Earlier,
 }
@@ -114,7 +114,7 @@ impl State {
         }
     }
 
-    pub fn of(stored: &Stored, assignment: &ReplicaAssignment) -> State {
+    pub fn of(stored: &VersionedPartitionState, assignment: &ReplicaAssignment) -> State {
         State {
             leader: stored.state.leader,
             leader_epoch: stored.state.leader_epoch,

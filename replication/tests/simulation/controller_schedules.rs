@@ -2,13 +2,13 @@
 
 use std::panic::catch_unwind;
 
-use controller::cluster_control::{Demand, Event};
-use controller::image::RecoveryState;
+use controller::image::LeaderRecoveryState;
+use controller::zk_controller::{ControllerEvent, ElectionType};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Offset};
 
 use crate::cluster::{Cluster, Restore};
-use crate::control::{Answering, Kind, Link, Work};
+use crate::control::{Kind, Link, Responding, Work};
 use crate::fault::Fault;
 use crate::network::Message;
 use crate::real::Real;
@@ -39,8 +39,8 @@ impl Cluster {
     /// The controller does all that it can, and running brokers respond to it.
     fn settle(&mut self) {
         for _ in 0..10 {
-            for answer in self.controller.settle() {
-                self.finish(Some(answer));
+            for response in self.controller.settle() {
+                self.finish(Some(response));
             }
             self.publish_to_all();
         }
@@ -50,7 +50,7 @@ impl Cluster {
     fn commit(&mut self, followers: &[BrokerId]) {
         self.write(A, true).expect("A leads");
         followers.iter().for_each(|follower| self.copy(*follower));
-        assert_eq!(self.answer_writes(A), 1);
+        assert_eq!(self.complete_writes(A), 1);
     }
 
     /// A broker leaves the ISR and catches up. A's proposal to add it is on its way.
@@ -58,7 +58,7 @@ impl Cluster {
         self.take_out(broker);
         self.settle();
         self.copy(broker);
-        Some(self.propose(A, Answering::Present).expect("it may join"))
+        Some(self.propose(A, Responding::Present).expect("it may join"))
     }
 
     /// A broker crashes and loses its whole log, whether or not the controller notices in time.
@@ -115,7 +115,7 @@ fn the_next_controller_does_not_accept_a_refused_proposal() {
         cluster.settle();
         cluster.write(A, true).expect("A leads");
         cluster.let_others_lag(A, C);
-        assert_eq!(cluster.answer_writes(A), 1);
+        assert_eq!(cluster.complete_writes(A), 1);
         cluster.controller.fail_over();
         cluster.finish(late);
         cluster.settle();
@@ -130,8 +130,8 @@ fn a_leader_is_fenced_only_by_an_epoch_that_exists() {
         let proposal = cluster.about_to_join(B);
         cluster.controller.fail_over();
         cluster.finish(proposal);
-        let answer = cluster.work(Work::Decide).pop();
-        cluster.finish(answer);
+        let response = cluster.work(Work::Decide).pop();
+        cluster.finish(response);
         cluster.controller.fail_over();
     });
 }
@@ -275,7 +275,7 @@ fn kafka_9539_a_late_deletion_is_refused() {
 /// KAFKA-14144: ZooKeeper's response is lost, and then the controller's.
 #[test]
 fn kafka_14144_a_proposal_survives_lost_answers() {
-    for link in [Link::LosesRequest, Link::LosesAnswer, Link::Repeats] {
+    for link in [Link::LosesRequest, Link::LosesResponse, Link::Repeats] {
         play(1, |cluster| {
             let proposal = cluster.about_to_join(C);
             cluster.finish(proposal);
@@ -310,10 +310,10 @@ fn kafka_14154_an_earlier_controller_confirms_nothing() {
         let Some(Message::Propose(proposal, _)) = cluster.about_to_join(C) else {
             panic!("expected a proposal");
         };
-        cluster.deliver(Message::Propose(proposal, Answering::Earlier));
-        let answers = cluster.real().work_earlier(Work::Decide);
+        cluster.deliver(Message::Propose(proposal, Responding::Earlier));
+        let responses = cluster.real().work_earlier(Work::Decide);
         assert!(matches!(
-            answers[..],
+            responses[..],
             [Message::Proposed(_, Err(ErrorCode::NotController))]
         ));
     });
@@ -338,8 +338,8 @@ fn kafka_9212_metadata_has_the_epoch_of_a_reassignment() {
 #[test]
 fn kip_704_followers_join_only_a_recovered_leader() {
     for (recovery, isr) in [
-        (RecoveryState::Recovering, &[C][..]),
-        (RecoveryState::Recovered, &[C, B]),
+        (LeaderRecoveryState::Recovering, &[C][..]),
+        (LeaderRecoveryState::Recovered, &[C, B]),
     ] {
         play(1, |cluster| {
             cluster.take_out(B);
@@ -353,13 +353,14 @@ fn kip_704_followers_join_only_a_recovered_leader() {
                 .real()
                 .present
                 .events
-                .push(Event::Elect(partition(), Demand::Unclean));
+                .push(ControllerEvent::Elect(partition(), ElectionType::Unclean));
             cluster.settle();
             cluster.register_again(B);
             cluster.settle();
             cluster.copy(B);
             cluster.change_isr(C);
-            let Some(Event::AlterPartition(request)) = cluster.real().present.events.last_mut()
+            let Some(ControllerEvent::AlterPartition(request)) =
+                cluster.real().present.events.last_mut()
             else {
                 panic!("C proposes B");
             };

@@ -2,7 +2,7 @@
 
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
-use replication::Role;
+use replication::ReplicaRole;
 
 use crate::broker::Broker;
 use crate::fault::Fault;
@@ -39,7 +39,7 @@ impl Broker {
         if !self.is_offline()
             && let Some(process) = &mut self.process
         {
-            process.change_role(Role::retire);
+            process.change_role(ReplicaRole::retire);
         }
     }
 
@@ -58,6 +58,6 @@ impl Broker {
 
     pub fn is_offline(&self) -> bool {
         let role = self.process.as_ref().map(|process| &process.role);
-        matches!(role, Some(Role::Retired { .. }))
+        matches!(role, Some(ReplicaRole::Retired { .. }))
     }
 }

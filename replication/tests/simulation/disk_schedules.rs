@@ -18,7 +18,7 @@ fn kafka_10778_nothing_is_appended_after_a_failed_write() {
         cluster.broker(A).fail_next_write();
         assert_eq!(cluster.write(A, true), Err(ErrorCode::KafkaStorageError));
         let _ = cluster.write(A, true);
-        cluster.answer_writes(A);
+        cluster.complete_writes(A);
         cluster.report_failed_disk(A);
         cluster.crash(A, Offset(i64::MAX));
         cluster.check();
@@ -39,7 +39,7 @@ fn kip_461_a_failed_partition_does_not_stop_the_others() {
             }
             fetcher.fetch(&mut partitions);
             fetcher.fetch(&mut partitions);
-            let acknowledged = partitions.each_mut().map(|it| it.answer_writes(A));
+            let acknowledged = partitions.each_mut().map(|it| it.complete_writes(A));
             assert_eq!(acknowledged, [1, 0, 1], "partitions are held up");
         }
         assert_eq!(fetcher.served, [0, 2].into());

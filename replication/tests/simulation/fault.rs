@@ -18,21 +18,21 @@ pub enum Fault {
     /// A follower begins again in every epoch, even if the leader is the same (KAFKA-7164).
     KeepsFetchingFromSameLeader,
     /// Responses from an earlier epoch are ignored (KAFKA-7786).
-    UsesAnswersOfOtherEpochs,
+    UsesResponsesOfOtherEpochs,
     /// Requests that the controller sent to an earlier process are rejected (KAFKA-7235).
     ObeysRequestsToEarlierProcess,
     /// A replica is not stopped by an earlier epoch (KAFKA-9539).
     StopsInLaterEpoch,
     /// A replica counts as in sync until the controller has removed it (KIP-497).
-    ShrinksBeforeAnswer,
+    ShrinksBeforeResponse,
     /// A proposed replica counts as in sync until the controller has rejected it (KIP-497).
     ForgetsProposal,
     /// A response to a proposal that a newer state ended changes nothing (KAFKA-12686).
-    AppliesLateAnswer,
+    AppliesLateResponse,
     /// A proposal is repeated unchanged, so that the controller recognizes it (KAFKA-14144).
     ReordersProposal,
     /// After a rejected replica another one may join at once (KAFKA-13916, KAFKA-14140).
-    WaitsAfterRefusal,
+    WaitsAfterRejection,
     /// A fetch after other records says nothing about what the follower has (KAFKA-13141).
     CountsDivergingFetch,
     /// The high watermark in a response does not apply to records that the follower has to remove
@@ -71,14 +71,14 @@ impl Fault {
         Fault::AdmitsBelowEpochStart,
         Fault::AdmitsBeforeDeletion,
         Fault::KeepsFetchingFromSameLeader,
-        Fault::UsesAnswersOfOtherEpochs,
+        Fault::UsesResponsesOfOtherEpochs,
         Fault::ObeysRequestsToEarlierProcess,
         Fault::StopsInLaterEpoch,
-        Fault::ShrinksBeforeAnswer,
+        Fault::ShrinksBeforeResponse,
         Fault::ForgetsProposal,
-        Fault::AppliesLateAnswer,
+        Fault::AppliesLateResponse,
         Fault::ReordersProposal,
-        Fault::WaitsAfterRefusal,
+        Fault::WaitsAfterRejection,
         Fault::CountsDivergingFetch,
         Fault::CommitsBeforeTruncation,
         Fault::AppendsLaterEpochs,
@@ -98,7 +98,7 @@ impl Fault {
     pub fn seeds_needed(self) -> Option<u64> {
         match self {
             Fault::AdmitsBeforeDeletion
-            | Fault::AppliesLateAnswer
+            | Fault::AppliesLateResponse
             | Fault::TrustsEarlierController
             | Fault::EndsFetcherAtError => None,
             Fault::ServesOtherEpochs

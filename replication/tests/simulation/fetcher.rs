@@ -3,21 +3,21 @@
 use std::collections::BTreeSet;
 
 use protocol::ids::BrokerId;
-use replication::fetch_session::Session;
+use replication::fetch_session::FetchSessionHandler;
 
 use crate::cluster::Cluster;
 use crate::fault::Fault;
 
 pub struct Fetcher {
     follower: BrokerId,
-    session: Session<usize>,
+    session: FetchSessionHandler<usize>,
     /// The partitions in the leader's half of the session.
     pub served: BTreeSet<usize>,
 }
 
 impl Fetcher {
     pub fn new(follower: BrokerId, partitions: &[Cluster]) -> Fetcher {
-        let mut session = Session::default();
+        let mut session = FetchSessionHandler::default();
         (0..partitions.len()).for_each(|index| session.fetch(index));
         Fetcher {
             follower,
@@ -34,17 +34,17 @@ impl Fetcher {
         let request = self.session.next_request();
         self.served.extend(request.named);
         self.served.retain(|it| !request.forgotten.contains(it));
-        self.session.on_answer(1);
+        self.session.on_response(1);
         for index in self.served.iter().copied() {
             partitions[index].fetch_once(self.follower);
             let replica = partitions[index].broker(self.follower);
             if !replica.is_offline() {
                 self.session.fetch(index);
             } else if replica.lacks(Fault::EndsFetcherAtError) {
-                self.session = Session::default();
+                self.session = FetchSessionHandler::default();
                 return;
             } else {
-                self.session.leave_out(index);
+                self.session.exclude(index);
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
-use replication::{FetchPosition, NextStep, Role};
+use replication::{FetchPosition, FollowerAction, ReplicaRole};
 
 use crate::broker::Broker;
 use crate::fault::Fault;
@@ -26,7 +26,7 @@ impl Broker {
     /// The next fetch, and the leader it goes to.
     pub fn fetch(&mut self, connection: u64) -> Option<(BrokerId, Fetch)> {
         let process = self.process.as_mut()?;
-        let Role::Following(follower) = &process.role else {
+        let ReplicaRole::Following(follower) = &process.role else {
             return None;
         };
         if process.awaits_epoch {
@@ -45,30 +45,34 @@ impl Broker {
     }
 
     /// Takes the leader's response.
-    pub fn on_fetched(&mut self, fetched: &Fetched) -> Option<NextStep> {
+    pub fn on_fetched(&mut self, fetched: &Fetched) -> Option<FollowerAction> {
         let process = self.process.as_mut()?;
         if process.fetching != Some(fetched.fetch.connection) {
             return None;
         }
         process.fetching = None;
-        let Role::Following(follower) = &process.role else {
+        let ReplicaRole::Following(follower) = &process.role else {
             return None;
         };
         let present = follower.position(self.log.range(), self.log.last_epoch());
         let mut asked = fetched.fetch.position;
-        if self.fault == Some(Fault::UsesAnswersOfOtherEpochs) {
+        if self.fault == Some(Fault::UsesResponsesOfOtherEpochs) {
             asked.leader_epoch = present.leader_epoch;
         }
         let own = |epoch| self.log.end_of_epoch(epoch);
-        let step = follower.after_fetch(&asked, fetched.answer, &present, own);
+        let step = follower.after_fetch(&asked, fetched.response, &present, own);
         self.take_step(step, fetched);
         Some(step)
     }
 
     /// The leader's log has the records of `range`, and not those that `fetched` was to contain.
-    pub fn on_leader_range(&mut self, fetched: &Fetched, range: Range<Offset>) -> Option<NextStep> {
+    pub fn on_leader_range(
+        &mut self,
+        fetched: &Fetched,
+        range: Range<Offset>,
+    ) -> Option<FollowerAction> {
         let process = self.process.as_mut()?;
-        let Role::Following(follower) = &process.role else {
+        let ReplicaRole::Following(follower) = &process.role else {
             return None;
         };
         let present = follower.position(self.log.range(), self.log.last_epoch());
@@ -77,20 +81,20 @@ impl Broker {
         Some(step)
     }
 
-    fn take_step(&mut self, step: NextStep, fetched: &Fetched) {
-        let writes = matches!(step, NextStep::Append { .. }) && !fetched.records.is_empty();
+    fn take_step(&mut self, step: FollowerAction, fetched: &Fetched) {
+        let writes = matches!(step, FollowerAction::Append { .. }) && !fetched.records.is_empty();
         if writes && self.write_to_disk().is_err() {
             return;
         }
         let commits_first = self.lacks(Fault::CommitsBeforeTruncation);
         let appends_all = self.lacks(Fault::AppendsLaterEpochs);
         let process = self.process.as_mut().expect("it follows");
-        let Role::Following(follower) = &mut process.role else {
+        let ReplicaRole::Following(follower) = &mut process.role else {
             unreachable!("it follows");
         };
         let leaders = fetched.offsets.clone();
         match step {
-            NextStep::Append { epoch_max } => {
+            FollowerAction::Append { epoch_max } => {
                 let records = &fetched.records;
                 let is_later = |record: &Record| record.epoch > epoch_max && !appends_all;
                 let end = records.iter().position(is_later).unwrap_or(records.len());
@@ -100,19 +104,19 @@ impl Broker {
                 follower.on_fetched(leaders.end, self.log.range());
                 self.log.delete_before(follower.log_start(leaders.start));
             }
-            NextStep::Truncate(end) => {
+            FollowerAction::Truncate(end) => {
                 if commits_first && follower.on_fetched(leaders.end, self.log.range()).is_some() {
                     return; // Consumers read before the log is cut.
                 }
                 self.log.truncate(end);
                 follower.on_truncated(self.log.range());
             }
-            NextStep::BeginAt(start) => {
+            FollowerAction::BeginAt(start) => {
                 self.log.begin_at(start);
                 follower.on_truncated(self.log.range());
             }
-            NextStep::AwaitEpoch => process.awaits_epoch = true,
-            NextStep::AskRange | NextStep::Fetch | NextStep::Pause => {}
+            FollowerAction::AwaitEpoch => process.awaits_epoch = true,
+            FollowerAction::RequestRange | FollowerAction::Fetch | FollowerAction::Pause => {}
         }
         self.flushed = self.flushed.min(self.log.end());
     }

@@ -7,7 +7,8 @@ use std::time::Instant;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 use replication::{
-    CommittedIsr, Election, FetchAnswer, FollowerFetch, IsrChange, Leader, Replicas, diverging_end,
+    CommittedIsr, FollowerFetch, IsrChange, LeaderEpochStart, LeaderFetchResult, LeaderState,
+    PublishedReplicas, diverging_end,
 };
 
 use crate::broker::Broker;
@@ -23,7 +24,7 @@ const FETCHED_MAX: i64 = 4;
 #[derive(Clone, Debug)]
 pub struct Fetched {
     pub fetch: Fetch,
-    pub answer: FetchAnswer,
+    pub response: LeaderFetchResult,
     /// The beginning of the leader's log, and its high watermark.
     pub offsets: Range<Offset>,
     /// What to send, if there is no error.
@@ -60,20 +61,20 @@ impl Broker {
         high_watermark: Offset,
         min_insync_replicas: usize,
         now: Instant,
-    ) -> Leader {
-        let replicas = Replicas {
+    ) -> LeaderState {
+        let replicas = PublishedReplicas {
             assigned: &state.assigned,
             isr: &state.isr,
             partition_epoch: state.partition_epoch,
         };
-        let only_me = Replicas {
+        let only_me = PublishedReplicas {
             assigned: &[self.me],
             isr: &[self.me],
             partition_epoch: state.partition_epoch,
         };
         let log_end = self.log.end();
         let removes_first = self.lacks(Fault::RemovesFollowersFirst);
-        let mut leader = Leader::new(&Election {
+        let mut leader = LeaderState::new(&LeaderEpochStart {
             epoch: state.leader_epoch,
             me: self.me,
             replicas: match removes_first {
@@ -104,10 +105,10 @@ impl Broker {
     /// Decides on the response to a follower.
     pub fn on_fetch(&mut self, fetch: Fetch, now: Instant) -> Option<Fetched> {
         self.process.as_ref()?;
-        let answer = self.answer(&fetch);
+        let response = self.respond(&fetch);
         let (log_start, log_end) = (self.log.start(), self.log.end());
-        let counts = answer == FetchAnswer::Records
-            || matches!(answer, FetchAnswer::Diverging(_))
+        let counts = response == LeaderFetchResult::Records
+            || matches!(response, LeaderFetchResult::Diverging(_))
                 && self.lacks(Fault::CountsDivergingFetch);
         let ignores_registrations = self.lacks(Fault::IgnoresRegistrations);
         let admits_uncompared = self.lacks(Fault::AdmitsBeforeDeletion);
@@ -137,7 +138,7 @@ impl Broker {
         let start = fetch.position.start;
         Some(Fetched {
             fetch,
-            answer,
+            response,
             offsets: log_start..high_watermark,
             planned: start..log_end.min(start + FETCHED_MAX),
             cuts: self.log.cuts().len(),
@@ -145,30 +146,30 @@ impl Broker {
         })
     }
 
-    fn answer(&self, fetch: &Fetch) -> FetchAnswer {
+    fn respond(&self, fetch: &Fetch) -> LeaderFetchResult {
         let (position, process) = (&fetch.position, self.process.as_ref().expect("it answers"));
         if !self.lacks(Fault::ServesOtherEpochs)
             && let Err(error) = process.role.check_epoch(position.leader_epoch)
         {
-            return FetchAnswer::Refused(error);
+            return LeaderFetchResult::Rejected(error);
         }
         let Some(leader) = process.role.leader() else {
-            return FetchAnswer::Refused(ErrorCode::NotLeaderOrFollower);
+            return LeaderFetchResult::Rejected(ErrorCode::NotLeaderOrFollower);
         };
         if let Err(error) = leader.check_follower(fetch.from, position.leader_epoch) {
-            return FetchAnswer::Refused(error);
+            return LeaderFetchResult::Rejected(error);
         }
         let own = |epoch| self.log.end_of_epoch(epoch);
         match diverging_end(position, self.log.range(), own) {
-            Ok(None) => FetchAnswer::Records,
-            Ok(Some(end)) => FetchAnswer::Diverging(end),
-            Err(error) => FetchAnswer::Refused(error),
+            Ok(None) => LeaderFetchResult::Records,
+            Ok(Some(end)) => LeaderFetchResult::Diverging(end),
+            Err(error) => LeaderFetchResult::Rejected(error),
         }
     }
 
     /// Reads the records of a response. None if it cannot be sent any more.
     pub fn read(&self, mut fetched: Fetched) -> Option<Fetched> {
-        if fetched.answer == FetchAnswer::Records {
+        if fetched.response == LeaderFetchResult::Records {
             if fetched.planned.start < self.log.start() {
                 return None; // They were deleted.
             }
@@ -242,7 +243,7 @@ impl Broker {
     pub fn propose(&mut self, connection: u64) -> Option<Proposal> {
         let (forgets, shrinks) = (
             self.lacks(Fault::ForgetsProposal),
-            self.lacks(Fault::ShrinksBeforeAnswer),
+            self.lacks(Fault::ShrinksBeforeResponse),
         );
         let reorders = self.lacks(Fault::ReordersProposal);
         let process = self.process.as_mut()?;
@@ -253,9 +254,9 @@ impl Broker {
             std::mem::replace(&mut process.proposed, change.isr.clone()) == change.isr;
         let grows = change.isr.len() > leader.isr().len();
         if grows && forgets {
-            leader.on_isr_answer(&change, Err(ErrorCode::IneligibleReplica));
+            leader.on_isr_response(&change, Err(ErrorCode::IneligibleReplica));
         } else if !grows && shrinks {
-            leader.on_isr_answer(&change, Ok(accepted(&change)));
+            leader.on_isr_response(&change, Ok(accepted(&change)));
         }
         let mut sent = change.clone();
         if is_repeated && reorders {
@@ -272,14 +273,14 @@ impl Broker {
     }
 
     /// The controller responded to the proposal.
-    pub fn on_isr_answer(
+    pub fn on_isr_response(
         &mut self,
         proposal: &Proposal,
-        mut answer: Result<CommittedIsr, ErrorCode>,
+        mut response: Result<CommittedIsr, ErrorCode>,
     ) {
         let change = &proposal.change;
-        let applies_late = self.lacks(Fault::AppliesLateAnswer);
-        let waits = self.lacks(Fault::WaitsAfterRefusal);
+        let applies_late = self.lacks(Fault::AppliesLateResponse);
+        let waits = self.lacks(Fault::WaitsAfterRejection);
         let trusts = self.lacks(Fault::TrustsEarlierController);
         let Some(process) = &mut self.process else {
             return;
@@ -291,14 +292,14 @@ impl Broker {
         let Some(leader) = process.role.leader_mut() else {
             return;
         };
-        match &mut answer {
+        match &mut response {
             Ok(committed) if trusts => {
                 committed.leader_epoch = change.leader_epoch;
                 committed.partition_epoch = committed.partition_epoch.max(change.partition_epoch);
             }
             Ok(committed) if applies_late && leader.isr_change() != Some(change) => {
                 let assigned: Vec<_> = (0..process.registered.len() as i32).map(BrokerId).collect();
-                leader.on_replicas_change(Replicas {
+                leader.on_replicas_change(PublishedReplicas {
                     assigned: &assigned,
                     isr: &committed.isr,
                     partition_epoch: process.partition_epoch,
@@ -309,10 +310,10 @@ impl Broker {
             }
             Ok(_) | Err(_) => {}
         }
-        if let Ok(committed) = &answer {
+        if let Ok(committed) = &response {
             process.partition_epoch = process.partition_epoch.max(committed.partition_epoch);
         }
-        leader.on_isr_answer(change, answer);
+        leader.on_isr_response(change, response);
     }
 }
 

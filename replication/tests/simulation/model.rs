@@ -11,7 +11,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId};
 use replication::{CommittedIsr, IsrChange};
 
-use crate::control::{Answering, Controller, Start, State};
+use crate::control::{Controller, Responding, Start, State};
 use crate::fault::Fault;
 use crate::leading::Proposal;
 use crate::network::Message;
@@ -145,27 +145,27 @@ impl Model {
 
     /// AlterPartition: the checks and their order are Kafka's, and the registrations are compared too. None if
     /// there is no response.
-    fn answer(
+    fn respond(
         &mut self,
         from: (BrokerId, BrokerEpoch),
         change: &IsrChange,
-        answering: Answering,
+        responding: Responding,
     ) -> Option<Result<CommittedIsr, ErrorCode>> {
         if self.registered[from.0.0 as usize] != Some(from.1) {
             return Some(Err(ErrorCode::StaleBrokerEpoch));
         }
-        let known = match answering {
-            Answering::Present | Answering::WithoutZooKeepersAnswer => &self.known,
-            Answering::Earlier => &self.known_earlier,
+        let known = match responding {
+            Responding::Present | Responding::WithoutZooKeepersResponse => &self.known,
+            Responding::Earlier => &self.known_earlier,
         };
-        if let Some(error) = self.refuse(from.0, change, known) {
+        if let Some(error) = self.reject(from.0, change, known) {
             return Some(Err(error));
         }
         let isr: Vec<_> = change.isr.iter().map(|(broker, _)| *broker).collect();
         if isr == known.isr {
             return Some(Ok(committed(known)));
         }
-        if answering == Answering::Earlier {
+        if responding == Responding::Earlier {
             return None; // ZooKeeper rejects its write, and it resigns.
         }
         if known.partition_epoch != self.stored.partition_epoch {
@@ -173,14 +173,14 @@ impl Model {
         }
         self.stored.set_isr(isr, self.min_insync_replicas);
         self.stored.partition_epoch.0 += 1;
-        if answering == Answering::WithoutZooKeepersAnswer {
+        if responding == Responding::WithoutZooKeepersResponse {
             return Some(Err(ErrorCode::InvalidUpdateVersion));
         }
         self.read();
         Some(Ok(committed(&self.stored)))
     }
 
-    fn refuse(&self, from: BrokerId, change: &IsrChange, known: &State) -> Option<ErrorCode> {
+    fn reject(&self, from: BrokerId, change: &IsrChange, known: &State) -> Option<ErrorCode> {
         let is_ahead = change.leader_epoch > known.leader_epoch
             || change.partition_epoch > known.partition_epoch;
         if is_ahead && self.fault != Some(Fault::TrustsEarlierController) {
@@ -196,12 +196,12 @@ impl Model {
         if change.partition_epoch < known.partition_epoch {
             return Some(ErrorCode::InvalidUpdateVersion);
         }
-        let is_refused = |(broker, epoch): &(BrokerId, BrokerEpoch)| {
+        let is_rejected = |(broker, epoch): &(BrokerId, BrokerEpoch)| {
             let registered = self.registered[broker.0 as usize];
             let is_same = *epoch == BrokerEpoch::NONE || registered == Some(*epoch);
             !is_same || !self.is_eligible(*broker)
         };
-        let is_ineligible = change.isr.iter().any(is_refused);
+        let is_ineligible = change.isr.iter().any(is_rejected);
         is_ineligible.then_some(ErrorCode::IneligibleReplica)
     }
 }
@@ -297,13 +297,13 @@ impl Controller for Model {
         Some(state.into_iter().chain(stop).collect())
     }
 
-    fn alter(&mut self, proposal: Proposal, answering: Answering) -> Option<Message> {
+    fn alter(&mut self, proposal: Proposal, responding: Responding) -> Option<Message> {
         if proposal.sent.needs_notification {
             self.read();
         }
         let from = (proposal.from, proposal.broker_epoch);
-        let answer = self.answer(from, &proposal.sent, answering)?;
-        Some(Message::Proposed(proposal, answer))
+        let response = self.respond(from, &proposal.sent, responding)?;
+        Some(Message::Proposed(proposal, response))
     }
 
     fn publish(&self, broker: BrokerId) -> Option<Message> {

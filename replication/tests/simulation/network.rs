@@ -3,12 +3,12 @@
 
 use std::ops::Range;
 
-use controller::cluster_control::Event;
+use controller::zk_controller::ControllerEvent;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::CommittedIsr;
 
-use crate::control::{Answering, State};
+use crate::control::{Responding, State};
 use crate::following::Fetch;
 use crate::leading::{Fetched, Proposal};
 use crate::office::Request;
@@ -25,7 +25,7 @@ pub enum Message {
     /// A follower requests the leader's log start and end offsets.
     AskRange(BrokerId, Fetched),
     LeaderRange(BrokerId, Fetched, Range<Offset>),
-    Propose(Proposal, Answering),
+    Propose(Proposal, Responding),
     Proposed(Proposal, Result<CommittedIsr, ErrorCode>),
     /// LeaderAndIsr for the process with this registration.
     State(BrokerId, BrokerEpoch, State),
@@ -33,7 +33,7 @@ pub enum Message {
     Stop(BrokerId, BrokerEpoch, LeaderEpoch),
     /// A request of the real controller.
     Request(Request),
-    Answered(Request, Option<Event>),
+    Responded(Request, Option<ControllerEvent>),
     /// The process of a broker has decided what to send to a consumer, and sends it next.
     Read(BrokerId, u64, Range<Offset>),
 }
@@ -68,7 +68,7 @@ impl Message {
             Message::Propose(proposal, _) => (Broker(proposal.from), Controller),
             Message::Proposed(proposal, _) => (Controller, Broker(proposal.from)),
             Message::Request(request) => (Controller, Broker(request.to)),
-            Message::Answered(request, _) => (Broker(request.to), Controller),
+            Message::Responded(request, _) => (Broker(request.to), Controller),
             Message::State(to, ..) | Message::Stop(to, ..) => (Controller, Broker(*to)),
         }
     }

@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use controller::cluster_control::{
-    self, Action, AlterPartition, Event, LogEndQuery, RequestId, Requests, Rules, Term, TopicKey,
+use controller::image::LeaderRecoveryState;
+use controller::zk_controller::{
+    self, BrokerControlRequests, ControllerAction, ControllerEvent, ControllerRequestId,
+    ControllerTerm, ControllerTermSettings, IsrProposalRequest, LogEndQuery, TopicNameOrId,
 };
-use controller::image::RecoveryState;
 use controller::zookeeper::ControllerEpoch;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex};
 use replication::CommittedIsr;
@@ -35,26 +36,26 @@ pub enum Command {
 }
 
 pub struct Office {
-    pub events: Vec<Event>,
+    pub events: Vec<ControllerEvent>,
     /// The partition in the last UpdateMetadata request.
     pub published: Option<State>,
     pub has_resigned: bool,
-    term: Term,
+    term: ControllerTerm,
     epoch: ControllerEpoch,
     /// The zxid at which the registrations were read.
     known: i64,
     /// Each with `known` at the time of its decision.
-    operations: VecDeque<(Action, i64)>,
+    operations: VecDeque<(ControllerAction, i64)>,
     requests: Vec<Request>,
-    proposals: BTreeMap<RequestId, Proposal>,
+    proposals: BTreeMap<ControllerRequestId, Proposal>,
     last_number: u64,
 }
 
 impl Office {
-    pub fn begin(zookeeper: &mut ZooKeeper, rules: Rules) -> Office {
+    pub fn begin(zookeeper: &mut ZooKeeper, rules: ControllerTermSettings) -> Office {
         zookeeper.controller_epoch.0 += 1;
         let epoch = zookeeper.controller_epoch;
-        let (term, actions) = Term::begin(epoch, rules, zookeeper.found());
+        let (term, actions) = ControllerTerm::begin(epoch, rules, zookeeper.found());
         let mut office = Office {
             events: Vec::new(),
             published: None,
@@ -76,7 +77,8 @@ impl Office {
         match work {
             Work::Watch if self.known < zookeeper.zxid => {
                 self.known = zookeeper.zxid;
-                self.events.push(Event::Brokers(zookeeper.brokers.clone()));
+                self.events
+                    .push(ControllerEvent::Brokers(zookeeper.brokers.clone()));
             }
             Work::Operate(link) => {
                 if let Some((action, known)) = self.operations.pop_front() {
@@ -87,7 +89,7 @@ impl Office {
             }
             Work::Decide if !self.events.is_empty() => {
                 for event in &self.events {
-                    if let Event::Brokers(brokers) = event {
+                    if let ControllerEvent::Brokers(brokers) = event {
                         // The queue of a broker ends with its registration.
                         self.requests.retain(|request| {
                             let to = (request.to, request.registration);
@@ -105,35 +107,36 @@ impl Office {
 
     pub fn on_proposal(&mut self, proposal: Proposal) {
         let request = self.request_id();
-        let proposed = cluster_control::Proposal {
+        let proposed = zk_controller::LeaderIsrProposal {
             leader_epoch: proposal.sent.leader_epoch,
             partition_epoch: proposal.sent.partition_epoch,
             isr: proposal.sent.isr.clone(),
-            recovery: RecoveryState::Recovered,
+            recovery: LeaderRecoveryState::Recovered,
         };
-        self.events.push(Event::AlterPartition(AlterPartition {
-            request,
-            broker: proposal.from,
-            broker_epoch: proposal.broker_epoch,
-            partitions: vec![(TopicKey::Id(TOPIC), PartitionIndex(0), proposed)],
-        }));
+        self.events
+            .push(ControllerEvent::AlterPartition(IsrProposalRequest {
+                request,
+                broker: proposal.from,
+                broker_epoch: proposal.broker_epoch,
+                partitions: vec![(TopicNameOrId::Id(TOPIC), PartitionIndex(0), proposed)],
+            }));
         self.proposals.insert(request, proposal);
     }
 
-    pub fn on_answer(&mut self, request: &Request, answer: Option<&Event>) {
+    pub fn on_response(&mut self, request: &Request, response: Option<&ControllerEvent>) {
         if let Some(at) = self
             .requests
             .iter()
             .position(|it| it.order == request.order)
         {
             self.requests.remove(at);
-            self.events.extend(answer.cloned());
+            self.events.extend(response.cloned());
         }
     }
 
-    pub fn request_id(&mut self) -> RequestId {
+    pub fn request_id(&mut self) -> ControllerRequestId {
         self.last_number += 1;
-        RequestId(self.last_number)
+        ControllerRequestId(self.last_number)
     }
 
     /// The request in flight to a broker.
@@ -146,16 +149,16 @@ impl Office {
         self.events.is_empty() && self.operations.is_empty()
     }
 
-    fn carry_out(&mut self, actions: Vec<Action>) -> Vec<Message> {
-        let mut answers = Vec::new();
+    fn carry_out(&mut self, actions: Vec<ControllerAction>) -> Vec<Message> {
+        let mut responses = Vec::new();
         for action in actions {
             match action {
-                Action::Send(requests) => self.send(requests),
-                Action::AskLogEnds(query) => self.enqueue(
+                ControllerAction::Send(requests) => self.send(requests),
+                ControllerAction::QueryLogEnds(query) => self.enqueue(
                     (query.broker, query.broker_epoch),
                     Command::ReportLogEnd(query),
                 ),
-                Action::AnswerAlterPartition(request, results) => {
+                ControllerAction::AlterPartitionResponse(request, results) => {
                     let proposal = self.proposals.remove(&request).expect("one answer");
                     let result = results.and_then(|mut results| results.remove(0));
                     let result = result.map(|stored| CommittedIsr {
@@ -163,17 +166,18 @@ impl Office {
                         partition_epoch: stored.epoch,
                         isr: stored.state.isr,
                     });
-                    answers.push(Message::Proposed(proposal, result));
+                    responses.push(Message::Proposed(proposal, result));
                 }
-                Action::AnswerShutdown(..) | Action::AnswerReassign(..) => {}
-                Action::Resign => self.has_resigned = true,
+                ControllerAction::ControlledShutdownResponse(..)
+                | ControllerAction::ReassignResponse(..) => {}
+                ControllerAction::Resign => self.has_resigned = true,
                 operation => self.operations.push_back((operation, self.known)),
             }
         }
-        answers
+        responses
     }
 
-    fn send(&mut self, requests: Requests) {
+    fn send(&mut self, requests: BrokerControlRequests) {
         let to = (requests.broker, requests.broker_epoch);
         for role in requests.roles {
             let state = State::of(&role.partition.stored, &role.partition.assignment);

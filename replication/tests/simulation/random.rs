@@ -8,7 +8,7 @@ use test_rng::Rng;
 
 use crate::broker::LAG_MAX;
 use crate::cluster::{Cluster, Event, Restore, Steps};
-use crate::control::{Answering, Kind, Link, Work};
+use crate::control::{Kind, Link, Responding, Work};
 use crate::fault::Fault;
 use crate::network::{Message, Node};
 
@@ -24,7 +24,7 @@ enum Action {
     Propose,
     Publish,
     LearnRegistrations,
-    AnswerWrites,
+    CompleteWrites,
     CheckLag,
     Read,
     Flush,
@@ -86,7 +86,7 @@ const ACTIONS: [(Action, usize, Factors); 30] = [
     (Action::Propose, 700, SAME),
     (Action::Publish, 100, SLOW),
     (Action::LearnRegistrations, 400, SAME),
-    (Action::AnswerWrites, 400, SAME),
+    (Action::CompleteWrites, 400, SAME),
     (Action::CheckLag, 300, SAME),
     (Action::Read, 200, SAME),
     (Action::Flush, 50, SAME),
@@ -135,7 +135,7 @@ pub fn play(kind: Kind, seed: u64, fault: Option<Fault>, steps: Steps) -> Played
     let mut schedule = Schedule {
         cluster: Cluster::new(kind, BROKERS, min_insync_replicas, fault),
         late_percent: [0, 5, 20][rng.below(3)],
-        late_answers_percent: [0, 20, 60][rng.below(3)],
+        late_responses_percent: [0, 20, 60][rng.below(3)],
         has_copies: kind == Kind::Real && rng.percent(50),
         rng,
     };
@@ -191,7 +191,7 @@ struct Schedule {
     rng: Rng,
     late_percent: usize,
     /// Responses that leaders send long after they were decided on.
-    late_answers_percent: usize,
+    late_responses_percent: usize,
     /// Whether brokers return with older copies of their logs.
     has_copies: bool,
 }
@@ -208,7 +208,7 @@ impl Schedule {
         // Most of what only leaders do is tried with the leader, and some with those that may believe to lead.
         let is_for_leader = matches!(
             action,
-            Action::Write | Action::AnswerWrites | Action::Propose | Action::CheckLag
+            Action::Write | Action::CompleteWrites | Action::Propose | Action::CheckLag
         );
         let broker = match is_for_leader && self.rng.percent(60) {
             true => leader,
@@ -238,8 +238,8 @@ impl Schedule {
                 cluster.learn_registrations(broker);
             }
             Action::LearnRegistrations => {}
-            Action::AnswerWrites => {
-                cluster.answer_writes(broker);
+            Action::CompleteWrites => {
+                cluster.complete_writes(broker);
             }
             Action::CheckLag => cluster.check_lag(broker),
             Action::Read => {
@@ -321,7 +321,7 @@ impl Schedule {
         let broker = BrokerId(self.rng.below(BROKERS) as i32);
         let work = match self.rng.below(20) {
             0 => Work::Operate(
-                [Link::LosesRequest, Link::LosesAnswer, Link::Repeats][self.rng.below(3)],
+                [Link::LosesRequest, Link::LosesResponse, Link::Repeats][self.rng.below(3)],
             ),
             1..8 => Work::Operate(Link::Works),
             8..11 => Work::Watch,
@@ -359,9 +359,9 @@ impl Schedule {
         };
         step(&mut self.cluster);
         if self.cluster.steps == Steps::Printed {
-            let is_refused = self.cluster.is_without_zookeeper();
+            let is_rejected = self.cluster.is_without_zookeeper();
             println!(
-                "ZooKeeper, refused: {is_refused}, {:?}",
+                "ZooKeeper, refused: {is_rejected}, {:?}",
                 self.cluster.controller.stored()
             );
         }
@@ -377,8 +377,8 @@ impl Schedule {
                 for turn in 0..BROKERS as i32 {
                     let broker = BrokerId((broker.0 + turn) % BROKERS as i32);
                     self.cluster.controller.on_shutdown(broker);
-                    for answer in self.cluster.controller.settle() {
-                        self.send(Some(answer));
+                    for response in self.cluster.controller.settle() {
+                        self.send(Some(response));
                     }
                     self.cluster.crash(broker, Offset(i64::MAX));
                     self.cluster.end_session(broker);
@@ -420,11 +420,11 @@ impl Schedule {
             let fetch = self.cluster.fetch(follower);
             self.complete(fetch);
         }
-        let answering = [Answering::Present, Answering::Earlier][self.rng.below(2)];
-        let proposal = self.cluster.propose(leader, answering);
+        let responding = [Responding::Present, Responding::Earlier][self.rng.below(2)];
+        let proposal = self.cluster.propose(leader, responding);
         self.complete(proposal);
-        for answer in self.cluster.work_earlier(Work::Decide, leader) {
-            self.send(Some(answer));
+        for response in self.cluster.work_earlier(Work::Decide, leader) {
+            self.send(Some(response));
         }
     }
 
@@ -451,7 +451,7 @@ impl Schedule {
             network.take_any(self.rng.below(usize::MAX));
         }
         let late_percent = match &message {
-            Message::Planned(..) => self.late_answers_percent,
+            Message::Planned(..) => self.late_responses_percent,
             Message::Stop(..) => 50,
             _ => self.late_percent,
         };
@@ -503,17 +503,17 @@ impl Schedule {
     /// A leader sends its proposal, again if the connection was closed.
     fn propose(&mut self, broker: BrokerId) {
         let is_closed = self.rng.percent(20);
-        let answering = match self.rng.below(20) {
-            0 => Answering::WithoutZooKeepersAnswer,
-            1..3 => Answering::Earlier,
-            _ => Answering::Present,
+        let responding = match self.rng.below(20) {
+            0 => Responding::WithoutZooKeepersResponse,
+            1..3 => Responding::Earlier,
+            _ => Responding::Present,
         };
         let process = self
             .cluster
             .running(broker)
             .and_then(|b| b.process.as_ref());
         if process.is_some_and(|process| process.proposing.is_none() || is_closed) {
-            let message = self.cluster.propose(broker, answering);
+            let message = self.cluster.propose(broker, responding);
             self.send(message);
         }
     }

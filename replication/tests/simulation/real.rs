@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use controller::cluster_control::{Demand, Event, Rules};
+use controller::zk_controller::{ControllerEvent, ControllerTermSettings, ElectionType};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
-use crate::control::{Answering, Controller, Link, Start, State, Work};
+use crate::control::{Controller, Link, Responding, Start, State, Work};
 use crate::leading::Proposal;
 use crate::network::Message;
 use crate::office::{Office, Request};
@@ -16,14 +16,14 @@ pub struct Real {
     pub zookeeper: ZooKeeper,
     pub present: Office,
     pub earlier: Option<Office>,
-    rules: Rules,
+    rules: ControllerTermSettings,
     registered: Vec<Option<BrokerEpoch>>,
     shutting_down: BTreeSet<BrokerEpoch>,
 }
 
 impl Real {
     pub fn new(brokers: usize, min_insync_replicas: usize) -> Real {
-        let rules = Rules {
+        let rules = ControllerTermSettings {
             unclean_election: false,
             has_recovery_state: true,
             deletes_topics: true,
@@ -50,25 +50,25 @@ impl Real {
 
     /// The earlier controller does one step. Returns its responses to proposals.
     pub fn work_earlier(&mut self, work: Work) -> Vec<Message> {
-        let answers = self
+        let responses = self
             .earlier
             .as_mut()
             .map(|it| it.work(work, &mut self.zookeeper));
         self.earlier.take_if(|office| office.has_resigned);
-        answers.unwrap_or_default()
+        responses.unwrap_or_default()
     }
 
     /// A broker responded to a request.
-    pub fn on_answer(&mut self, request: &Request, answer: Option<&Event>) {
+    pub fn on_response(&mut self, request: &Request, response: Option<&ControllerEvent>) {
         for office in self.earlier.iter_mut().chain([&mut self.present]) {
-            office.on_answer(request, answer);
+            office.on_response(request, response);
         }
     }
 
     /// Requests a reassignment; None cancels one.
     pub fn request(&mut self, target: Option<Vec<BrokerId>>) {
         let (request, partitions) = (self.present.request_id(), vec![(partition(), target)]);
-        self.present.events.push(Event::Reassign {
+        self.present.events.push(ControllerEvent::Reassign {
             request,
             partitions,
         });
@@ -117,11 +117,13 @@ impl Controller for Real {
         if let Some(broker_epoch) = self.registered[broker.0 as usize] {
             self.shutting_down.insert(broker_epoch);
             let request = self.present.request_id();
-            self.present.events.push(Event::ControlledShutdown {
-                request,
-                broker,
-                broker_epoch,
-            });
+            self.present
+                .events
+                .push(ControllerEvent::ControlledShutdown {
+                    request,
+                    broker,
+                    broker_epoch,
+                });
         }
     }
 
@@ -131,7 +133,9 @@ impl Controller for Real {
     }
 
     fn on_failed_disk(&mut self, broker: BrokerId) {
-        self.present.events.push(Event::DirectoryFailed(broker));
+        self.present
+            .events
+            .push(ControllerEvent::DirectoryFailed(broker));
     }
 
     /// As an operator does it: the replica becomes the first, and then the preferred leader is elected.
@@ -142,7 +146,7 @@ impl Controller for Real {
         self.settle();
         self.present
             .events
-            .push(Event::Elect(partition(), Demand::Preferred));
+            .push(ControllerEvent::Elect(partition(), ElectionType::Preferred));
     }
 
     /// Any replica is taken away, at any time; the same again cancels that.
@@ -167,10 +171,10 @@ impl Controller for Real {
         self.earlier = Some(std::mem::replace(&mut self.present, next));
     }
 
-    fn alter(&mut self, proposal: Proposal, answering: Answering) -> Option<Message> {
-        match answering {
-            Answering::Earlier => self.earlier.as_mut()?.on_proposal(proposal),
-            Answering::Present | Answering::WithoutZooKeepersAnswer => {
+    fn alter(&mut self, proposal: Proposal, responding: Responding) -> Option<Message> {
+        match responding {
+            Responding::Earlier => self.earlier.as_mut()?.on_proposal(proposal),
+            Responding::Present | Responding::WithoutZooKeepersResponse => {
                 self.present.on_proposal(proposal)
             }
         }
@@ -182,13 +186,13 @@ impl Controller for Real {
     }
 
     fn settle(&mut self) -> Vec<Message> {
-        let mut answers = self.present.work(Work::Watch, &mut self.zookeeper);
+        let mut responses = self.present.work(Work::Watch, &mut self.zookeeper);
         while !self.present.is_idle() {
             for work in [Work::Decide, Work::Operate(Link::Works)] {
-                answers.extend(self.present.work(work, &mut self.zookeeper));
+                responses.extend(self.present.work(work, &mut self.zookeeper));
             }
         }
         assert!(!self.present.has_resigned, "there is no later controller");
-        answers
+        responses
     }
 }

@@ -7,7 +7,7 @@ use std::panic::{RefUnwindSafe, catch_unwind};
 use protocol::ids::{BrokerId, Offset};
 
 use crate::cluster::Cluster;
-use crate::control::{Answering, Kind};
+use crate::control::{Kind, Responding};
 use crate::fault::Fault;
 
 pub const A: BrokerId = BrokerId(0);
@@ -60,7 +60,7 @@ pub fn text(panic: Box<dyn Any + Send>) -> String {
 fn writes_are_acknowledged_once_they_are_committed() {
     requires(Fault::AcknowledgesUnreplicated, LOSS, 1, |cluster| {
         cluster.write(A, true).expect("A leads");
-        cluster.answer_writes(A);
+        cluster.complete_writes(A);
         cluster.check();
     });
 }
@@ -74,7 +74,7 @@ fn kip_101_followers_keep_what_is_above_their_high_watermark() {
         cluster.fetch_once(B);
         let lost = cluster.ask(B);
         drop(lost); // It would show B that the record is committed.
-        cluster.answer_writes(A);
+        cluster.complete_writes(A);
         cluster.elect(A);
         cluster.publish_to(B);
         cluster.elect(B);
@@ -128,7 +128,7 @@ fn kafka_7128_replicas_join_with_everything_from_before_the_epoch() {
         cluster.fetch_once(A);
         let lost = cluster.ask(A);
         drop(lost);
-        assert_eq!(cluster.answer_writes(C), 1);
+        assert_eq!(cluster.complete_writes(C), 1);
         cluster.elect(A);
         cluster.publish_to_all();
         let late = cluster.ask(B);
@@ -176,13 +176,13 @@ fn kafka_7164_followers_begin_again_in_every_epoch() {
 /// KAFKA-7786: the response says that the epoch is over, when the follower knows the next one already.
 #[test]
 fn kafka_7786_answers_of_an_earlier_epoch_are_ignored() {
-    requires(Fault::UsesAnswersOfOtherEpochs, STUCK, 1, |cluster| {
+    requires(Fault::UsesResponsesOfOtherEpochs, STUCK, 1, |cluster| {
         let fetch = cluster.fetch(C);
         cluster.elect(A);
         cluster.publish_to(A);
-        let answer = cluster.deliver(fetch.expect("C follows"));
+        let response = cluster.deliver(fetch.expect("C follows"));
         cluster.publish_to(C);
-        cluster.finish(answer);
+        cluster.finish(response);
     });
 }
 
@@ -218,10 +218,10 @@ fn kafka_9539_late_requests_do_not_stop_a_replica() {
 /// KIP-497: A removes C, but the controller does not hear of it.
 #[test]
 fn kip_497_late_replicas_count_until_the_controller_has_removed_them() {
-    requires(Fault::ShrinksBeforeAnswer, LOSS, 1, |cluster| {
+    requires(Fault::ShrinksBeforeResponse, LOSS, 1, |cluster| {
         cluster.write(A, false).expect("A leads");
         cluster.let_others_lag(A, B);
-        let lost = cluster.propose(A, Answering::Present);
+        let lost = cluster.propose(A, Responding::Present);
         assert!(lost.is_some());
         cluster.copy(B);
     });
@@ -234,7 +234,7 @@ fn kip_497_joining_replicas_count_from_the_proposal_on() {
         cluster.take_out(C);
         cluster.copy(B);
         cluster.copy(C);
-        let proposal = cluster.propose(A, Answering::Present);
+        let proposal = cluster.propose(A, Responding::Present);
         let lost = cluster.deliver(proposal.expect("C may join"));
         assert!(lost.is_some() && cluster.isr().contains(&C));
         cluster.write(A, false).expect("A leads");
@@ -245,10 +245,10 @@ fn kip_497_joining_replicas_count_from_the_proposal_on() {
 /// KAFKA-12686: A removed C, and hears of it when it leads again and C is in sync.
 #[test]
 fn kafka_12686_answers_from_before_an_election_change_nothing() {
-    requires(Fault::AppliesLateAnswer, LOSS, 1, |cluster| {
+    requires(Fault::AppliesLateResponse, LOSS, 1, |cluster| {
         cluster.write(A, false).expect("A leads");
         cluster.let_others_lag(A, B);
-        let proposal = cluster.propose(A, Answering::Present);
+        let proposal = cluster.propose(A, Responding::Present);
         let late = cluster.deliver(proposal.expect("C is late"));
         assert_eq!(cluster.isr(), [A, B]);
         cluster.elect(B);
@@ -271,9 +271,9 @@ fn kafka_13091_the_answer_that_removes_a_replica_commits_records() {
     play(None, 1, |cluster| {
         cluster.write(A, true).expect("A leads");
         cluster.let_others_lag(A, B);
-        assert_eq!(cluster.answer_writes(A), 0);
+        assert_eq!(cluster.complete_writes(A), 0);
         cluster.change_isr(A);
-        assert_eq!(cluster.answer_writes(A), 1);
+        assert_eq!(cluster.complete_writes(A), 1);
     });
 }
 
@@ -284,7 +284,7 @@ fn kafka_14144_repeated_proposals_are_recognized() {
         cluster.take_out(C);
         cluster.copy(B);
         cluster.copy(C);
-        let proposal = cluster.propose(A, Answering::Present);
+        let proposal = cluster.propose(A, Responding::Present);
         let lost = cluster.deliver(proposal.expect("C may join"));
         assert!(lost.is_some());
     });
@@ -293,7 +293,7 @@ fn kafka_14144_repeated_proposals_are_recognized() {
 /// KIP-841, KAFKA-13916, KAFKA-14140: C fetches once more while it shuts down. It may not join, but B may.
 #[test]
 fn kafka_14140_a_refused_replica_does_not_hold_others_up() {
-    requires(Fault::WaitsAfterRefusal, "B joins", 1, |cluster| {
+    requires(Fault::WaitsAfterRejection, "B joins", 1, |cluster| {
         cluster.take_out(B);
         cluster.take_out(C);
         cluster.controller.on_shutdown(C);
@@ -347,14 +347,14 @@ fn kafka_18723_records_of_a_later_epoch_are_dropped() {
         cluster.write(A, false).expect("A leads");
         cluster.copy(C);
         cluster.write(A, false).expect("A leads");
-        let answer = cluster.ask(C);
+        let response = cluster.ask(C);
         cluster.elect(B);
         cluster.publish_to(B);
         cluster.write(B, false).expect("B leads");
         cluster.write(B, false).expect("B leads");
         cluster.publish_to(A);
         cluster.copy(A);
-        cluster.finish(answer);
+        cluster.finish(response);
         cluster.publish_to(C);
         cluster.copy(C);
     });
@@ -375,12 +375,12 @@ fn answers_do_not_contain_records_that_replaced_others() {
         cluster.write(A, false).expect("A leads");
         cluster.copy(C);
         cluster.write(A, false).expect("A leads");
-        let answer = cluster.ask(C);
+        let response = cluster.ask(C);
         cluster.elect(B);
         cluster.publish_to(B);
         cluster.publish_to(A);
         cluster.copy(A);
-        cluster.finish(answer);
+        cluster.finish(response);
         cluster.publish_to(C);
         cluster.copy(C);
     });
@@ -390,9 +390,9 @@ fn answers_do_not_contain_records_that_replaced_others() {
 #[test]
 fn kafka_9807_consumers_read_up_to_one_high_watermark() {
     requires(Fault::ReadsUncommitted, UNCOMMITTED, 1, |cluster| {
-        let answer = cluster.read(A, Offset::ZERO, 4);
+        let response = cluster.read(A, Offset::ZERO, 4);
         cluster.write(A, false).expect("A leads");
-        cluster.finish(answer);
+        cluster.finish(response);
     });
 }
 
@@ -431,7 +431,7 @@ fn kafka_14154_controllers_that_know_less_are_not_believed() {
         cluster.publish_to_all();
         cluster.write(A, false).expect("A leads");
         cluster.let_others_lag(A, B);
-        let proposal = cluster.propose(A, Answering::Earlier);
+        let proposal = cluster.propose(A, Responding::Earlier);
         cluster.finish(proposal);
         cluster.copy(B);
     });
@@ -454,7 +454,7 @@ fn kip_903_a_replica_joins_only_with_the_log_that_it_had() {
     requires(Fault::IgnoresRegistrations, LOSS, 1, |cluster| {
         cluster.take_out(B);
         cluster.copy(B);
-        let late = cluster.propose(A, Answering::Present);
+        let late = cluster.propose(A, Responding::Present);
         assert!(late.is_some());
         cluster.crash(B, Offset::ZERO);
         cluster.start(B);
@@ -469,7 +469,7 @@ fn a_leader_makes_the_controller_read_a_state_that_it_missed() {
         cluster.take_out(C);
         cluster.copy(B);
         cluster.copy(C);
-        let proposal = cluster.propose(A, Answering::WithoutZooKeepersAnswer);
+        let proposal = cluster.propose(A, Responding::WithoutZooKeepersResponse);
         cluster.finish(proposal);
         assert_eq!(cluster.isr(), [A, B, C]);
         cluster.write(A, true).expect("A leads");

@@ -3,13 +3,14 @@
 
 use std::sync::Arc;
 
-use controller::cluster_control::{
-    Action, Broker, Event, Found, FoundTopic, Stored, TopicPartition, WriteOutcome,
+use controller::zk_controller::{
+    ClusterSnapshot, ControllerAction, ControllerEvent, LiveBroker, StateWriteOutcome,
+    TopicSnapshot, VersionedPartitionState, ZkTopicPartition,
 };
-use controller::zookeeper::recovery::{StoredTopic, recover_topic};
+use controller::zookeeper::recovery::{TopicBeforeRecovery, recover_topic};
 use controller::zookeeper::{
-    ControllerEpoch, LogCondition, LogConditions, Registration, ReplicaAssignment, ReportedLog,
-    TopicAssignment,
+    ControllerEpoch, LogCondition, LogConditions, ReplicaAssignment, ReportedLog, TopicAssignment,
+    ZkBrokerRegistration,
 };
 use protocol::ids::{BrokerEpoch, BrokerId, PartitionEpoch, PartitionIndex, TimestampMs, Uuid};
 
@@ -17,8 +18,8 @@ use crate::control::{Link, Start, State};
 
 pub const TOPIC: Uuid = Uuid([7; 16]);
 
-pub fn partition() -> TopicPartition {
-    TopicPartition {
+pub fn partition() -> ZkTopicPartition {
+    ZkTopicPartition {
         topic: "t".into(),
         index: PartitionIndex(0),
     }
@@ -28,12 +29,12 @@ pub fn partition() -> TopicPartition {
 pub struct ZooKeeper {
     pub zxid: i64,
     pub controller_epoch: ControllerEpoch,
-    pub brokers: Vec<Broker>,
+    pub brokers: Vec<LiveBroker>,
     /// The change count of each broker.
     pub change_counts: Vec<i64>,
-    topic: FoundTopic,
+    topic: TopicSnapshot,
     /// With the zxid of its last change.
-    stored: Option<(Stored, i64)>,
+    stored: Option<(VersionedPartitionState, i64)>,
     /// What the last two say together.
     pub state: State,
     /// The state has a candidate that restarted after it was decided and before it was written.
@@ -47,13 +48,13 @@ impl ZooKeeper {
             replicas: state.assigned.clone(),
             ..ReplicaAssignment::default()
         };
-        let TopicPartition { topic: name, index } = partition();
+        let ZkTopicPartition { topic: name, index } = partition();
         ZooKeeper {
             zxid: 0,
             controller_epoch: ControllerEpoch(0),
             brokers: Vec::new(),
             change_counts: vec![0; brokers],
-            topic: FoundTopic {
+            topic: TopicSnapshot {
                 name,
                 assignment: TopicAssignment {
                     topic_id: Some(TOPIC),
@@ -73,7 +74,7 @@ impl ZooKeeper {
     pub fn register(&mut self, id: BrokerId, start: Start) -> BrokerEpoch {
         self.zxid += 1;
         let epoch = BrokerEpoch(self.zxid);
-        let registration = Arc::new(Registration {
+        let registration = Arc::new(ZkBrokerRegistration {
             endpoints: Vec::new(),
             rack: None,
             features: Vec::new(),
@@ -86,7 +87,7 @@ impl ZooKeeper {
             }),
             adoptable_logs: None,
         });
-        self.brokers.push(Broker {
+        self.brokers.push(LiveBroker {
             id,
             epoch,
             registration,
@@ -103,16 +104,18 @@ impl ZooKeeper {
     /// None if a write is fenced.
     pub fn operate(
         &mut self,
-        action: Action,
+        action: ControllerAction,
         by: ControllerEpoch,
         known: i64,
         link: Link,
-    ) -> Option<Event> {
+    ) -> Option<ControllerEvent> {
         let stored = self.stored.as_ref().map(|(stored, _)| stored);
         let event = match action {
-            Action::Read(name, attempt) => Event::Read(name, attempt, stored.cloned()),
+            ControllerAction::Read(name, attempt) => {
+                ControllerEvent::Read(name, attempt, stored.cloned())
+            }
             _ if by != self.controller_epoch => return None,
-            Action::Write {
+            ControllerAction::Write {
                 partition,
                 attempt,
                 state,
@@ -128,16 +131,16 @@ impl ZooKeeper {
                             || (log == LogCondition::Incomplete && state.eligible.contains(&it.id))
                     });
                     self.zxid += 1;
-                    self.stored = Some((Stored { state, epoch }, self.zxid));
+                    self.stored = Some((VersionedPartitionState { state, epoch }, self.zxid));
                 }
                 let outcome = match link {
-                    Link::Works => WriteOutcome::Written(epoch),
-                    Link::LosesRequest | Link::LosesAnswer => WriteOutcome::Unknown,
-                    Link::Repeats => WriteOutcome::Refused,
+                    Link::Works => StateWriteOutcome::Written(epoch),
+                    Link::LosesRequest | Link::LosesResponse => StateWriteOutcome::Unknown,
+                    Link::Repeats => StateWriteOutcome::Rejected,
                 };
-                Event::Written(partition, attempt, outcome)
+                ControllerEvent::Written(partition, attempt, outcome)
             }
-            Action::WriteTopic {
+            ControllerAction::WriteTopic {
                 topic,
                 assignment,
                 expected,
@@ -146,7 +149,7 @@ impl ZooKeeper {
                 if link != Link::LosesRequest {
                     (self.topic.assignment, self.topic.version) = (assignment, expected + 1);
                 }
-                Event::TopicWritten(topic, Some(self.topic.clone()))
+                ControllerEvent::TopicWritten(topic, Some(self.topic.clone()))
             }
             other => panic!("{other:?} is not expected"),
         };
@@ -159,12 +162,12 @@ impl ZooKeeper {
     /// Writes what `chiplog recover-zookeeper` decides for these logs.
     pub fn recover(&mut self, logs: &[(BrokerId, ReportedLog)]) {
         let before = self.stored.take().map(|(stored, _)| stored);
-        let stored = before.as_ref().map(|before| StoredTopic {
+        let stored = before.as_ref().map(|before| TopicBeforeRecovery {
             assignment: self.topic.assignment.clone(),
             leader_epochs: [(partition().index, before.state.leader_epoch)].into(),
         });
         let mut recovered = recover_topic(&self.topic.name, stored.as_ref(), logs);
-        let stored = Stored {
+        let stored = VersionedPartitionState {
             state: recovered.states.remove(0).1,
             epoch: PartitionEpoch(before.map_or(0, |before| before.epoch.0 + 1)),
         };
@@ -179,15 +182,15 @@ impl ZooKeeper {
     }
 
     /// What a new controller reads.
-    pub fn found(&self) -> Found {
+    pub fn found(&self) -> ClusterSnapshot {
         let states = self.stored.iter().cloned();
-        Found {
+        ClusterSnapshot {
             brokers: self.brokers.clone(),
             topics: vec![self.topic.clone()],
             states: states
                 .map(|(stored, zxid)| (partition(), stored, zxid))
                 .collect(),
-            ..Found::default()
+            ..ClusterSnapshot::default()
         }
     }
 }

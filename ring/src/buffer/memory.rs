@@ -13,17 +13,17 @@ const UNIT_BYTES: usize = 4096;
 /// when bytes arrive.
 const HEAP_BYTES_MAX: usize = 1 << 20;
 
-pub(super) struct Memory {
+pub(super) struct BufferMemory {
     start: NonNull<u8>,
     len: usize,
 }
 
 // SAFETY: the block is uniquely owned plain bytes; the heap and munmap take it from any thread.
-unsafe impl Send for Memory {}
+unsafe impl Send for BufferMemory {}
 // SAFETY: shared access only reads the bytes.
-unsafe impl Sync for Memory {}
+unsafe impl Sync for BufferMemory {}
 
-impl Memory {
+impl BufferMemory {
     /// # Panics
     /// If the system is out of memory, or `len` is not a multiple of 4 KiB.
     pub(super) fn new(len: usize) -> Self {
@@ -79,7 +79,7 @@ impl Memory {
     }
 }
 
-impl Drop for Memory {
+impl Drop for BufferMemory {
     fn drop(&mut self) {
         if self.is_mapped() {
             // SAFETY: start and len are those of a mapping of ours that nothing uses any more.

@@ -4,7 +4,7 @@
 //! memory would accumulate in writing threads, while receiving threads allocate new memory.
 
 use super::CLASS_BYTES;
-use super::memory::Memory;
+use super::memory::BufferMemory;
 use std::cell::{Cell, RefCell};
 use std::ptr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,18 +17,18 @@ const DEFAULT_LIMIT_BYTES: usize = 256 << 20;
 const DEFAULT_CACHED_BYTES_MAX: usize = 64 << 20;
 
 /// The memory and state of a buffer. Boxed once and reused as a whole.
-pub(super) struct Block {
-    pub(super) memory: Memory,
+pub(super) struct BufferBlock {
+    pub(super) memory: BufferMemory,
     /// Start of the contents.
     pub(super) start: usize,
     /// End of the contents.
     pub(super) filled: usize,
-    home: &'static PoolAccount,
+    home: &'static BufferPoolAccount,
 }
 
 /// The counters of a pool, and the list of blocks returned by other threads. One is leaked for each
 /// thread that ever used a buffer, since buffers may outlive threads.
-struct PoolAccount {
+struct BufferPoolAccount {
     /// Changed only by the owning thread, so without atomic read-modify-write instructions.
     in_use_here_bytes: AtomicUsize,
     /// The bytes that other threads have returned, modulo 2^64. The sum of both counters is the
@@ -36,47 +36,47 @@ struct PoolAccount {
     in_use_elsewhere_bytes: AtomicUsize,
     limit_bytes: AtomicUsize,
     cached_bytes_max: AtomicUsize,
-    returned: Mutex<Returned>,
+    returned: Mutex<ReturnedBlocks>,
 }
 
 #[derive(Default)]
-struct Returned {
+struct ReturnedBlocks {
     #[allow(
         clippy::vec_box,
         reason = "blocks move between lists, buffers and operations"
     )]
-    blocks: Vec<Box<Block>>,
+    blocks: Vec<Box<BufferBlock>>,
     bytes: usize,
     closed: bool,
 }
 
 /// The unused memory of this thread.
-struct Local {
-    home: &'static PoolAccount,
+struct ThreadBlockCache {
+    home: &'static BufferPoolAccount,
     #[allow(
         clippy::vec_box,
         reason = "blocks move between lists, buffers and operations"
     )]
-    classes: [Vec<Box<Block>>; CLASS_BYTES.len()],
+    classes: [Vec<Box<BufferBlock>>; CLASS_BYTES.len()],
     cached_bytes: usize,
 }
 
 thread_local! {
     /// The calling thread's account, once it exists.
-    static HOME: Cell<*const PoolAccount> = const { Cell::new(ptr::null()) };
-    static LOCAL: RefCell<Local> = RefCell::new(Local::new());
+    static HOME: Cell<*const BufferPoolAccount> = const { Cell::new(ptr::null()) };
+    static LOCAL: RefCell<ThreadBlockCache> = RefCell::new(ThreadBlockCache::new());
 }
 
 /// The counters of the calling thread's pool.
 #[derive(Clone, Copy)]
-pub struct Pool(&'static PoolAccount);
+pub struct BufferPool(&'static BufferPoolAccount);
 
 /// The calling thread's pool.
-pub fn pool() -> Pool {
-    Pool(LOCAL.with_borrow(|local| local.home))
+pub fn pool() -> BufferPool {
+    BufferPool(LOCAL.with_borrow(|local| local.home))
 }
 
-impl Pool {
+impl BufferPool {
     /// Bytes of buffers taken on this thread and not returned, frozen ones included.
     pub fn in_use_bytes(&self) -> usize {
         let here = self.0.in_use_here_bytes.load(Ordering::Relaxed);
@@ -108,15 +108,15 @@ impl Pool {
 
 /// Counts other memory, such as a response in a `Vec`, as in use by the pool of the thread that
 /// created this, until it is dropped on any thread.
-pub struct Charge {
-    home: &'static PoolAccount,
+pub struct MemoryCharge {
+    home: &'static BufferPoolAccount,
     bytes: usize,
 }
 
-impl Charge {
+impl MemoryCharge {
     /// Counts `bytes` as in use.
     pub fn new(bytes: usize) -> Self {
-        let Pool(home) = pool();
+        let BufferPool(home) = pool();
         home.account(bytes);
         Self { home, bytes }
     }
@@ -133,20 +133,20 @@ impl Charge {
     }
 }
 
-impl Drop for Charge {
+impl Drop for MemoryCharge {
     fn drop(&mut self) {
         self.resize(0);
     }
 }
 
 /// An empty block of `capacity` bytes: an unused one of this thread, or a new one.
-pub(super) fn take(capacity: usize) -> Box<Block> {
+pub(super) fn take(capacity: usize) -> Box<BufferBlock> {
     LOCAL.with_borrow_mut(|local| {
         local.home.account(capacity);
         let home = local.home;
         local.take(capacity).unwrap_or_else(|| {
-            Box::new(Block {
-                memory: Memory::new(capacity),
+            Box::new(BufferBlock {
+                memory: BufferMemory::new(capacity),
                 start: 0,
                 filled: 0,
                 home,
@@ -156,7 +156,7 @@ pub(super) fn take(capacity: usize) -> Box<Block> {
 }
 
 /// Returns memory to its pool, or frees it if the pool is full or its thread has ended.
-pub(super) fn give_back(mut block: Box<Block>) {
+pub(super) fn give_back(mut block: Box<BufferBlock>) {
     let home = block.home;
     home.account(block.memory.len().wrapping_neg());
     (block.start, block.filled) = (0, 0);
@@ -171,7 +171,7 @@ pub(super) fn give_back(mut block: Box<Block>) {
     let _ = LOCAL.try_with(|local| local.borrow_mut().keep(block));
 }
 
-impl Block {
+impl BufferBlock {
     /// Grows mapped memory in place.
     pub(super) fn grow(&mut self, capacity: usize) {
         self.home.account(capacity - self.memory.len());
@@ -183,7 +183,7 @@ fn class_index(capacity: usize) -> Option<usize> {
     CLASS_BYTES.iter().position(|&class| class == capacity)
 }
 
-impl PoolAccount {
+impl BufferPoolAccount {
     /// Adds `bytes`, modulo 2^64, to the bytes in use.
     fn account(&self, bytes: usize) {
         if ptr::eq(HOME.get(), self) {
@@ -196,7 +196,7 @@ impl PoolAccount {
         }
     }
 
-    fn accept(&self, block: Box<Block>) {
+    fn accept(&self, block: Box<BufferBlock>) {
         let mut returned = self.returned();
         let bytes = returned.bytes + block.memory.len();
         let fits = bytes <= self.cached_bytes_max.load(Ordering::Relaxed);
@@ -206,14 +206,14 @@ impl PoolAccount {
         }
     }
 
-    fn returned(&self) -> MutexGuard<'_, Returned> {
+    fn returned(&self) -> MutexGuard<'_, ReturnedBlocks> {
         self.returned.lock().expect("lock poisoned")
     }
 }
 
-impl Local {
+impl ThreadBlockCache {
     fn new() -> Self {
-        let home = Box::leak(Box::new(PoolAccount {
+        let home = Box::leak(Box::new(BufferPoolAccount {
             in_use_here_bytes: AtomicUsize::new(0),
             in_use_elsewhere_bytes: AtomicUsize::new(0),
             limit_bytes: AtomicUsize::new(DEFAULT_LIMIT_BYTES),
@@ -228,7 +228,7 @@ impl Local {
         }
     }
 
-    fn take(&mut self, capacity: usize) -> Option<Box<Block>> {
+    fn take(&mut self, capacity: usize) -> Option<Box<BufferBlock>> {
         let class = class_index(capacity)?;
         if self.classes[class].is_empty() {
             self.collect_returned();
@@ -238,7 +238,7 @@ impl Local {
         Some(block)
     }
 
-    fn keep(&mut self, block: Box<Block>) {
+    fn keep(&mut self, block: Box<BufferBlock>) {
         let bytes = self.cached_bytes + block.memory.len();
         if let Some(class) = class_index(block.memory.len())
             && bytes <= self.home.cached_bytes_max.load(Ordering::Relaxed)
@@ -258,7 +258,7 @@ impl Local {
     }
 }
 
-impl Drop for Local {
+impl Drop for ThreadBlockCache {
     fn drop(&mut self) {
         let mut returned = self.home.returned();
         returned.closed = true;

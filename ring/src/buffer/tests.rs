@@ -11,7 +11,7 @@ fn with_own_pool(test: impl FnOnce() + Send + 'static) {
 #[test]
 fn buffers_grow_and_keep_their_contents() {
     with_own_pool(|| {
-        let mut buffer = Buffer::new();
+        let mut buffer = PooledBuffer::new();
         assert_eq!(buffer.capacity(), 0);
         let mut written = 0u32;
         let mut capacities = Vec::new();
@@ -53,10 +53,10 @@ fn buffers_grow_at_most_four_fold() {
 #[test]
 fn memory_is_reused() {
     with_own_pool(|| {
-        let first = Buffer::with_capacity(60_000);
+        let first = PooledBuffer::with_capacity(60_000);
         let address = first.0.as_ref().unwrap().memory.bytes().as_ptr();
         drop(first);
-        let second = Buffer::with_capacity(60_000);
+        let second = PooledBuffer::with_capacity(60_000);
         assert_eq!(second.0.as_ref().unwrap().memory.bytes().as_ptr(), address);
     });
 }
@@ -64,7 +64,7 @@ fn memory_is_reused() {
 #[test]
 fn frozen_bytes_return_to_the_pool_they_came_from() {
     with_own_pool(|| {
-        let mut buffer = Buffer::with_capacity(1);
+        let mut buffer = PooledBuffer::with_capacity(1);
         buffer.extend_from_slice(b"across threads");
         let address = buffer.as_ptr();
         let bytes = buffer.freeze();
@@ -79,14 +79,14 @@ fn frozen_bytes_return_to_the_pool_they_came_from() {
         .join()
         .unwrap();
         assert_eq!(pool().in_use_bytes(), 0);
-        assert_eq!(Buffer::with_capacity(1).spare_mut().as_ptr(), address);
+        assert_eq!(PooledBuffer::with_capacity(1).spare_mut().as_ptr(), address);
     });
 }
 
 #[test]
 fn buffers_may_outlive_the_thread_that_took_them() {
     let bytes = thread::spawn(|| {
-        let mut buffer = Buffer::new();
+        let mut buffer = PooledBuffer::new();
         buffer.extend_from_slice(&[1; 5000]);
         buffer.freeze()
     })
@@ -99,9 +99,9 @@ fn buffers_may_outlive_the_thread_that_took_them() {
 fn the_pool_keeps_its_limit() {
     with_own_pool(|| {
         pool().limit_to(1 << 20, 64 << 10);
-        let buffers: Vec<_> = (0..32).map(|_| Buffer::with_capacity(4096)).collect();
+        let buffers: Vec<_> = (0..32).map(|_| PooledBuffer::with_capacity(4096)).collect();
         assert!(!pool().is_over_limit());
-        let large = Buffer::with_capacity(1 << 20);
+        let large = PooledBuffer::with_capacity(1 << 20);
         assert!(pool().is_over_limit());
         drop(buffers);
         drop(large);
@@ -112,7 +112,7 @@ fn the_pool_keeps_its_limit() {
 #[test]
 fn split_keeps_the_rest() {
     with_own_pool(|| {
-        let mut buffer = Buffer::new();
+        let mut buffer = PooledBuffer::new();
         buffer.extend_from_slice(b"frame one, frame two");
         let one = buffer.split_frozen(10);
         assert_eq!(
@@ -131,7 +131,7 @@ fn split_keeps_the_rest() {
 #[test]
 fn consumed_space_is_reused_before_growing() {
     with_own_pool(|| {
-        let mut buffer = Buffer::with_capacity(4096);
+        let mut buffer = PooledBuffer::with_capacity(4096);
         buffer.extend_from_slice(&[1; 4000]);
         buffer.consume(3999);
         buffer.extend_from_slice(&[2; 1000]);
@@ -147,11 +147,11 @@ fn consumed_space_is_reused_before_growing() {
 #[cfg(debug_assertions)]
 fn released_memory_is_poisoned() {
     with_own_pool(|| {
-        let mut buffer = Buffer::with_capacity(4096);
+        let mut buffer = PooledBuffer::with_capacity(4096);
         buffer.extend_from_slice(&[1; 4096]);
         drop(buffer);
         assert!(
-            Buffer::with_capacity(4096)
+            PooledBuffer::with_capacity(4096)
                 .spare_mut()
                 .iter()
                 .all(|&byte| byte == POISON)

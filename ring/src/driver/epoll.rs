@@ -8,13 +8,13 @@
 mod file_calls;
 mod socket;
 
-use super::Wait;
-use super::call::{Call, read_if_cached};
-use crate::descriptor::{Descriptor, owned_or_errno};
-use crate::in_flight::Key;
-use crate::probe::SetupError;
-use file_calls::FileCalls;
-use socket::{Socket, error_of};
+use super::PollTimeout;
+use super::syscall::{Syscall, read_if_cached};
+use crate::descriptor::{SharedFd, owned_or_errno};
+use crate::in_flight::OperationKey;
+use crate::uring_setup::UringSetupError;
+use file_calls::FileCallDispatcher;
+use socket::{EpollSocket, error_of};
 use std::collections::VecDeque;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,43 +23,48 @@ use std::time::{Duration, Instant};
 /// Maximum number of events per turn; the next turn gets the rest.
 const EVENTS_MAX: usize = 256;
 /// Event data for the notifier, which only ends a wait.
-const DOORBELL: u64 = u64::MAX;
+const NOTIFIER: u64 = u64::MAX;
 /// Event data for results of helper threads.
-const ANSWERED: u64 = u64::MAX - 1;
+const FILE_CALLS_COMPLETED: u64 = u64::MAX - 1;
 
-pub(super) struct Epoll {
+pub(super) struct EpollDriver {
     epoll: OwnedFd,
     events: Vec<libc::epoll_event>,
     /// Indexed by the number of the descriptor.
-    sockets: Vec<Option<Socket>>,
-    file_calls: FileCalls,
-    answers: VecDeque<(Key, i32)>,
+    sockets: Vec<Option<EpollSocket>>,
+    file_calls: FileCallDispatcher,
+    completions: VecDeque<(OperationKey, i32)>,
 }
 
-impl Epoll {
-    pub(super) fn new(doorbell: RawFd) -> Result<Self, SetupError> {
+impl EpollDriver {
+    pub(super) fn new(notifier: RawFd) -> Result<Self, UringSetupError> {
         let set_up = || {
             // SAFETY: epoll_create1 takes no pointers.
             let epoll = owned_or_errno(unsafe { libc::epoll_create1(libc::EPOLL_CLOEXEC) })?;
-            let file_calls = FileCalls::new()?;
-            register(&epoll, doorbell, libc::EPOLLIN, DOORBELL)?;
-            register(&epoll, file_calls.eventfd(), libc::EPOLLIN, ANSWERED)?;
+            let file_calls = FileCallDispatcher::new()?;
+            register(&epoll, notifier, libc::EPOLLIN, NOTIFIER)?;
+            register(
+                &epoll,
+                file_calls.eventfd(),
+                libc::EPOLLIN,
+                FILE_CALLS_COMPLETED,
+            )?;
             Ok((epoll, file_calls))
         };
-        let (epoll, file_calls) = set_up().map_err(|error| SetupError::Limit { error })?;
+        let (epoll, file_calls) = set_up().map_err(|error| UringSetupError::Limit { error })?;
         Ok(Self {
             epoll,
             events: Vec::with_capacity(EVENTS_MAX),
             sockets: Vec::new(),
             file_calls,
-            answers: VecDeque::new(),
+            completions: VecDeque::new(),
         })
     }
 
-    pub(super) fn submit(&mut self, key: Key, descriptor: &Descriptor, call: Call) {
-        let answer = match call {
-            Call::Connect { .. } => self.connect(key, descriptor, call),
-            Call::Accept { .. } | Call::Receive { .. } | Call::WaitReady { .. } => {
+    pub(super) fn submit(&mut self, key: OperationKey, descriptor: &SharedFd, call: Syscall) {
+        let outcome = match call {
+            Syscall::Connect { .. } => self.connect(key, descriptor, call),
+            Syscall::Accept { .. } | Syscall::Receive { .. } | Syscall::WaitReady { .. } => {
                 self.try_or_park(key, descriptor, call)
             }
             _ => read_if_cached(descriptor, call).or_else(|| {
@@ -67,52 +72,57 @@ impl Epoll {
                 None
             }),
         };
-        self.answers.extend(answer.map(|result| (key, result)));
+        self.completions.extend(outcome.map(|result| (key, result)));
     }
 
     /// A call that waits for its socket ends with ECANCELED; a call on a helper thread continues.
-    pub(super) fn cancel(&mut self, key: Key, descriptor: &Descriptor) {
+    pub(super) fn cancel(&mut self, key: OperationKey, descriptor: &SharedFd) {
         let socket = self.sockets.get_mut(descriptor.raw() as usize);
         if let Some(Some(socket)) = socket
             && socket.unpark(key)
         {
-            self.answers.push_back((key, -libc::ECANCELED));
+            self.completions.push_back((key, -libc::ECANCELED));
         }
     }
 
     /// Processes events, and waits for them if no result is available.
-    pub(super) fn enter(&mut self, wait: Wait) {
+    pub(super) fn enter(&mut self, wait: PollTimeout) {
         self.file_calls.start_writes();
-        let wait = if self.answers.is_empty() {
+        let wait = if self.completions.is_empty() {
             wait
         } else {
-            Wait::No
+            PollTimeout::No
         };
         wait_for_events(&self.epoll, &mut self.events, wait);
         for n in 0..self.events.len() {
             let event = self.events[n];
             match event.u64 {
-                DOORBELL => {}
-                ANSWERED => self.file_calls.take_answers(&mut self.answers),
+                NOTIFIER => {}
+                FILE_CALLS_COMPLETED => self.file_calls.take_completions(&mut self.completions),
                 number => {
                     if let Some(Some(socket)) = self.sockets.get_mut(number as usize) {
-                        socket.on_events(event.events, &mut self.answers);
+                        socket.on_events(event.events, &mut self.completions);
                     }
                 }
             }
         }
     }
 
-    pub(super) fn answers(&self) -> usize {
-        self.answers.len()
+    pub(super) fn completions(&self) -> usize {
+        self.completions.len()
     }
 
-    pub(super) fn next_answer(&mut self) -> Option<(Key, i32)> {
-        self.answers.pop_front()
+    pub(super) fn next_completion(&mut self) -> Option<(OperationKey, i32)> {
+        self.completions.pop_front()
     }
 
     /// Returns the result of the call, or stores the call until its socket is ready.
-    fn try_or_park(&mut self, key: Key, descriptor: &Descriptor, call: Call) -> Option<i32> {
+    fn try_or_park(
+        &mut self,
+        key: OperationKey,
+        descriptor: &SharedFd,
+        call: Syscall,
+    ) -> Option<i32> {
         match self.socket(descriptor) {
             Ok(socket) => socket.try_or_park(key, call),
             Err(error) => Some(error_of(&error)),
@@ -121,14 +131,14 @@ impl Epoll {
 
     /// Registers the socket only after the connect has started: epoll would report it as hung up
     /// before.
-    fn connect(&mut self, key: Key, descriptor: &Descriptor, call: Call) -> Option<i32> {
+    fn connect(&mut self, key: OperationKey, descriptor: &SharedFd, call: Syscall) -> Option<i32> {
         match socket::begin_connect(descriptor, call) {
-            Some(answer) => Some(answer),
+            Some(outcome) => Some(outcome),
             None => self.try_or_park(key, descriptor, call),
         }
     }
 
-    fn socket(&mut self, descriptor: &Descriptor) -> std::io::Result<&mut Socket> {
+    fn socket(&mut self, descriptor: &SharedFd) -> std::io::Result<&mut EpollSocket> {
         let number = descriptor.raw() as usize;
         if self.sockets.len() <= number {
             self.sockets.resize_with(number + 1, || None);
@@ -140,7 +150,7 @@ impl Epoll {
             let events = libc::EPOLLIN | libc::EPOLLOUT | libc::EPOLLRDHUP;
             register(&self.epoll, descriptor.raw(), events, number as u64)?;
         }
-        Ok(place.get_or_insert_with(|| Socket::new(descriptor)))
+        Ok(place.get_or_insert_with(|| EpollSocket::new(descriptor)))
     }
 }
 
@@ -171,14 +181,14 @@ static HAS_NANOSECONDS: AtomicBool = AtomicBool::new(true);
 /// The number of epoll_pwait2, the same on all architectures.
 const SYS_EPOLL_PWAIT2: libc::c_long = 441;
 
-fn wait_for_events(epoll: &OwnedFd, events: &mut Vec<libc::epoll_event>, wait: Wait) {
+fn wait_for_events(epoll: &OwnedFd, events: &mut Vec<libc::epoll_event>, wait: PollTimeout) {
     events.clear();
     let left = match wait {
-        Wait::No => Some(Duration::ZERO),
-        Wait::Until(deadline) => Some(deadline.saturating_duration_since(Instant::now())),
-        Wait::Forever => None,
+        PollTimeout::No => Some(Duration::ZERO),
+        PollTimeout::Until(deadline) => Some(deadline.saturating_duration_since(Instant::now())),
+        PollTimeout::Forever => None,
     };
-    let precise = matches!(wait, Wait::Until(_)) && HAS_NANOSECONDS.load(Ordering::Relaxed);
+    let precise = matches!(wait, PollTimeout::Until(_)) && HAS_NANOSECONDS.load(Ordering::Relaxed);
     let got = match left {
         Some(left) if precise => wait_nanoseconds(epoll, events, left),
         _ => wait_milliseconds(epoll, events, left),

@@ -5,12 +5,12 @@
 
 mod chains;
 
-use super::Wait;
-use super::call::{Call, read_if_cached};
-use crate::descriptor::Descriptor;
-use crate::in_flight::Key;
-use crate::probe::{SetupError, TaskWork, set_up};
-use chains::Chains;
+use super::PollTimeout;
+use super::syscall::{Syscall, read_if_cached};
+use crate::descriptor::SharedFd;
+use crate::in_flight::OperationKey;
+use crate::uring_setup::{UringSetupError, UringTaskWorkMode, set_up};
+use chains::DiskOperationChains;
 use io_uring::types::{Fd, FsyncFlags, SubmitArgs, Timespec};
 use io_uring::{EnterFlags, IoUring, opcode, squeue};
 use std::collections::VecDeque;
@@ -20,29 +20,33 @@ use std::time::Instant;
 /// `user_data` of cancellations and heads of chains, whose result is ignored.
 const IGNORED: u64 = u64::MAX;
 /// `user_data` of the read of the notifier.
-const DOORBELL: u64 = u64::MAX - 1;
+const NOTIFIER: u64 = u64::MAX - 1;
 /// A head and one operation.
 const CHAIN_ENTRIES_MIN: usize = 2;
 /// The limit of the kernel's workers for files. Its default, four for each core, could be used up by
 /// one disk; `chains` limits them for each disk instead.
 const WORKERS_MAX: u32 = 16_384;
 
-pub(super) struct Uring {
+pub(super) struct UringDriver {
     ring: IoUring,
-    chains: Chains,
+    chains: DiskOperationChains,
     /// Results that needed no operation of the ring.
-    immediate: VecDeque<(Key, i32)>,
+    immediate: VecDeque<(OperationKey, i32)>,
     /// Operations that did not fit into the queue because the kernel accepts no more until its
     /// completions are taken; submitted first, in order.
     backlog: VecDeque<squeue::Entry>,
-    doorbell: RawFd,
-    doorbell_armed: bool,
+    notifier: RawFd,
+    notifier_armed: bool,
     /// Buffer for reading the notifier; on the heap, since the driver may move.
-    doorbell_count: Box<u64>,
+    notifier_count: Box<u64>,
 }
 
-impl Uring {
-    pub(super) fn new(entries: u32, best: TaskWork, doorbell: RawFd) -> Result<Self, SetupError> {
+impl UringDriver {
+    pub(super) fn new(
+        entries: u32,
+        best: UringTaskWorkMode,
+        notifier: RawFd,
+    ) -> Result<Self, UringSetupError> {
         let ring = set_up(entries.max(CHAIN_ENTRIES_MIN as u32), entries * 8, best)?;
         // 0 keeps the limit of the workers for sockets. Before Linux 5.15 the call is missing.
         let _ = ring
@@ -50,16 +54,16 @@ impl Uring {
             .register_iowq_max_workers(&mut [WORKERS_MAX, 0]);
         Ok(Self {
             ring,
-            chains: Chains::default(),
+            chains: DiskOperationChains::default(),
             immediate: VecDeque::new(),
             backlog: VecDeque::new(),
-            doorbell,
-            doorbell_armed: false,
-            doorbell_count: Box::new(0),
+            notifier,
+            notifier_armed: false,
+            notifier_count: Box::new(0),
         })
     }
 
-    pub(super) fn submit(&mut self, key: Key, descriptor: &Descriptor, call: Call) {
+    pub(super) fn submit(&mut self, key: OperationKey, descriptor: &SharedFd, call: Syscall) {
         let entry = entry(Fd(descriptor.raw()), call).user_data(key.user_data());
         let Some(disk) = descriptor.disk() else {
             return self.push(entry);
@@ -71,7 +75,7 @@ impl Uring {
     }
 
     /// An operation on a file continues if it was submitted.
-    pub(super) fn cancel(&mut self, key: Key, descriptor: &Descriptor) {
+    pub(super) fn cancel(&mut self, key: OperationKey, descriptor: &SharedFd) {
         if descriptor.disk().is_none() {
             self.push_cancel(key.user_data());
         } else if self.chains.remove(key) {
@@ -80,36 +84,36 @@ impl Uring {
     }
 
     /// Submits queued operations, and waits if no completion is available.
-    pub(super) fn enter(&mut self, wait: Wait) {
-        self.arm_doorbell();
+    pub(super) fn enter(&mut self, wait: PollTimeout) {
+        self.arm_notifier();
         self.push_backlog();
         self.push_chains();
         let is_behind = !self.backlog.is_empty() || self.chains.has_next();
-        let ready = self.answers() > 0 || is_behind;
+        let ready = self.completions() > 0 || is_behind;
         if !ready || !self.ring.submission().is_empty() {
-            self.hand_over(if ready { Wait::No } else { wait });
+            self.hand_over(if ready { PollTimeout::No } else { wait });
         }
     }
 
     /// Number of available completions.
-    pub(super) fn answers(&mut self) -> usize {
+    pub(super) fn completions(&mut self) -> usize {
         self.immediate.len() + self.ring.completion().len()
     }
 
     /// The next completion, unless it is for the driver itself.
-    pub(super) fn next_answer(&mut self) -> Option<(Key, i32)> {
-        if let Some(answer) = self.immediate.pop_front() {
-            return Some(answer);
+    pub(super) fn next_completion(&mut self) -> Option<(OperationKey, i32)> {
+        if let Some(outcome) = self.immediate.pop_front() {
+            return Some(outcome);
         }
         let entry = self.ring.completion().next()?;
         match entry.user_data() {
             IGNORED => None,
-            DOORBELL => {
-                self.doorbell_armed = false;
+            NOTIFIER => {
+                self.notifier_armed = false;
                 None
             }
             key => {
-                let key = Key::from_user_data(key);
+                let key = OperationKey::from_user_data(key);
                 self.chains.on_completion(key);
                 Some((key, entry.result()))
             }
@@ -117,9 +121,9 @@ impl Uring {
     }
 
     /// Cancels the read of the notifier.
-    pub(super) fn cancel_doorbell(&mut self) {
-        if self.doorbell_armed {
-            self.push_cancel(DOORBELL);
+    pub(super) fn cancel_notifier(&mut self) {
+        if self.notifier_armed {
+            self.push_cancel(NOTIFIER);
         }
     }
 
@@ -127,18 +131,18 @@ impl Uring {
     pub(super) fn enter_at_end(&mut self, deadline: Instant) {
         self.push_backlog();
         match self.immediate.is_empty() {
-            true => self.hand_over(Wait::Until(deadline)),
-            false => self.hand_over(Wait::No),
+            true => self.hand_over(PollTimeout::Until(deadline)),
+            false => self.hand_over(PollTimeout::No),
         }
     }
 
-    pub(super) fn has_doorbell(&self) -> bool {
-        self.doorbell_armed
+    pub(super) fn has_notifier(&self) -> bool {
+        self.notifier_armed
     }
 
     /// Leaks the memory that the kernel has not released.
-    pub(super) fn leave_doorbell(&mut self) {
-        std::mem::forget(std::mem::take(&mut self.doorbell_count));
+    pub(super) fn release_notifier(&mut self) {
+        std::mem::forget(std::mem::take(&mut self.notifier_count));
     }
 
     fn push_cancel(&mut self, user_data: u64) {
@@ -151,7 +155,7 @@ impl Uring {
             if self.try_push(&entry) {
                 return;
             }
-            self.hand_over(Wait::No);
+            self.hand_over(PollTimeout::No);
             if self.try_push(&entry) {
                 return;
             }
@@ -161,7 +165,7 @@ impl Uring {
 
     fn try_push(&mut self, entry: &squeue::Entry) -> bool {
         // SAFETY: what the entry points to is held in the slab until it completes (the contract
-        // of `Operation::start`), or is the notifier's count, which lives until the ring has been
+        // of `IoOperation::start`), or is the notifier's count, which lives until the ring has been
         // drained.
         unsafe { self.ring.submission().push(entry) }.is_ok()
     }
@@ -191,25 +195,25 @@ impl Uring {
         }
     }
 
-    fn arm_doorbell(&mut self) {
-        if !self.doorbell_armed {
-            self.doorbell_armed = true;
-            let count: *mut u64 = &mut *self.doorbell_count;
-            let read = opcode::Read::new(Fd(self.doorbell), count.cast(), size_of::<u64>() as u32);
-            self.push(read.build().user_data(DOORBELL));
+    fn arm_notifier(&mut self) {
+        if !self.notifier_armed {
+            self.notifier_armed = true;
+            let count: *mut u64 = &mut *self.notifier_count;
+            let read = opcode::Read::new(Fd(self.notifier), count.cast(), size_of::<u64>() as u32);
+            self.push(read.build().user_data(NOTIFIER));
         }
     }
 
     /// Submits the queue, and waits. Completions stay in the queue.
-    fn hand_over(&mut self, wait: Wait) {
+    fn hand_over(&mut self, wait: PollTimeout) {
         let queued = self.ring.submission().len() as u32;
-        let waits = wait != Wait::No;
+        let waits = wait != PollTimeout::No;
         let mut flags = EnterFlags::empty();
         if waits || self.ring.submission().cq_overflow() {
             flags |= EnterFlags::GETEVENTS;
         }
         let submitter = self.ring.submitter();
-        let entered = if let Wait::Until(deadline) = wait {
+        let entered = if let PollTimeout::Until(deadline) = wait {
             let left = Timespec::from(deadline.saturating_duration_since(Instant::now()));
             let args = SubmitArgs::new().timespec(&left);
             flags |= EnterFlags::EXT_ARG;
@@ -234,33 +238,33 @@ impl Uring {
     }
 }
 
-fn entry(fd: Fd, call: Call) -> squeue::Entry {
+fn entry(fd: Fd, call: Syscall) -> squeue::Entry {
     match call {
-        Call::Accept { name, len } => opcode::Accept::new(fd, name, len)
+        Syscall::Accept { name, len } => opcode::Accept::new(fd, name, len)
             .flags(libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK)
             .build(),
-        Call::Allocate { mode, offset, len } => opcode::Fallocate::new(fd, len)
+        Syscall::Allocate { mode, offset, len } => opcode::Fallocate::new(fd, len)
             .offset(offset)
             .mode(mode)
             .build(),
-        Call::Connect { name, len } => opcode::Connect::new(fd, name, len).build(),
-        Call::Read {
+        Syscall::Connect { name, len } => opcode::Connect::new(fd, name, len).build(),
+        Syscall::Read {
             into,
             len,
             position,
         } => opcode::Read::new(fd, into, len).offset(position).build(),
-        Call::Receive { into, len } => opcode::Recv::new(fd, into, len).build(),
-        Call::Sync => opcode::Fsync::new(fd).build(),
-        Call::SyncData => opcode::Fsync::new(fd).flags(FsyncFlags::DATASYNC).build(),
-        Call::WaitReady { events } => opcode::PollAdd::new(fd, events as u32).build(),
-        Call::Write {
+        Syscall::Receive { into, len } => opcode::Recv::new(fd, into, len).build(),
+        Syscall::Sync => opcode::Fsync::new(fd).build(),
+        Syscall::SyncData => opcode::Fsync::new(fd).flags(FsyncFlags::DATASYNC).build(),
+        Syscall::WaitReady { events } => opcode::PollAdd::new(fd, events as u32).build(),
+        Syscall::Write {
             vectors,
             count,
             position,
         } => opcode::Writev::new(fd, vectors, count)
             .offset(position)
             .build(),
-        Call::WriteBack { offset, len } => opcode::SyncFileRange::new(fd, len)
+        Syscall::WriteBack { offset, len } => opcode::SyncFileRange::new(fd, len)
             .offset(offset)
             .flags(libc::SYNC_FILE_RANGE_WRITE)
             .build(),

@@ -3,16 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use super::load::{ConfigError, refuse};
-use super::{Listener, Values};
+use super::load::{ConfigError, reject};
+use super::{ConfigValues, ListenerEndpoint};
 
 /// The limits on connections. Field names are Kafka's keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectionSettings {
     /// The limits of all listeners together.
-    pub broker: Limits,
+    pub broker: ConnectionQuota,
     /// The limits of each listener by name: its own, or else the broker's.
-    pub listeners: BTreeMap<String, Limits>,
+    pub listeners: BTreeMap<String, ConnectionQuota>,
     /// The inter-broker listener, if clients have separate ones. Its connections count for the
     /// broker's limits, but are not delayed by them.
     pub protected_listener: Option<String>,
@@ -24,7 +24,7 @@ pub struct ConnectionSettings {
 
 /// The limits that the broker and each listener have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
+pub struct ConnectionQuota {
     /// `max.connections`.
     pub connections: usize,
     /// `max.connection.creation.rate`, per second.
@@ -34,13 +34,13 @@ pub struct Limits {
 impl ConnectionSettings {
     /// Reads the limits from `values`; `inter_broker` is the name of the inter-broker listener.
     pub fn of(
-        values: &Values,
-        listeners: &[Listener],
+        values: &ConfigValues,
+        listeners: &[ListenerEndpoint],
         inter_broker: &str,
     ) -> Result<Self, ConfigError> {
         let names = listeners.iter().map(|listener| &listener.name);
         Ok(Self {
-            broker: Limits {
+            broker: ConnectionQuota {
                 connections: values.count("max.connections"),
                 creation_rate: values.count("max.connection.creation.rate") as u32,
             },
@@ -56,7 +56,7 @@ impl ConnectionSettings {
 
 /// The limits of a listener. A limit of 0 would close it permanently, which Kafka rejects at run
 /// time; here 0 means no limit.
-fn of_listener(values: &Values, listener: &str) -> Limits {
+fn of_listener(values: &ConfigValues, listener: &str) -> ConnectionQuota {
     let limit = |key: &str| {
         let own = format!("listener.name.{}.{key}", listener.to_lowercase());
         match values.is_given(&own) {
@@ -64,13 +64,13 @@ fn of_listener(values: &Values, listener: &str) -> Limits {
             false => Some(values.count(key)),
         }
     };
-    Limits {
+    ConnectionQuota {
         connections: limit("max.connections").unwrap_or(usize::MAX),
         creation_rate: limit("max.connection.creation.rate").map_or(u32::MAX, |rate| rate as u32),
     }
 }
 
-fn overrides(values: &Values) -> Result<BTreeMap<String, usize>, ConfigError> {
+fn overrides(values: &ConfigValues) -> Result<BTreeMap<String, usize>, ConfigError> {
     let key = "max.connections.per.ip.overrides";
     let text = values.text(key).unwrap_or_default();
     let mut limits = BTreeMap::new();
@@ -83,7 +83,7 @@ fn overrides(values: &Values) -> Result<BTreeMap<String, usize>, ConfigError> {
             Some((host, limit.trim().parse().ok()?)).filter(|_| is_valid)
         });
         let Some((host, limit)) = limit else {
-            return refuse(format!("{key}: {pair} is not host:limit"));
+            return reject(format!("{key}: {pair} is not host:limit"));
         };
         limits.insert(host.to_owned(), limit);
     }
@@ -120,7 +120,7 @@ mod tests {
             ("listener.name.plaintext.max.connection.creation.rate", "0"),
         ])
         .unwrap();
-        let limits = |connections, creation_rate| Limits {
+        let limits = |connections, creation_rate| ConnectionQuota {
             connections,
             creation_rate,
         };
@@ -146,8 +146,8 @@ mod tests {
         ];
         assert_eq!(found, expected);
         for pair in ["127.0.0.1", "a b:1", "host:many", ":1"] {
-            let refused = settings(&[(key, pair)]).unwrap_err().to_string();
-            assert_eq!(refused, format!("{key}: {pair} is not host:limit"));
+            let rejected = settings(&[(key, pair)]).unwrap_err().to_string();
+            assert_eq!(rejected, format!("{key}: {pair} is not host:limit"));
         }
     }
 }

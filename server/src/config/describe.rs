@@ -3,20 +3,20 @@
 
 use std::sync::Arc;
 
-use controller::Image;
-use controller::config_key::{ConfigValue, UpdateMode};
+use controller::MetadataImage;
+use controller::config_key::{ConfigUpdateMode, ConfigValue};
 use controller::config_source::{
-    ConfigEntry, ConfigSource, Doc, Sources, broker_synonyms, value_text,
+    BrokerConfigSources, ConfigEntry, ConfigKeyDoc, ConfigSource, broker_synonyms, value_text,
 };
-use controller::image::Overrides;
+use controller::image::ConfigOverrides;
 
 use super::{ServerConfig, dynamic, keys};
 
 /// The configuration of this node with the dynamic settings of an image.
-pub struct BrokerConfig<'a> {
+pub struct BrokerConfigDescriber<'a> {
     config: &'a ServerConfig,
-    own: Arc<Overrides>,
-    all: Arc<Overrides>,
+    own: Arc<ConfigOverrides>,
+    all: Arc<ConfigOverrides>,
 }
 
 fn default_of(name: &str) -> Option<&'static str> {
@@ -24,16 +24,16 @@ fn default_of(name: &str) -> Option<&'static str> {
     key.and_then(|key| key.default)
 }
 
-impl<'a> BrokerConfig<'a> {
+impl<'a> BrokerConfigDescriber<'a> {
     /// Combines the configuration with the dynamic settings of an image.
-    pub fn new(config: &'a ServerConfig, image: &Image) -> Self {
+    pub fn new(config: &'a ServerConfig, image: &MetadataImage) -> Self {
         let (own, all) = dynamic::usable_overrides(image, config.node_id);
         Self { config, own, all }
     }
 
     /// The sources of settings, for decisions about topics.
-    pub fn sources(&self) -> Sources<'_> {
-        Sources {
+    pub fn sources(&self) -> BrokerConfigSources<'_> {
+        BrokerConfigSources {
             dynamic_broker: &self.own,
             dynamic_default: &self.all,
             fixed: self.config.values.given(),
@@ -110,11 +110,11 @@ impl<'a> BrokerConfig<'a> {
             source: synonyms
                 .first()
                 .map_or(ConfigSource::Default, |first| first.source),
-            read_only: file_key.is_none_or(|key| key.update == UpdateMode::ReadOnly),
+            read_only: file_key.is_none_or(|key| key.update == ConfigUpdateMode::ReadOnly),
             sensitive,
             synonyms,
             kind: key.map(|key| key.kind),
-            doc: file_key.map_or(Doc::Unknown, |key| Doc::Text(key.doc)),
+            doc: file_key.map_or(ConfigKeyDoc::Unknown, |key| ConfigKeyDoc::Text(key.doc)),
         }
     }
 }
@@ -156,7 +156,8 @@ mod tests {
             ("my.plugin.token", "secret"),
         ];
         let config = ServerConfig::local(given).unwrap();
-        let entries = BrokerConfig::new(&config, &Image::new("c")).describe_broker(&config);
+        let entries =
+            BrokerConfigDescriber::new(&config, &MetadataImage::new("c")).describe_broker(&config);
         for entry in &entries {
             assert_ne!(entry.value.as_deref(), Some("secret"), "{}", entry.name);
             assert!(
@@ -176,7 +177,8 @@ mod tests {
     #[test]
     fn sources_and_synonyms() {
         let config = ServerConfig::local([("log.retention.hours", "2")]).unwrap();
-        let entries = BrokerConfig::new(&config, &Image::new("c")).describe_broker(&config);
+        let entries =
+            BrokerConfigDescriber::new(&config, &MetadataImage::new("c")).describe_broker(&config);
         let find = |name: &str| entries.iter().find(|entry| entry.name == name).unwrap();
         let hours = find("log.retention.hours");
         assert_eq!(

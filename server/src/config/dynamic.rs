@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use controller::Image;
-use controller::config_key::{ConfigKey, UpdateMode};
+use controller::MetadataImage;
+use controller::config_key::{ConfigKey, ConfigUpdateMode};
 use controller::config_source::{broker_synonyms, dynamic_overrides};
-use controller::image::Overrides;
+use controller::image::ConfigOverrides;
 use protocol::ids::BrokerId;
 
-use super::{ConfigError, Listener, ServerConfig, keys, warnings};
+use super::{ConfigError, ListenerEndpoint, ServerConfig, keys, warnings};
 
 /// The TLS settings that can only be changed for a single listener.
 const PER_LISTENER_ONLY: [&str; 10] = [
@@ -51,19 +51,19 @@ const CONNECTIONS: [&str; 2] = ["max.connection.creation.rate", "max.connections
 
 /// The scope of a dynamic setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Level {
+pub enum DynamicConfigScope {
     /// This broker.
     Broker,
     /// The default of all brokers.
     ClusterDefault,
 }
 
-impl Level {
+impl DynamicConfigScope {
     /// The scope of a resource name; an empty one is the default of all brokers.
-    pub fn of_resource(name: &str) -> Level {
+    pub fn of_resource(name: &str) -> DynamicConfigScope {
         match name.is_empty() {
-            true => Level::ClusterDefault,
-            false => Level::Broker,
+            true => DynamicConfigScope::ClusterDefault,
+            false => DynamicConfigScope::Broker,
         }
     }
 }
@@ -71,7 +71,7 @@ impl Level {
 impl ServerConfig {
     /// Applies the dynamic settings of an image as Kafka does at its start: an invalid setting is
     /// ignored; if the others are inconsistent, those of this broker are ignored, or else all.
-    pub fn with_dynamic(&self, image: &Image) -> ServerConfig {
+    pub fn with_dynamic(&self, image: &MetadataImage) -> ServerConfig {
         let (_, all) = usable_overrides(image, self.node_id);
         self.try_with_dynamic(image)
             .or_else(|_| self.merged(&[&all]))
@@ -80,7 +80,7 @@ impl ServerConfig {
 
     /// Applies the dynamic settings of an image without those that are invalid. Fails if the others are
     /// inconsistent or not supported.
-    pub fn try_with_dynamic(&self, image: &Image) -> Result<ServerConfig, ConfigError> {
+    pub fn try_with_dynamic(&self, image: &MetadataImage) -> Result<ServerConfig, ConfigError> {
         let (own, all) = usable_overrides(image, self.node_id);
         match own.is_empty() && all.is_empty() {
             true => Ok(self.clone()),
@@ -89,9 +89,12 @@ impl ServerConfig {
     }
 
     /// Logs the dynamic settings of an image that have no effect on this node, each with the reason.
-    pub fn report_ignored(&self, image: &Image) {
+    pub fn report_ignored(&self, image: &MetadataImage) {
         let (own, all) = dynamic_overrides(image, self.node_id);
-        for (settings, level) in [(all, Level::ClusterDefault), (own, Level::Broker)] {
+        for (settings, level) in [
+            (all, DynamicConfigScope::ClusterDefault),
+            (own, DynamicConfigScope::Broker),
+        ] {
             for (name, text) in settings.iter() {
                 match check_key(name, text, level) {
                     Err(reason) => tracing::error!(name, reason, "ignoring a dynamic setting"),
@@ -110,9 +113,9 @@ impl ServerConfig {
     /// Checks the complete dynamic settings of a scope. The error is the message for the client.
     pub fn check_dynamic(
         &self,
-        image: &Image,
-        level: Level,
-        settings: &Overrides,
+        image: &MetadataImage,
+        level: DynamicConfigScope,
+        settings: &ConfigOverrides,
     ) -> Result<(), String> {
         check_keys(settings, level)?;
         let (own, _) = dynamic_overrides(image, self.node_id);
@@ -120,12 +123,12 @@ impl ServerConfig {
             check_passwords(settings, &own)?;
         }
         let (own, all) = usable_overrides(image, self.node_id);
-        let layers: [&Overrides; 2] = match level {
-            Level::Broker => [&all, settings],
-            Level::ClusterDefault => [settings, &own],
+        let layers: [&ConfigOverrides; 2] = match level {
+            DynamicConfigScope::Broker => [&all, settings],
+            DynamicConfigScope::ClusterDefault => [settings, &own],
         };
         let next = self.merged(&layers).map_err(|error| match error {
-            ConfigError::Refused(reason) => format!("requirement failed: {reason}"),
+            ConfigError::Rejected(reason) => format!("requirement failed: {reason}"),
             other => other.to_string(),
         })?;
         check_steps(&self.with_dynamic(image), &next).map_err(|reason| {
@@ -137,7 +140,7 @@ impl ServerConfig {
     }
 
     /// Applies layers of settings above those of the file; later layers take precedence.
-    fn merged(&self, layers: &[&Overrides]) -> Result<ServerConfig, ConfigError> {
+    fn merged(&self, layers: &[&ConfigOverrides]) -> Result<ServerConfig, ConfigError> {
         let mut given: BTreeMap<String, String> = self.values.given().clone();
         for (name, text) in layers.iter().copied().flatten() {
             // A synonym with another unit would take precedence over this setting.
@@ -159,11 +162,11 @@ pub fn find(name: &str) -> Option<&'static ConfigKey> {
 /// The dynamic settings of a broker and the default of all brokers, without those that Kafka ignores. Tools
 /// that write to ZooKeeper store them unchecked.
 pub(super) fn usable_overrides(
-    image: &Image,
+    image: &MetadataImage,
     broker: BrokerId,
-) -> (Arc<Overrides>, Arc<Overrides>) {
+) -> (Arc<ConfigOverrides>, Arc<ConfigOverrides>) {
     let (own, all) = dynamic_overrides(image, broker);
-    let usable = |mut settings: Arc<Overrides>, level| {
+    let usable = |mut settings: Arc<ConfigOverrides>, level| {
         let is_usable = |name: &str, text: &str| check_key(name, text, level).is_ok();
         if !settings.iter().all(|(name, text)| is_usable(name, text)) {
             Arc::make_mut(&mut settings).retain(|name, text| is_usable(name, text));
@@ -171,17 +174,17 @@ pub(super) fn usable_overrides(
         settings
     };
     (
-        usable(own, Level::Broker),
-        usable(all, Level::ClusterDefault),
+        usable(own, DynamicConfigScope::Broker),
+        usable(all, DynamicConfigScope::ClusterDefault),
     )
 }
 
-fn check_key(name: &str, text: &str, level: Level) -> Result<(), String> {
+fn check_key(name: &str, text: &str, level: DynamicConfigScope) -> Result<(), String> {
     check_keys(&[(name.to_owned(), text.to_owned())].into(), level)
 }
 
 /// Rejects a new password. Kafka stores it encrypted, since any client may read ZooKeeper.
-fn check_passwords(settings: &Overrides, stored: &Overrides) -> Result<(), String> {
+fn check_passwords(settings: &ConfigOverrides, stored: &ConfigOverrides) -> Result<(), String> {
     let mut new = settings
         .iter()
         .filter(|(name, text)| stored.get(*name) != Some(text));
@@ -194,9 +197,9 @@ fn check_passwords(settings: &Overrides, stored: &Overrides) -> Result<(), Strin
 }
 
 /// Checks each setting separately.
-fn check_keys(settings: &Overrides, level: Level) -> Result<(), String> {
+fn check_keys(settings: &ConfigOverrides, level: DynamicConfigScope) -> Result<(), String> {
     // Kafka's messages include the class of a Scala collection.
-    let refuse = |text: &str, set: &str, which: &dyn Fn(&str) -> bool| {
+    let reject = |text: &str, set: &str, which: &dyn Fn(&str) -> bool| {
         let names: Vec<&str> = settings
             .keys()
             .map(|name| &**name)
@@ -208,10 +211,10 @@ fn check_keys(settings: &Overrides, level: Level) -> Result<(), String> {
         }
     };
     let update = |name: &str| find(name).map(|key| key.update);
-    refuse("Cannot update these configs dynamically", "Set", &|name| {
-        update(name) == Some(UpdateMode::ReadOnly)
+    reject("Cannot update these configs dynamically", "Set", &|name| {
+        update(name) == Some(ConfigUpdateMode::ReadOnly)
     })?;
-    refuse(
+    reject(
         "These security configs can be dynamically updated only per-listener using the listener prefix",
         "HashSet",
         &|name| PER_LISTENER_ONLY.contains(&name),
@@ -221,8 +224,8 @@ fn check_keys(settings: &Overrides, level: Level) -> Result<(), String> {
             key.parse(text).map_err(|invalid| invalid.message)?;
         }
     }
-    if level == Level::ClusterDefault {
-        refuse(
+    if level == DynamicConfigScope::ClusterDefault {
+        reject(
             "Cannot update these configs at default cluster level, broker id must be specified",
             "Set",
             &|name| {
@@ -231,7 +234,7 @@ fn check_keys(settings: &Overrides, level: Level) -> Result<(), String> {
                     .and_then(|rest| rest.split_once('.'));
                 match is_of_listener {
                     Some((_, base)) => !CLUSTER_LEVEL_OF_LISTENERS.contains(&base),
-                    None => update(name) == Some(UpdateMode::PerBroker),
+                    None => update(name) == Some(ConfigUpdateMode::PerBroker),
                 }
             },
         )?;
@@ -294,7 +297,9 @@ fn check_listeners(now: &ServerConfig, next: &ServerConfig) -> Result<(), String
     }
     let advertised = |config: &ServerConfig| {
         let listeners = config.advertised_listeners.iter();
-        listeners.map(Listener::to_string).collect::<BTreeSet<_>>()
+        listeners
+            .map(ListenerEndpoint::to_string)
+            .collect::<BTreeSet<_>>()
     };
     match now.zookeeper.is_some() || advertised(now) == advertised(next) {
         true => Ok(()),
@@ -323,21 +328,21 @@ fn check_threads(name: &str, now: i64, next: i64) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::describe::BrokerConfig;
+    use crate::config::describe::BrokerConfigDescriber;
     use crate::config::topic_log::topic_settings;
-    use controller::Record;
-    use controller::image::ResourceType;
+    use controller::MetadataRecord;
+    use controller::image::ConfigResourceType;
     use controller::record::ConfigRecord;
 
     fn config() -> ServerConfig {
         ServerConfig::local([("log.retention.hours", "2")]).unwrap()
     }
 
-    fn image(settings: &[(&'static str, &'static str, &'static str)]) -> Image {
-        let mut image = Image::new("c");
+    fn image(settings: &[(&'static str, &'static str, &'static str)]) -> MetadataImage {
+        let mut image = MetadataImage::new("c");
         for (broker, name, value) in settings {
-            let record = Record::Config(ConfigRecord {
-                resource_type: ResourceType::Broker as i8,
+            let record = MetadataRecord::Config(ConfigRecord {
+                resource_type: ConfigResourceType::Broker as i8,
                 resource_name: (*broker).into(),
                 name: (*name).into(),
                 value: Some((*value).into()),
@@ -373,8 +378,8 @@ mod tests {
             ("", "log.retention.hours", "1"),
             ("0", "log.retention.ms", "a week"),
         ] {
-            let broker = BrokerConfig::new(&config, &image(&[setting]));
-            let topic = topic_settings(&broker, &Overrides::new());
+            let broker = BrokerConfigDescriber::new(&config, &image(&[setting]));
+            let topic = topic_settings(&broker, &ConfigOverrides::new());
             assert_eq!(topic.log.retention_ms_max, None, "{setting:?}");
         }
     }
@@ -396,8 +401,8 @@ mod tests {
         let password = "listener.name.plaintext.ssl.key.password";
         let by_kafka = image(&[("0", password, "encrypted")]);
         let check = |name: &str, value: &str| {
-            let settings = Overrides::from([(name.to_owned(), value.to_owned())]);
-            member.check_dynamic(&by_kafka, Level::Broker, &settings)
+            let settings = ConfigOverrides::from([(name.to_owned(), value.to_owned())]);
+            member.check_dynamic(&by_kafka, DynamicConfigScope::Broker, &settings)
         };
         assert_eq!(check("advertised.listeners", "PLAINTEXT://b:1"), Ok(()));
         assert_eq!(check(password, "encrypted"), Ok(()));
@@ -408,10 +413,10 @@ mod tests {
     fn errors_match_kafka() {
         let nothing = image(&[]);
         let check = |level, name: &str, value: &str| {
-            let settings = Overrides::from([(name.to_owned(), value.to_owned())]);
+            let settings = ConfigOverrides::from([(name.to_owned(), value.to_owned())]);
             config().check_dynamic(&nothing, level, &settings)
         };
-        let broker = Level::Broker;
+        let broker = DynamicConfigScope::Broker;
         for (name, value) in [
             ("log.retention.ms", "1000"),
             ("leader.replication.throttled.rate", "1000"),
@@ -421,40 +426,44 @@ mod tests {
         ] {
             assert_eq!(check(broker, name, value), Ok(()), "{name}");
         }
-        let refused = |level, name, value| check(level, name, value).unwrap_err();
+        let rejected = |level, name, value| check(level, name, value).unwrap_err();
         assert_eq!(
-            refused(broker, "log.dirs", "/x"),
+            rejected(broker, "log.dirs", "/x"),
             "Cannot update these configs dynamically: Set(log.dirs)"
         );
         assert_eq!(
-            refused(broker, "ssl.keystore.location", "/x"),
+            rejected(broker, "ssl.keystore.location", "/x"),
             "These security configs can be dynamically updated only per-listener using the \
              listener prefix: HashSet(ssl.keystore.location)"
         );
         assert_eq!(
-            refused(broker, "log.retention.ms", "x"),
+            rejected(broker, "log.retention.ms", "x"),
             "Invalid value x for configuration log.retention.ms: Not a number of type LONG"
         );
         assert_eq!(
-            refused(Level::ClusterDefault, "listeners", "PLAINTEXT://:1"),
+            rejected(
+                DynamicConfigScope::ClusterDefault,
+                "listeners",
+                "PLAINTEXT://:1"
+            ),
             "Cannot update these configs at default cluster level, broker id must be specified: \
              Set(listeners)"
         );
         assert_eq!(
-            refused(broker, "num.io.threads", "17"),
+            rejected(broker, "num.io.threads", "17"),
             "Invalid value org.apache.kafka.common.config.ConfigException: Dynamic thread count \
              update validation failed for num.io.threads=17, value should not be greater than \
              double the current value 8 for configuration Invalid dynamic configuration"
         );
         for name in ["max.connections", "listener.name.plaintext.max.connections"] {
             assert_eq!(
-                refused(broker, name, "0"),
+                rejected(broker, name, "0"),
                 "Invalid value org.apache.kafka.common.config.ConfigException: Invalid \
                  max.connections 0 for configuration Invalid dynamic configuration"
             );
         }
         assert_eq!(
-            refused(broker, "log.retention.ms", "0"),
+            rejected(broker, "log.retention.ms", "0"),
             "requirement failed: log.retention.ms must be unlimited (-1) or, greater than or \
              equal to 1"
         );
@@ -462,11 +471,11 @@ mod tests {
                     listeners cannot be altered when using a Raft-based metadata quorum. for \
                     configuration Invalid dynamic configuration";
         assert_eq!(
-            refused(broker, "listeners", "PLAINTEXT://127.0.0.1:1"),
+            rejected(broker, "listeners", "PLAINTEXT://127.0.0.1:1"),
             expected
         );
         assert_eq!(
-            refused(broker, "advertised.listeners", "PLAINTEXT://elsewhere:1"),
+            rejected(broker, "advertised.listeners", "PLAINTEXT://elsewhere:1"),
             expected
         );
     }

@@ -25,14 +25,14 @@ pub(super) fn read(path: &Path) -> Result<ServerProperties, ConfigError> {
         path: path.into(),
         source,
     })?;
-    let refuse = |reason| ConfigError::Syntax {
+    let reject = |reason| ConfigError::Syntax {
         path: path.into(),
         reason,
     };
-    let mut given = text::properties::parse(&bytes).map_err(refuse)?;
+    let mut given = text::properties::parse(&bytes).map_err(reject)?;
     match given.keys().next() {
         Some(first) if given.keys().all(|key| keys::find(key).is_none()) => {
-            return Err(refuse(format!(
+            return Err(reject(format!(
                 "none of its keys is one of server.properties, the first is '{first}'"
             )));
         }
@@ -57,10 +57,10 @@ fn on_disk<'d>(key: &str, ours: &'d str, kafkas: &'d str, warnings: &mut Vec<Str
     if ours == kafkas {
         return ours;
     }
-    let (weight, kafkas_weight) = (weight(ours), weight(kafkas));
+    let (weight, kafkas_weight) = (directory_presence(ours), directory_presence(kafkas));
     if weight == kafkas_weight {
         let found = match weight {
-            Weight::Missing => "neither exists",
+            DirectoryPresence::Missing => "neither exists",
             _ => "both exist",
         };
         warnings.push(format!(
@@ -75,17 +75,17 @@ fn on_disk<'d>(key: &str, ours: &'d str, kafkas: &'d str, warnings: &mut Vec<Str
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Weight {
+enum DirectoryPresence {
     Missing,
     Empty,
     Filled,
 }
 
-fn weight(directory: &str) -> Weight {
+fn directory_presence(directory: &str) -> DirectoryPresence {
     match std::fs::read_dir(directory).map(|mut entries| entries.next().is_some()) {
-        Ok(true) => Weight::Filled,
-        Ok(false) => Weight::Empty,
-        Err(_) => Weight::Missing,
+        Ok(true) => DirectoryPresence::Filled,
+        Ok(false) => DirectoryPresence::Empty,
+        Err(_) => DirectoryPresence::Missing,
     }
 }
 
@@ -132,8 +132,8 @@ mod tests {
     #[test]
     fn files_without_known_keys_are_refused() {
         for text in ["{\"log.dirs\": \"/data\"}", "[server]\nport=1"] {
-            let refusal = read_text(text.as_bytes()).err().unwrap();
-            assert!(refusal.contains("none of its keys"), "{refusal}");
+            let rejection = read_text(text.as_bytes()).err().unwrap();
+            assert!(rejection.contains("none of its keys"), "{rejection}");
         }
         assert!(read_text(b"# all by default\n").unwrap().given.is_empty());
     }

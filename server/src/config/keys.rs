@@ -3,13 +3,13 @@
 //!
 //! Names, types, defaults and limits are Kafka's; a test compares their number and order.
 
+mod chiplog_only;
 #[cfg(test)]
-mod document;
+mod docs_check;
 mod group;
 mod identity;
 mod log;
 mod network;
-mod own;
 mod quota;
 mod replication;
 mod sasl;
@@ -20,18 +20,18 @@ mod zookeeper;
 
 use std::sync::LazyLock;
 
-use controller::config_key::{Check, ConfigKey, ConfigType, UpdateMode};
+use controller::config_key::{ConfigKey, ConfigType, ConfigUpdateMode, ConfigValidator};
 
-const READ_ONLY: UpdateMode = UpdateMode::ReadOnly;
-const PER_BROKER: UpdateMode = UpdateMode::PerBroker;
-const CLUSTER_WIDE: UpdateMode = UpdateMode::ClusterWide;
+const READ_ONLY: ConfigUpdateMode = ConfigUpdateMode::ReadOnly;
+const PER_BROKER: ConfigUpdateMode = ConfigUpdateMode::PerBroker;
+const CLUSTER_WIDE: ConfigUpdateMode = ConfigUpdateMode::ClusterWide;
 
 const fn row(
     name: &'static str,
     kind: ConfigType,
     default: Option<&'static str>,
-    check: Check,
-    update: UpdateMode,
+    check: ConfigValidator,
+    update: ConfigUpdateMode,
     doc: &'static str,
 ) -> ConfigKey {
     ConfigKey {
@@ -49,7 +49,7 @@ const GROUPS: [&[ConfigKey]; 12] = [
     identity::KEYS,
     log::KEYS,
     network::KEYS,
-    own::KEYS,
+    chiplog_only::KEYS,
     quota::KEYS,
     replication::KEYS,
     sasl::KEYS,
@@ -133,7 +133,7 @@ const fn throttle(name: &'static str, doc: &'static str) -> ConfigKey {
         name,
         ConfigType::Long,
         default,
-        Check::AtLeast(0),
+        ConfigValidator::AtLeast(0),
         CLUSTER_WIDE,
         doc,
     )
@@ -177,11 +177,11 @@ mod tests {
 
     #[test]
     fn keys_are_complete_and_their_defaults_valid() {
-        assert_eq!(all().len() - own::KEYS.len(), 328);
+        assert_eq!(all().len() - chiplog_only::KEYS.len(), 328);
         assert!(all().windows(2).all(|pair| pair[0].name < pair[1].name));
         for key in all() {
             // The default is an empty list of voters, although a configured list must not be empty.
-            let is_checked = !matches!(key.check, Check::NonEmptyList);
+            let is_checked = !matches!(key.check, ConfigValidator::NonEmptyList);
             if let Some(default) = key.default.filter(|_| is_checked) {
                 key.parse(default).unwrap_or_else(|error| panic!("{error}"));
             }

@@ -50,7 +50,7 @@ impl SecurityProtocol {
 
 /// A listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listener {
+pub struct ListenerEndpoint {
     /// The name, in upper case.
     pub name: String,
     /// The host name or address, IPv6 without brackets. Empty is all addresses.
@@ -61,7 +61,7 @@ pub struct Listener {
     pub protocol: SecurityProtocol,
 }
 
-impl fmt::Display for Listener {
+impl fmt::Display for ListenerEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, port) = (&self.name, self.port);
         match self.host.contains(':') {
@@ -72,11 +72,11 @@ impl fmt::Display for Listener {
 }
 
 /// `NAME:PROTOCOL` pairs, as in `listener.security.protocol.map`.
-pub type ProtocolMap = BTreeMap<String, SecurityProtocol>;
+pub type SecurityProtocolMap = BTreeMap<String, SecurityProtocol>;
 
 /// Parses `listener.security.protocol.map`.
-pub fn parse_protocol_map(text: &str) -> Result<ProtocolMap, String> {
-    let mut map = ProtocolMap::new();
+pub fn parse_protocol_map(text: &str) -> Result<SecurityProtocolMap, String> {
+    let mut map = SecurityProtocolMap::new();
     for pair in text
         .split(',')
         .map(str::trim)
@@ -96,8 +96,8 @@ pub fn parse_protocol_map(text: &str) -> Result<ProtocolMap, String> {
 }
 
 /// Parses a list of listeners.
-pub fn parse(text: &str, protocols: &ProtocolMap) -> Result<Vec<Listener>, String> {
-    let mut listeners: Vec<Listener> = Vec::new();
+pub fn parse(text: &str, protocols: &SecurityProtocolMap) -> Result<Vec<ListenerEndpoint>, String> {
+    let mut listeners: Vec<ListenerEndpoint> = Vec::new();
     for one in text.split(',').map(str::trim).filter(|one| !one.is_empty()) {
         let listener = parse_one(one, protocols)?;
         if listeners.iter().any(|other| other.name == listener.name) {
@@ -110,7 +110,7 @@ pub fn parse(text: &str, protocols: &ProtocolMap) -> Result<Vec<Listener>, Strin
     Ok(listeners)
 }
 
-fn parse_one(text: &str, protocols: &ProtocolMap) -> Result<Listener, String> {
+fn parse_one(text: &str, protocols: &SecurityProtocolMap) -> Result<ListenerEndpoint, String> {
     let malformed = || format!("Unable to parse {text} to a broker endpoint");
     let (name, address) = text.split_once("://").ok_or_else(malformed)?;
     let (host, port) = address.rsplit_once(':').ok_or_else(malformed)?;
@@ -129,7 +129,7 @@ fn parse_one(text: &str, protocols: &ProtocolMap) -> Result<Listener, String> {
     let Some(protocol) = protocols.get(&name).copied() else {
         return Err(format!("No security protocol defined for listener {name}"));
     };
-    Ok(Listener {
+    Ok(ListenerEndpoint {
         name,
         host: host.to_owned(),
         port,
@@ -144,7 +144,7 @@ fn is_ipv6(host: &str) -> bool {
 }
 
 /// Checks that listeners with the same port have different addresses. Port 0 is always a free one.
-pub fn check_ports(listeners: &[Listener], text: &str) -> Result<(), String> {
+pub fn check_ports(listeners: &[ListenerEndpoint], text: &str) -> Result<(), String> {
     for (at, one) in listeners.iter().enumerate() {
         let clash = listeners[..at].iter().any(|other| {
             let either_is_all = other.host.is_empty() || one.host.is_empty();
@@ -163,7 +163,7 @@ pub fn check_ports(listeners: &[Listener], text: &str) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn protocols() -> ProtocolMap {
+    fn protocols() -> SecurityProtocolMap {
         parse_protocol_map("PLAINTEXT:PLAINTEXT,internal:SASL_SSL").unwrap()
     }
 
@@ -181,26 +181,26 @@ mod tests {
 
     #[test]
     fn invalid_listeners_are_refused() {
-        let refused = |text: &str| parse(text, &protocols()).unwrap_err();
+        let rejected = |text: &str| parse(text, &protocols()).unwrap_err();
         assert_eq!(
-            refused("OTHER://:1"),
+            rejected("OTHER://:1"),
             "No security protocol defined for listener OTHER"
         );
         assert_eq!(
-            refused("PLAINTEXT://:x"),
+            rejected("PLAINTEXT://:x"),
             "Unable to parse PLAINTEXT://:x to a broker endpoint"
         );
         assert_eq!(
-            refused("localhost:9092"),
+            rejected("localhost:9092"),
             "Unable to parse localhost:9092 to a broker endpoint"
         );
         assert_eq!(
-            refused("PLAINTEXT://localhost:9092:9093"),
+            rejected("PLAINTEXT://localhost:9092:9093"),
             "Unable to parse PLAINTEXT://localhost:9092:9093 to a broker endpoint"
         );
         let twice = "PLAINTEXT://:1,PLAINTEXT://:2";
         assert_eq!(
-            refused(twice),
+            rejected(twice),
             format!("Each listener must have a different name, listeners: {twice}")
         );
         let same = "PLAINTEXT://a:1,INTERNAL://a:1";

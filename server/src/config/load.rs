@@ -14,12 +14,13 @@ use controller::config_key::{ConfigValue, InvalidConfig};
 use protocol::ids::{BrokerId, Uuid};
 
 use super::connections::ConnectionSettings;
-use super::coordination::{self, GroupSettings, TransactionSettings};
+use super::coordinators::{self, GroupSettings, TransactionSettings};
 use super::file::{self, ServerProperties};
-use super::listeners::{self, Listener, SecurityProtocol};
+use super::listeners::{self, ListenerEndpoint, SecurityProtocol};
 use super::{
-    ControllerSettings, MetadataLogSettings, ReplicationSettings, ServerConfig, Validation, Values,
-    ZooKeeperSettings, keys, replication, standalone, supported, warnings,
+    BatchValidation, ConfigValues, ControllerSettings, MetadataLogSettings, ReplicationSettings,
+    ServerConfig, ZooKeeperSettings, keys, replication, unsupported_features, warnings,
+    zk_mode_hints,
 };
 
 /// Why the configuration is invalid, in one line.
@@ -46,10 +47,10 @@ pub enum ConfigError {
     Value(#[from] InvalidConfig),
     /// Values are inconsistent or need an unsupported feature.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// A listener is meant to be encrypted or authenticated.
     #[error("listener {0}: security protocol {name} is not supported yet, only PLAINTEXT is", name = .0.protocol.name())]
-    SecuredListener(Listener),
+    SecuredListener(ListenerEndpoint),
 }
 
 /// The settings of a node without a file.
@@ -78,7 +79,7 @@ impl ServerConfig {
         given.extend(overrides);
         name_node_both_ways(&mut given);
         if !joins(&given) {
-            for (name, value) in standalone::DEFAULTS {
+            for (name, value) in zk_mode_hints::DEFAULTS {
                 given.entry(name.to_owned()).or_insert(value.to_owned());
             }
         }
@@ -113,13 +114,13 @@ impl ServerConfig {
 
     /// Validates all settings.
     pub(super) fn from_given(given: BTreeMap<String, String>) -> Result<Self, ConfigError> {
-        let values = Values::new(given, keys::find)?;
-        supported::check(&values)?;
+        let values = ConfigValues::new(given, keys::find)?;
+        unsupported_features::check(&values)?;
         check_together(&values)?;
         let (listeners, advertised) = read_listeners(&values)?;
         let inter_broker = inter_broker_listener(&values, &advertised)?;
         if joins(values.given()) {
-            check_member(&values, &advertised)?;
+            check_zk_broker(&values, &advertised)?;
         }
         let connections = ConnectionSettings::of(&values, &listeners, &inter_broker)?;
         let replication = ReplicationSettings::of(&values, inter_broker);
@@ -158,19 +159,19 @@ fn local_defaults() -> ServerProperties {
 }
 
 /// An error with this text.
-pub(super) fn refuse<T>(text: impl Into<String>) -> Result<T, ConfigError> {
-    Err(ConfigError::Refused(text.into()))
+pub(super) fn reject<T>(text: impl Into<String>) -> Result<T, ConfigError> {
+    Err(ConfigError::Rejected(text.into()))
 }
 
 /// Checks the rules between keys, as Kafka does at startup.
-fn check_together(values: &Values) -> Result<(), ConfigError> {
+fn check_together(values: &ConfigValues) -> Result<(), ConfigError> {
     let (node, broker) = (values.whole("node.id"), values.whole("broker.id"));
     if node != broker {
-        return refuse("You must set `node.id` to the same value as `broker.id`.");
+        return reject("You must set `node.id` to the same value as `broker.id`.");
     }
     let least = |name: &str, least: i64| match values.whole_if_set(name) {
         Some(value) if value < least => {
-            refuse(format!("{name} must be greater than or equal to {least}"))
+            reject(format!("{name} must be greater than or equal to {least}"))
         }
         _ => Ok(()),
     };
@@ -185,26 +186,26 @@ fn check_together(values: &Values) -> Result<(), ConfigError> {
     .into_iter()
     .filter_map(|name| Some((name, values.whole_if_set(name)?)));
     if let Some((name, 0)) = retentions.next() {
-        return refuse(format!(
+        return reject(format!(
             "{name} must be unlimited (-1) or, greater than or equal to 1"
         ));
     }
     let cleaners = values.count("log.cleaner.threads").max(1);
     if values.count("log.cleaner.dedupe.buffer.size") / cleaners <= 1024 * 1024 {
-        return refuse("log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.");
+        return reject("log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.");
     }
     let (queued, request) = (
         values.whole("queued.max.request.bytes"),
         values.whole("socket.request.max.bytes"),
     );
     if queued > 0 && queued < request {
-        return refuse(
+        return reject(
             "queued.max.request.bytes must be larger or equal to socket.request.max.bytes",
         );
     }
     let lag = values.whole("replica.lag.time.max.ms");
     if values.whole("replica.fetch.wait.max.ms") > lag {
-        return refuse(
+        return reject(
             "replica.fetch.wait.max.ms should always be less than or equal to \
              replica.lag.time.max.ms to prevent frequent changes in ISR",
         );
@@ -212,7 +213,7 @@ fn check_together(values: &Values) -> Result<(), ConfigError> {
     if values.count("max.connections.per.ip") == 0
         && values.text("max.connections.per.ip.overrides").is_none()
     {
-        return refuse(
+        return reject(
             "max.connections.per.ip can be set to zero only if \
              max.connections.per.ip.overrides property is set.",
         );
@@ -221,12 +222,15 @@ fn check_together(values: &Values) -> Result<(), ConfigError> {
 }
 
 /// Checks the rules that only matter between the brokers of a cluster.
-fn check_member(values: &Values, advertised: &[Listener]) -> Result<(), ConfigError> {
+fn check_zk_broker(
+    values: &ConfigValues,
+    advertised: &[ListenerEndpoint],
+) -> Result<(), ConfigError> {
     if let Some(reason) = warnings::unknown_control_plane(values, advertised) {
-        return refuse(reason);
+        return reject(reason);
     }
     if replication::waits_longer_than_socket(values) {
-        return refuse(
+        return reject(
             "replica.socket.timeout.ms should always be at least replica.fetch.wait.max.ms to \
              prevent unnecessary socket timeouts",
         );
@@ -236,11 +240,13 @@ fn check_member(values: &Values, advertised: &[Listener]) -> Result<(), ConfigEr
 
 /// Returns the listeners to bind and those to advertise, without the listeners of a KRaft
 /// controller.
-fn read_listeners(values: &Values) -> Result<(Vec<Listener>, Vec<Listener>), ConfigError> {
+fn read_listeners(
+    values: &ConfigValues,
+) -> Result<(Vec<ListenerEndpoint>, Vec<ListenerEndpoint>), ConfigError> {
     let map = values
         .text("listener.security.protocol.map")
         .unwrap_or_default();
-    let mut protocols = listeners::parse_protocol_map(&map).map_err(ConfigError::Refused)?;
+    let mut protocols = listeners::parse_protocol_map(&map).map_err(ConfigError::Rejected)?;
     let controllers: Vec<String> = values
         .text("controller.listener.names")
         .map(|names| {
@@ -256,9 +262,9 @@ fn read_listeners(values: &Values) -> Result<(Vec<Listener>, Vec<Listener>), Con
             .entry(name.clone())
             .or_insert(SecurityProtocol::Plaintext);
     }
-    let parse = |text: &str| -> Result<Vec<Listener>, ConfigError> {
+    let parse = |text: &str| -> Result<Vec<ListenerEndpoint>, ConfigError> {
         let mut found = listeners::parse(text, &protocols).map_err(|reason| {
-            ConfigError::Refused(format!(
+            ConfigError::Rejected(format!(
                 "Error creating broker listeners from '{text}': {reason}"
             ))
         })?;
@@ -267,11 +273,12 @@ fn read_listeners(values: &Values) -> Result<(Vec<Listener>, Vec<Listener>), Con
     };
     let text = values.text("listeners").unwrap_or_default();
     let bound = parse(&text)?;
-    let is_secured = |listener: &&Listener| listener.protocol != SecurityProtocol::Plaintext;
+    let is_secured =
+        |listener: &&ListenerEndpoint| listener.protocol != SecurityProtocol::Plaintext;
     if let Some(listener) = bound.iter().find(is_secured) {
         return Err(ConfigError::SecuredListener(listener.clone()));
     }
-    listeners::check_ports(&bound, &text).map_err(ConfigError::Refused)?;
+    listeners::check_ports(&bound, &text).map_err(ConfigError::Rejected)?;
     let advertised = match values.text("advertised.listeners") {
         Some(text) => parse(&text)?,
         None => bound.clone(),
@@ -280,21 +287,24 @@ fn read_listeners(values: &Values) -> Result<(Vec<Listener>, Vec<Listener>), Con
     Ok((bound, advertised))
 }
 
-fn check_advertised(bound: &[Listener], advertised: &[Listener]) -> Result<(), ConfigError> {
-    let names = |list: &[Listener]| {
+fn check_advertised(
+    bound: &[ListenerEndpoint],
+    advertised: &[ListenerEndpoint],
+) -> Result<(), ConfigError> {
+    let names = |list: &[ListenerEndpoint]| {
         list.iter()
             .map(|listener| listener.name.clone())
             .collect::<Vec<_>>()
             .join(",")
     };
     if advertised.is_empty() {
-        return refuse("There must be at least one broker advertised listener.");
+        return reject("There must be at least one broker advertised listener.");
     }
     if advertised
         .iter()
         .any(|one| !bound.iter().any(|other| other.name == one.name))
     {
-        return refuse(format!(
+        return reject(format!(
             "advertised.listeners listener names must be equal to or a subset of the ones \
              defined in listeners. Found {}. The valid options based on the current \
              configuration are {}",
@@ -303,7 +313,7 @@ fn check_advertised(bound: &[Listener], advertised: &[Listener]) -> Result<(), C
         ));
     }
     if advertised.iter().any(|listener| listener.host == "0.0.0.0") {
-        return refuse(
+        return reject(
             "advertised.listeners cannot use the nonroutable meta-address 0.0.0.0. \
              Use a routable IP address.",
         );
@@ -312,10 +322,13 @@ fn check_advertised(bound: &[Listener], advertised: &[Listener]) -> Result<(), C
 }
 
 /// Returns the name of the inter-broker listener, which must be advertised.
-fn inter_broker_listener(values: &Values, advertised: &[Listener]) -> Result<String, ConfigError> {
+fn inter_broker_listener(
+    values: &ConfigValues,
+    advertised: &[ListenerEndpoint],
+) -> Result<String, ConfigError> {
     let name = match values.text("inter.broker.listener.name") {
         Some(_) if values.is_given("security.inter.broker.protocol") => {
-            return refuse(
+            return reject(
                 "Only one of inter.broker.listener.name and security.inter.broker.protocol \
                  should be set.",
             );
@@ -327,7 +340,7 @@ fn inter_broker_listener(values: &Values, advertised: &[Listener]) -> Result<Str
     };
     match advertised.iter().any(|listener| listener.name == name) {
         true => Ok(name),
-        false => refuse(format!(
+        false => reject(format!(
             "inter.broker.listener.name must be a listener name defined in advertised.listeners. \
              The valid options based on currently configured listeners are {}",
             advertised
@@ -339,7 +352,7 @@ fn inter_broker_listener(values: &Values, advertised: &[Listener]) -> Result<Str
     }
 }
 
-fn log_dirs(values: &Values) -> Result<Vec<PathBuf>, ConfigError> {
+fn log_dirs(values: &ConfigValues) -> Result<Vec<PathBuf>, ConfigError> {
     let given = values.given().get("log.dirs").cloned();
     let text = given
         .or_else(|| values.text("log.dirs"))
@@ -352,52 +365,52 @@ fn log_dirs(values: &Values) -> Result<Vec<PathBuf>, ConfigError> {
         .map(PathBuf::from)
         .collect();
     if dirs.is_empty() {
-        return refuse("At least one log directory must be defined via log.dirs or log.dir.");
+        return reject("At least one log directory must be defined via log.dirs or log.dir.");
     }
     let distinct: BTreeSet<_> = dirs.iter().collect();
     match distinct.len() == dirs.len() {
         true => Ok(dirs),
-        false => refuse(format!("log.dirs={text} names a directory twice")),
+        false => reject(format!("log.dirs={text} names a directory twice")),
     }
 }
 
 /// A number; `None` if it is negative, which means the system's default or no limit.
-fn unless_negative(values: &Values, name: &str) -> Option<usize> {
+fn unless_negative(values: &ConfigValues, name: &str) -> Option<usize> {
     usize::try_from(values.whole(name)).ok()
 }
 
 /// A duration; `None` if it is negative, which means no limit.
-fn unless_forever(values: &Values, name: &str) -> Option<Duration> {
+fn unless_forever(values: &ConfigValues, name: &str) -> Option<Duration> {
     u64::try_from(values.whole(name))
         .ok()
         .map(Duration::from_millis)
 }
 
-fn node_id(values: &Values) -> BrokerId {
+fn node_id(values: &ConfigValues) -> BrokerId {
     let given = [values.whole("node.id"), values.whole("broker.id")];
     BrokerId(given.into_iter().find(|id| *id >= 0).unwrap_or(0) as i32)
 }
 
-fn kernel_interface(values: &Values) -> Option<ring::Interface> {
+fn kernel_interface(values: &ConfigValues) -> Option<ring::IoInterface> {
     match values.value("chiplog.io") {
-        ConfigValue::Text(name) if name == "io_uring" => Some(ring::Interface::IoUring),
-        ConfigValue::Text(name) if name == "epoll" => Some(ring::Interface::Epoll),
+        ConfigValue::Text(name) if name == "io_uring" => Some(ring::IoInterface::IoUring),
+        ConfigValue::Text(name) if name == "epoll" => Some(ring::IoInterface::Epoll),
         _ => None,
     }
 }
 
-fn validation(values: &Values) -> Validation {
+fn validation(values: &ConfigValues) -> BatchValidation {
     match values.value("chiplog.validation") {
-        ConfigValue::Text(mode) if mode == "none" => Validation::None,
-        ConfigValue::Text(mode) if mode == "strict" => Validation::Strict,
-        _ => Validation::Relaxed,
+        ConfigValue::Text(mode) if mode == "none" => BatchValidation::None,
+        ConfigValue::Text(mode) if mode == "strict" => BatchValidation::Strict,
+        _ => BatchValidation::Relaxed,
     }
 }
 
 fn build(
-    values: Values,
-    listeners: Vec<Listener>,
-    advertised_listeners: Vec<Listener>,
+    values: ConfigValues,
+    listeners: Vec<ListenerEndpoint>,
+    advertised_listeners: Vec<ListenerEndpoint>,
     connections: ConnectionSettings,
     replication: ReplicationSettings,
 ) -> Result<ServerConfig, ConfigError> {
@@ -436,7 +449,7 @@ fn build(
         default_replication_factor: v.whole("default.replication.factor") as i16,
         auto_create_topics_enable: v.flag("auto.create.topics.enable"),
         delete_topic_enable: v.flag("delete.topic.enable"),
-        internal_topics: coordination::internal_topics(v),
+        internal_topics: coordinators::internal_topics(v),
         num_recovery_threads_per_data_dir: v.count("num.recovery.threads.per.data.dir"),
         log_retention_check_interval: v.millis("log.retention.check.interval.ms"),
         log_initial_task_delay: v.millis("log.initial.task.delay.ms"),
@@ -462,17 +475,17 @@ fn build(
     })
 }
 
-fn lost_log_dirs(values: &Values) -> Result<Vec<Uuid>, ConfigError> {
+fn lost_log_dirs(values: &ConfigValues) -> Result<Vec<Uuid>, ConfigError> {
     let key = "chiplog.lost.log.dirs";
     let id = |text: &String| {
         let parsed = text.parse();
-        parsed.or_else(|error| refuse(format!("{key}: {text}: {error}")))
+        parsed.or_else(|error| reject(format!("{key}: {text}: {error}")))
     };
     values.words(key).iter().map(id).collect()
 }
 
 /// Returns a limit in bytes per second that can only be set at run time.
-pub(super) fn set_at_run_time(values: &Values, name: &str) -> u64 {
+pub(super) fn set_at_run_time(values: &ConfigValues, name: &str) -> u64 {
     let key = keys::find_dynamic_only(name).expect("a key that is only set at run time");
     let given = values.given().get(name).map(|text| key.parse(text));
     match given {
@@ -486,7 +499,7 @@ mod tests {
     use super::*;
     use crate::config::replication::ReplicaSelector;
 
-    fn refused(overrides: &[(&str, &str)]) -> String {
+    fn rejected(overrides: &[(&str, &str)]) -> String {
         match ServerConfig::local(overrides.iter().copied()) {
             Ok(_) => panic!("{overrides:?} was not refused"),
             Err(error) => error.to_string(),
@@ -557,11 +570,11 @@ mod tests {
     #[test]
     fn members_are_refused_what_keeps_brokers_from_each_other() {
         let member = ("zookeeper.connect", "a:2181");
-        let text = refused(&[member, ("control.plane.listener.name", "CONTROL")]);
+        let text = rejected(&[member, ("control.plane.listener.name", "CONTROL")]);
         assert!(text.starts_with("control.plane.listener.name must be a listener name"));
-        let text = refused(&[member, ("replica.socket.timeout.ms", "100")]);
+        let text = rejected(&[member, ("replica.socket.timeout.ms", "100")]);
         assert!(text.starts_with("replica.socket.timeout.ms should always be at least"));
-        let text = refused(&[
+        let text = rejected(&[
             ("process.roles", "broker"),
             ("controller.quorum.bootstrap.servers", "a:9093"),
         ]);
@@ -621,23 +634,23 @@ mod tests {
         let hours = ("log.retention.hours", "0");
         assert!(of(&[hours, ("log.retention.minutes", "5")]).is_ok());
         assert!(of(&[hours, ("log.retention.ms", "-1")]).is_ok());
-        assert!(refused(&[hours]).starts_with("log.retention.hours must be unlimited"));
+        assert!(rejected(&[hours]).starts_with("log.retention.hours must be unlimited"));
     }
 
     #[test]
     fn errors_name_the_key_and_its_allowed_values() {
         assert_eq!(
-            refused(&[("num.partitions", "0")]),
+            rejected(&[("num.partitions", "0")]),
             "Invalid value 0 for configuration num.partitions: Value must be at least 1"
         );
         assert_eq!(
-            refused(&[("log.message.timestamp.type", "Never")]),
+            rejected(&[("log.message.timestamp.type", "Never")]),
             "Invalid value Never for configuration log.message.timestamp.type: \
              String must be one of: CreateTime, LogAppendTime"
         );
         let builder = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
         assert_eq!(
-            refused(&[("principal.builder.class", "no.such.Builder")]),
+            rejected(&[("principal.builder.class", "no.such.Builder")]),
             format!(
                 "Invalid value no.such.Builder for configuration principal.builder.class: Class \
                  no.such.Builder could not be found. Java classes cannot be loaded; allowed: {builder}"
@@ -689,7 +702,7 @@ mod tests {
             ),
         ];
         for (overrides, expected) in together {
-            let text = refused(overrides);
+            let text = rejected(overrides);
             assert!(text.contains(expected), "{text}");
         }
     }

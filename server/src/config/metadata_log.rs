@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use engine::config::{Cleanup, LogConfig, Validation};
+use engine::config::{BatchValidation, CleanupPolicy, LogConfig};
 
-use super::Values;
+use super::ConfigValues;
 
 /// The maximum size of a batch, as in KRaft.
 const BATCH_BYTES_MAX: u32 = 8 << 20;
@@ -27,7 +27,7 @@ pub struct MetadataLogSettings {
 }
 
 impl MetadataLogSettings {
-    pub(super) fn of(values: &Values) -> Self {
+    pub(super) fn of(values: &ConfigValues) -> Self {
         let interval = values.millis("metadata.log.max.snapshot.interval.ms");
         let limit = |name| u64::try_from(values.whole(name)).ok();
         Self {
@@ -47,11 +47,11 @@ impl MetadataLogSettings {
         LogConfig {
             segment_bytes_max: self.segment_bytes_max,
             segment_age_ms_max: self.segment_age_ms_max,
-            cleanup: Cleanup {
+            cleanup: CleanupPolicy {
                 delete: false,
                 compact: false,
             },
-            validation: Validation::Relaxed,
+            validation: BatchValidation::Relaxed,
             batch_bytes_max: BATCH_BYTES_MAX,
             ..LogConfig::default()
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::load::set_at_run_time;
-use super::{RequestVersions, Values};
+use super::{ConfigValues, InterBrokerVersions};
 
 /// The only class of `replica.selector.class` that is built in.
 const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
@@ -23,7 +23,7 @@ pub struct ReplicationSettings {
     /// `inter.broker.listener.name`, or the name of `security.inter.broker.protocol`.
     pub inter_broker_listener: String,
     /// `inter.broker.protocol.version`, as far as requests depend on it.
-    pub request_versions: RequestVersions,
+    pub request_versions: InterBrokerVersions,
     /// `replica.lag.time.max.ms`.
     pub lag_time_max: Duration,
     /// `replica.fetch.max.bytes`.
@@ -55,7 +55,7 @@ pub struct ReplicationSettings {
 }
 
 impl ReplicationSettings {
-    pub(super) fn of(values: &Values, inter_broker_listener: String) -> Self {
+    pub(super) fn of(values: &ConfigValues, inter_broker_listener: String) -> Self {
         let protocol = values
             .text("inter.broker.protocol.version")
             .unwrap_or_default();
@@ -63,7 +63,8 @@ impl ReplicationSettings {
         Self {
             inter_broker_listener,
             // Older ones are rejected in ZooKeeper mode. Standalone nodes have no other brokers.
-            request_versions: RequestVersions::of(&protocol).unwrap_or(RequestVersions::newest()),
+            request_versions: InterBrokerVersions::of(&protocol)
+                .unwrap_or(InterBrokerVersions::newest()),
             lag_time_max: values.millis("replica.lag.time.max.ms"),
             fetch_bytes_max: int("replica.fetch.max.bytes"),
             fetch_response_bytes_max: int("replica.fetch.response.max.bytes"),
@@ -86,12 +87,12 @@ impl ReplicationSettings {
 }
 
 /// Whether a follower gives a fetch up before an idle leader responds to it.
-pub(super) fn waits_longer_than_socket(values: &Values) -> bool {
+pub(super) fn waits_longer_than_socket(values: &ConfigValues) -> bool {
     values.whole("replica.fetch.wait.max.ms") > values.whole("replica.socket.timeout.ms")
 }
 
 /// A warning if `replica.selector.class` is another class than the one that is built in.
-pub(super) fn warn_of_selector(values: &Values) -> Option<String> {
+pub(super) fn warn_of_selector(values: &ConfigValues) -> Option<String> {
     let class = values.text("replica.selector.class")?;
     (class != RACK_AWARE).then(|| {
         format!(

@@ -2,13 +2,13 @@
 //! settings.
 
 use controller::config_key::ConfigValue;
-use controller::config_source::Sources;
-use controller::image::Overrides;
+use controller::config_source::BrokerConfigSources;
+use controller::image::ConfigOverrides;
 use controller::topic_config::topic_key;
-use engine::config::{Cleanup, LogConfig, StoredCompression, TimestampType};
-use protocol::compression::{Compression, Encoding};
+use engine::config::{CleanupPolicy, LogConfig, MessageTimestampType, StoredCompression};
+use protocol::compression::{CodecAndLevel, Compression};
 
-use super::describe::BrokerConfig;
+use super::describe::BrokerConfigDescriber;
 use super::throttled_replicas::{ThrottledPartitions, ThrottledReplicas};
 
 /// The effective settings of a topic.
@@ -19,26 +19,26 @@ pub struct TopicSettings {
     /// `min.insync.replicas`.
     pub min_insync_replicas: usize,
     /// The conversion of records for old clients.
-    pub conversion: Conversion,
+    pub conversion: DownConversionSettings,
     /// The replicas of this node whose replication is throttled.
     pub throttled: ThrottledReplicas,
 }
 
 /// How records are converted for old clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Conversion {
+pub struct DownConversionSettings {
     /// `message.downconversion.enable`: old clients get records in an old format.
     pub is_enabled: bool,
     /// Whether `compression.type` is zstd, which clients must support.
     pub needs_zstd: bool,
 }
 
-struct Effective<'a> {
-    sources: &'a Sources<'a>,
-    overrides: &'a Overrides,
+struct EffectiveTopicConfig<'a> {
+    sources: &'a BrokerConfigSources<'a>,
+    overrides: &'a ConfigOverrides,
 }
 
-impl Effective<'_> {
+impl EffectiveTopicConfig<'_> {
     fn value(&self, name: &str) -> ConfigValue {
         let row = topic_key(name).unwrap_or_else(|| panic!("no table has the key {name}"));
         self.sources.effective_value(row, self.overrides)
@@ -82,7 +82,7 @@ impl Effective<'_> {
             "zstd" => (Compression::Zstd, level("compression.zstd.level")),
             _ => return StoredCompression::Producer,
         };
-        StoredCompression::Always(Encoding { compression, level })
+        StoredCompression::Always(CodecAndLevel { compression, level })
     }
 
     fn has_word(&self, name: &str, word: &str) -> bool {
@@ -102,9 +102,12 @@ impl Effective<'_> {
 }
 
 /// Returns the effective settings of a topic with these overrides.
-pub fn topic_settings(broker: &BrokerConfig<'_>, overrides: &Overrides) -> TopicSettings {
+pub fn topic_settings(
+    broker: &BrokerConfigDescriber<'_>,
+    overrides: &ConfigOverrides,
+) -> TopicSettings {
     let sources = &broker.sources();
-    let topic = Effective { sources, overrides };
+    let topic = EffectiveTopicConfig { sources, overrides };
     let compact = topic.has_word("cleanup.policy", "compact");
     let (age, lag) = (
         topic.whole("segment.ms"),
@@ -124,7 +127,7 @@ pub fn topic_settings(broker: &BrokerConfig<'_>, overrides: &Overrides) -> Topic
         index_bytes_max: topic.size("segment.index.bytes"),
         index_interval_bytes: topic.size("index.interval.bytes"),
         batch_bytes_max: topic.size("max.message.bytes"),
-        cleanup: Cleanup {
+        cleanup: CleanupPolicy {
             delete: topic.has_word("cleanup.policy", "delete"),
             compact,
         },
@@ -135,8 +138,8 @@ pub fn topic_settings(broker: &BrokerConfig<'_>, overrides: &Overrides) -> Topic
         delete_retention_ms: topic.whole("delete.retention.ms"),
         retention_bytes_max: u64::try_from(topic.whole("retention.bytes")).ok(),
         timestamp_type: match &*topic.text("message.timestamp.type") {
-            "LogAppendTime" => TimestampType::LogAppendTime,
-            _ => TimestampType::CreateTime,
+            "LogAppendTime" => MessageTimestampType::LogAppendTime,
+            _ => MessageTimestampType::CreateTime,
         },
         timestamp_before_ms_max: topic.timestamp_limit("message.timestamp.before.max.ms"),
         timestamp_after_ms_max: topic.timestamp_limit("message.timestamp.after.max.ms"),
@@ -160,7 +163,7 @@ pub fn topic_settings(broker: &BrokerConfig<'_>, overrides: &Overrides) -> Topic
     TopicSettings {
         log,
         min_insync_replicas: topic.size("min.insync.replicas") as usize,
-        conversion: Conversion {
+        conversion: DownConversionSettings {
             is_enabled: topic.flag("message.downconversion.enable"),
             needs_zstd: topic.text("compression.type") == "zstd",
         },
@@ -175,7 +178,7 @@ pub fn topic_settings(broker: &BrokerConfig<'_>, overrides: &Overrides) -> Topic
 mod tests {
     use super::*;
     use crate::config::ServerConfig;
-    use controller::Image;
+    use controller::MetadataImage;
 
     #[test]
     fn negative_retention_means_no_limit() {
@@ -183,8 +186,8 @@ mod tests {
             let key = format!("log.retention.{unit}");
             for value in ["-1", "-5"] {
                 let config = ServerConfig::local([(&*key, value)]).unwrap();
-                let broker = BrokerConfig::new(&config, &Image::new("c"));
-                let settings = topic_settings(&broker, &Overrides::new());
+                let broker = BrokerConfigDescriber::new(&config, &MetadataImage::new("c"));
+                let settings = topic_settings(&broker, &ConfigOverrides::new());
                 assert_eq!(settings.log.retention_ms_max, None, "{key}={value}");
             }
         }
@@ -198,8 +201,8 @@ mod tests {
             ("chiplog.validation", "strict"),
         ])
         .unwrap();
-        let broker = BrokerConfig::new(&config, &Image::new("c"));
-        let overrides = Overrides::from([
+        let broker = BrokerConfigDescriber::new(&config, &MetadataImage::new("c"));
+        let overrides = ConfigOverrides::from([
             ("cleanup.policy".to_owned(), "compact".to_owned()),
             ("compression.type".to_owned(), "gzip".to_owned()),
             ("compression.gzip.level".to_owned(), "9".to_owned()),
@@ -215,20 +218,23 @@ mod tests {
         assert_eq!(settings.log.timestamp_after_ms_max, 5);
         assert_eq!(
             settings.log.cleanup,
-            Cleanup {
+            CleanupPolicy {
                 delete: false,
                 compact: true
             }
         );
-        assert_eq!(settings.log.validation, engine::config::Validation::Strict);
+        assert_eq!(
+            settings.log.validation,
+            engine::config::BatchValidation::Strict
+        );
         assert_eq!(
             settings.log.compression,
-            StoredCompression::Always(Encoding {
+            StoredCompression::Always(CodecAndLevel {
                 compression: Compression::Gzip,
                 level: Some(9)
             })
         );
-        let plain = topic_settings(&broker, &Overrides::new());
+        let plain = topic_settings(&broker, &ConfigOverrides::new());
         assert_eq!(plain.log.segment_age_ms_max, 3_600_000);
         assert_eq!(plain.log.retention_ms_max, Some(604_800_000));
         assert_eq!(plain.log.retention_bytes_max, None);

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use protocol::batch::Compression;
 
-use super::{Listener, Values, keys, replication, spelling, standalone};
+use super::{ConfigValues, ListenerEndpoint, keys, misspelled_keys, replication, zk_mode_hints};
 
 /// All warnings. `inter_broker` is the name of the listener between brokers.
-pub(super) fn all(values: &Values, log_dirs: &[PathBuf], inter_broker: &str) -> Vec<String> {
+pub(super) fn all(values: &ConfigValues, log_dirs: &[PathBuf], inter_broker: &str) -> Vec<String> {
     let mut warnings: Vec<String> = values.unknown().map(unknown_key).collect();
     if values.is_given("process.roles") {
         warnings.push("process.roles has no effect: the node keeps its metadata itself.".into());
@@ -35,7 +35,7 @@ pub(super) fn all(values: &Values, log_dirs: &[PathBuf], inter_broker: &str) -> 
     if values.is_given("zookeeper.connect") && values.text("zookeeper.connect").is_none() {
         warnings.push("zookeeper.connect is empty: the node is standalone.".into());
     }
-    let several = standalone::for_several_brokers(values);
+    let several = zk_mode_hints::for_several_brokers(values);
     if values.text("zookeeper.connect").is_none() && !several.is_empty() {
         warnings.push(format!(
             "A standalone node has one replica of each partition, and cannot create topics with more. \
@@ -43,8 +43,8 @@ pub(super) fn all(values: &Values, log_dirs: &[PathBuf], inter_broker: &str) -> 
             several.join(", ")
         ));
     }
-    let refused = refused_by_kafka(values, inter_broker).into_iter();
-    warnings.extend(refused.map(|what| format!("{what}. Kafka does not start with this.")));
+    let rejected = rejected_by_kafka(values, inter_broker).into_iter();
+    warnings.extend(rejected.map(|what| format!("{what}. Kafka does not start with this.")));
     warnings
 }
 
@@ -55,7 +55,7 @@ pub(super) fn unknown_key(name: &str) -> String {
     } else if let Some(key) = broker_key_of_topic_key(name) {
         format!(" It is a setting of topics; their default is '{key}'.")
     } else {
-        let nearest = spelling::nearest(name);
+        let nearest = misspelled_keys::nearest(name);
         nearest.map_or(String::new(), |key| format!(" Did you mean '{key}'?"))
     };
     format!(
@@ -69,7 +69,10 @@ fn broker_key_of_topic_key(name: &str) -> Option<&'static str> {
 }
 
 /// Why `control.plane.listener.name` cannot be used, if it names no advertised listener.
-pub(super) fn unknown_control_plane(values: &Values, advertised: &[Listener]) -> Option<String> {
+pub(super) fn unknown_control_plane(
+    values: &ConfigValues,
+    advertised: &[ListenerEndpoint],
+) -> Option<String> {
     let name = values.text("control.plane.listener.name")?.to_uppercase();
     let names: Vec<&str> = advertised.iter().map(|it| &*it.name).collect();
     (!names.contains(&&*name)).then(|| {
@@ -82,7 +85,7 @@ pub(super) fn unknown_control_plane(values: &Values, advertised: &[Listener]) ->
 }
 
 /// What Kafka's `KafkaConfig` rejects, and what happens here instead.
-fn refused_by_kafka(values: &Values, inter_broker: &str) -> Vec<String> {
+fn rejected_by_kafka(values: &ConfigValues, inter_broker: &str) -> Vec<String> {
     let is_member = values.text("zookeeper.connect").is_some();
     let control_plane = values.text("control.plane.listener.name");
     let is_shared = control_plane

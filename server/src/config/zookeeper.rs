@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use protocol::ids::BrokerId;
 
-use super::load::refuse;
-use super::{ConfigError, RequestVersions, Values, ZooKeeperTls};
+use super::load::reject;
+use super::{ConfigError, ConfigValues, InterBrokerVersions, ZooKeeperTls};
 
 /// How a broker connects to ZooKeeper, and under which id it registers there.
 #[derive(Clone, Debug, PartialEq)]
@@ -32,7 +32,7 @@ pub struct ZooKeeperSettings {
 
 impl ZooKeeperSettings {
     /// Reads the settings; `None` if the node is standalone.
-    pub(super) fn of(values: &Values) -> Result<Option<Self>, ConfigError> {
+    pub(super) fn of(values: &ConfigValues) -> Result<Option<Self>, ConfigError> {
         let Some(connect) = values.text("zookeeper.connect") else {
             return Ok(None);
         };
@@ -64,12 +64,12 @@ impl ZooKeeperSettings {
     /// Checks the configured id as Kafka does. A generated id would not pass.
     pub(super) fn check_broker_id(&self) -> Result<(), ConfigError> {
         match (self.broker_id, self.generated_ids_above) {
-            (Some(id), Some(max)) if id.0 > max => refuse(format!(
+            (Some(id), Some(max)) if id.0 > max => reject(format!(
                 "broker.id must be greater than or equal to -1 and not greater than \
                  reserved.broker.max.id: {id} is greater than {max}, and ids above that are generated"
             )),
             (None, None) => {
-                refuse("broker.id is not set, and broker.id.generation.enable is false")
+                reject("broker.id is not set, and broker.id.generation.enable is false")
             }
             _ => Ok(()),
         }
@@ -77,22 +77,22 @@ impl ZooKeeperSettings {
 }
 
 /// Rejects settings that must not be ignored in ZooKeeper mode.
-pub(super) fn check(values: &Values) -> Result<(), ConfigError> {
+pub(super) fn check(values: &ConfigValues) -> Result<(), ConfigError> {
     if values.is_given("process.roles") {
-        return refuse(
+        return reject(
             "zookeeper.connect and process.roles exclude each other: remove process.roles to join \
              the ZooKeeper cluster, or zookeeper.connect to start a standalone node",
         );
     }
     let protocol = values.text("inter.broker.protocol.version");
-    if let Some(protocol) = protocol.filter(|it| RequestVersions::of(it).is_none()) {
-        return refuse(format!(
+    if let Some(protocol) = protocol.filter(|it| InterBrokerVersions::of(it).is_none()) {
+        return reject(format!(
             "inter.broker.protocol.version={protocol}: a member of a cluster speaks 2.8 and later. Set 2.8 or \
              later on all brokers of the cluster before this one joins it"
         ));
     }
     if values.flag("zookeeper.metadata.migration.enable") {
-        return refuse(
+        return reject(
             "zookeeper.metadata.migration.enable=true: a migration to KRaft is not supported; finish it \
              with Kafka brokers",
         );
@@ -107,7 +107,7 @@ mod tests {
 
     const CONNECT: (&str, &str) = ("zookeeper.connect", "a:2181,b:2181/kafka");
 
-    fn member(overrides: &[(&str, &str)]) -> Result<ZooKeeperSettings, String> {
+    fn zk_broker(overrides: &[(&str, &str)]) -> Result<ZooKeeperSettings, String> {
         let overrides = [CONNECT].into_iter().chain(overrides.iter().copied());
         let config = ServerConfig::local(overrides).map_err(|error| error.to_string())?;
         Ok(config.zookeeper.expect("zookeeper.connect is set"))
@@ -127,14 +127,14 @@ mod tests {
             tls: None,
             protects_znodes: false,
         };
-        assert_eq!(member(&[]), Ok(expected));
+        assert_eq!(zk_broker(&[]), Ok(expected));
         assert_eq!(ServerConfig::local([]).unwrap().zookeeper, None);
     }
 
     #[test]
     fn settings_that_exclude_a_member_are_refused() {
         assert_eq!(
-            member(&[("node.id", "0")]).unwrap().broker_id,
+            zk_broker(&[("node.id", "0")]).unwrap().broker_id,
             Some(BrokerId(0))
         );
         for (overrides, expected) in [
@@ -153,14 +153,17 @@ mod tests {
                 "broker.id is not set",
             ),
         ] {
-            let refusal = member(overrides).unwrap_err();
-            assert!(refusal.contains(expected), "{refusal}");
+            let rejection = zk_broker(overrides).unwrap_err();
+            assert!(rejection.contains(expected), "{rejection}");
         }
         let generated = [
             ("broker.id", "1001"),
             ("broker.id.generation.enable", "false"),
         ];
-        assert_eq!(member(&generated).unwrap().broker_id, Some(BrokerId(1001)));
+        assert_eq!(
+            zk_broker(&generated).unwrap().broker_id,
+            Some(BrokerId(1001))
+        );
     }
 
     #[test]
@@ -168,7 +171,7 @@ mod tests {
         let config = ServerConfig::local([CONNECT]).unwrap();
         let config = config.with_broker_id(BrokerId(1001));
         assert_eq!(config.node_id, BrokerId(1001));
-        let image = controller::Image::new("cluster");
+        let image = controller::MetadataImage::new("cluster");
         assert_eq!(config.with_dynamic(&image).node_id, BrokerId(1001));
     }
 }

@@ -6,18 +6,18 @@ use std::path::PathBuf;
 use rustls::SupportedCipherSuite;
 use rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES;
 
-use super::load::refuse;
+use super::load::reject;
 use super::secret::Secret;
-use super::{ConfigError, Values};
-use crate::key_store::Format;
+use super::{ConfigError, ConfigValues};
+use crate::key_store::KeyStoreFormat;
 
 /// How connections to ZooKeeper are encrypted.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ZooKeeperTls {
     /// `zookeeper.ssl.truststore.*`.
-    pub trust_store: StoreFile,
+    pub trust_store: TlsStoreFile,
     /// `zookeeper.ssl.keystore.*`: the certificate of this broker.
-    pub key_store: Option<StoreFile>,
+    pub key_store: Option<TlsStoreFile>,
     /// `zookeeper.ssl.endpoint.identification.algorithm`: whether a server's certificate must have the
     /// name that `zookeeper.connect` has.
     pub checks_names: bool,
@@ -27,13 +27,13 @@ pub struct ZooKeeperTls {
 
 /// A file with certificates or keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoreFile {
+pub struct TlsStoreFile {
     /// The setting with the file's name.
     pub setting: &'static str,
     /// The file.
     pub path: PathBuf,
     /// Its type.
-    pub format: Format,
+    pub format: KeyStoreFormat,
     /// Its password.
     pub password: Option<Secret>,
 }
@@ -45,18 +45,18 @@ const VERSIONS: &str = "zookeeper.ssl.enabled.protocols";
 const SUITES: &str = "zookeeper.ssl.cipher.suites";
 const IDENTIFICATION: &str = "zookeeper.ssl.endpoint.identification.algorithm";
 
-const TRUST_STORE: StoreSettings = StoreSettings {
+const TRUST_STORE: TlsStoreConfigKeys = TlsStoreConfigKeys {
     location: "zookeeper.ssl.truststore.location",
     password: "zookeeper.ssl.truststore.password",
     kind: "zookeeper.ssl.truststore.type",
 };
-const KEY_STORE: StoreSettings = StoreSettings {
+const KEY_STORE: TlsStoreConfigKeys = TlsStoreConfigKeys {
     location: "zookeeper.ssl.keystore.location",
     password: "zookeeper.ssl.keystore.password",
     kind: "zookeeper.ssl.keystore.type",
 };
 
-struct StoreSettings {
+struct TlsStoreConfigKeys {
     location: &'static str,
     password: &'static str,
     kind: &'static str,
@@ -64,20 +64,20 @@ struct StoreSettings {
 
 impl ZooKeeperTls {
     /// The settings; `None` if connections are not encrypted.
-    pub(super) fn of(values: &Values) -> Result<Option<Self>, ConfigError> {
+    pub(super) fn of(values: &ConfigValues) -> Result<Option<Self>, ConfigError> {
         if !values.flag(ENABLE) {
             return Ok(None);
         }
         // Without it Kafka connects in plain text, in spite of the setting.
         let socket = values.text(SOCKET).unwrap_or_default();
         if socket.rsplit('.').next() != Some("ClientCnxnSocketNetty") {
-            return refuse(format!(
+            return reject(format!(
                 "{ENABLE}=true needs {SOCKET}=org.apache.zookeeper.ClientCnxnSocketNetty, as in Kafka"
             ));
         }
         for key in ["zookeeper.ssl.crl.enable", "zookeeper.ssl.ocsp.enable"] {
             if values.flag(key) {
-                return refuse(format!(
+                return reject(format!(
                     "{key}=true: whether certificates were revoked cannot be checked"
                 ));
             }
@@ -87,13 +87,13 @@ impl ZooKeeperTls {
             "" => false,
             name if name.eq_ignore_ascii_case("https") => true,
             other => {
-                return refuse(format!(
+                return reject(format!(
                     "{IDENTIFICATION}={other}: it must be HTTPS, or empty if names are not checked"
                 ));
             }
         };
         let Some(trust_store) = TRUST_STORE.file(values)? else {
-            return refuse(format!(
+            return reject(format!(
                 "{ENABLE}=true needs {}: the public authorities that Java knows are not available",
                 TRUST_STORE.location
             ));
@@ -107,30 +107,30 @@ impl ZooKeeperTls {
     }
 }
 
-impl StoreSettings {
-    fn file(&self, values: &Values) -> Result<Option<StoreFile>, ConfigError> {
+impl TlsStoreConfigKeys {
+    fn file(&self, values: &ConfigValues) -> Result<Option<TlsStoreFile>, ConfigError> {
         let Some(path) = values.text(self.location) else {
             return Ok(None);
         };
         let kind = values.text(self.kind).map(|kind| kind.to_uppercase());
         let extension = path.rsplit_once('.').map(|(_, extension)| extension);
         let format = match (kind.as_deref(), extension) {
-            (Some("JKS" | "PKCS12"), _) | (None, Some("jks" | "p12")) => Format::Java,
-            (Some("PEM"), _) | (None, Some("pem")) => Format::Pem,
+            (Some("JKS" | "PKCS12"), _) | (None, Some("jks" | "p12")) => KeyStoreFormat::Java,
+            (Some("PEM"), _) | (None, Some("pem")) => KeyStoreFormat::Pem,
             (Some(other), _) => {
-                return refuse(format!(
+                return reject(format!(
                     "{}={other}: it must be JKS, PKCS12 or PEM",
                     self.kind
                 ));
             }
             (None, _) => {
-                return refuse(format!(
+                return reject(format!(
                     "{}={path} does not end in .jks, .p12 or .pem: set {} to JKS, PKCS12 or PEM",
                     self.location, self.kind
                 ));
             }
         };
-        Ok(Some(StoreFile {
+        Ok(Some(TlsStoreFile {
             setting: self.location,
             path: path.into(),
             format,
@@ -141,7 +141,7 @@ impl StoreSettings {
 
 /// The cipher suites that all settings allow. Settings may also name suites and versions that only Java
 /// has: they are older.
-fn cipher_suites(values: &Values) -> Result<Vec<SupportedCipherSuite>, ConfigError> {
+fn cipher_suites(values: &ConfigValues) -> Result<Vec<SupportedCipherSuite>, ConfigError> {
     let (versions_key, versions) = match values.words(VERSIONS) {
         versions if versions.is_empty() => {
             (VERSION, vec![values.text(VERSION).unwrap_or_default()])
@@ -153,7 +153,7 @@ fn cipher_suites(values: &Values) -> Result<Vec<SupportedCipherSuite>, ConfigErr
     suites.retain(|suite| versions.iter().any(|version| version == version_of(suite)));
     if suites.is_empty() {
         let given = versions.join(",");
-        return refuse(format!(
+        return reject(format!(
             "{versions_key}={given}: it must have TLSv1.2 or TLSv1.3"
         ));
     }
@@ -162,7 +162,7 @@ fn cipher_suites(values: &Values) -> Result<Vec<SupportedCipherSuite>, ConfigErr
         suites.retain(|suite| names.contains(&name_in_java(suite)));
     }
     if suites.is_empty() {
-        return refuse(format!(
+        return reject(format!(
             "{SUITES}={}: with {versions_key}={} one of these is needed: {}",
             names.join(","),
             versions.join(","),
@@ -207,7 +207,7 @@ mod tests {
         let defaults = tls(&[]).unwrap();
         assert!(defaults.checks_names);
         assert_eq!(defaults.key_store, None);
-        assert_eq!(defaults.trust_store.format, Format::Java);
+        assert_eq!(defaults.trust_store.format, KeyStoreFormat::Java);
         assert!(
             defaults
                 .cipher_suites
@@ -228,7 +228,7 @@ mod tests {
         .unwrap();
         assert!(!all.checks_names);
         let key_store = all.key_store.expect("it is set");
-        assert_eq!(key_store.format, Format::Pem);
+        assert_eq!(key_store.format, KeyStoreFormat::Pem);
         assert!(!format!("{key_store:?}").contains("secret"));
         let names: Vec<String> = all.cipher_suites.iter().map(name_in_java).collect();
         assert_eq!(names, ["TLS_AES_256_GCM_SHA384"]);
@@ -289,8 +289,8 @@ mod tests {
                 "ocsp.enable=true: whether certificates",
             ),
         ] {
-            let refusal = tls(&[(key, value)]).unwrap_err();
-            assert!(refusal.contains(expected), "{refusal}");
+            let rejection = tls(&[(key, value)]).unwrap_err();
+            assert!(rejection.contains(expected), "{rejection}");
         }
     }
 }

@@ -11,15 +11,15 @@ use bytes::Bytes;
 use protocol::api::ApiKey;
 use protocol::messages::header::RequestHeader;
 use protocol::wire::Decoder;
-use ring::event::{First, OneshotSender, first_of};
+use ring::event::{FirstFinished, OneshotSender, first_of};
 
-use crate::connection::Connection;
-use crate::connection::reply_queue::Slot;
-use crate::handle::{self, Api, Order, Weight};
-use crate::logging::text::Quoted;
-use crate::request::{self, Outcome, Request};
+use crate::connection::ClientConnection;
+use crate::connection::response_queue::ResponseSlot;
+use crate::handle::{self, ApiDescriptor, RequestMemoryEstimate, RequestOrdering};
+use crate::logging::text::QuotedText;
+use crate::request::{self, ApiRequest, RequestOutcome};
 use crate::shard::Shard;
-use crate::shard::admission::Permit;
+use crate::shard::memory_admission::MemoryPermit;
 
 /// The memory of smaller frames is not estimated.
 const WEIGHED_BYTES_MIN: usize = 16 * 1024;
@@ -44,25 +44,25 @@ pub fn weight_bytes(frame: &Bytes) -> usize {
         return 0;
     }
     match api.weight {
-        Weight::Elements(walk) if walk(&mut decoder, version) => {
+        RequestMemoryEstimate::Elements(walk) if walk(&mut decoder, version) => {
             decoder.elements_seen().saturating_mul(BYTES_PER_ELEMENT)
         }
         // An invalid request is rejected by its handler and takes no memory.
-        Weight::Elements(_) => 0,
-        Weight::Bytes => {
+        RequestMemoryEstimate::Elements(_) => 0,
+        RequestMemoryEstimate::Bytes => {
             (frame.len() * BYTES_PER_BYTE_DECODED).min(request::budget_bytes(frame.len()))
         }
     }
 }
 
 /// Returns the order in which the request of a frame is served relative to others.
-pub fn order_of(frame: &Bytes) -> Order {
+pub fn order_of(frame: &Bytes) -> RequestOrdering {
     match api_of(frame) {
         Ok((ApiKey::Produce, version, _)) if is_transactional_produce(frame, version) => {
-            Order::AppendsAndHoldsNext
+            RequestOrdering::AppendsAndHoldsNext
         }
         Ok((_, _, api)) => api.order,
-        Err(_) => Order::Free,
+        Err(_) => RequestOrdering::Free,
     }
 }
 
@@ -83,9 +83,9 @@ fn is_transactional_produce(frame: &Bytes, version: i16) -> bool {
 
 /// What a request holds while it is served.
 #[derive(Default)]
-pub struct Admitted {
+pub struct RequestGuards {
     /// The permit of a large request.
-    pub permit: Option<Permit>,
+    pub permit: Option<MemoryPermit>,
     /// Sent or dropped when the next request of the connection may start, if that waits for this
     /// one.
     pub next: Option<OneshotSender<()>>,
@@ -94,13 +94,13 @@ pub struct Admitted {
 /// Starts the request in a frame. Its outcome is put into `slot`.
 pub fn begin(
     shard: &Rc<Shard>,
-    connection: &Rc<Connection>,
+    connection: &Rc<ClientConnection>,
     frame: Bytes,
-    admitted: Admitted,
-    slot: Slot,
+    admitted: RequestGuards,
+    slot: ResponseSlot,
 ) {
     match parse(shard, frame, admitted, connection) {
-        Err(reason) => slot.fill(Outcome::Close(reason)),
+        Err(reason) => slot.fill(RequestOutcome::Close(reason)),
         Ok((request, handler)) => {
             let may_wait_long = matches!(
                 request.api,
@@ -110,7 +110,9 @@ pub fn begin(
             if may_wait_long {
                 let connection = connection.clone();
                 ring::spawn(async move {
-                    if let First::A(outcome) = first_of(outcome, connection.ended.wait()).await {
+                    if let FirstFinished::A(outcome) =
+                        first_of(outcome, connection.ended.wait()).await
+                    {
                         slot.fill(outcome);
                     }
                 });
@@ -122,7 +124,7 @@ pub fn begin(
 }
 
 /// Returns the API and version of a frame, and the table row of the API.
-fn api_of(frame: &Bytes) -> Result<(ApiKey, i16, Api), String> {
+fn api_of(frame: &Bytes) -> Result<(ApiKey, i16, ApiDescriptor), String> {
     let &[key_high, key_low, version_high, version_low] = frame
         .first_chunk()
         .ok_or_else(|| format!("a request of {} bytes has no header", frame.len()))?;
@@ -146,9 +148,9 @@ fn disabled(key: ApiKey) -> String {
 fn parse(
     shard: &Shard,
     frame: Bytes,
-    admitted: Admitted,
-    connection: &Connection,
-) -> Result<(Request, handle::Handler), String> {
+    admitted: RequestGuards,
+    connection: &ClientConnection,
+) -> Result<(ApiRequest, handle::RequestHandler), String> {
     let (key, version, api) = api_of(&frame)?;
     if !handle::is_enabled(key, &shard.node) {
         return Err(disabled(key));
@@ -161,12 +163,12 @@ fn parse(
         api = ?key,
         version,
         correlation_id = header.correlation_id,
-        client_id = %Quoted(header.client_id.as_deref().unwrap_or_default()),
+        client_id = %QuotedText(header.client_id.as_deref().unwrap_or_default()),
         peer = %connection.peer,
         bytes = frame.len(),
         "received a request"
     );
-    let request = Request {
+    let request = ApiRequest {
         body_at,
         api: key,
         api_version: version,

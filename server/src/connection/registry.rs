@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use crate::connection::Connection;
+use crate::connection::ClientConnection;
 use crate::node::connection_limits::ConnectionPermit;
 use crate::shard::Shard;
 
@@ -15,41 +15,49 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const PARTIAL_REQUEST_IDLE_MAX: Duration = Duration::from_secs(30);
 /// The connection is closed if the client has not received its responses for this time and other requests
 /// wait for memory.
-const ANSWER_UNTAKEN_MAX: Duration = Duration::from_secs(30);
+const RESPONSE_UNTAKEN_MAX: Duration = Duration::from_secs(30);
 
 /// A connection with its permit.
-struct Served {
-    connection: Rc<Connection>,
+struct RegisteredConnection {
+    connection: Rc<ClientConnection>,
     permit: ConnectionPermit,
 }
 
 /// The connections of a shard.
 #[derive(Default)]
-pub struct Connections {
-    all: RefCell<HashMap<u64, Served>>,
+pub struct ConnectionRegistry {
+    all: RefCell<HashMap<u64, RegisteredConnection>>,
     next: Cell<u64>,
 }
 
-impl Connections {
-    pub fn of(shard: &Shard) -> &Connections {
-        shard.part()
+impl ConnectionRegistry {
+    pub fn of(shard: &Shard) -> &ConnectionRegistry {
+        shard.service()
     }
 
     /// Serves a connection until it ends or moves to another shard.
-    pub async fn serve(shard: Rc<Shard>, connection: Rc<Connection>, permit: ConnectionPermit) {
-        let connections = Connections::of(&shard);
+    pub async fn serve(
+        shard: Rc<Shard>,
+        connection: Rc<ClientConnection>,
+        permit: ConnectionPermit,
+    ) {
+        let connections = ConnectionRegistry::of(&shard);
         let number = connections.next.get();
         connections.next.set(number + 1);
-        let served = Served {
+        let served = RegisteredConnection {
             connection: connection.clone(),
             permit,
         };
         connections.all.borrow_mut().insert(number, served);
         let moved = connection.run(shard.clone()).await;
         let served = connections.all.borrow_mut().remove(&number);
-        if let (Some(moved), Some(Served { permit, .. })) = (moved, served) {
+        if let (Some(moved), Some(RegisteredConnection { permit, .. })) = (moved, served) {
             shard.post_to(moved.to, move |there| {
-                ring::spawn(Connections::serve(there.clone(), moved.arrive(), permit));
+                ring::spawn(ConnectionRegistry::serve(
+                    there.clone(),
+                    moved.arrive(),
+                    permit,
+                ));
             });
         }
     }
@@ -75,7 +83,7 @@ impl Connections {
         });
     }
 
-    fn close(&self, reason: &str, is_selected: impl Fn(&Served) -> bool) {
+    fn close(&self, reason: &str, is_selected: impl Fn(&RegisteredConnection) -> bool) {
         let all = self.all.borrow();
         let selected = all.values().filter(|served| is_selected(served));
         selected.for_each(|served| served.connection.close(reason));
@@ -83,12 +91,12 @@ impl Connections {
 
     fn close_stalled(&self, shard: &Shard, now: Instant) {
         let idle_max = shard.config.connections_max_idle;
-        for Served { connection, .. } in self.all.borrow().values() {
+        for RegisteredConnection { connection, .. } in self.all.borrow().values() {
             let idle = now.saturating_duration_since(connection.last_active());
             let stalls_others = shard.admission.has_waiting() && connection.is_sending();
             if idle > PARTIAL_REQUEST_IDLE_MAX && connection.waits_for_rest() {
                 connection.close("the rest of a request did not arrive");
-            } else if stalls_others && idle > ANSWER_UNTAKEN_MAX {
+            } else if stalls_others && idle > RESPONSE_UNTAKEN_MAX {
                 connection.close(
                     "the client does not receive its replies, and other requests wait for memory",
                 );
@@ -117,7 +125,7 @@ impl Connections {
 pub async fn close_forever(shard: Rc<Shard>) {
     loop {
         ring::timer::sleep(CHECK_INTERVAL).await;
-        let connections = Connections::of(&shard);
+        let connections = ConnectionRegistry::of(&shard);
         connections.close_stalled(&shard, ring::timer::now());
         connections.close_surplus(&shard);
     }

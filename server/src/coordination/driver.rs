@@ -12,30 +12,33 @@ use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use coordinator::machine::{Action, Append, Producer, Token, WriteId};
-use coordinator::time::{ElapsedMs, Now};
+use coordinator::state_machine::{
+    CoordinatorAction, CoordinatorAppend, CoordinatorRequestId, CoordinatorWriteId,
+    TxnBatchProducer,
+};
+use coordinator::time::{CoordinatorTime, ElapsedMs};
 use engine::TopicPartition;
-use engine::append::Origin;
+use engine::append::AppendOrigin;
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
-use ring::event::{Event as Signal, first_of};
+use ring::event::{LocalNotify as Signal, first_of};
 
-use super::append::batch_of;
-use super::{Answer, Coordinator, load};
+use super::encode_batch::batch_of;
+use super::{CoordinatorResult, ShardCoordinator, load};
 use crate::clock;
-use crate::logging::limit::Limit;
-use crate::partition::gather::Gather;
-use crate::partition::{Acks, AppendOutcome, AppendWait, Partition};
+use crate::logging::rate_limit::LogRateLimit;
+use crate::partition::result_collector::ResultCollector;
+use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition};
 use crate::shard::Shard;
 
 /// The state machine of one partition with its queue of events.
-pub struct Driver<C: Coordinator> {
+pub struct CoordinatorDriver<C: ShardCoordinator> {
     /// The shard that owns the partition.
     pub shard: Rc<Shard>,
     partition: Rc<Partition>,
-    state: RefCell<State<C>>,
-    events: RefCell<VecDeque<Event<C>>>,
+    state: RefCell<CoordinatorDriverState<C>>,
+    events: RefCell<VecDeque<CoordinatorEvent<C>>>,
     /// Whether an event is being handled. New events are queued.
     busy: Cell<bool>,
     /// Whether the shard still leads the partition in the driver's term. Afterwards nothing is
@@ -47,20 +50,20 @@ pub struct Driver<C: Coordinator> {
     began: Instant,
 }
 
-struct State<C: Coordinator> {
+struct CoordinatorDriverState<C: ShardCoordinator> {
     machine: C,
-    stage: Stage,
-    waiting: HashMap<Token, Slot<C>>,
+    stage: CoordinatorLifecycle,
+    waiting: HashMap<CoordinatorRequestId, CoordinatorResponseSlot<C>>,
     next_token: u64,
     appends_under_way: usize,
 }
 
 /// Where the response to a request goes.
-type Slot<C> = (Rc<Gather<Answer<C>>>, usize);
+type CoordinatorResponseSlot<C> = (Rc<ResultCollector<CoordinatorResult<C>>>, usize);
 
 /// The states of a driver, in this order. A failed driver can only end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Stage {
+enum CoordinatorLifecycle {
     /// The partition is being replayed.
     Loading,
     /// The partition could not be replayed.
@@ -74,28 +77,29 @@ enum Stage {
 }
 
 /// Reports the result of an effect to the machine.
-type EffectReport<C> = Box<dyn FnOnce(&mut C, Now, &mut Vec<Action<C>>)>;
+type CoordinatorEffectReporter<C> =
+    Box<dyn FnOnce(&mut C, CoordinatorTime, &mut Vec<CoordinatorAction<C>>)>;
 
-enum Event<C: Coordinator> {
+enum CoordinatorEvent<C: ShardCoordinator> {
     Loaded,
     /// The origin is used for appends in a producer's transaction.
-    Request(Token, C::Request, Origin),
-    Appended(WriteId, Result<Offset, ErrorCode>),
-    Marker(Producer, TransactionResult, Offset),
-    EffectDone(EffectReport<C>),
+    Request(CoordinatorRequestId, C::Request, AppendOrigin),
+    Appended(CoordinatorWriteId, Result<Offset, ErrorCode>),
+    Marker(TxnBatchProducer, TransactionResult, Offset),
+    EffectDone(CoordinatorEffectReporter<C>),
     Time,
     End,
 }
 
-impl<C: Coordinator> Driver<C> {
+impl<C: ShardCoordinator> CoordinatorDriver<C> {
     /// Starts a driver, which replays its partition.
-    pub fn begin(shard: &Rc<Shard>, partition: &Rc<Partition>) -> Rc<Driver<C>> {
-        let driver = Rc::new(Driver {
+    pub fn begin(shard: &Rc<Shard>, partition: &Rc<Partition>) -> Rc<CoordinatorDriver<C>> {
+        let driver = Rc::new(CoordinatorDriver {
             shard: shard.clone(),
             partition: partition.clone(),
-            state: RefCell::new(State {
+            state: RefCell::new(CoordinatorDriverState {
                 machine: C::new(shard, partition),
-                stage: Stage::Loading,
+                stage: CoordinatorLifecycle::Loading,
                 waiting: HashMap::new(),
                 next_token: 0,
                 appends_under_way: 0,
@@ -117,56 +121,58 @@ impl<C: Coordinator> Driver<C> {
 
     /// Sends a request to the machine. The response goes into `slot` of `gather`. Records that the
     /// machine appends in a producer's transaction have the given origin.
-    pub fn consult(
+    pub fn call_coordinator(
         self: &Rc<Self>,
         request: C::Request,
-        origin: Origin,
-        gather: Rc<Gather<Answer<C>>>,
+        origin: AppendOrigin,
+        gather: Rc<ResultCollector<CoordinatorResult<C>>>,
         slot: usize,
     ) {
         let mut state = self.state.borrow_mut();
-        let refused = match state.stage {
-            Stage::Serving => None,
-            Stage::Loading => Some(ErrorCode::CoordinatorLoadInProgress),
-            Stage::Failed => Some(ErrorCode::CoordinatorNotAvailable),
-            Stage::Ending | Stage::Ended => Some(ErrorCode::NotCoordinator),
+        let rejected = match state.stage {
+            CoordinatorLifecycle::Serving => None,
+            CoordinatorLifecycle::Loading => Some(ErrorCode::CoordinatorLoadInProgress),
+            CoordinatorLifecycle::Failed => Some(ErrorCode::CoordinatorNotAvailable),
+            CoordinatorLifecycle::Ending | CoordinatorLifecycle::Ended => {
+                Some(ErrorCode::NotCoordinator)
+            }
         };
-        if let Some(error) = refused {
+        if let Some(error) = rejected {
             drop(state);
             gather.put(slot, Err(error));
             return;
         }
-        let token = Token(state.next_token);
+        let token = CoordinatorRequestId(state.next_token);
         state.next_token += 1;
         state.waiting.insert(token, (gather, slot));
         drop(state);
-        self.handle(Event::Request(token, request, origin));
+        self.handle(CoordinatorEvent::Request(token, request, origin));
     }
 
     /// Reports a transaction marker that was appended to the partition. While the partition is
     /// being replayed, markers are read from the log instead.
     pub fn marker_appended(
         self: &Rc<Self>,
-        producer: Producer,
+        producer: TxnBatchProducer,
         result: TransactionResult,
         at: Offset,
     ) {
-        if self.state.borrow().stage == Stage::Serving {
-            self.handle(Event::Marker(producer, result, at));
+        if self.state.borrow().stage == CoordinatorLifecycle::Serving {
+            self.handle(CoordinatorEvent::Marker(producer, result, at));
         }
     }
 
     /// Reports the result of an effect to the machine, unless the driver has ended.
     pub fn report_effect(
         self: &Rc<Self>,
-        report: impl FnOnce(&mut C, Now, &mut Vec<Action<C>>) + 'static,
+        report: impl FnOnce(&mut C, CoordinatorTime, &mut Vec<CoordinatorAction<C>>) + 'static,
     ) {
-        self.handle(Event::EffectDone(Box::new(report)));
+        self.handle(CoordinatorEvent::EffectDone(Box::new(report)));
     }
 
     /// Rejects new requests, and ends once the appends in progress are done.
     pub fn end(self: &Rc<Self>) {
-        self.handle(Event::End);
+        self.handle(CoordinatorEvent::End);
     }
 
     /// As [`Self::end`], because the shard no longer leads the partition.
@@ -197,24 +203,26 @@ impl<C: Coordinator> Driver<C> {
                     "could not load the state of a coordinator; its groups or transactions are \
                      unavailable until the node is restarted"
                 );
-                self.state.borrow_mut().stage = Stage::Failed;
+                self.state.borrow_mut().stage = CoordinatorLifecycle::Failed;
                 return;
             }
         }
-        self.handle(Event::Loaded);
+        self.handle(CoordinatorEvent::Loaded);
         loop {
             let deadline = {
                 let state = self.state.borrow();
                 match state.stage {
-                    Stage::Ended => return,
-                    Stage::Serving => state.machine.next_deadline(),
-                    Stage::Loading | Stage::Failed | Stage::Ending => None,
+                    CoordinatorLifecycle::Ended => return,
+                    CoordinatorLifecycle::Serving => state.machine.next_deadline(),
+                    CoordinatorLifecycle::Loading
+                    | CoordinatorLifecycle::Failed
+                    | CoordinatorLifecycle::Ending => None,
                 }
             };
             let now = self.now().elapsed;
             match deadline {
                 Some(at) if at <= now => {
-                    self.handle(Event::Time);
+                    self.handle(CoordinatorEvent::Time);
                     ring::yield_to_end_of_turn().await;
                 }
                 Some(at) => {
@@ -228,7 +236,7 @@ impl<C: Coordinator> Driver<C> {
 
     /// Whether all requests are complete, and no more are accepted.
     pub(super) fn has_ended(&self) -> bool {
-        self.state.borrow().stage == Stage::Ended
+        self.state.borrow().stage == CoordinatorLifecycle::Ended
     }
 
     /// Calls `call` with the machine during a replay.
@@ -236,15 +244,15 @@ impl<C: Coordinator> Driver<C> {
         call(&mut self.state.borrow_mut().machine)
     }
 
-    fn now(&self) -> Now {
+    fn now(&self) -> CoordinatorTime {
         let elapsed = ring::timer::now().duration_since(self.began);
-        Now {
+        CoordinatorTime {
             wall: clock::now_ms(),
             elapsed: ElapsedMs(elapsed.as_millis() as i64),
         }
     }
 
-    fn handle(self: &Rc<Self>, event: Event<C>) {
+    fn handle(self: &Rc<Self>, event: CoordinatorEvent<C>) {
         self.events.borrow_mut().push_back(event);
         if self.busy.replace(true) {
             return;
@@ -255,8 +263,8 @@ impl<C: Coordinator> Driver<C> {
                 break;
             };
             let origin = match &event {
-                Event::Request(_, _, origin) => *origin,
-                _ => Origin::Coordinator,
+                CoordinatorEvent::Request(_, _, origin) => *origin,
+                _ => AppendOrigin::Coordinator,
             };
             let mut actions = Vec::new();
             self.step(event, &mut actions);
@@ -266,60 +274,67 @@ impl<C: Coordinator> Driver<C> {
         }
         self.busy.set(false);
         let state = self.state.borrow();
-        if state.stage == Stage::Ended || state.machine.next_deadline() != deadline {
+        if state.stage == CoordinatorLifecycle::Ended || state.machine.next_deadline() != deadline {
             self.deadline_moved.notify();
         }
     }
 
-    fn step(&self, event: Event<C>, out: &mut Vec<Action<C>>) {
+    fn step(&self, event: CoordinatorEvent<C>, out: &mut Vec<CoordinatorAction<C>>) {
         let now = self.now();
         let mut state = self.state.borrow_mut();
         let state = &mut *state;
         match event {
-            Event::Loaded => {
-                if state.stage == Stage::Loading {
-                    state.stage = Stage::Serving;
+            CoordinatorEvent::Loaded => {
+                if state.stage == CoordinatorLifecycle::Loading {
+                    state.stage = CoordinatorLifecycle::Serving;
                     state.machine.on_loaded(now, out);
                 }
             }
-            Event::Request(token, request, _) => state.machine.on_request(now, token, request, out),
-            Event::Appended(write, result) => {
+            CoordinatorEvent::Request(token, request, _) => {
+                state.machine.on_request(now, token, request, out)
+            }
+            CoordinatorEvent::Appended(write, result) => {
                 state.appends_under_way -= 1;
                 self.log_append(result);
                 state.machine.on_appended(now, write, result, out);
             }
-            Event::Marker(producer, result, at) => {
+            CoordinatorEvent::Marker(producer, result, at) => {
                 state.machine.replay_marker(producer, result, at)
             }
-            Event::EffectDone(report) => {
-                if matches!(state.stage, Stage::Serving | Stage::Ending) {
+            CoordinatorEvent::EffectDone(report) => {
+                if matches!(
+                    state.stage,
+                    CoordinatorLifecycle::Serving | CoordinatorLifecycle::Ending
+                ) {
                     report(&mut state.machine, now, out);
                 }
             }
-            Event::Time => {
-                if state.stage == Stage::Serving {
+            CoordinatorEvent::Time => {
+                if state.stage == CoordinatorLifecycle::Serving {
                     state.machine.on_time(now, out);
                 }
             }
-            Event::End => match state.stage {
-                Stage::Serving => state.stage = Stage::Ending,
-                Stage::Loading | Stage::Failed => state.stage = Stage::Ended,
-                Stage::Ending | Stage::Ended => {}
+            CoordinatorEvent::End => match state.stage {
+                CoordinatorLifecycle::Serving => state.stage = CoordinatorLifecycle::Ending,
+                CoordinatorLifecycle::Loading | CoordinatorLifecycle::Failed => {
+                    state.stage = CoordinatorLifecycle::Ended
+                }
+                CoordinatorLifecycle::Ending | CoordinatorLifecycle::Ended => {}
             },
         }
         let appends = out
             .iter()
-            .filter(|action| matches!(action, Action::Append(_)));
+            .filter(|action| matches!(action, CoordinatorAction::Append(_)));
         state.appends_under_way += appends.count();
-        if state.stage == Stage::Ending && state.appends_under_way == 0 {
+        if state.stage == CoordinatorLifecycle::Ending && state.appends_under_way == 0 {
             state.machine.on_unload(out);
-            state.stage = Stage::Ended;
+            state.stage = CoordinatorLifecycle::Ended;
         }
     }
 
     /// Clients see only that the coordinator is not available.
     fn log_append(&self, result: Result<Offset, ErrorCode>) {
-        static FAILURES: Limit = Limit::few();
+        static FAILURES: LogRateLimit = LogRateLimit::few();
         match result {
             Ok(_) | Err(ErrorCode::NotLeaderOrFollower) => tracing::debug!(
                 partition = %self.partition.name(),
@@ -339,44 +354,46 @@ impl<C: Coordinator> Driver<C> {
         }
     }
 
-    fn carry_out(self: &Rc<Self>, action: Action<C>, origin: Origin) {
+    fn carry_out(self: &Rc<Self>, action: CoordinatorAction<C>, origin: AppendOrigin) {
         match action {
-            Action::Reply(token, reply) => {
+            CoordinatorAction::Response(token, response) => {
                 let waiting = self.state.borrow_mut().waiting.remove(&token);
                 let (gather, slot) = waiting.expect("a request is answered once");
-                gather.put(slot, Ok(reply));
+                gather.put(slot, Ok(response));
             }
-            Action::Append(append) => {
-                let origin = append.producer.map_or(Origin::Coordinator, |_| origin);
+            CoordinatorAction::Append(append) => {
+                let origin = append
+                    .producer
+                    .map_or(AppendOrigin::Coordinator, |_| origin);
                 self.append(&append, origin);
             }
-            Action::Effect(effect) => C::carry_out(self, effect),
+            CoordinatorAction::Effect(effect) => C::carry_out(self, effect),
         }
     }
 
-    fn append(self: &Rc<Self>, append: &Append, origin: Origin) {
+    fn append(self: &Rc<Self>, append: &CoordinatorAppend, origin: AppendOrigin) {
         let write = append.write;
         let ready = match self.leads.get() {
             true => self.partition.require_in_sync(),
             false => Err(ErrorCode::NotLeaderOrFollower),
         };
         if let Err(error) = ready {
-            self.handle(Event::Appended(write, Err(error)));
+            self.handle(CoordinatorEvent::Appended(write, Err(error)));
             return;
         }
         let settings = C::append_settings(&self.shard);
         let batch = batch_of(append, clock::now_ms(), settings.compression);
         let driver = self.clone();
-        let wait = AppendWait {
+        let wait = DelayedProduce {
             acks: Acks::All,
             deadline: ring::timer::now() + settings.timeout,
-            gather: Gather::new(1, move |outcomes: Vec<AppendOutcome>| {
+            gather: ResultCollector::new(1, move |outcomes: Vec<AppendOutcome>| {
                 let outcome = &outcomes[0];
                 let result = match outcome.error {
                     ErrorCode::None => Ok(outcome.base_offset),
                     error => Err(error),
                 };
-                driver.handle(Event::Appended(write, result));
+                driver.handle(CoordinatorEvent::Appended(write, result));
             }),
             slot: 0,
         };

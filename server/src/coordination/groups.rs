@@ -3,33 +3,34 @@
 use std::rc::Rc;
 
 use controller::topic_name::CONSUMER_OFFSETS;
-pub use coordinator::group::Groups;
-use coordinator::group::Settings;
-use coordinator::group::report::Report;
-use coordinator::group::request::{Reply, Request};
-use coordinator::machine::Producer;
-use coordinator::transaction::TopicPartition;
-use engine::append::Origin;
+pub use coordinator::group::GroupCoordinator;
+use coordinator::group::GroupCoordinatorSettings;
+use coordinator::group::log_events::GroupLogEvent;
+use coordinator::group::request::{GroupRequest, GroupResponse};
+use coordinator::state_machine::TxnBatchProducer;
+use coordinator::transaction::TxnTopicPartition;
+use engine::append::AppendOrigin;
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
 use super::internal_topic::partition_of;
 use super::{
-    AppendSettings, Coordinator, Driver, Drivers, consult, consult_as, consult_each, transactions,
+    CoordinatorAppendSettings, CoordinatorDriver, CoordinatorDrivers, ShardCoordinator,
+    call_coordinator, call_coordinator_as, call_coordinators, transactions,
 };
-use crate::coordination::Coordinators;
-use crate::coordination::transactional_append::{BeginVerification, Transaction};
-use crate::partition::gather::Gather;
+use crate::coordination::ShardCoordinators;
+use crate::coordination::transactional_append::{BeginTxnVerification, ProduceTransaction};
+use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Partition, PartitionKey};
 use crate::shard::{STEPS_MAX, Shard};
 
-impl Coordinator for Groups {
+impl ShardCoordinator for GroupCoordinator {
     const TOPIC: &'static str = CONSUMER_OFFSETS;
 
     fn new(shard: &Shard, _partition: &Partition) -> Self {
         let settings = &shard.config.groups;
-        Groups::new(Settings {
+        GroupCoordinator::new(GroupCoordinatorSettings {
             session_timeout_min: settings.session_timeout_min,
             session_timeout_max: settings.session_timeout_max,
             initial_rebalance_delay: settings.initial_rebalance_delay,
@@ -41,74 +42,78 @@ impl Coordinator for Groups {
         })
     }
 
-    fn drivers(shard: &Shard) -> &Drivers<Self> {
-        &Coordinators::of(shard).groups
+    fn drivers(shard: &Shard) -> &CoordinatorDrivers<Self> {
+        &ShardCoordinators::of(shard).groups
     }
 
-    fn append_settings(shard: &Shard) -> AppendSettings {
-        AppendSettings {
+    fn append_settings(shard: &Shard) -> CoordinatorAppendSettings {
+        CoordinatorAppendSettings {
             timeout: shard.config.groups.offsets_commit_timeout,
             compression: shard.config.groups.offsets_compression,
         }
     }
 
-    fn carry_out(_driver: &Rc<Driver<Self>>, report: Report) {
-        super::rebalances::log(&report);
+    fn carry_out(_driver: &Rc<CoordinatorDriver<Self>>, report: GroupLogEvent) {
+        super::rebalance_logging::log(&report);
     }
 }
 
 /// Sends a request to the coordinator of a group.
-pub async fn ask(shard: &Rc<Shard>, group: &str, request: Request) -> Result<Reply, ErrorCode> {
-    if let Some(refusal) = request.refusal() {
-        return Err(refusal);
+pub async fn send_request(
+    shard: &Rc<Shard>,
+    group: &str,
+    request: GroupRequest,
+) -> Result<GroupResponse, ErrorCode> {
+    if let Some(rejection) = request.rejection() {
+        return Err(rejection);
     }
     let key = partition_of(shard, CONSUMER_OFFSETS, group)?;
-    consult::<Groups>(shard, key, request).await
+    call_coordinator::<GroupCoordinator>(shard, key, request).await
 }
 
 /// Sends an offset commit of a transaction to the coordinator of a group, after verifying that the
 /// transaction includes the partition that stores the group's offsets (KIP-890).
-pub async fn ask_in_transaction(
+pub async fn send_in_transaction(
     shard: &Rc<Shard>,
     group: &str,
-    request: Request,
-    transaction: &Transaction,
-) -> Result<Reply, ErrorCode> {
-    if let Some(refusal) = request.refusal() {
-        return Err(refusal);
+    request: GroupRequest,
+    transaction: &ProduceTransaction,
+) -> Result<GroupResponse, ErrorCode> {
+    if let Some(rejection) = request.rejection() {
+        return Err(rejection);
     }
     let key = partition_of(shard, CONSUMER_OFFSETS, group)?;
     let origin = verified_origin(shard, key, transaction)
         .await
         .map_err(committer_error)?;
-    consult_as::<Groups>(shard, key, request, origin).await
+    call_coordinator_as::<GroupCoordinator>(shard, key, request, origin).await
 }
 
 async fn verified_origin(
     shard: &Rc<Shard>,
     key: PartitionKey,
-    transaction: &Transaction,
-) -> Result<Origin, ErrorCode> {
+    transaction: &ProduceTransaction,
+) -> Result<AppendOrigin, ErrorCode> {
     if !shard.live().transactions.partition_verification_enable {
-        return Ok(Origin::Coordinator);
+        return Ok(AppendOrigin::Coordinator);
     }
     let producer = transaction.producer;
-    let begin = BeginVerification { key, producer };
-    let guard = shard.ask(shard.owner(&key), begin).await?;
+    let begin = BeginTxnVerification { key, producer };
+    let guard = shard.send_request(shard.owner(&key), begin).await?;
     if guard.is_some() {
-        let offsets = TopicPartition {
+        let offsets = TxnTopicPartition {
             topic: CONSUMER_OFFSETS.into(),
             partition: key.partition,
         };
         let (id, partitions) = (&transaction.transactional_id, [offsets].into());
-        let refusals = transactions::verify(shard, id, producer, partitions).await;
-        let refusal = refusals.map(|refusals| refusals.into_iter().next());
-        match refusal {
+        let rejections = transactions::verify(shard, id, producer, partitions).await;
+        let rejection = rejections.map(|rejections| rejections.into_iter().next());
+        match rejection {
             Ok(None) => {}
             Ok(Some((_, error))) | Err(error) => return Err(transaction.client_error(error)),
         }
     }
-    Ok(Origin::GuardedCoordinator(guard))
+    Ok(AppendOrigin::GuardedCoordinator(guard))
 }
 
 /// The error code that OffsetCommit returns for an error of the log or of the verification.
@@ -120,11 +125,11 @@ fn committer_error(error: ErrorCode) -> ErrorCode {
 }
 
 /// Sends a request to the coordinators of several groups. The results are in the order of `ids`.
-pub async fn ask_each(
+pub async fn send_to_each(
     shard: &Rc<Shard>,
     ids: Vec<String>,
-    request: impl Fn(String) -> Request,
-) -> Vec<(String, Result<Reply, ErrorCode>)> {
+    request: impl Fn(String) -> GroupRequest,
+) -> Vec<(String, Result<GroupResponse, ErrorCode>)> {
     let Some(first) = ids.first() else {
         return Vec::new();
     };
@@ -136,16 +141,16 @@ pub async fn ask_each(
         (key, request(id.clone()))
     };
     let parts = ids.iter().map(part).collect();
-    let answers = consult_each::<Groups>(shard, parts).await;
-    ids.into_iter().zip(answers).collect()
+    let responses = call_coordinators::<GroupCoordinator>(shard, parts).await;
+    ids.into_iter().zip(responses).collect()
 }
 
 /// Deletes the offsets that this shard's groups committed for deleted topics.
 pub fn topics_deleted(shard: &Shard, topics: &[String]) {
-    for driver in Coordinators::of(shard).groups.all() {
-        let ignored = Gather::new(1, |_| {});
-        let request = Request::TopicsDeleted(topics.to_vec());
-        driver.consult(request, Origin::Coordinator, ignored, 0);
+    for driver in ShardCoordinators::of(shard).groups.all() {
+        let ignored = ResultCollector::new(1, |_| {});
+        let request = GroupRequest::TopicsDeleted(topics.to_vec());
+        driver.call_coordinator(request, AppendOrigin::Coordinator, ignored, 0);
     }
 }
 
@@ -153,11 +158,11 @@ pub fn topics_deleted(shard: &Shard, topics: &[String]) {
 pub fn marker_appended(
     shard: &Shard,
     key: &PartitionKey,
-    producer: Producer,
+    producer: TxnBatchProducer,
     result: TransactionResult,
     at: Offset,
 ) {
-    if let Some(driver) = Coordinators::of(shard).groups.of(key) {
+    if let Some(driver) = ShardCoordinators::of(shard).groups.of(key) {
         driver.marker_appended(producer, result, at);
     }
 }

@@ -4,13 +4,13 @@
 use std::rc::Rc;
 
 use controller::topic_name::CONSUMER_OFFSETS;
-use controller::topics::Mode;
+use controller::topics::ExecutionMode;
 use controller::topics::internal::new_topic;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
 
-use crate::metadata::change::Change;
-use crate::node::membership::Membership;
+use crate::metadata::change::ChangeMetadata;
+use crate::node::metadata_mode::MetadataMode;
 use crate::partition::PartitionKey;
 use crate::shard::{METADATA_SHARD, Shard};
 
@@ -37,9 +37,9 @@ pub fn leader_of(
     let topic = image.topic(topic);
     let partition = topic.and_then(|topic| topic.partition(partition));
     let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    match shard.node.membership {
-        Membership::Standalone => Ok(shard.node.broker_id),
-        Membership::Member(_) => partition.leader.ok_or(ErrorCode::LeaderNotAvailable),
+    match shard.node.metadata_mode {
+        MetadataMode::Standalone => Ok(shard.node.broker_id),
+        MetadataMode::ZooKeeper(_) => partition.leader.ok_or(ErrorCode::LeaderNotAvailable),
     }
 }
 
@@ -63,16 +63,16 @@ pub async fn ensure(shard: &Rc<Shard>, topic: &str) -> Result<(), ErrorCode> {
         return Ok(());
     }
     let new = new_topic(topic, &shard.config.internal_topics);
-    let change = Change::new_topics(&shard.node, vec![new], Mode::Commit);
-    let created = shard.ask(METADATA_SHARD, change).await;
-    let refusal = match created {
-        Err(refusal) => refusal,
+    let change = ChangeMetadata::new_topics(&shard.node, vec![new], ExecutionMode::Commit);
+    let created = shard.send_request(METADATA_SHARD, change).await;
+    let rejection = match created {
+        Err(rejection) => rejection,
         Ok(results) => match results.into_iter().find_map(|(_, result)| result.err()) {
-            Some(refusal) => refusal,
+            Some(rejection) => rejection,
             None => return Ok(()),
         },
     };
-    if refusal.code == ErrorCode::TopicAlreadyExists {
+    if rejection.code == ErrorCode::TopicAlreadyExists {
         return Ok(()); // It was created concurrently.
     }
     let affected = match topic {
@@ -81,8 +81,8 @@ pub async fn ensure(shard: &Rc<Shard>, topic: &str) -> Result<(), ErrorCode> {
     };
     tracing::error!(
         topic,
-        error = refusal.code.name(),
-        reason = refusal.message.unwrap_or_default(),
+        error = rejection.code.name(),
+        reason = rejection.message.unwrap_or_default(),
         "could not create an internal topic, so {affected}; retrying at the next request"
     );
     Err(ErrorCode::CoordinatorNotAvailable)

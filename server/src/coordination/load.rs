@@ -8,14 +8,14 @@
 use std::io;
 use std::rc::Rc;
 
-use coordinator::machine::{BatchOrigin, Producer};
-use engine::{Read, ReadFrom, TopicPartition};
-use protocol::batch::control::EndMarker;
+use coordinator::state_machine::{ReplayedBatchInfo, TxnBatchProducer};
+use engine::{LogRead, LogReadRange, TopicPartition};
+use protocol::batch::control::EndTransactionMarker;
 use protocol::batch::{BatchError, BatchView};
 use protocol::ids::{Offset, TimestampMs};
-use protocol::legacy_record_set::{self, Entries};
+use protocol::legacy_record_set::{self, LegacyEntryIter};
 
-use super::{Coordinator, Driver};
+use super::{CoordinatorDriver, ShardCoordinator};
 use crate::partition::kafka_error;
 
 /// The size of a chunk. A larger batch is read whole.
@@ -25,7 +25,7 @@ const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
 /// Why a partition cannot be replayed.
 #[derive(Debug, thiserror::Error)]
-pub enum LoadError {
+pub enum CoordinatorLoadError {
     /// The log is offline.
     #[error("the log is not available: {0}")]
     NoLog(&'static str),
@@ -39,8 +39,10 @@ pub enum LoadError {
 
 /// Replays the log into the driver's machine, unless the driver ends before. Returns the number of
 /// records.
-pub async fn replay<C: Coordinator>(driver: &Rc<Driver<C>>) -> Result<u64, LoadError> {
-    let mut loading = Loading {
+pub async fn replay<C: ShardCoordinator>(
+    driver: &Rc<CoordinatorDriver<C>>,
+) -> Result<u64, CoordinatorLoadError> {
+    let mut loading = CoordinatorLoader {
         driver,
         next: Offset::ZERO,
         planned_to: Offset::ZERO,
@@ -49,8 +51,8 @@ pub async fn replay<C: Coordinator>(driver: &Rc<Driver<C>>) -> Result<u64, LoadE
     };
     while let Some(read) = loading.plan()? {
         let slice = match read {
-            Read::Ready(slice) => slice,
-            Read::Pending(plan) => plan.run().await?,
+            LogRead::Ready(slice) => slice,
+            LogRead::Pending(plan) => plan.run().await?,
         };
         if slice.is_empty() {
             // The records were removed by compaction. New ones may have been appended since.
@@ -64,8 +66,8 @@ pub async fn replay<C: Coordinator>(driver: &Rc<Driver<C>>) -> Result<u64, LoadE
     Ok(loading.records)
 }
 
-struct Loading<'a, C: Coordinator> {
-    driver: &'a Driver<C>,
+struct CoordinatorLoader<'a, C: ShardCoordinator> {
+    driver: &'a CoordinatorDriver<C>,
     next: Offset,
     /// The end of the log when the current read was planned.
     planned_to: Offset,
@@ -73,32 +75,33 @@ struct Loading<'a, C: Coordinator> {
     scratch: Vec<u8>,
 }
 
-impl<C: Coordinator> Loading<'_, C> {
+impl<C: ShardCoordinator> CoordinatorLoader<'_, C> {
     /// Returns the next read, or `None` at the end of the log.
-    fn plan(&mut self) -> Result<Option<Read>, LoadError> {
+    fn plan(&mut self) -> Result<Option<LogRead>, CoordinatorLoadError> {
         if self.driver.has_ended() {
             return Ok(None);
         }
         let log = self.driver.partition().log();
-        let log = log.map_err(|error| LoadError::NoLog(error.name()))?;
+        let log = log.map_err(|error| CoordinatorLoadError::NoLog(error.name()))?;
         self.next = self.next.max(log.log_start_offset());
         self.planned_to = log.log_end_offset();
         if self.next >= self.planned_to {
             return Ok(None);
         }
-        let from = ReadFrom {
+        let from = LogReadRange {
             offset: self.next,
             upper_bound: self.planned_to,
             bytes_max: CHUNK_BYTES,
             min_one_batch: true,
         };
         let read = log.read(from);
-        let read = read.map_err(|error| LoadError::NoLog(kafka_error::of_read(&error).name()))?;
+        let read =
+            read.map_err(|error| CoordinatorLoadError::NoLog(kafka_error::of_read(&error).name()))?;
         Ok(Some(read))
     }
 
     /// Replays the complete batches of a chunk.
-    fn replay_chunk(&mut self, bytes: &[u8]) -> Result<(), LoadError> {
+    fn replay_chunk(&mut self, bytes: &[u8]) -> Result<(), CoordinatorLoadError> {
         let begin = self.next;
         let mut rest = bytes;
         while !rest.is_empty() {
@@ -112,25 +115,31 @@ impl<C: Coordinator> Loading<'_, C> {
                     None => break,
                 },
                 Err(BatchError::Truncated { .. }) => break,
-                Err(error) => return Err(LoadError::Batch(self.next, error.to_string())),
+                Err(error) => {
+                    return Err(CoordinatorLoadError::Batch(self.next, error.to_string()));
+                }
             };
             rest = &rest[taken..];
         }
         match self.next > begin {
             true => Ok(()),
-            false => Err(LoadError::Batch(begin, "it is incomplete".to_owned())),
+            false => Err(CoordinatorLoadError::Batch(
+                begin,
+                "it is incomplete".to_owned(),
+            )),
         }
     }
 
-    fn replay_batch(&mut self, batch: &BatchView<'_>) -> Result<(), LoadError> {
+    fn replay_batch(&mut self, batch: &BatchView<'_>) -> Result<(), CoordinatorLoadError> {
         let header = &batch.header;
-        let damaged = |error: BatchError| LoadError::Batch(header.base_offset, error.to_string());
+        let damaged =
+            |error: BatchError| CoordinatorLoadError::Batch(header.base_offset, error.to_string());
         batch.validate_relaxed().map_err(damaged)?;
-        let producer = Producer {
+        let producer = TxnBatchProducer {
             id: header.producer_id,
             epoch: header.producer_epoch,
         };
-        let origin = BatchOrigin {
+        let origin = ReplayedBatchInfo {
             producer: header.attributes.is_transactional().then_some(producer),
             timestamp: header.max_timestamp,
         };
@@ -142,7 +151,7 @@ impl<C: Coordinator> Loading<'_, C> {
             if !header.attributes.is_control() {
                 self.replay_record(&origin, record.offset, record.key, record.value);
             } else if let Some(marker) =
-                EndMarker::parse(record.key.unwrap_or_default(), record.value)
+                EndTransactionMarker::parse(record.key.unwrap_or_default(), record.value)
             {
                 let replay = |machine: &mut C| {
                     machine.replay_marker(producer, marker.result, record.offset);
@@ -157,15 +166,15 @@ impl<C: Coordinator> Loading<'_, C> {
 
     /// Replays a message of formats 0 and 1, which an adopted log may contain. Returns its size, or
     /// `None` if it is incomplete.
-    fn replay_old(&mut self, bytes: &[u8]) -> Result<Option<usize>, LoadError> {
-        let mut entries = Entries::new(bytes);
+    fn replay_old(&mut self, bytes: &[u8]) -> Result<Option<usize>, CoordinatorLoadError> {
+        let mut entries = LegacyEntryIter::new(bytes);
         let Some(Ok(_)) = entries.next() else {
             return Ok(None);
         };
         let size = entries.position();
         let mut last = self.next;
         let mut each = |record: legacy_record_set::LegacyRecord<'_>| {
-            let origin = BatchOrigin {
+            let origin = ReplayedBatchInfo {
                 producer: None,
                 timestamp: record.timestamp.unwrap_or(TimestampMs::NONE),
             };
@@ -174,7 +183,7 @@ impl<C: Coordinator> Loading<'_, C> {
             last = last.max(record.offset);
         };
         legacy_record_set::read(&bytes[..size], DECOMPRESSED_BYTES_MAX, &mut each)
-            .map_err(|error| LoadError::Batch(self.next, error.to_string()))?;
+            .map_err(|error| CoordinatorLoadError::Batch(self.next, error.to_string()))?;
         self.next = last.next();
         Ok(Some(size))
     }
@@ -182,7 +191,7 @@ impl<C: Coordinator> Loading<'_, C> {
     /// A record that cannot be decoded is skipped, as in Kafka.
     fn replay_record(
         &self,
-        origin: &BatchOrigin,
+        origin: &ReplayedBatchInfo,
         offset: Offset,
         key: Option<&[u8]>,
         value: Option<&[u8]>,

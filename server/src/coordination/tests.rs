@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use controller::image::Partition as Assignment;
+use controller::image::PartitionImage as Assignment;
 use controller::record::{PartitionRecord, TopicRecord};
-use controller::{Image, Record};
+use controller::{MetadataImage, MetadataRecord};
 use coordinator::group::request::{
-    CommitInTransaction, CommitOffsets, FetchOffsets, Join, Reply, Request,
+    GroupRequest, GroupResponse, JoinGroupInput, OffsetCommitInput, OffsetFetchInput,
+    TxnOffsetCommitInput,
 };
-use coordinator::machine::Producer;
+use coordinator::state_machine::TxnBatchProducer;
 use engine::TopicPartition;
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, ProducerEpoch, ProducerId, Uuid};
@@ -20,15 +21,15 @@ use protocol::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 
-use super::markers::Marker;
+use super::append_markers::TxnMarker;
 use super::*;
 use crate::config::ServerConfig;
-use crate::directories::DirectoryOpening;
+use crate::directories::StandaloneDirectoryOpener;
 use crate::node::Node;
-use crate::node::membership::{Member, Membership, unassigned_partition};
-use crate::partition::Opening;
-use crate::shard::mail::PostOffice;
-use crate::shard::parts::Parts;
+use crate::node::metadata_mode::{MetadataMode, ZkBroker, unassigned_partition};
+use crate::partition::OpenPartitionArgs;
+use crate::shard::messaging::Outbox;
+use crate::shard::services::Services;
 use crate::shard::{METADATA_SHARD, ShardId};
 
 const ME: BrokerId = BrokerId(0);
@@ -43,7 +44,7 @@ const RECORDS: PartitionKey = PartitionKey {
     topic_id: Uuid([2; 16]),
     partition: PartitionIndex(0),
 };
-const PRODUCER: Producer = Producer {
+const PRODUCER: TxnBatchProducer = TxnBatchProducer {
     id: ProducerId(7),
     epoch: ProducerEpoch(0),
 };
@@ -63,13 +64,13 @@ fn with_broker(test: impl AsyncFnOnce(Broker)) {
         ("group.initial.rebalance.delay.ms", "60000"),
     ];
     let config = ServerConfig::local(settings).unwrap();
-    let mut image = Image::new("cluster");
-    for (name, PartitionKey { topic_id, .. }) in [(Groups::TOPIC, KEY), ("t", RECORDS)] {
-        let topic = Record::Topic(TopicRecord {
+    let mut image = MetadataImage::new("cluster");
+    for (name, PartitionKey { topic_id, .. }) in [(GroupCoordinator::TOPIC, KEY), ("t", RECORDS)] {
+        let topic = MetadataRecord::Topic(TopicRecord {
             name: name.into(),
             topic_id,
         });
-        let partition = Record::Partition(PartitionRecord {
+        let partition = MetadataRecord::Partition(PartitionRecord {
             partition_id: 0,
             topic_id,
             replicas: vec![ME.0, OTHER.0],
@@ -79,17 +80,17 @@ fn with_broker(test: impl AsyncFnOnce(Broker)) {
             image.apply(&record).unwrap();
         }
     }
-    let opening = DirectoryOpening::begin(&config).unwrap();
+    let opening = StandaloneDirectoryOpener::begin(&config).unwrap();
     let directories = opening.finish(&config, &image).unwrap();
-    let membership = Membership::Member(Member::new(BrokerEpoch(1)));
-    let node = Arc::new(Node::new(config, membership, directories, &image));
-    let mut runtime = ring::Runtime::new(ring::Options::default()).unwrap();
+    let metadata_mode = MetadataMode::ZooKeeper(ZkBroker::new(BrokerEpoch(1)));
+    let node = Arc::new(Node::new(config, metadata_mode, directories, &image));
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     runtime.block_on(async {
-        let parts = Parts::default().with(Coordinators::default());
-        let office = PostOffice::new(METADATA_SHARD, Vec::new());
-        let observers: &[&dyn Observer] = &[&CoordinatorStarter];
-        let shard = Shard::new(ShardId(0), node, office, Arc::new(image), parts, observers);
-        let partition = open(&shard, Groups::TOPIC, KEY);
+        let parts = Services::default().with(ShardCoordinators::default());
+        let outbox = Outbox::new(METADATA_SHARD, Vec::new());
+        let observers: &[&dyn PartitionObserver] = &[&CoordinatorStarter];
+        let shard = Shard::new(ShardId(0), node, outbox, Arc::new(image), parts, observers);
+        let partition = open(&shard, GroupCoordinator::TOPIC, KEY);
         test(Broker { shard, partition }).await;
     });
 }
@@ -100,7 +101,7 @@ fn open(shard: &Rc<Shard>, topic: &str, key: PartitionKey) -> Rc<Partition> {
     let log_config = Arc::new(settings.log.clone());
     let log = &shard.node.directories;
     let log = log.create_log(&name, key.topic_id, log_config).unwrap();
-    let opening = Opening {
+    let opening = OpenPartitionArgs {
         topic: topic.into(),
         key,
         high_watermark: None,
@@ -117,11 +118,11 @@ impl Broker {
     }
 
     /// Sends the request once the partition is loaded.
-    async fn ask(&self, request: Request) -> Result<Reply, ErrorCode> {
+    async fn send_request(&self, request: GroupRequest) -> Result<GroupResponse, ErrorCode> {
         loop {
-            match groups::ask(&self.shard, "g", request.clone()).await {
+            match groups::send_request(&self.shard, "g", request.clone()).await {
                 Err(ErrorCode::CoordinatorLoadInProgress) => ring::yield_now().await,
-                answer => return answer,
+                response => return response,
             }
         }
     }
@@ -143,12 +144,15 @@ impl Broker {
             }],
             ..Default::default()
         };
-        let commit = CommitOffsets {
+        let commit = OffsetCommitInput {
             request,
             batch_bytes_max: None,
         };
-        match self.ask(Request::Commit(Box::new(commit))).await {
-            Ok(Reply::Commit(response)) => {
+        match self
+            .send_request(GroupRequest::Commit(Box::new(commit)))
+            .await
+        {
+            Ok(GroupResponse::Commit(response)) => {
                 let code = response.topics[0].partitions[0].error_code;
                 ErrorCode::from_code(code).unwrap()
             }
@@ -174,12 +178,14 @@ impl Broker {
             }],
             ..Default::default()
         };
-        let commit = CommitInTransaction {
+        let commit = TxnOffsetCommitInput {
             request,
             batch_bytes_max: None,
         };
-        let committed = self.ask(Request::TxnCommit(Box::new(commit))).await;
-        let Ok(Reply::TxnCommit(response)) = committed else {
+        let committed = self
+            .send_request(GroupRequest::TxnCommit(Box::new(commit)))
+            .await;
+        let Ok(GroupResponse::TxnCommit(response)) = committed else {
             panic!("{committed:?}")
         };
         assert_eq!(response.topics[0].partitions[0].error_code, 0);
@@ -187,13 +193,13 @@ impl Broker {
 
     /// The committed offset of `t`-0.
     async fn committed(&self) -> Result<Option<i64>, ErrorCode> {
-        let fetch = FetchOffsets {
+        let fetch = OffsetFetchInput {
             group: "g".to_owned(),
             topics: None,
             require_stable: false,
         };
-        match self.ask(Request::Fetch(fetch)).await? {
-            Reply::Fetch(response) => {
+        match self.send_request(GroupRequest::Fetch(fetch)).await? {
+            GroupResponse::Fetch(response) => {
                 let topic = response.topics.first();
                 Ok(topic.map(|topic| topic.partitions[0].committed_offset))
             }
@@ -212,7 +218,7 @@ fn led_by(leader: BrokerId, epoch: i32, isr: &[BrokerId]) -> Assignment {
     }
 }
 
-fn join() -> Request {
+fn join() -> GroupRequest {
     let request = JoinGroupRequest {
         group_id: "g".into(),
         session_timeout_ms: 10_000,
@@ -224,7 +230,7 @@ fn join() -> Request {
         }],
         ..Default::default()
     };
-    Request::Join(Box::new(Join {
+    GroupRequest::Join(Box::new(JoinGroupInput {
         request,
         client_id: "client".to_owned(),
         client_host: "/127.0.0.1".to_owned(),
@@ -239,7 +245,7 @@ fn groups_are_loaded_where_their_partition_is_led() {
     with_broker(async |broker| {
         assert_eq!(broker.commit(1).await, ErrorCode::NotCoordinator);
         broker.elect(ME, 0).await;
-        let loading = groups::ask(&broker.shard, "g", join()).await;
+        let loading = groups::send_request(&broker.shard, "g", join()).await;
         assert_eq!(loading, Err(ErrorCode::CoordinatorLoadInProgress));
         assert_eq!(broker.commit(2).await, ErrorCode::None);
 
@@ -259,7 +265,7 @@ fn a_new_epoch_of_the_same_leader_keeps_its_groups() {
     with_broker(async |broker| {
         broker.elect(ME, 0).await;
         assert_eq!(broker.commit(1).await, ErrorCode::None);
-        let drivers = || Groups::drivers(&broker.shard).of(&KEY).unwrap();
+        let drivers = || GroupCoordinator::drivers(&broker.shard).of(&KEY).unwrap();
         let before = drivers();
         broker.elect(ME, 1).await;
         assert!(Rc::ptr_eq(&before, &drivers()));
@@ -272,19 +278,21 @@ fn waiting_members_are_refused_when_the_leadership_moves() {
     with_broker(async |broker| {
         broker.elect(ME, 0).await;
         assert_eq!(broker.committed().await, Ok(None));
-        let gather = |answer: ring::event::OneshotSender<_>| Gather::new(1, |it| answer.send(it));
-        let (answer, answered) = ring::event::oneshot();
-        let driver = Groups::drivers(&broker.shard).of(&KEY).unwrap();
-        driver.consult(join(), Origin::Coordinator, gather(answer), 0);
+        let gather = |response: ring::event::OneshotSender<_>| {
+            ResultCollector::new(1, |it| response.send(it))
+        };
+        let (response, responded) = ring::event::oneshot();
+        let driver = GroupCoordinator::drivers(&broker.shard).of(&KEY).unwrap();
+        driver.call_coordinator(join(), AppendOrigin::Coordinator, gather(response), 0);
         // The other broker is elected and gone before the group was loaded there.
         broker.elect(OTHER, 1).await;
         broker.elect(ME, 2).await;
-        let answers: Vec<Answer<Groups>> = answered.await.unwrap();
-        let [Ok(Reply::Join(refused))] = &answers[..] else {
-            panic!("{answers:?}")
+        let responses: Vec<CoordinatorResult<GroupCoordinator>> = responded.await.unwrap();
+        let [Ok(GroupResponse::Join(rejected))] = &responses[..] else {
+            panic!("{responses:?}")
         };
-        assert_eq!(refused.error_code, ErrorCode::NotCoordinator.code());
-        let after = Groups::drivers(&broker.shard).of(&KEY).unwrap();
+        assert_eq!(rejected.error_code, ErrorCode::NotCoordinator.code());
+        let after = GroupCoordinator::drivers(&broker.shard).of(&KEY).unwrap();
         assert!(!Rc::ptr_eq(&driver, &after));
         assert_eq!(broker.commit(1).await, ErrorCode::None);
     });
@@ -301,13 +309,14 @@ fn a_slow_partition_does_not_delay_the_markers_of_others() {
         broker.shard.update_role(&slow, &both).await;
         let shard = broker.shard.clone();
         ring::spawn(async move {
-            let marker = Marker {
+            let marker = TxnMarker {
                 producer: PRODUCER,
                 result: TransactionResult::Commit,
                 coordinator_epoch: 0,
             };
-            let partitions = ["t", Groups::TOPIC].map(|topic| (marker, topic, KEY.partition));
-            let errors = markers::write(&shard, partitions.into_iter()).await;
+            let partitions =
+                ["t", GroupCoordinator::TOPIC].map(|topic| (marker, topic, KEY.partition));
+            let errors = append_markers::write(&shard, partitions.into_iter()).await;
             panic!("the other replica of t has no marker: {errors:?}");
         });
         while broker.committed().await != Ok(Some(5)) {

@@ -11,36 +11,36 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use coordinator::machine::Producer;
-use coordinator::transaction::TopicPartition;
+use coordinator::state_machine::TxnBatchProducer;
+use coordinator::transaction::TxnTopicPartition;
 use engine::VerificationGuard;
-use engine::append::Origin;
+use engine::append::AppendOrigin;
 use protocol::batch::BatchHeader;
 use protocol::error::ErrorCode;
 
 use crate::clock;
 use crate::coordination::transactions;
-use crate::partition::gather::Gather;
-use crate::partition::{AppendOutcome, PartitionKey, RefusalDetails};
-use crate::routing::append::{AppendPart, AppendQuestion};
-use crate::routing::scatter::Scatter;
+use crate::partition::result_collector::ResultCollector;
+use crate::partition::{AppendErrorDetails, AppendOutcome, PartitionKey};
+use crate::routing::append_records::{AppendPartition, AppendShardRequest};
+use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
-use crate::shard::mail::{AnswerSender, Promise, Question};
+use crate::shard::messaging::{DeferredResponseHandle, ShardRequest, ShardResponseSender};
 
 /// Batches of coordinators have no sequence numbers.
 const NO_SEQUENCE: i32 = -1;
 
 /// The transaction of a produce request.
-pub struct Transaction {
+pub struct ProduceTransaction {
     /// The transactional id in the request.
     pub transactional_id: Arc<str>,
     /// The producer in the batches.
-    pub producer: Producer,
+    pub producer: TxnBatchProducer,
     /// Whether the client supports the error TRANSACTION_ABORTABLE.
     pub supports_abortable: bool,
 }
 
-impl Transaction {
+impl ProduceTransaction {
     /// The error code for the client if the coordinator did not confirm the transaction.
     pub fn client_error(&self, error: ErrorCode) -> ErrorCode {
         match error {
@@ -54,65 +54,66 @@ impl Transaction {
 }
 
 /// The result of the first attempt to append a batch.
-enum Attempt {
+enum TxnAppendAttempt {
     /// The batch was rejected before it was sent to a shard.
     Ended(AppendOutcome),
     /// The batch is being appended. The outcome is among those promised by the shard request with this
     /// number.
     Appending(usize),
     /// The transaction must be verified; then the batch is sent again.
-    Unverified(AppendPart),
+    Unverified(AppendPartition),
 }
 
 /// Sends a request's batches to one shard. Returns at once an attempt for each partition, in
 /// order; the outcomes of the appends follow through `outcomes`.
-struct AttemptQuestion {
-    parts: AppendQuestion,
+struct TxnAppendShardRequest {
+    partitions: AppendShardRequest,
     number: usize,
-    outcomes: Promise<Vec<AppendOutcome>>,
+    outcomes: DeferredResponseHandle<Vec<AppendOutcome>>,
 }
 
-/// Appends the batches of a request. `question` builds the request for one shard. `placed` is
+/// Appends the batches of a request. `shard_request` builds the request for one shard. `placed` is
 /// called as soon as later requests can no longer overtake any batch. The outcomes are in the
 /// order of the request.
 pub async fn append(
     shard: &Rc<Shard>,
-    transaction: &Transaction,
-    scatter: Scatter<AppendPart, AppendOutcome>,
-    mut question: impl FnMut(Vec<AppendPart>) -> AppendQuestion,
+    transaction: &ProduceTransaction,
+    scatter: PartitionsByShard<AppendPartition, AppendOutcome>,
+    mut shard_request: impl FnMut(Vec<AppendPartition>) -> AppendShardRequest,
     placed: impl FnOnce(),
 ) -> Vec<AppendOutcome> {
     let mut promised = Vec::new();
-    let attempts = scatter.map_answers(Attempt::Ended);
-    let attempts = attempts.gather(shard, |parts| {
-        let (outcomes, asked) = shard.promise();
-        promised.push(asked);
-        AttemptQuestion {
-            parts: question(parts),
+    let attempts = scatter.map_results(TxnAppendAttempt::Ended);
+    let attempts = attempts.gather(shard, |partitions| {
+        let (outcomes, pending) = shard.promise();
+        promised.push(pending);
+        TxnAppendShardRequest {
+            partitions: shard_request(partitions),
             number: promised.len() - 1,
             outcomes,
         }
     });
     let attempts = attempts.await;
-    let refusals = refusals(shard, transaction, &attempts).await;
+    let rejections = rejections(shard, transaction, &attempts).await;
     let mut placed_by = Vec::with_capacity(attempts.len());
-    let mut again = Scatter::new(shard.count());
-    for (attempt, refusal) in attempts.into_iter().zip(refusals) {
+    let mut again = PartitionsByShard::new(shard.count());
+    for (attempt, rejection) in attempts.into_iter().zip(rejections) {
         placed_by.push(match attempt {
-            Attempt::Appending(number) => Some(number),
-            Attempt::Ended(_) | Attempt::Unverified(_) => None,
+            TxnAppendAttempt::Appending(number) => Some(number),
+            TxnAppendAttempt::Ended(_) | TxnAppendAttempt::Unverified(_) => None,
         });
-        match (attempt, refusal) {
-            (Attempt::Appending(_), _) => {}
-            (Attempt::Ended(outcome), _) | (Attempt::Unverified(_), Some(outcome)) => {
-                again.answered(outcome);
+        match (attempt, rejection) {
+            (TxnAppendAttempt::Appending(_), _) => {}
+            (TxnAppendAttempt::Ended(outcome), _)
+            | (TxnAppendAttempt::Unverified(_), Some(outcome)) => {
+                again.add_result(outcome);
             }
-            (Attempt::Unverified(part), None) => again.ask(shard.owner(&part.key), part),
+            (TxnAppendAttempt::Unverified(part), None) => again.add(shard.owner(&part.key), part),
         }
     }
-    let again = again.ask_all(shard, question);
+    let again = again.send_requests(shard, shard_request);
     placed();
-    let mut again = again.answers().await.into_iter();
+    let mut again = again.results().await.into_iter();
     let mut outcomes = Vec::with_capacity(promised.len());
     for promised in promised {
         outcomes.push(promised.await.into_iter());
@@ -129,18 +130,18 @@ pub async fn append(
 
 /// Verifies the attempts that need it. Returns an entry for each attempt, which is an outcome if
 /// the coordinator rejected it.
-async fn refusals(
+async fn rejections(
     shard: &Rc<Shard>,
-    transaction: &Transaction,
-    attempts: &[Attempt],
+    transaction: &ProduceTransaction,
+    attempts: &[TxnAppendAttempt],
 ) -> Vec<Option<AppendOutcome>> {
     let image = shard.image();
-    let name = |attempt: &Attempt| {
-        let Attempt::Unverified(part) = attempt else {
+    let name = |attempt: &TxnAppendAttempt| {
+        let TxnAppendAttempt::Unverified(part) = attempt else {
             return None;
         };
         let topic = image.topic_by_id(part.key.topic_id)?;
-        Some(TopicPartition {
+        Some(TxnTopicPartition {
             topic: topic.name.clone(),
             partition: part.key.partition,
         })
@@ -150,31 +151,31 @@ async fn refusals(
         return attempts.iter().map(|_| None).collect();
     }
     let verified = verify(shard, transaction, names).await;
-    let refusal = |attempt: &Attempt| {
+    let rejection = |attempt: &TxnAppendAttempt| {
         let name = name(attempt)?;
         match &verified {
-            Err(error) => Some(refused(transaction, *error)),
-            Ok(refusals) => {
-                let (_, error) = refusals.iter().find(|(of, _)| *of == name)?;
-                Some(refused(transaction, *error))
+            Err(error) => Some(rejected(transaction, *error)),
+            Ok(rejections) => {
+                let (_, error) = rejections.iter().find(|(of, _)| *of == name)?;
+                Some(rejected(transaction, *error))
             }
         }
     };
-    attempts.iter().map(refusal).collect()
+    attempts.iter().map(rejection).collect()
 }
 
 async fn verify(
     shard: &Rc<Shard>,
-    transaction: &Transaction,
-    partitions: BTreeSet<TopicPartition>,
-) -> Result<Vec<(TopicPartition, ErrorCode)>, ErrorCode> {
+    transaction: &ProduceTransaction,
+    partitions: BTreeSet<TxnTopicPartition>,
+) -> Result<Vec<(TxnTopicPartition, ErrorCode)>, ErrorCode> {
     let (id, producer) = (&transaction.transactional_id, transaction.producer);
     transactions::verify(shard, id, producer, partitions).await
 }
 
 /// The outcome for a producer whose transaction the coordinator did not confirm. Transient errors
 /// are returned as one that all clients retry.
-fn refused(transaction: &Transaction, error: ErrorCode) -> AppendOutcome {
+fn rejected(transaction: &ProduceTransaction, error: ErrorCode) -> AppendOutcome {
     let (error, message) = match transaction.client_error(error) {
         ErrorCode::InvalidTxnState => (
             ErrorCode::InvalidTxnState,
@@ -194,33 +195,33 @@ fn refused(transaction: &Transaction, error: ErrorCode) -> AppendOutcome {
         error => (error, None),
     };
     let details = message.map(|message| {
-        Box::new(RefusalDetails {
+        Box::new(AppendErrorDetails {
             message: Some(message),
-            ..RefusalDetails::default()
+            ..AppendErrorDetails::default()
         })
     });
     AppendOutcome {
         details,
-        ..AppendOutcome::refused(error)
+        ..AppendOutcome::rejected(error)
     }
 }
 
-impl Question for AttemptQuestion {
-    type Answer = Vec<Attempt>;
+impl ShardRequest for TxnAppendShardRequest {
+    type Response = Vec<TxnAppendAttempt>;
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Vec<Attempt>>) {
-        let mut question = self.parts;
-        let mut attempts = Vec::with_capacity(question.parts.len());
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<TxnAppendAttempt>>) {
+        let mut shard_request = self.partitions;
+        let mut attempts = Vec::with_capacity(shard_request.partitions.len());
         let mut verified = Vec::new();
-        for part in std::mem::take(&mut question.parts) {
+        for part in std::mem::take(&mut shard_request.partitions) {
             attempts.push(match guard_of(shard, &part) {
-                Some(guard) => Attempt::Unverified(AppendPart {
-                    origin: Origin::Guarded(guard),
+                Some(guard) => TxnAppendAttempt::Unverified(AppendPartition {
+                    origin: AppendOrigin::Guarded(guard),
                     ..part
                 }),
                 None => {
                     verified.push(part);
-                    Attempt::Appending(self.number)
+                    TxnAppendAttempt::Appending(self.number)
                 }
             });
         }
@@ -228,18 +229,18 @@ impl Question for AttemptQuestion {
         if verified.is_empty() {
             outcomes.put(Vec::new());
         } else {
-            let gather = Gather::new(verified.len(), |values| outcomes.put(values));
-            question.parts = verified;
-            question.append(shard, &gather);
+            let gather = ResultCollector::new(verified.len(), |values| outcomes.put(values));
+            shard_request.partitions = verified;
+            shard_request.append(shard, &gather);
         }
         done.put(attempts);
     }
 }
 
 /// Begins a verification if the partition needs one, and returns its guard.
-fn guard_of(shard: &Rc<Shard>, part: &AppendPart) -> Option<VerificationGuard> {
+fn guard_of(shard: &Rc<Shard>, part: &AppendPartition) -> Option<VerificationGuard> {
     let header = BatchHeader::parse(&part.batches).ok()?;
-    if part.origin != Origin::Client || !header.attributes.is_transactional() {
+    if part.origin != AppendOrigin::Client || !header.attributes.is_transactional() {
         return None;
     }
     let partition = shard.partition(&part.key)?;
@@ -253,19 +254,19 @@ fn guard_of(shard: &Rc<Shard>, part: &AppendPart) -> Option<VerificationGuard> {
 
 /// Begins the verification of a producer's transaction on the shard that owns the partition.
 /// Returns its guard, or `None` if the transaction has already written to the partition.
-pub struct BeginVerification {
+pub struct BeginTxnVerification {
     pub key: PartitionKey,
-    pub producer: Producer,
+    pub producer: TxnBatchProducer,
 }
 
-impl Question for BeginVerification {
-    type Answer = Result<Option<VerificationGuard>, ErrorCode>;
+impl ShardRequest for BeginTxnVerification {
+    type Response = Result<Option<VerificationGuard>, ErrorCode>;
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Self::Answer>) {
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         let partition = shard.partition(&self.key);
         let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower);
         done.put(partition.and_then(|partition| {
-            let Producer { id, epoch } = self.producer;
+            let TxnBatchProducer { id, epoch } = self.producer;
             let now = clock::now_ms();
             partition.leader()?;
             partition.with_log(|log| log.begin_verification(id, epoch, NO_SEQUENCE, now))

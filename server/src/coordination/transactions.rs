@@ -6,23 +6,26 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use controller::topic_name::TRANSACTION_STATE;
-use coordinator::machine::Producer;
-pub use coordinator::transaction::Coordinator as Transactions;
-use coordinator::transaction::{Effect, Reply, Request, Settings, TopicPartition};
+use coordinator::state_machine::TxnBatchProducer;
+pub use coordinator::transaction::TransactionCoordinator as Transactions;
+use coordinator::transaction::{
+    TxnCoordinatorEffect, TxnCoordinatorSettings, TxnRequest, TxnResponse, TxnTopicPartition,
+};
 use protocol::batch::Compression;
 use protocol::error::ErrorCode;
 
 use super::internal_topic::{leader_of, partition_of};
 use super::{
-    AppendSettings, Coordinator, Coordinators, Driver, Drivers, consult, ending, verification,
+    CoordinatorAppendSettings, CoordinatorDriver, CoordinatorDrivers, ShardCoordinator,
+    ShardCoordinators, call_coordinator, remote_verification, send_markers,
 };
-use crate::logging::limit::Limit;
-use crate::logging::text::Quoted;
-use crate::metadata::producer_ids::ProducerIds;
+use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::text::QuotedText;
+use crate::metadata::producer_ids::ProducerIdManager;
 use crate::partition::Partition;
 use crate::shard::Shard;
 
-impl Coordinator for Transactions {
+impl ShardCoordinator for Transactions {
     const TOPIC: &'static str = TRANSACTION_STATE;
 
     fn new(shard: &Shard, partition: &Partition) -> Self {
@@ -32,7 +35,7 @@ impl Coordinator for Transactions {
             Ok(log) => log.config().batch_bytes_max as usize,
             Err(_) => 0, // Nothing can be written.
         };
-        Transactions::new(Settings {
+        Transactions::new(TxnCoordinatorSettings {
             coordinator_epoch: partition.leader_epoch(),
             timeout_ms_max: timeout_ms_max(shard),
             id_expiration_ms: millis(settings.id_expiration),
@@ -42,37 +45,37 @@ impl Coordinator for Transactions {
         })
     }
 
-    fn drivers(shard: &Shard) -> &Drivers<Self> {
-        &Coordinators::of(shard).transactions
+    fn drivers(shard: &Shard) -> &CoordinatorDrivers<Self> {
+        &ShardCoordinators::of(shard).transactions
     }
 
-    fn append_settings(shard: &Shard) -> AppendSettings {
-        AppendSettings {
+    fn append_settings(shard: &Shard) -> CoordinatorAppendSettings {
+        CoordinatorAppendSettings {
             timeout: shard.config.request_timeout,
             compression: Compression::None,
         }
     }
 
-    fn carry_out(driver: &Rc<Driver<Self>>, effect: Effect) {
+    fn carry_out(driver: &Rc<CoordinatorDriver<Self>>, effect: TxnCoordinatorEffect) {
         let driver = driver.clone();
         match effect {
-            Effect::ProducerId(token) => ring::spawn(async move {
-                let id = ProducerIds::next(&driver.shard).await;
+            TxnCoordinatorEffect::ProducerId(token) => ring::spawn(async move {
+                let id = ProducerIdManager::next(&driver.shard).await;
                 driver.report_effect(move |machine, now, out| {
                     machine.on_producer_id(now, token, id, out);
                 });
             }),
-            Effect::WriteMarkers(markers) => ring::spawn(async move {
-                let results = ending::write_markers(&driver.shard, &markers).await;
+            TxnCoordinatorEffect::WriteMarkers(markers) => ring::spawn(async move {
+                let results = send_markers::write_markers(&driver.shard, &markers).await;
                 driver.report_effect(move |machine, now, out| {
                     machine.on_markers(now, markers.id, results, out);
                 });
             }),
-            Effect::TimedOut(id) => {
-                static LINES: Limit = Limit::new(100, 1);
+            TxnCoordinatorEffect::TimedOut(id) => {
+                static LINES: LogRateLimit = LogRateLimit::new(100, 1);
                 if let Some(more) = LINES.due(&id) {
                     tracing::info!(
-                        transactional_id = %Quoted(&id),
+                        transactional_id = %QuotedText(&id),
                         "aborting a transaction that has exceeded its transaction.timeout.ms{more}"
                     );
                 }
@@ -86,14 +89,18 @@ fn timeout_ms_max(shard: &Shard) -> i32 {
 }
 
 /// Sends a request to the coordinator of a transactional id.
-pub async fn ask(shard: &Rc<Shard>, id: &str, request: Request) -> Result<Reply, ErrorCode> {
-    if let Some(refusal) = request.refusal(timeout_ms_max(shard)) {
-        return Err(refusal);
+pub async fn send_request(
+    shard: &Rc<Shard>,
+    id: &str,
+    request: TxnRequest,
+) -> Result<TxnResponse, ErrorCode> {
+    if let Some(rejection) = request.rejection(timeout_ms_max(shard)) {
+        return Err(rejection);
     }
     let key = partition_of(shard, TRANSACTION_STATE, id)?;
-    match consult::<Transactions>(shard, key, request).await? {
-        Reply::Refused(error) => Err(error),
-        reply => Ok(reply),
+    match call_coordinator::<Transactions>(shard, key, request).await? {
+        TxnResponse::Rejected(error) => Err(error),
+        response => Ok(response),
     }
 }
 
@@ -103,23 +110,24 @@ pub async fn ask(shard: &Rc<Shard>, id: &str, request: Request) -> Result<Reply,
 pub async fn verify(
     shard: &Rc<Shard>,
     id: &str,
-    producer: Producer,
-    partitions: BTreeSet<TopicPartition>,
-) -> Result<Vec<(TopicPartition, ErrorCode)>, ErrorCode> {
+    producer: TxnBatchProducer,
+    partitions: BTreeSet<TxnTopicPartition>,
+) -> Result<Vec<(TxnTopicPartition, ErrorCode)>, ErrorCode> {
     let key = partition_of(shard, TRANSACTION_STATE, id)?;
     let coordinator = leader_of(shard, TRANSACTION_STATE, key.partition);
     let coordinator = coordinator.map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
     if coordinator != shard.node.broker_id {
-        return verification::ask(shard, coordinator, (id, producer), &partitions).await;
+        return remote_verification::send_request(shard, coordinator, (id, producer), &partitions)
+            .await;
     }
     let transactional_id: Arc<str> = id.into();
-    let request = Request::VerifyPartitions {
+    let request = TxnRequest::VerifyPartitions {
         transactional_id,
         producer,
         partitions,
     };
-    match ask(shard, id, request).await? {
-        Reply::Verified(mut results) => {
+    match send_request(shard, id, request).await? {
+        TxnResponse::Verified(mut results) => {
             results.retain(|(_, error)| *error != ErrorCode::None);
             Ok(results)
         }

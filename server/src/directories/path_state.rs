@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use engine::DiskSpace;
 use protocol::ids::Uuid;
 
-use super::Directories;
+use super::LogDirectories;
 
 /// The state of a directory in `log.dirs`.
-pub struct DirectoryState {
+pub struct LogDirDescription {
     /// The absolute path.
     pub path: PathBuf,
     /// The id and the disk space; `None` if the directory is unusable.
@@ -17,7 +17,7 @@ pub struct DirectoryState {
 
 /// The state of a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PathState {
+pub enum LogDirStatus {
     /// It is not a log directory of this node.
     Unknown,
     /// It is an unusable log directory.
@@ -26,22 +26,22 @@ pub enum PathState {
     Usable(Uuid),
 }
 
-impl Directories {
+impl LogDirectories {
     /// Returns the state of an absolute path, as in DescribeLogDirs; `configured` has all
     /// directories of the node. No disk access.
-    pub fn path_state(&self, configured: &[PathBuf], path: &Path) -> PathState {
+    pub fn path_state(&self, configured: &[PathBuf], path: &Path) -> LogDirStatus {
         let is_it = |one: &Path| std::path::absolute(one).is_ok_and(|one| one == path);
         let mut for_partitions = self.all[..self.for_partitions].iter();
         match for_partitions.position(|directory| is_it(directory.path())) {
-            Some(n) if self.is_usable(n) => PathState::Usable(self.ids[n]),
-            Some(_) => PathState::Failed,
-            None if configured.iter().any(|one| is_it(one)) => PathState::Failed,
-            None => PathState::Unknown,
+            Some(n) if self.is_usable(n) => LogDirStatus::Usable(self.ids[n]),
+            Some(_) => LogDirStatus::Failed,
+            None if configured.iter().any(|one| is_it(one)) => LogDirStatus::Failed,
+            None => LogDirStatus::Unknown,
         }
     }
 
     /// Returns the state of the configured directories.
-    pub fn states(&self, paths: &[PathBuf]) -> Vec<DirectoryState> {
+    pub fn states(&self, paths: &[PathBuf]) -> Vec<LogDirDescription> {
         let state = |path: &PathBuf| {
             let at = self
                 .all
@@ -60,7 +60,7 @@ impl Directories {
                 }
             });
             let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
-            DirectoryState { path, usable }
+            LogDirDescription { path, usable }
         };
         paths.iter().map(state).collect()
     }

@@ -13,24 +13,25 @@ use protocol::wire::Decoder;
 
 use crate::handle::{cluster, configs, groups, records, security, topics, transactions};
 use crate::node::Node;
-use crate::node::membership::Membership;
-use crate::request::{Outcome, Request};
+use crate::node::metadata_mode::MetadataMode;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The function that serves the requests of one API.
-pub type Handler = fn(Rc<Shard>, Request) -> Pin<Box<dyn Future<Output = Outcome>>>;
+pub type RequestHandler =
+    fn(Rc<Shard>, ApiRequest) -> Pin<Box<dyn Future<Output = RequestOutcome>>>;
 
 /// The properties of an API that clients may call.
-pub struct Api {
-    pub handler: Handler,
+pub struct ApiDescriptor {
+    pub handler: RequestHandler,
     /// The earlier requests of the connection that it waits for.
-    pub order: Order,
+    pub order: RequestOrdering,
     /// How its memory is estimated.
-    pub weight: Weight,
+    pub weight: RequestMemoryEstimate,
 }
 
 /// The basis for estimating the memory of a request.
-pub enum Weight {
+pub enum RequestMemoryEstimate {
     /// The number of its elements: its arrays stay in the frame and are read from there.
     Elements(fn(&mut Decoder<'_>, i16) -> bool),
     /// The size of its frame, since it is decoded completely.
@@ -40,7 +41,7 @@ pub enum Weight {
 /// The order of a request relative to others of its connection. Kafka serves them one after
 /// another. Here they overlap where the client cannot notice.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Order {
+pub enum RequestOrdering {
     /// It may overlap with all other requests.
     Free,
     /// It appends to logs, and may overlap with other appends.
@@ -49,14 +50,14 @@ pub enum Order {
     /// request may have to be verified first. If the producer's next request overtook it, its
     /// sequence numbers would be out of order, which the producer treats as a loss of records.
     AppendsAndHoldsNext,
-    /// It changes what requests with [`Order::Reads`] return.
+    /// It changes what requests with [`RequestOrdering::Reads`] return.
     Changes,
     /// It waits until all earlier requests with changes are complete: a consumer that commits
     /// offsets and then fetches them gets its own commit.
     Reads,
     /// It also waits for earlier appends, since it reads logs.
     ReadsLogs,
-    /// It waits like [`Order::ReadsLogs`], and changes what such requests return.
+    /// It waits like [`RequestOrdering::ReadsLogs`], and changes what such requests return.
     ChangesLogs,
 }
 
@@ -73,29 +74,31 @@ pub fn is_enabled(key: ApiKey, node: &Node) -> bool {
             | ApiKey::ControlledShutdown
     );
     api(key).is_some()
-        && match node.membership {
-            Membership::Standalone => !is_of_members,
-            Membership::Member(_) => key.spec().on_zookeeper_broker,
+        && match node.metadata_mode {
+            MetadataMode::Standalone => !is_of_members,
+            MetadataMode::ZooKeeper(_) => key.spec().on_zookeeper_broker,
         }
 }
 
 /// Returns the row of an API, or `None` if no node serves it.
-pub fn api(key: ApiKey) -> Option<Api> {
+pub fn api(key: ApiKey) -> Option<ApiDescriptor> {
     macro_rules! api {
         ($handler:path, $order:ident $(, $in_frame:path)?) => {
-            Api {
+            ApiDescriptor {
                 handler: |shard, request| Box::pin($handler(shard, request)),
-                order: Order::$order,
+                order: RequestOrdering::$order,
                 weight: weight!($($in_frame)?),
             }
         };
     }
     macro_rules! weight {
         () => {
-            Weight::Bytes
+            RequestMemoryEstimate::Bytes
         };
         ($request:path) => {
-            Weight::Elements(|decoder, version| <$request>::decode(decoder, version).is_ok())
+            RequestMemoryEstimate::Elements(|decoder, version| {
+                <$request>::decode(decoder, version).is_ok()
+            })
         };
     }
     Some(match key {

@@ -2,7 +2,7 @@
 //! DescribeCluster (KIP-430). Without an authorizer these are all operations of the resource.
 
 /// The value if the authorized operations were not requested.
-pub const NOT_ASKED: i32 = i32::MIN;
+pub const NOT_REQUESTED: i32 = i32::MIN;
 
 const READ: i32 = 1 << 3;
 const WRITE: i32 = 1 << 4;

@@ -8,7 +8,7 @@ use std::hash::{BuildHasher, RandomState};
 
 /// Whether an element has occurred before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Occurrence {
+pub enum ElementOccurrence {
     /// It is the first of its name.
     First,
     /// It has the same name as the element at this position.
@@ -45,16 +45,16 @@ impl DuplicateFinder {
         place: u32,
         name: &K,
         at: impl Fn(u32) -> K,
-    ) -> Occurrence {
+    ) -> ElementOccurrence {
         let mask = self.slots.len() - 1;
         let mut slot = self.hasher.hash_one(name) as usize & mask;
         for _ in 0..self.slots.len() {
             match self.slots[slot].checked_sub(1) {
                 None => {
                     self.slots[slot] = place + 1;
-                    return Occurrence::First;
+                    return ElementOccurrence::First;
                 }
-                Some(other) if at(other) == *name => return Occurrence::Repeated(other),
+                Some(other) if at(other) == *name => return ElementOccurrence::Repeated(other),
                 Some(_) => slot = (slot + 1) & mask,
             }
         }
@@ -73,8 +73,8 @@ mod tests {
         for (place, word) in words.iter().enumerate() {
             let seen = names.add(place as u32, &word.as_str(), |at| &*words[at as usize]);
             let expected = match place {
-                ..700 => Occurrence::First,
-                _ => Occurrence::Repeated(place as u32 - 700),
+                ..700 => ElementOccurrence::First,
+                _ => ElementOccurrence::Repeated(place as u32 - 700),
             };
             assert_eq!(seen, expected, "{place}");
         }

@@ -1,9 +1,9 @@
 //! APIs for topics and their partitions.
 
-mod completion;
+mod await_change;
 pub(crate) mod create_partitions;
 pub(crate) mod create_topics;
 pub(crate) mod delete_topics;
 pub(crate) mod describe_topic_partitions;
 pub(crate) mod metadata;
-mod reachable;
+mod reachable_brokers;

@@ -10,7 +10,7 @@ use pkcs8::spki::AlgorithmIdentifierRef;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use sha1::{Digest, Sha1};
 
-use super::{Identity, KeyStore, KeyStoreError, content};
+use super::{KeyStore, KeyStoreError, PrivateKeyEntry, content};
 
 const DIGEST_BYTES: usize = 20;
 /// What the digest of a file has after the password.
@@ -31,7 +31,7 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyStore, Key
     {
         return content("the password is wrong, or the file is damaged");
     }
-    let mut rest = Rest(entries);
+    let mut rest = JksReader(entries);
     let (_magic, version) = (rest.number()?, rest.number()?);
     let mut store = KeyStore::default();
     for _ in 0..rest.number()? {
@@ -47,7 +47,7 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyStore, Key
                 }
                 if let Some(password) = &password {
                     let key = decrypted(encrypted, password)?;
-                    store.identities.push(Identity {
+                    store.identities.push(PrivateKeyEntry {
                         chain,
                         key: key.into(),
                     });
@@ -103,9 +103,9 @@ fn decrypted(
 }
 
 /// Reads a JKS file from the front; holds the unread bytes.
-struct Rest<'b>(&'b [u8]);
+struct JksReader<'b>(&'b [u8]);
 
-impl<'b> Rest<'b> {
+impl<'b> JksReader<'b> {
     fn take(&mut self, bytes: usize) -> Result<&'b [u8], KeyStoreError> {
         let Some((taken, rest)) = self.0.split_at_checked(bytes) else {
             return cut_off();

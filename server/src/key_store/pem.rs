@@ -4,7 +4,7 @@ use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::pem::{PemObject, SectionKind};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
-use super::{Identity, KeyStore, KeyStoreError, content};
+use super::{KeyStore, KeyStoreError, PrivateKeyEntry, content};
 
 /// Reads a file. All its certificates are trusted, and with a key they are its chain too.
 pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyStore, KeyStoreError> {
@@ -29,7 +29,7 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyStore, Key
     if certificates.is_empty() {
         return content("it has no certificate");
     }
-    let identity = key.map(|key| Identity {
+    let identity = key.map(|key| PrivateKeyEntry {
         chain: certificates.clone(),
         key,
     });

@@ -4,7 +4,7 @@ use p12_keystore::error::Error;
 use p12_keystore::{KeyStoreEntry, Pkcs12ImportPolicy};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
-use super::{Identity, KeyStore, KeyStoreError, content};
+use super::{KeyStore, KeyStoreError, PrivateKeyEntry, content};
 
 /// Reads a file. Like Java it trusts only certificates that are marked for it, which OpenSSL does not.
 pub(super) fn read(bytes: &[u8], password: &str) -> Result<KeyStore, KeyStoreError> {
@@ -22,7 +22,7 @@ pub(super) fn read(bytes: &[u8], password: &str) -> Result<KeyStore, KeyStoreErr
             KeyStoreEntry::Certificate(certificate) => {
                 store.trusted.push(owned(certificate));
             }
-            KeyStoreEntry::PrivateKeyChain(chain) => store.identities.push(Identity {
+            KeyStoreEntry::PrivateKeyChain(chain) => store.identities.push(PrivateKeyEntry {
                 chain: chain.certs().iter().map(owned).collect(),
                 key: PrivatePkcs8KeyDer::from(chain.key().as_der().to_vec()).into(),
             }),

@@ -35,7 +35,7 @@ fn expected() -> Vec<CertificateDer<'static>> {
     all.map(|certificate| certificate.unwrap()).collect()
 }
 
-fn refusal(bytes: &[u8], format: Format, password: Option<&str>) -> String {
+fn rejection(bytes: &[u8], format: KeyStoreFormat, password: Option<&str>) -> String {
     KeyStore::read(bytes, format, password)
         .unwrap_err()
         .to_string()
@@ -56,9 +56,9 @@ fn all_formats_have_the_same_key_and_certificates() {
     let samples = JAVA.into_iter().chain(OPENSSL).chain(PEM);
     for ((name, bytes), trusted) in samples.zip(trusted) {
         let format = if name.ends_with("pem") {
-            Format::Pem
+            KeyStoreFormat::Pem
         } else {
-            Format::Java
+            KeyStoreFormat::Java
         };
         let store = KeyStore::read(bytes, format, PASSWORD).unwrap();
         assert_eq!(store.trusted, trusted, "{name}");
@@ -71,21 +71,21 @@ fn all_formats_have_the_same_key_and_certificates() {
 #[test]
 fn wrong_passwords_are_named() {
     for (name, bytes) in JAVA.into_iter().chain(OPENSSL) {
-        let refusal = refusal(bytes, Format::Java, Some("other"));
+        let rejection = rejection(bytes, KeyStoreFormat::Java, Some("other"));
         assert!(
-            refusal.starts_with("the password is wrong"),
-            "{name}: {refusal}"
+            rejection.starts_with("the password is wrong"),
+            "{name}: {rejection}"
         );
     }
     assert_eq!(
-        refusal(PEM[1].1, Format::Pem, Some("other")),
+        rejection(PEM[1].1, KeyStoreFormat::Pem, Some("other")),
         "the password is wrong"
     );
     assert_eq!(
-        refusal(JAVA[0].1, Format::Java, None),
+        rejection(JAVA[0].1, KeyStoreFormat::Java, None),
         "the password is wrong"
     );
-    let unchecked = KeyStore::read(JAVA[1].1, Format::Java, None).unwrap();
+    let unchecked = KeyStore::read(JAVA[1].1, KeyStoreFormat::Java, None).unwrap();
     assert_eq!(unchecked.trusted, expected()[1..]);
     assert!(unchecked.identities.is_empty());
 }
@@ -93,24 +93,28 @@ fn wrong_passwords_are_named() {
 #[test]
 fn damaged_and_other_files_are_refused() {
     for (bytes, format, expected) in [
-        (&b""[..], Format::Java, "it is empty"),
+        (&b""[..], KeyStoreFormat::Java, "it is empty"),
         (
             PEM[0].1,
-            Format::Java,
+            KeyStoreFormat::Java,
             "it is a PEM file: set its type to PEM",
         ),
-        (JAVA[0].1, Format::Pem, "set its type to JKS or PKCS12"),
-        (b"no store", Format::Java, "neither JKS nor PKCS12"),
-        (b"no store", Format::Pem, "it has no certificate"),
+        (
+            JAVA[0].1,
+            KeyStoreFormat::Pem,
+            "set its type to JKS or PKCS12",
+        ),
+        (b"no store", KeyStoreFormat::Java, "neither JKS nor PKCS12"),
+        (b"no store", KeyStoreFormat::Pem, "it has no certificate"),
         (
             b"-----BEGIN CERTIFICATE-----\nMII",
-            Format::Pem,
+            KeyStoreFormat::Pem,
             "it is damaged",
         ),
-        (b"\xce\xce\xce\xce\0\0", Format::Java, "JCEKS"),
+        (b"\xce\xce\xce\xce\0\0", KeyStoreFormat::Java, "JCEKS"),
     ] {
-        let refusal = refusal(bytes, format, PASSWORD);
-        assert!(refusal.contains(expected), "{refusal}");
+        let rejection = rejection(bytes, format, PASSWORD);
+        assert!(rejection.contains(expected), "{rejection}");
     }
 }
 
@@ -119,17 +123,17 @@ fn damaged_and_other_files_are_refused() {
 fn no_content_causes_a_panic() {
     let (_, jks) = JAVA[1];
     for length in 0..jks.len() {
-        assert!(KeyStore::read(&jks[..length], Format::Java, PASSWORD).is_err());
+        assert!(KeyStore::read(&jks[..length], KeyStoreFormat::Java, PASSWORD).is_err());
         // Without a password the content is read up to the damage.
-        let _ = KeyStore::read(&jks[..length], Format::Java, None);
+        let _ = KeyStore::read(&jks[..length], KeyStoreFormat::Java, None);
         let mut changed = jks.to_vec();
         changed[length] ^= 0x81;
-        assert!(KeyStore::read(&changed, Format::Java, PASSWORD).is_err());
-        let _ = KeyStore::read(&changed, Format::Java, None);
+        assert!(KeyStore::read(&changed, KeyStoreFormat::Java, PASSWORD).is_err());
+        let _ = KeyStore::read(&changed, KeyStoreFormat::Java, None);
     }
     for (_, bytes) in [JAVA[0], OPENSSL[0]] {
         for length in (0..bytes.len()).step_by(97) {
-            assert!(KeyStore::read(&bytes[..length], Format::Java, PASSWORD).is_err());
+            assert!(KeyStore::read(&bytes[..length], KeyStoreFormat::Java, PASSWORD).is_err());
         }
     }
 }

@@ -7,12 +7,12 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use ring::net::{ReusePort, Stream};
+use ring::net::{ReusePort, TcpStream};
 
-use crate::config::{Listener, ServerConfig};
-use crate::connection::Connection;
-use crate::connection::registry::Connections;
-use crate::node::connection_limits::{ConnectionPermit, Refused};
+use crate::config::{ListenerEndpoint, ServerConfig};
+use crate::connection::ClientConnection;
+use crate::connection::registry::ConnectionRegistry;
+use crate::node::connection_limits::{ConnectionPermit, ConnectionRejection};
 use crate::shard::task_lock::TaskLock;
 use crate::shard::{Shard, ShardId};
 
@@ -56,14 +56,14 @@ fn advice(error: &io::Error) -> &'static str {
 }
 
 /// A listener with its socket.
-pub struct Bound {
+pub struct BoundListener {
     /// The listener as it is configured.
-    pub listener: Listener,
+    pub listener: ListenerEndpoint,
     /// Its socket, which does not accept connections yet.
-    pub socket: ring::net::Listener,
+    pub socket: ring::net::TcpListener,
 }
 
-impl Bound {
+impl BoundListener {
     /// The name of the listener, and the port that was bound.
     pub fn port(&self) -> (String, u16) {
         let port = self.socket.local_addr().map_or(0, |it| it.port());
@@ -72,7 +72,7 @@ impl Bound {
 }
 
 /// Binds all configured listeners, in their order.
-pub fn bind(config: &ServerConfig) -> Result<Vec<Bound>, BindError> {
+pub fn bind(config: &ServerConfig) -> Result<Vec<BoundListener>, BindError> {
     config
         .listeners
         .iter()
@@ -81,7 +81,10 @@ pub fn bind(config: &ServerConfig) -> Result<Vec<Bound>, BindError> {
 }
 
 /// Binds one listener. Blocks on the resolver, and for some time if the address is in use.
-pub fn bind_one(listener: &Listener, config: &ServerConfig) -> Result<Bound, BindError> {
+pub fn bind_one(
+    listener: &ListenerEndpoint,
+    config: &ServerConfig,
+) -> Result<BoundListener, BindError> {
     let bound = addresses(listener, &config.listeners)
         .and_then(|addresses| bind_to_one_of(&addresses, config.socket_listen_backlog_size));
     let socket = bound.map_err(|source| BindError {
@@ -90,7 +93,7 @@ pub fn bind_one(listener: &Listener, config: &ServerConfig) -> Result<Bound, Bin
         port: listener.port,
         source,
     })?;
-    Ok(Bound {
+    Ok(BoundListener {
         listener: listener.clone(),
         socket,
     })
@@ -99,7 +102,7 @@ pub fn bind_one(listener: &Listener, config: &ServerConfig) -> Result<Bound, Bin
 /// The addresses to try, in order. An empty host means all IPv6 and IPv4 addresses, or all IPv4
 /// addresses if there is no IPv6. As in Kafka, 0.0.0.0 means the same, unless another listener uses
 /// the port with an IPv6 address.
-fn addresses(listener: &Listener, all: &[Listener]) -> io::Result<Vec<SocketAddr>> {
+fn addresses(listener: &ListenerEndpoint, all: &[ListenerEndpoint]) -> io::Result<Vec<SocketAddr>> {
     let port = listener.port;
     let shares_port = all
         .iter()
@@ -113,7 +116,7 @@ fn addresses(listener: &Listener, all: &[Listener]) -> io::Result<Vec<SocketAddr
     }
 }
 
-fn bind_to_one_of(addresses: &[SocketAddr], backlog: u32) -> io::Result<ring::net::Listener> {
+fn bind_to_one_of(addresses: &[SocketAddr], backlog: u32) -> io::Result<ring::net::TcpListener> {
     let mut failed = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
     let deadline = Instant::now() + ADDRESS_FREE_WITHIN;
     for address in addresses {
@@ -131,9 +134,9 @@ fn bind_address(
     address: SocketAddr,
     backlog: u32,
     deadline: Instant,
-) -> io::Result<ring::net::Listener> {
+) -> io::Result<ring::net::TcpListener> {
     loop {
-        match ring::net::Listener::bind(address, ReusePort::No, backlog) {
+        match ring::net::TcpListener::bind(address, ReusePort::No, backlog) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < deadline => {
                 thread::park_timeout(ADDRESS_TRY_INTERVAL);
             }
@@ -143,11 +146,11 @@ fn bind_address(
 }
 
 /// A listener that accepts connections.
-pub struct Accepting(Rc<Socket>);
+pub struct AcceptorHandle(Rc<SocketAcceptor>);
 
-struct Socket {
+struct SocketAcceptor {
     listener: usize,
-    socket: ring::net::Listener,
+    socket: ring::net::TcpListener,
     /// The shard that got the last connection.
     turn: Cell<usize>,
     /// Held by the connection that waits for a permit.
@@ -155,7 +158,7 @@ struct Socket {
     is_closed: Cell<bool>,
 }
 
-impl Accepting {
+impl AcceptorHandle {
     /// Stops accepting and releases the address.
     pub fn end(&self) {
         self.0.is_closed.set(true);
@@ -167,9 +170,9 @@ impl Accepting {
 pub fn start_accepting(
     shard: &Rc<Shard>,
     listener: usize,
-    socket: ring::net::Listener,
-) -> Accepting {
-    let socket = Rc::new(Socket {
+    socket: ring::net::TcpListener,
+) -> AcceptorHandle {
+    let socket = Rc::new(SocketAcceptor {
         listener,
         socket,
         turn: Cell::new(0),
@@ -179,10 +182,10 @@ pub fn start_accepting(
     for _ in 0..ACCEPTS_IN_FLIGHT {
         ring::spawn(accept(shard.clone(), socket.clone()));
     }
-    Accepting(socket)
+    AcceptorHandle(socket)
 }
 
-async fn accept(shard: Rc<Shard>, from: Rc<Socket>) {
+async fn accept(shard: Rc<Shard>, from: Rc<SocketAcceptor>) {
     while !shard.is_stopping() && !from.is_closed.get() {
         match from.socket.accept().await {
             Ok((stream, peer)) => {
@@ -201,7 +204,11 @@ async fn accept(shard: Rc<Shard>, from: Rc<Socket>) {
 
 /// Waits for a permit for a connection, after earlier connections of the same listener. Returns
 /// `None` if the connection is rejected.
-async fn admit(shard: &Rc<Shard>, from: &Socket, peer: SocketAddr) -> Option<ConnectionPermit> {
+async fn admit(
+    shard: &Rc<Shard>,
+    from: &SocketAcceptor,
+    peer: SocketAddr,
+) -> Option<ConnectionPermit> {
     let _turn = from.admission.lock().await;
     let limits = &shard.node.connection_limits;
     let listener = shard.node.listener_names.name(from.listener);
@@ -212,11 +219,11 @@ async fn admit(shard: &Rc<Shard>, from: &Socket, peer: SocketAddr) -> Option<Con
     while !shard.is_stopping() && !from.is_closed.get() {
         match limits.admit(&listener, peer.ip()) {
             Ok(permit) => return Some(permit),
-            Err(Refused::Full) => {
+            Err(ConnectionRejection::Full) => {
                 tracing::warn!(%listener, "max.connections is reached; new connections wait");
                 ring::timer::sleep(LOOK_INTERVAL).await;
             }
-            Err(Refused::TooManyFromAddress(max)) => {
+            Err(ConnectionRejection::TooManyFromAddress(max)) => {
                 tracing::info!(
                     address = %peer.ip(),
                     max,
@@ -231,9 +238,9 @@ async fn admit(shard: &Rc<Shard>, from: &Socket, peer: SocketAddr) -> Option<Con
 
 fn hand_over(
     shard: &Rc<Shard>,
-    from: &Socket,
+    from: &SocketAcceptor,
     peer: SocketAddr,
-    stream: Stream,
+    stream: TcpStream,
     permit: ConnectionPermit,
 ) {
     if let Err(error) = prepare(&shard.config, &stream) {
@@ -245,8 +252,8 @@ fn hand_over(
     tracing::debug!(%peer, shard = next, "accepted a connection");
     let listener = from.listener;
     shard.post_to(ShardId(next), move |there| {
-        let connection = Connection::new(listener, peer, stream);
-        ring::spawn(Connections::serve(there.clone(), connection, permit));
+        let connection = ClientConnection::new(listener, peer, stream);
+        ring::spawn(ConnectionRegistry::serve(there.clone(), connection, permit));
     });
 }
 
@@ -255,7 +262,7 @@ fn hand_over(
 /// time of a produced GB, so the kernel chooses the size. A send buffer of 256 KiB reduces the CPU
 /// time of a fetched GB by a fifth; one sized by the kernel increases it by a third, because the
 /// data leaves the cache before it is received.
-fn prepare(config: &ServerConfig, stream: &Stream) -> io::Result<()> {
+fn prepare(config: &ServerConfig, stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay()?;
     if let Some(bytes) = config.socket_send_buffer_bytes {
         stream.set_send_buffer_bytes(bytes as u32)?;

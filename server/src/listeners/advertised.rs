@@ -7,27 +7,27 @@ use std::sync::mpsc;
 use std::time::Duration;
 use std::{io, thread};
 
-use controller::image::Endpoint;
+use controller::image::AdvertisedEndpoint;
 
-use crate::config::{Listener, ServerConfig};
+use crate::config::{ListenerEndpoint, ServerConfig};
 
 /// The time allowed for the resolver. An unavailable name server takes 10 s for each query.
 const RESOLVED_WITHIN: Duration = Duration::from_secs(30);
 
 /// Returns the endpoints of a node whose listeners are bound, in the configured order. `ports` has
 /// the bound port of each listener. Blocks on the resolver if a host is missing.
-pub fn endpoints(config: &ServerConfig, ports: &HashMap<String, u16>) -> Vec<Endpoint> {
+pub fn endpoints(config: &ServerConfig, ports: &HashMap<String, u16>) -> Vec<AdvertisedEndpoint> {
     let advertised = &config.advertised_listeners;
-    let is_missing = |listener: &Listener| listener.host.is_empty();
+    let is_missing = |listener: &ListenerEndpoint| listener.host.is_empty();
     let host = advertised.iter().any(is_missing).then(|| {
         let short = dns_lookup::get_hostname().unwrap_or_else(|_| "localhost".into());
         host_name(short, RESOLVED_WITHIN, canonical_name)
     });
-    let endpoint = |listener: &Listener| {
+    let endpoint = |listener: &ListenerEndpoint| {
         let bound_port = || ports.get(&listener.name).copied();
         let port = Some(listener.port).filter(|port| *port != 0);
         let host = host.as_ref().filter(|_| is_missing(listener));
-        Endpoint {
+        AdvertisedEndpoint {
             name: listener.name.clone(),
             host: host.unwrap_or(&listener.host).clone(),
             port: port.or_else(bound_port).unwrap_or(0),
@@ -39,10 +39,10 @@ pub fn endpoints(config: &ServerConfig, ports: &HashMap<String, u16>) -> Vec<End
 
 /// Returns the full name of the machine, or its short name if the resolver does not respond in time.
 fn host_name(short: String, within: Duration, resolve: fn(&str) -> io::Result<String>) -> String {
-    let (answer, answered) = mpsc::channel();
+    let (response, responded) = mpsc::channel();
     let name = short.clone();
-    thread::spawn(move || answer.send(resolve(&name)));
-    let reason = match answered.recv_timeout(within) {
+    thread::spawn(move || response.send(resolve(&name)));
+    let reason = match responded.recv_timeout(within) {
         Ok(Ok(full)) => {
             tracing::info!(host = full, "advertising the full name of this machine");
             return full;

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, OnceLock};
 
-use controller::Refusal;
-use controller::alter_configs::Change;
+use controller::ApiError;
+use controller::alter_configs::AlterConfigOp;
 use protocol::error::ErrorCode;
 
 /// The logger of everything without its own level.
@@ -25,19 +25,22 @@ const LOGGERS: [&str; 7] = [
 ];
 /// The modules of the server that belong to another logger. Each is the beginning of a module's path.
 const MODULES: [(&str, &str); 15] = [
-    ("controller", "server::cluster::controller"),
+    ("controller", "server::zk::controller"),
     ("controller", "server::metadata"),
     ("coordinator", "server::coordination"),
     ("coordinator", "server::handle::groups"),
     ("coordinator", "server::handle::transactions"),
     ("protocol", "server::connection"),
     ("protocol", "server::request"),
-    ("replication", "server::cluster::control::assign"),
-    ("replication", "server::links"),
-    ("replication", "server::partition::committing"),
-    ("replication", "server::partition::following"),
-    ("replication", "server::partition::refusals"),
-    ("replication", "server::partition::truncating"),
+    (
+        "replication",
+        "server::zk::control_requests::leader_and_isr",
+    ),
+    ("replication", "server::inter_broker"),
+    ("replication", "server::partition::advance_high_watermark"),
+    ("replication", "server::partition::append_as_follower"),
+    ("replication", "server::partition::check_min_isr"),
+    ("replication", "server::partition::truncate_log"),
     ("ring", "server::listeners"),
     ("ring", "server::start::kernel_interface"),
 ];
@@ -51,10 +54,10 @@ const LEVELS: [(&str, &str); 6] = [
     ("WARN", "warn"),
 ];
 
-type Apply = Box<dyn Fn(&str) + Send + Sync>;
+type LogFilterCallback = Box<dyn Fn(&str) + Send + Sync>;
 
 static SET: Mutex<BTreeMap<&'static str, &'static str>> = Mutex::new(BTreeMap::new());
-static LINES: OnceLock<(String, Apply)> = OnceLock::new();
+static LINES: OnceLock<(String, LogFilterCallback)> = OnceLock::new();
 
 /// Registers the function that applies changed levels, which it gets as
 /// `<level>,<logger>=<level>,...`. `given` has the initial levels in the same format.
@@ -94,7 +97,7 @@ pub fn all() -> Vec<(&'static str, &'static str)> {
 }
 
 /// Changes levels, all or none. With `validate_only` the changes are only checked.
-pub fn alter(changes: &[(String, Change)], validate_only: bool) -> Result<(), Refusal> {
+pub fn alter(changes: &[(String, AlterConfigOp)], validate_only: bool) -> Result<(), ApiError> {
     let mut set = set();
     let next = altered(&set, changes)?;
     if !validate_only {
@@ -108,9 +111,9 @@ pub fn alter(changes: &[(String, Change)], validate_only: bool) -> Result<(), Re
     Ok(())
 }
 
-type Set = BTreeMap<&'static str, &'static str>;
+type LogLevelOverrides = BTreeMap<&'static str, &'static str>;
 
-fn levels(given: &str, set: &Set) -> Vec<(&'static str, &'static str)> {
+fn levels(given: &str, set: &LogLevelOverrides) -> Vec<(&'static str, &'static str)> {
     let named = |level: &str| {
         let found = LEVELS
             .iter()
@@ -133,18 +136,21 @@ fn levels(given: &str, set: &Set) -> Vec<(&'static str, &'static str)> {
     loggers.chain([(ROOT, root)]).collect()
 }
 
-fn altered(set: &Set, changes: &[(String, Change)]) -> Result<Set, Refusal> {
+fn altered(
+    set: &LogLevelOverrides,
+    changes: &[(String, AlterConfigOp)],
+) -> Result<LogLevelOverrides, ApiError> {
     let mut next = set.clone();
     for (name, change) in changes {
-        let refuse = |code, text: String| Err(Refusal::new(code, text));
+        let reject = |code, text: String| Err(ApiError::new(code, text));
         let verb = match change {
-            Change::Append(_) => "APPEND",
-            Change::Subtract(_) => "SUBTRACT",
-            Change::Set(_) | Change::Delete => "",
+            AlterConfigOp::Append(_) => "APPEND",
+            AlterConfigOp::Subtract(_) => "SUBTRACT",
+            AlterConfigOp::Set(_) | AlterConfigOp::Delete => "",
         };
         if !verb.is_empty() {
             let text = format!("{verb} operation is not allowed for the BROKER_LOGGER resource");
-            return refuse(ErrorCode::InvalidRequest, text);
+            return reject(ErrorCode::InvalidRequest, text);
         }
         let Some(logger) = LOGGERS
             .into_iter()
@@ -152,10 +158,10 @@ fn altered(set: &Set, changes: &[(String, Change)]) -> Result<Set, Refusal> {
             .find(|logger| logger == name)
         else {
             let text = format!("Logger {name} does not exist!");
-            return refuse(ErrorCode::InvalidConfig, text);
+            return reject(ErrorCode::InvalidConfig, text);
         };
         match change {
-            Change::Set(requested) => {
+            AlterConfigOp::Set(requested) => {
                 let Some((level, _)) = LEVELS.iter().find(|(level, _)| level == requested) else {
                     let valid: Vec<&str> = LEVELS.iter().map(|(level, _)| *level).collect();
                     let text = format!(
@@ -163,13 +169,13 @@ fn altered(set: &Set, changes: &[(String, Change)]) -> Result<Set, Refusal> {
                          supported log level. Valid log levels are {}",
                         valid.join(", ")
                     );
-                    return refuse(ErrorCode::InvalidConfig, text);
+                    return reject(ErrorCode::InvalidConfig, text);
                 };
                 next.insert(logger, level);
             }
             _ if logger == ROOT => {
                 let text = "Removing the log level of the root logger is not allowed";
-                return refuse(ErrorCode::InvalidRequest, text.to_owned());
+                return reject(ErrorCode::InvalidRequest, text.to_owned());
             }
             _ => drop(next.remove(logger)),
         }
@@ -177,7 +183,7 @@ fn altered(set: &Set, changes: &[(String, Change)]) -> Result<Set, Refusal> {
     Ok(next)
 }
 
-fn directives(given: &str, set: &Set) -> String {
+fn directives(given: &str, set: &LogLevelOverrides) -> String {
     let ours = |level: &str| {
         let found = LEVELS.iter().find(|(name, _)| *name == level);
         found.map_or("info", |(_, ours)| *ours)
@@ -199,7 +205,10 @@ mod tests {
             with_modules("info,protocol=warn,protocol=debug"),
             "server::connection=debug,server::request=debug,info,protocol=warn,protocol=debug"
         );
-        let shown = levels("info,ring=warn", &Set::from([("server", "DEBUG")]));
+        let shown = levels(
+            "info,ring=warn",
+            &LogLevelOverrides::from([("server", "DEBUG")]),
+        );
         for level in [
             ("ring", "WARN"),
             ("controller", "DEBUG"),
@@ -212,8 +221,8 @@ mod tests {
     #[test]
     fn levels_can_be_set_and_removed() {
         let change = |name: &str, change| (name.to_owned(), change);
-        let to = |level: &str| Change::Set(level.to_owned());
-        let none = Set::new();
+        let to = |level: &str| AlterConfigOp::Set(level.to_owned());
+        let none = LogLevelOverrides::new();
         let set = altered(
             &none,
             &[change("engine", to("TRACE")), change("root", to("FATAL"))],
@@ -227,20 +236,20 @@ mod tests {
             levels("ring=warn,debug", &none).last(),
             Some(&("root", "DEBUG"))
         );
-        let set = altered(&set, &[change("engine", Change::Delete)]).unwrap();
+        let set = altered(&set, &[change("engine", AlterConfigOp::Delete)]).unwrap();
         assert_eq!(directives("info", &set), "error");
         for (name, wrong, code) in [
             ("kafka", to("INFO"), ErrorCode::InvalidConfig),
             ("engine", to("info"), ErrorCode::InvalidConfig),
-            ("root", Change::Delete, ErrorCode::InvalidRequest),
+            ("root", AlterConfigOp::Delete, ErrorCode::InvalidRequest),
             (
                 "engine",
-                Change::Append("INFO".to_owned()),
+                AlterConfigOp::Append("INFO".to_owned()),
                 ErrorCode::InvalidRequest,
             ),
         ] {
-            let refused = altered(&none, &[change(name, wrong)]).unwrap_err();
-            assert_eq!(refused.code, code, "{name}");
+            let rejected = altered(&none, &[change(name, wrong)]).unwrap_err();
+            assert_eq!(rejected.code, code, "{name}");
         }
     }
 }

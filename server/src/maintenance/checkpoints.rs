@@ -7,14 +7,14 @@ use controller::topic_name;
 use engine::TopicPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
-use ring::event::{Event, first_of};
-use ring::{Disk, Work};
+use ring::event::{LocalNotify, first_of};
+use ring::{Disk, DiskCallKind};
 
 use crate::directories::LogCheckpoint;
-use crate::directories::stalls::STALL;
-use crate::metadata::change::ChangeQueue;
-use crate::moving::Moves;
-use crate::shard::mail::{AnswerSender, Question};
+use crate::directories::disk_stalls::STALL;
+use crate::log_dir_moves::LogDirMoves;
+use crate::metadata::change::MetadataChangeQueue;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{Shard, ShardId};
 
 /// A request to the metadata shard to write the checkpoints of one log directory now. A node that stops
@@ -25,29 +25,29 @@ pub struct WriteCheckpoints {
 }
 
 /// REQUEST_TIMED_OUT if the disk stalls, KAFKA_STORAGE_ERROR if the write failed.
-type Written = Result<(), ErrorCode>;
+type CheckpointWriteResult = Result<(), ErrorCode>;
 
 /// The number of requests that wait for one directory. Further ones do not, since its disk stalls.
 const WAITING_MAX: usize = 1024;
 
 /// The writer of each log directory, with the requests that wait for its next write.
 #[derive(Default)]
-pub struct CheckpointRequests(RefCell<Vec<Rc<Writer>>>);
+pub struct CheckpointWriters(RefCell<Vec<Rc<CheckpointWriter>>>);
 
 /// Writes the checkpoints of one log directory, so that a disk which stalls delays no other.
-struct Writer {
+struct CheckpointWriter {
     directory: Uuid,
     disk: Disk,
     /// The requests that share the next write.
-    waiting: RefCell<Vec<AnswerSender<Written>>>,
-    added: Event,
+    waiting: RefCell<Vec<ShardResponseSender<CheckpointWriteResult>>>,
+    added: LocalNotify,
 }
 
-impl Question for WriteCheckpoints {
-    type Answer = Written;
+impl ShardRequest for WriteCheckpoints {
+    type Response = CheckpointWriteResult;
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Written>) {
-        let Some(requests) = shard.part::<Option<CheckpointRequests>>() else {
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<CheckpointWriteResult>) {
+        let Some(requests) = shard.service::<Option<CheckpointWriters>>() else {
             return done.put(Err(ErrorCode::UnknownServerError));
         };
         let writers = requests.0.borrow();
@@ -66,21 +66,21 @@ impl Question for WriteCheckpoints {
 }
 
 /// Requests from a shard the checkpoints of its logs in one directory.
-struct CheckpointQuestion {
+struct CollectCheckpoints {
     directory: Uuid,
 }
 
-impl Question for CheckpointQuestion {
-    type Answer = Vec<LogCheckpoint>;
+impl ShardRequest for CollectCheckpoints {
+    type Response = Vec<LogCheckpoint>;
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Vec<LogCheckpoint>>) {
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<LogCheckpoint>>) {
         let partitions = shard.partitions();
         let checkpoints = partitions.iter().filter_map(|partition| {
             let high_watermark = partition.high_watermark();
             let log = partition.log().ok()?;
             Some(shard.node.directories.checkpoint_of(&log, high_watermark))
         });
-        let moves = Moves::of(shard).seen().into_iter();
+        let moves = LogDirMoves::of(shard).seen().into_iter();
         let of_copies = moves.map(|(_, seen)| seen.checkpoint);
         let others = of_copies.chain(of_metadata_log(shard));
         let all = checkpoints.chain(others);
@@ -90,7 +90,7 @@ impl Question for CheckpointQuestion {
 
 /// Includes the metadata log, so that a start notices if the end of that log is missing.
 fn of_metadata_log(shard: &Shard) -> Option<LogCheckpoint> {
-    let (_, end) = ChangeQueue::of(shard)?.quorum_end()?;
+    let (_, end) = MetadataChangeQueue::of(shard)?.quorum_end()?;
     Some(LogCheckpoint {
         partition: TopicPartition::new(topic_name::CLUSTER_METADATA, PartitionIndex(0)),
         directory: shard.node.directories.metadata_id()?,
@@ -104,23 +104,23 @@ fn of_metadata_log(shard: &Shard) -> Option<LogCheckpoint> {
 /// Writes all checkpoints every `replica.high.watermark.checkpoint.interval.ms` until the node
 /// stops, and when that is requested.
 pub fn start(shard: &Rc<Shard>) {
-    let Some(requests) = shard.part::<Option<CheckpointRequests>>() else {
+    let Some(requests) = shard.service::<Option<CheckpointWriters>>() else {
         return;
     };
     let mut writers = requests.0.borrow_mut();
     for (directory, disk) in shard.node.directories.disks() {
-        let writer = Rc::new(Writer {
+        let writer = Rc::new(CheckpointWriter {
             directory,
             disk,
             waiting: RefCell::default(),
-            added: Event::new(),
+            added: LocalNotify::new(),
         });
         writers.push(writer.clone());
         ring::spawn(writer.write_forever(shard.clone()));
     }
 }
 
-impl Writer {
+impl CheckpointWriter {
     async fn write_forever(self: Rc<Self>, shard: Rc<Shard>) {
         let interval = shard.config.replica_high_watermark_checkpoint_interval;
         let mut written = None;
@@ -140,14 +140,18 @@ impl Writer {
     }
 
     /// Writes the checkpoints unless they are those `written` last.
-    async fn write(&self, shard: &Rc<Shard>, written: &mut Option<Vec<LogCheckpoint>>) -> Written {
+    async fn write(
+        &self,
+        shard: &Rc<Shard>,
+        written: &mut Option<Vec<LogCheckpoint>>,
+    ) -> CheckpointWriteResult {
         let directory = self.directory;
         let asked: Vec<_> = (0..shard.count())
-            .map(|to| shard.ask(ShardId(to), CheckpointQuestion { directory }))
+            .map(|to| shard.send_request(ShardId(to), CollectCheckpoints { directory }))
             .collect();
         let mut checkpoints = Vec::new();
-        for answer in asked {
-            checkpoints.extend(answer.await);
+        for response in asked {
+            checkpoints.extend(response.await);
         }
         if shard.is_stopping() || written.as_ref() == Some(&checkpoints) {
             return Ok(());
@@ -155,7 +159,7 @@ impl Writer {
         *written = Some(checkpoints.clone());
         let directories = shard.node.directories.clone();
         let write = move || directories.write_checkpoints_in(directory, &checkpoints);
-        if let Err(error) = self.disk.offload(Work::Slow, write).await {
+        if let Err(error) = self.disk.offload(DiskCallKind::Slow, write).await {
             tracing::error!(%error, "could not write the checkpoint files; retrying");
             *written = None;
             return Err(ErrorCode::KafkaStorageError);

@@ -11,14 +11,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::compact::{Cleanable, CompactionFailure, DirtyCheck, Limits, StopSignal, Throttle};
-use ring::ThreadPool;
+use engine::compact::{
+    CleanableRange, CompactionFailure, CompactionLimits, CompactionStopSignal, CompactionThrottler,
+    DirtyRangeCheck,
+};
+use ring::BackgroundThreadPool;
 
 use crate::clock;
 use crate::config::ServerConfig;
-use crate::directories::stalls::STALL;
+use crate::directories::disk_stalls::STALL;
 use crate::partition::PartitionKey;
-use crate::shard::mail::{AnswerSender, Question};
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{Shard, ShardId};
 
 /// The limit of the key map of one thread, as in Kafka.
@@ -28,10 +31,10 @@ const KEY_MAP_BYTES_MAX: usize = i32::MAX as usize;
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state that all cleaner threads share.
-struct Cleaner {
-    settings: Settings,
-    helpers: Arc<ThreadPool>,
-    throttle: Arc<Throttle>,
+struct LogCleaner {
+    settings: LogCleanerSettings,
+    helpers: Arc<BackgroundThreadPool>,
+    throttle: Arc<CompactionThrottler>,
     /// The partitions being compacted, also by earlier cleaners, and those that wait for a retry.
     busy: Rc<RefCell<HashSet<PartitionKey>>>,
     /// Whether another cleaner has taken over.
@@ -40,7 +43,7 @@ struct Cleaner {
 
 /// The settings of a cleaner. The I/O rate is not among them, since it can be changed in place.
 #[derive(Clone, Copy, PartialEq)]
-struct Settings {
+struct LogCleanerSettings {
     threads: usize,
     backoff: Duration,
     dedupe_buffer_bytes: usize,
@@ -48,9 +51,9 @@ struct Settings {
     load_factor: f64,
 }
 
-impl Settings {
-    fn of(config: &ServerConfig) -> Settings {
-        Settings {
+impl LogCleanerSettings {
+    fn of(config: &ServerConfig) -> LogCleanerSettings {
+        LogCleanerSettings {
             threads: config.log_cleaner_threads.max(1),
             backoff: config.log_cleaner_backoff,
             dedupe_buffer_bytes: config.log_cleaner_dedupe_buffer_size,
@@ -61,18 +64,18 @@ impl Settings {
 }
 
 /// Requests from a shard the partitions that may need compaction.
-struct DirtyPartitionsQuestion;
+struct ListDirtyPartitions;
 
 /// A partition that may need compaction; its files have not been read yet.
-struct Candidate {
+struct CompactionCandidate {
     key: PartitionKey,
-    check: DirtyCheck,
+    check: DirtyRangeCheck,
 }
 
-impl Question for DirtyPartitionsQuestion {
-    type Answer = Vec<Candidate>;
+impl ShardRequest for ListDirtyPartitions {
+    type Response = Vec<CompactionCandidate>;
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Self::Answer>) {
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         let partitions = shard.partitions_of_known_topics();
         // A compaction on a stalled disk would keep its thread from the logs of other disks.
         let now = ring::timer::now();
@@ -80,7 +83,7 @@ impl Question for DirtyPartitionsQuestion {
             .iter()
             .filter(|it| it.disk_stalled_for(now) < STALL);
         let candidates = usable.filter_map(|partition| {
-            Some(Candidate {
+            Some(CompactionCandidate {
                 key: partition.key,
                 check: partition.check_dirty()?,
             })
@@ -90,17 +93,17 @@ impl Question for DirtyPartitionsQuestion {
 }
 
 /// A request to a shard to compact a partition. The response is sent when the compaction has ended.
-struct CompactQuestion {
+struct CompactPartition {
     key: PartitionKey,
-    cleanable: Cleanable,
-    limits: Limits,
-    helpers: Arc<ThreadPool>,
+    cleanable: CleanableRange,
+    limits: CompactionLimits,
+    helpers: Arc<BackgroundThreadPool>,
 }
 
-impl Question for CompactQuestion {
-    type Answer = Result<(), CompactionFailure>;
+impl ShardRequest for CompactPartition {
+    type Response = Result<(), CompactionFailure>;
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Self::Answer>) {
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         let partition = shard.partition(&self.key).filter(|_| !shard.is_stopping());
         ring::spawn(async move {
             let Self {
@@ -127,22 +130,24 @@ pub fn start(shard: &Rc<Shard>) {
 /// Runs a cleaner with the current settings.
 async fn supervise(shard: Rc<Shard>) {
     let live = shard.live();
-    let throttle = Arc::new(Throttle::new(live.log_cleaner_io_max_bytes_per_second));
+    let throttle = Arc::new(CompactionThrottler::new(
+        live.log_cleaner_io_max_bytes_per_second,
+    ));
     let busy = Rc::default();
-    let mut cleaner = Cleaner::start(&shard, Settings::of(&live), &throttle, &busy);
+    let mut cleaner = LogCleaner::start(&shard, LogCleanerSettings::of(&live), &throttle, &busy);
     while !shard.is_stopping() {
         ring::timer::sleep(SETTINGS_INTERVAL).await;
         let live = shard.live();
         throttle.set_rate(live.log_cleaner_io_max_bytes_per_second);
-        let settings = Settings::of(&live);
+        let settings = LogCleanerSettings::of(&live);
         if settings != cleaner.settings {
             cleaner.is_replaced.set(true);
-            cleaner = Cleaner::start(&shard, settings, &throttle, &busy);
+            cleaner = LogCleaner::start(&shard, settings, &throttle, &busy);
         }
     }
 }
 
-async fn clean_forever(shard: Rc<Shard>, cleaner: Rc<Cleaner>) {
+async fn clean_forever(shard: Rc<Shard>, cleaner: Rc<LogCleaner>) {
     while !shard.is_stopping() && !cleaner.is_replaced.get() {
         match cleaner.dirtiest(&shard).await {
             Some((key, cleanable)) => cleaner.compact(&shard, key, cleanable).await,
@@ -151,16 +156,16 @@ async fn clean_forever(shard: Rc<Shard>, cleaner: Rc<Cleaner>) {
     }
 }
 
-impl Cleaner {
+impl LogCleaner {
     fn start(
         shard: &Rc<Shard>,
-        settings: Settings,
-        throttle: &Arc<Throttle>,
+        settings: LogCleanerSettings,
+        throttle: &Arc<CompactionThrottler>,
         busy: &Rc<RefCell<HashSet<PartitionKey>>>,
-    ) -> Rc<Cleaner> {
-        let cleaner = Rc::new(Cleaner {
+    ) -> Rc<LogCleaner> {
+        let cleaner = Rc::new(LogCleaner {
             settings,
-            helpers: Arc::new(ThreadPool::start("log-cleaner", settings.threads)),
+            helpers: Arc::new(BackgroundThreadPool::start("log-cleaner", settings.threads)),
             throttle: throttle.clone(),
             busy: busy.clone(),
             is_replaced: Cell::new(false),
@@ -172,23 +177,24 @@ impl Cleaner {
     }
 
     /// Returns the log with the highest ratio of dirty bytes among those that are due.
-    async fn dirtiest(&self, shard: &Rc<Shard>) -> Option<(PartitionKey, Cleanable)> {
+    async fn dirtiest(&self, shard: &Rc<Shard>) -> Option<(PartitionKey, CleanableRange)> {
         let asked: Vec<_> = (0..shard.count())
-            .map(|to| shard.ask(ShardId(to), DirtyPartitionsQuestion))
+            .map(|to| shard.send_request(ShardId(to), ListDirtyPartitions))
             .collect();
         let mut candidates = Vec::new();
-        for answer in asked {
-            candidates.extend(answer.await);
+        for response in asked {
+            candidates.extend(response.await);
         }
         if candidates.is_empty() {
             return None;
         }
         let looked = self.helpers.run(move || {
             let now = clock::now_ms();
-            let look = |candidate: Candidate| (candidate.key, candidate.check.run_blocking(now));
+            let look =
+                |candidate: CompactionCandidate| (candidate.key, candidate.check.run_blocking(now));
             candidates.into_iter().map(look).collect::<Vec<_>>()
         });
-        let mut dirtiest: Option<(PartitionKey, Cleanable)> = None;
+        let mut dirtiest: Option<(PartitionKey, CleanableRange)> = None;
         for (key, looked) in looked.await {
             let cleanable = match looked {
                 Ok(Some(cleanable)) if cleanable.is_due => cleanable,
@@ -206,17 +212,17 @@ impl Cleaner {
         dirtiest
     }
 
-    async fn compact(&self, shard: &Rc<Shard>, key: PartitionKey, cleanable: Cleanable) {
+    async fn compact(&self, shard: &Rc<Shard>, key: PartitionKey, cleanable: CleanableRange) {
         if !self.busy.borrow_mut().insert(key) {
             return;
         }
-        let question = CompactQuestion {
+        let shard_request = CompactPartition {
             key,
             cleanable,
             limits: self.limits(),
             helpers: self.helpers.clone(),
         };
-        let compacted = shard.ask(shard.owner(&key), question).await;
+        let compacted = shard.send_request(shard.owner(&key), shard_request).await;
         if compacted == Err(CompactionFailure::Shortage) {
             // Other logs may need less. This one is compacted again after a pause.
             let (busy, pause) = (self.busy.clone(), self.settings.backoff);
@@ -229,15 +235,15 @@ impl Cleaner {
         self.busy.borrow_mut().remove(&key);
     }
 
-    fn limits(&self) -> Limits {
+    fn limits(&self) -> CompactionLimits {
         let settings = &self.settings;
         let key_map_bytes = settings.dedupe_buffer_bytes / settings.threads;
-        Limits {
+        CompactionLimits {
             key_map_bytes: key_map_bytes.min(KEY_MAP_BYTES_MAX),
             load_factor: settings.load_factor,
             io_buffer_bytes: settings.io_buffer_bytes / settings.threads,
             throttle: self.throttle.clone(),
-            stop_signal: Arc::new(StopSignal::default()),
+            stop_signal: Arc::new(CompactionStopSignal::default()),
         }
     }
 }

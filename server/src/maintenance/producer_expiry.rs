@@ -7,7 +7,7 @@ use crate::clock;
 use crate::shard::Shard;
 
 /// Runs until the node stops.
-pub async fn forget_forever(shard: Rc<Shard>) {
+pub async fn expire_producers_forever(shard: Rc<Shard>) {
     while !shard.is_stopping() {
         let interval = shard.config.producer_id_expiration_check_interval;
         ring::timer::sleep(interval).await;

@@ -11,32 +11,32 @@ use std::rc::Rc;
 use protocol::error::ErrorCode;
 use protocol::ids::ProducerId;
 
-use crate::metadata::change::Change;
+use crate::metadata::change::ChangeMetadata;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// The unused ids of the shard's block.
 #[derive(Default)]
-pub struct ProducerIds {
+pub struct ProducerIdManager {
     left: RefCell<Range<i64>>,
 }
 
-impl ProducerIds {
+impl ProducerIdManager {
     /// Returns the next id, from a new block if the current one is used up.
     pub async fn next(shard: &Rc<Shard>) -> Result<ProducerId, ErrorCode> {
-        let ids: &ProducerIds = shard.part();
+        let ids: &ProducerIdManager = shard.service();
         loop {
             if let Some(id) = ids.left.borrow_mut().next() {
                 return Ok(ProducerId(id));
             }
             let node = shard.node.clone();
-            let change = Change::new(move |image| {
+            let change = ChangeMetadata::new(move |image| {
                 let epoch = node.broker_epoch(image);
                 controller::producer_ids::next_block(image, node.broker_id, epoch)
             });
             let block = shard
-                .ask(METADATA_SHARD, change)
+                .send_request(METADATA_SHARD, change)
                 .await
-                .map_err(|refusal| refusal.code)
+                .map_err(|rejection| rejection.code)
                 .inspect_err(|error| {
                     tracing::warn!(
                         error = error.name(),

@@ -8,26 +8,26 @@ use std::sync::Arc;
 
 use protocol::ids::Offset;
 
-use crate::metadata::change::ChangeQueue;
-use crate::metadata::install::{Install, Prepare};
-use crate::metadata::{placement, reports};
+use crate::metadata::change::MetadataChangeQueue;
+use crate::metadata::install_image::{InstallImage, PrepareImage};
+use crate::metadata::{assign_directories, change_logging};
 use crate::node::connection_limits;
 use crate::shard::{Shard, ShardId};
 
 /// Publishes the newest image. Returns once all shards use it, or a newer one, and have its
 /// partitions. It runs on the metadata shard.
 pub async fn publish(shard: &Rc<Shard>) {
-    let changes = ChangeQueue::of(shard).expect("the metadata shard publishes images");
+    let changes = MetadataChangeQueue::of(shard).expect("the metadata shard publishes images");
     let _lock = changes.publishing.lock().await;
     let (before, image) = (shard.image(), changes.image());
     if Arc::ptr_eq(&before, &image) {
         return;
     }
     let differences = image.differences(&before);
-    if shard.node.member().is_none() {
-        reports::log_topics(&differences);
+    if shard.node.zk_broker().is_none() {
+        change_logging::log_topics(&differences);
     }
-    reports::log_settings(&differences, &image);
+    change_logging::log_settings(&differences, &image);
     let live = match differences.broker_configs_changed() {
         true => {
             shard.config.report_ignored(&image);
@@ -45,11 +45,11 @@ pub async fn publish(shard: &Rc<Shard>) {
     let offset = end.map_or(Offset::ZERO, |(_, end)| Offset(end.0 - 1));
     let preparations: Vec<_> = (0..shard.count())
         .map(|to| {
-            let prepare = Prepare {
+            let prepare = PrepareImage {
                 image: image.clone(),
                 partitions: partitions.clone(),
             };
-            shard.ask(ShardId(to), prepare)
+            shard.send_request(ShardId(to), prepare)
         })
         .collect();
     let mut assigned = Vec::new();
@@ -57,16 +57,16 @@ pub async fn publish(shard: &Rc<Shard>) {
         assigned.extend(preparation.await);
     }
     // Before a client can request to move one of the new logs.
-    placement::report_directories(shard, assigned);
+    assign_directories::report_directories(shard, assigned);
     let installs: Vec<_> = (0..shard.count())
         .map(|to| {
-            let install = Install {
+            let install = InstallImage {
                 image: image.clone(),
                 deleted: deleted.clone(),
                 live: live.clone(),
                 offset,
             };
-            shard.ask(ShardId(to), install)
+            shard.send_request(ShardId(to), install)
         })
         .collect();
     for install in installs {

@@ -7,30 +7,30 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use controller::bootstrap::Registration;
-use controller::image::ReplayError;
+use controller::image::ImageReplayError;
+use controller::standalone_bootstrap::NodeRegistration;
 use controller::zookeeper::ConfigEntity;
-use controller::{Image, Record, Refusal};
-use engine::OpenError;
+use controller::{ApiError, MetadataImage, MetadataRecord};
+use engine::LogOpenError;
 use engine::append::AppendError;
 use engine::log::Log;
 use protocol::ids::{LeaderEpoch, Offset};
 
 use crate::config::ServerConfig;
-use crate::directories::DirectoryOpening;
-use crate::metadata::kraft::log::KraftLog;
+use crate::directories::StandaloneDirectoryOpener;
+use crate::metadata::kraft::log::KraftMetadataLog;
 use crate::metadata::kraft::quorum::QuorumError;
-use crate::metadata::kraft::replay::ReplayFailure;
+use crate::metadata::kraft::replay::MetadataReplayError;
 
 /// Why the metadata cannot be read or written at startup. The node does not start.
 #[derive(Debug, thiserror::Error)]
-pub enum StoreError {
+pub enum MetadataStoreError {
     /// The metadata log cannot be opened.
     #[error("the metadata log cannot be opened: {0}")]
-    Open(#[from] OpenError),
+    Open(#[from] LogOpenError),
     /// The metadata log cannot be replayed.
     #[error("the metadata log cannot be replayed: {0}")]
-    Replay(#[from] ReplayFailure),
+    Replay(#[from] MetadataReplayError),
     /// The node cannot lead the metadata quorum.
     #[error("this node cannot lead the metadata quorum: {0}")]
     Quorum(#[from] QuorumError),
@@ -39,7 +39,7 @@ pub enum StoreError {
     Append(#[from] AppendError),
     /// A record does not apply to the image it was decided on, which is a defect of chiplog.
     #[error("a metadata record written at startup does not apply: {0}")]
-    Apply(#[from] ReplayError),
+    Apply(#[from] ImageReplayError),
     /// Concurrent changes by others came first each time.
     #[error(
         "could not change the cluster's metadata because of concurrent changes: start the node again"
@@ -53,7 +53,7 @@ pub const DECISIONS_MAX: usize = 100;
 /// The outcome of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
-pub enum Written {
+pub enum MetadataWriteOutcome {
     /// The records are stored and in the image.
     Stored,
     /// Nothing is stored, because the metadata was changed elsewhere since the decision. The image
@@ -62,25 +62,31 @@ pub enum Written {
 }
 
 /// A pending operation of a store, on the metadata shard.
-pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+pub type MetadataStoreFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// A store of metadata. Writes run one after another; the records of each were decided on the image that
-/// [`Store::image`] returned when the write began.
-pub trait Store: Send {
+/// [`MetadataStore::image`] returned when the write began.
+pub trait MetadataStore: Send {
     /// The newest image.
-    fn image(&self) -> Arc<Image>;
+    fn image(&self) -> Arc<MetadataImage>;
 
     /// Stores all of the records, or none if it returns an error.
-    fn write<'a>(&'a self, records: &'a [Record]) -> Pending<'a, Result<Written, Refusal>>;
+    fn write<'a>(
+        &'a self,
+        records: &'a [MetadataRecord],
+    ) -> MetadataStoreFuture<'a, Result<MetadataWriteOutcome, ApiError>>;
 
     /// Brings the settings of these entities in the image up to date. A store without other writers has
     /// nothing to do.
-    fn refresh<'a>(&'a self, _entities: &'a [ConfigEntity]) -> Pending<'a, Result<(), Refusal>> {
+    fn refresh<'a>(
+        &'a self,
+        _entities: &'a [ConfigEntity],
+    ) -> MetadataStoreFuture<'a, Result<(), ApiError>> {
         Box::pin(async { Ok(()) })
     }
 
     /// Does what is due after a change, such as a snapshot, before the next change.
-    fn maintain(&self) -> Pending<'_, ()>;
+    fn maintain(&self) -> MetadataStoreFuture<'_, ()>;
 
     /// The leader epoch and the end of the metadata quorum's log; `None` without a quorum, or once
     /// the store is closed.
@@ -92,23 +98,26 @@ pub trait Store: Send {
 }
 
 /// The store of a standalone node, which is also written at startup, before any shard runs.
-pub trait StandaloneStore: Store {
+pub trait StandaloneMetadataStore: MetadataStore {
     /// Registers the node with an epoch greater than all earlier ones, and unfences it. Blocking;
     /// called once, before any write.
-    fn register(&mut self, registration: Registration) -> Result<(), StoreError>;
+    fn register(&mut self, registration: NodeRegistration) -> Result<(), MetadataStoreError>;
 
     /// Stores records. Blocking.
-    fn write_blocking(&mut self, records: &[Record]) -> Result<Written, StoreError>;
+    fn write_blocking(
+        &mut self,
+        records: &[MetadataRecord],
+    ) -> Result<MetadataWriteOutcome, MetadataStoreError>;
 }
 
 /// Opens and reads the store of a standalone node. Blocking.
 pub fn open(
     config: &ServerConfig,
-    opening: &DirectoryOpening,
-) -> Result<Box<dyn StandaloneStore>, StoreError> {
+    opening: &StandaloneDirectoryOpener,
+) -> Result<Box<dyn StandaloneMetadataStore>, MetadataStoreError> {
     let settings = config.metadata_log.clone();
     let log = opening.open_metadata_log(Arc::new(settings.log_config()))?;
-    Ok(Box::new(KraftLog::open(
+    Ok(Box::new(KraftMetadataLog::open(
         opening.cluster_id(),
         log,
         settings,

@@ -4,9 +4,9 @@ use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::sync::Arc;
 
-use controller::bootstrap::Registration;
-use controller::image::Loader;
-use controller::{Image, Record, Refusal, producer_ids, topic_name};
+use controller::image::MetadataLoader;
+use controller::standalone_bootstrap::NodeRegistration;
+use controller::{ApiError, MetadataImage, MetadataRecord, producer_ids, topic_name};
 use engine::TopicPartition;
 use engine::directory::LogDirectory;
 use engine::log::Log;
@@ -14,12 +14,15 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, 
 
 use crate::clock;
 use crate::config::MetadataLogSettings;
-use crate::metadata::kraft::log::KraftLog;
+use crate::metadata::kraft::log::KraftMetadataLog;
 use crate::metadata::kraft::quorum::start_records;
-use crate::metadata::store::{Pending, StandaloneStore, Store, StoreError, Written};
+use crate::metadata::store::{
+    MetadataStore, MetadataStoreError, MetadataStoreFuture, MetadataWriteOutcome,
+    StandaloneMetadataStore,
+};
 
 /// The metadata log in a directory, created if it does not exist.
-pub fn kraft_log(directory: &Path) -> KraftLog {
+pub fn kraft_log(directory: &Path) -> KraftMetadataLog {
     let settings = MetadataLogSettings {
         bytes_between_snapshots_max: 1 << 20,
         snapshot_interval_max: None,
@@ -37,12 +40,12 @@ pub fn kraft_log(directory: &Path) -> KraftLog {
         let created = directory.create_log(&partition, Uuid::METADATA_TOPIC, config, now);
         created.unwrap()
     });
-    KraftLog::open("cluster", log, settings).unwrap()
+    KraftMetadataLog::open("cluster", log, settings).unwrap()
 }
 
 /// A broker with one log directory.
-pub fn registration(id: i32) -> Registration {
-    Registration {
+pub fn registration(id: i32) -> NodeRegistration {
+    NodeRegistration {
         id: BrokerId(id),
         epoch: BrokerEpoch(1000),
         incarnation: Uuid([1; 16]),
@@ -54,21 +57,21 @@ pub fn registration(id: i32) -> Registration {
 
 /// A store in which every third write is outdated, because another broker has allocated producer
 /// ids.
-pub struct InMemory {
-    loader: RefCell<Loader>,
+pub struct InMemoryMetadataStore {
+    loader: RefCell<MetadataLoader>,
     writes: Cell<usize>,
 }
 
-impl InMemory {
+impl InMemoryMetadataStore {
     /// A store without records.
-    pub fn new() -> InMemory {
-        InMemory {
-            loader: RefCell::new(Loader::new(Image::new("cluster"))),
+    pub fn new() -> InMemoryMetadataStore {
+        InMemoryMetadataStore {
+            loader: RefCell::new(MetadataLoader::new(MetadataImage::new("cluster"))),
             writes: Cell::new(0),
         }
     }
 
-    fn apply(&self, records: &[Record]) -> Written {
+    fn apply(&self, records: &[MetadataRecord]) -> MetadataWriteOutcome {
         let mut loader = self.loader.borrow_mut();
         self.writes.set(self.writes.get() + 1);
         let is_outdated = self.writes.get().is_multiple_of(3);
@@ -78,25 +81,28 @@ impl InMemory {
             loader.apply(record).expect("it applies");
         }
         match is_outdated {
-            true => Written::Outdated,
-            false => Written::Stored,
+            true => MetadataWriteOutcome::Outdated,
+            false => MetadataWriteOutcome::Stored,
         }
     }
 }
 
-impl Store for InMemory {
-    fn image(&self) -> Arc<Image> {
+impl MetadataStore for InMemoryMetadataStore {
+    fn image(&self) -> Arc<MetadataImage> {
         Arc::new(self.loader.borrow().image().clone())
     }
 
-    fn write<'a>(&'a self, records: &'a [Record]) -> Pending<'a, Result<Written, Refusal>> {
+    fn write<'a>(
+        &'a self,
+        records: &'a [MetadataRecord],
+    ) -> MetadataStoreFuture<'a, Result<MetadataWriteOutcome, ApiError>> {
         Box::pin(async {
             ring::yield_now().await;
             Ok(self.apply(records))
         })
     }
 
-    fn maintain(&self) -> Pending<'_, ()> {
+    fn maintain(&self) -> MetadataStoreFuture<'_, ()> {
         Box::pin(async {})
     }
 
@@ -109,8 +115,8 @@ impl Store for InMemory {
     }
 }
 
-impl StandaloneStore for InMemory {
-    fn register(&mut self, registration: Registration) -> Result<(), StoreError> {
+impl StandaloneMetadataStore for InMemoryMetadataStore {
+    fn register(&mut self, registration: NodeRegistration) -> Result<(), MetadataStoreError> {
         // The offset after the record with which an epoch begins.
         for record in start_records(&self.image(), Offset(1), registration) {
             self.loader.get_mut().apply(&record)?;
@@ -118,7 +124,10 @@ impl StandaloneStore for InMemory {
         Ok(())
     }
 
-    fn write_blocking(&mut self, records: &[Record]) -> Result<Written, StoreError> {
+    fn write_blocking(
+        &mut self,
+        records: &[MetadataRecord],
+    ) -> Result<MetadataWriteOutcome, MetadataStoreError> {
         Ok(self.apply(records))
     }
 }

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use ring::rate_limiter::RateLimiter;
 
 use crate::config::ConnectionSettings;
-use crate::config::connections::Limits;
+use crate::config::connections::ConnectionQuota;
 
 /// The time whose connections may arrive at once, as in Kafka's quota windows.
 const BURST: Duration = Duration::from_secs(10);
@@ -26,10 +26,10 @@ const DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// The limits and the current connections.
 pub struct ConnectionLimits {
-    counts: Arc<Mutex<ConnectionCounts>>,
+    counts: Arc<Mutex<ConnectionLimitsState>>,
 }
 
-struct ConnectionCounts {
+struct ConnectionLimitsState {
     settings: ConnectionSettings,
     broker: ConnectionCount,
     listeners: HashMap<Arc<str>, ConnectionCount>,
@@ -42,24 +42,24 @@ struct ConnectionCounts {
 #[derive(Default)]
 struct ConnectionCount {
     connections: usize,
-    rate_usage: RateUsage,
+    rate_usage: ConnectionRateUsage,
 }
 
 /// The used part of the rate: each connection adds its share of a second.
 #[derive(Default)]
-struct RateUsage(RateLimiter);
+struct ConnectionRateUsage(RateLimiter);
 
 /// The permit for one connection, released on drop.
 pub struct ConnectionPermit {
     address: IpAddr,
     listener: Arc<str>,
     is_free: Cell<bool>,
-    counts: Arc<Mutex<ConnectionCounts>>,
+    counts: Arc<Mutex<ConnectionLimitsState>>,
 }
 
 /// Why a connection is not permitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refused {
+pub enum ConnectionRejection {
     /// The maximum number of connections is reached.
     Full,
     /// The address has this maximum number of connections.
@@ -81,7 +81,7 @@ impl ConnectionLimits {
     /// The configured limits. Blocks on the resolver.
     pub fn new(settings: &ConnectionSettings) -> ConnectionLimits {
         let limits = ConnectionLimits {
-            counts: Arc::new(Mutex::new(ConnectionCounts {
+            counts: Arc::new(Mutex::new(ConnectionLimitsState {
                 settings: settings.clone(),
                 broker: ConnectionCount::default(),
                 listeners: HashMap::new(),
@@ -131,19 +131,23 @@ impl ConnectionLimits {
     }
 
     /// Returns a permit for a connection of `listener` from `address`.
-    pub fn admit(&self, listener: &Arc<str>, address: IpAddr) -> Result<ConnectionPermit, Refused> {
+    pub fn admit(
+        &self,
+        listener: &Arc<str>,
+        address: IpAddr,
+    ) -> Result<ConnectionPermit, ConnectionRejection> {
         let counts = &mut *self.counts();
         let is_full = counts.broker.connections >= counts.settings.broker.connections;
         let of_listener = counts.listeners.get(listener);
         if is_full && !counts.settings.is_protected(listener)
             || of_listener.map_or(0, |its| its.connections) >= counts.limits(listener).connections
         {
-            return Err(Refused::Full);
+            return Err(ConnectionRejection::Full);
         }
         let per_ip_max = counts.per_ip_max(address);
         let from_address = counts.per_ip.get(&address).copied().unwrap_or(0);
         if from_address >= per_ip_max {
-            return Err(Refused::TooManyFromAddress(per_ip_max));
+            return Err(ConnectionRejection::TooManyFromAddress(per_ip_max));
         }
         counts.per_ip.insert(address, from_address + 1);
         counts.broker.connections += 1;
@@ -163,7 +167,7 @@ impl ConnectionLimits {
         self.counts().are_exceeded()
     }
 
-    fn counts(&self) -> MutexGuard<'_, ConnectionCounts> {
+    fn counts(&self) -> MutexGuard<'_, ConnectionLimitsState> {
         self.counts.lock().expect("lock poisoned")
     }
 }
@@ -174,13 +178,13 @@ impl ConnectionSettings {
     }
 }
 
-impl ConnectionCounts {
+impl ConnectionLimitsState {
     fn are_exceeded(&self) -> bool {
         self.broker.connections > self.settings.broker.connections
     }
 
     /// The limits of a listener. One that is being closed is no longer in the settings.
-    fn limits(&self, listener: &str) -> Limits {
+    fn limits(&self, listener: &str) -> ConnectionQuota {
         let limits = self.settings.listeners.get(listener);
         *limits.unwrap_or(&self.settings.broker)
     }
@@ -203,7 +207,7 @@ impl ConnectionCounts {
     }
 }
 
-impl RateUsage {
+impl ConnectionRateUsage {
     fn delay(&mut self, rate: u32, now: Instant) -> Duration {
         let used = self.0.acquire(1.0 / f64::from(rate), 1.0, now);
         self.0.limit_debt((BURST + DELAY_MAX).as_secs_f64());
@@ -280,8 +284,8 @@ mod tests {
         for (address, max) in [(A, 3), (B, 2), (C, 1)] {
             let mut permits = Vec::new();
             permits.extend((0..max).map(|_| limits.admit(&client, address).ok().unwrap()));
-            let refused = limits.admit(&client, address).err();
-            assert_eq!(refused, Some(Refused::TooManyFromAddress(max)));
+            let rejected = limits.admit(&client, address).err();
+            assert_eq!(rejected, Some(ConnectionRejection::TooManyFromAddress(max)));
             permits.pop();
             assert!(
                 limits.admit(&client, address).is_ok(),
@@ -299,9 +303,15 @@ mod tests {
         let limits = ConnectionLimits::new(&settings(&given));
         let (client, other) = (listener("PLAINTEXT"), listener("OTHER"));
         let first = limits.admit(&client, A).ok();
-        assert_eq!(limits.admit(&client, B).err(), Some(Refused::Full));
+        assert_eq!(
+            limits.admit(&client, B).err(),
+            Some(ConnectionRejection::Full)
+        );
         let _second = limits.admit(&other, B).ok().unwrap();
-        assert_eq!(limits.admit(&other, C).err(), Some(Refused::Full));
+        assert_eq!(
+            limits.admit(&other, C).err(),
+            Some(ConnectionRejection::Full)
+        );
         drop(first);
         assert!(limits.admit(&client, A).is_ok());
     }

@@ -6,15 +6,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// A counting semaphore for the moves of all shards.
 #[derive(Debug)]
-pub struct MoveSlots {
+pub struct LogDirMoveSlots {
     count: usize,
     free: AtomicUsize,
 }
 
-impl MoveSlots {
+impl LogDirMoveSlots {
     /// `count` free slots.
-    pub fn new(count: usize) -> MoveSlots {
-        MoveSlots {
+    pub fn new(count: usize) -> LogDirMoveSlots {
+        LogDirMoveSlots {
             count,
             free: AtomicUsize::new(count),
         }
@@ -35,7 +35,7 @@ impl MoveSlots {
     }
 
     /// Frees a slot that `try_take` took.
-    pub fn give_back(&self) {
+    pub fn release(&self) {
         self.free.fetch_add(1, Ordering::Relaxed);
     }
 }

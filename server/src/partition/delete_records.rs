@@ -8,50 +8,50 @@ use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
-use super::committing::Answers;
-use super::{Partition, State};
-use crate::logging::limit::Limit;
-use crate::partition::gather::Gather;
+use super::advance_high_watermark::CompletedOperations;
+use super::{HostedPartitionState, Partition};
+use crate::logging::rate_limit::LogRateLimit;
+use crate::partition::result_collector::ResultCollector;
 
 /// The value that means the high watermark in a request.
 const HIGH_WATERMARK: Offset = Offset(-1);
 
 /// One partition of a DeleteRecords request that waits for the other replicas.
-pub struct DeletionWait {
+pub struct DelayedDeleteRecords {
     /// When the wait ends with REQUEST_TIMED_OUT.
     pub deadline: Instant,
     /// The low watermarks of the request.
-    pub gather: Rc<Gather<Result<Offset, ErrorCode>>>,
+    pub gather: Rc<ResultCollector<Result<Offset, ErrorCode>>>,
     /// The index of this partition's low watermark.
     pub slot: usize,
 }
 
 /// The deletions that some replicas have not done yet, each with the first offset that is kept.
 #[derive(Default)]
-pub(super) struct PendingDeletions(Vec<(Offset, DeletionWait)>);
+pub(super) struct PendingDeletions(Vec<(Offset, DelayedDeleteRecords)>);
 
 impl Partition {
     /// Deletes the records below `before`, or below the high watermark if that is -1.
-    pub fn delete_records(&self, before: Offset, wait: DeletionWait) {
+    pub fn delete_records(&self, before: Offset, wait: DelayedDeleteRecords) {
         let deleted = self.leader().map(|leader| leader.high_watermark());
         let deleted = deleted.and_then(|high_watermark| {
             self.with_log(|log| delete_before(log, before, high_watermark))?
         });
         match deleted {
             Err(error) => wait.gather.put(wait.slot, Err(error)),
-            Ok(before) => self.update(|state, answers| {
+            Ok(before) => self.update(|state, completed| {
                 state.assert_offset_order();
                 state.fetches.mark_changed();
                 state.deletions.0.push((before, wait));
-                state.finish_deletions(answers);
+                state.finish_deletions(completed);
             }),
         }
     }
 }
 
-impl State {
+impl HostedPartitionState {
     /// Completes the deletions that all replicas have done.
-    pub(super) fn finish_deletions(&mut self, answers: &mut Answers) {
+    pub(super) fn finish_deletions(&mut self, completed: &mut CompletedOperations) {
         let pending = &mut self.deletions.0;
         if pending.is_empty() {
             return;
@@ -62,7 +62,7 @@ impl State {
         let low_watermark = leader.low_watermark(log.log_start_offset());
         let done = pending.extract_if(.., |(before, _)| *before <= low_watermark);
         let done = done.map(|(_, wait)| (wait, Ok(low_watermark)));
-        answers.deletions.extend(done);
+        completed.deletions.extend(done);
     }
 }
 
@@ -71,12 +71,12 @@ impl PendingDeletions {
     pub(super) fn fail(
         &mut self,
         error: ErrorCode,
-        is_over: impl Fn(&DeletionWait) -> bool,
-        answers: &mut Answers,
+        is_over: impl Fn(&DelayedDeleteRecords) -> bool,
+        completed: &mut CompletedOperations,
     ) {
         let over = self.0.extract_if(.., |(_, wait)| is_over(wait));
         let over = over.map(|(_, wait)| (wait, Err(error)));
-        answers.deletions.extend(over);
+        completed.deletions.extend(over);
     }
 }
 
@@ -99,7 +99,7 @@ fn delete_before(
     if before < Offset::ZERO || before > high_watermark {
         return Err(ErrorCode::OffsetOutOfRange);
     }
-    static LINES: Limit = Limit::new(1000, 5);
+    static LINES: LogRateLimit = LogRateLimit::new(1000, 5);
     if log.advance_log_start(before)
         && let Some(more) = LINES.due(log.topic_partition())
     {

@@ -3,11 +3,11 @@
 
 use std::io;
 
-use engine::ReadError;
+use engine::LogReadError;
 use engine::append::AppendError;
 use protocol::error::ErrorCode;
 
-use crate::partition::{AppendOutcome, RefusalDetails};
+use crate::partition::{AppendErrorDetails, AppendOutcome};
 
 /// The outcome of an append that was rejected or failed.
 pub fn of_append(error: &AppendError) -> AppendOutcome {
@@ -20,19 +20,19 @@ pub fn of_append(error: &AppendError) -> AppendOutcome {
     let record_errors = error.record_errors().to_vec();
     let has_details = message.is_some() || !record_errors.is_empty();
     let details = has_details.then(|| {
-        Box::new(RefusalDetails {
+        Box::new(AppendErrorDetails {
             message,
             record_errors,
         })
     });
     AppendOutcome {
         details,
-        ..AppendOutcome::refused(error.code())
+        ..AppendOutcome::rejected(error.code())
     }
 }
 
 /// The error code of a rejected read.
-pub fn of_read(error: &ReadError) -> ErrorCode {
+pub fn of_read(error: &LogReadError) -> ErrorCode {
     error.code()
 }
 

@@ -3,30 +3,30 @@
 
 use std::rc::Rc;
 
-use replication::{Leader, gathering};
+use replication::{LeaderState, fetch_linger};
 
 use super::Partition;
-use super::session_marks::SessionMark;
-use super::watch::Watch;
+use super::changed_partitions::PartitionChangeMark;
+use super::fetch_watcher::FetchWatcher;
 
 #[derive(Default)]
 pub(super) struct PendingFetches {
     /// They wait for committed records.
-    consumers: Vec<Rc<Watch>>,
+    consumers: Vec<Rc<FetchWatcher>>,
     /// Without a session. They also read what is not committed.
-    followers: Vec<Rc<Watch>>,
-    sessions: Vec<Rc<SessionMark>>,
+    followers: Vec<Rc<FetchWatcher>>,
+    sessions: Vec<Rc<PartitionChangeMark>>,
 }
 
 impl Partition {
     /// Registers a fetch that waits for committed bytes. It is registered once, even if it names this
     /// partition several times.
-    pub fn watch(&self, watch: Rc<Watch>) {
+    pub fn watch(&self, watch: Rc<FetchWatcher>) {
         add_watch(&mut self.state.borrow_mut().fetches.consumers, watch);
     }
 
     /// Registers a follower that waits for more appended bytes, like [`Partition::watch`].
-    pub fn watch_appends(&self, watch: Rc<Watch>) {
+    pub fn watch_appends(&self, watch: Rc<FetchWatcher>) {
         add_watch(&mut self.state.borrow_mut().fetches.followers, watch);
     }
 
@@ -36,7 +36,7 @@ impl Partition {
     }
 
     /// Sets `mark` on every change that must be reported to the follower.
-    pub fn add_mark(&self, mark: &Rc<SessionMark>) {
+    pub fn add_mark(&self, mark: &Rc<PartitionChangeMark>) {
         let marks = &mut self.state.borrow_mut().fetches.sessions;
         if !marks.iter().any(|known| Rc::ptr_eq(known, mark)) {
             marks.push(mark.clone());
@@ -44,7 +44,7 @@ impl Partition {
     }
 
     /// The partition left the session of `mark`.
-    pub fn remove_mark(&self, mark: &Rc<SessionMark>) {
+    pub fn remove_mark(&self, mark: &Rc<PartitionChangeMark>) {
         let marks = &mut self.state.borrow_mut().fetches.sessions;
         marks.retain(|known| !Rc::ptr_eq(known, mark));
     }
@@ -58,7 +58,7 @@ impl Partition {
     }
 }
 
-fn add_watch(watches: &mut Vec<Rc<Watch>>, watch: Rc<Watch>) {
+fn add_watch(watches: &mut Vec<Rc<FetchWatcher>>, watch: Rc<FetchWatcher>) {
     let last = watches.last();
     if last.is_some_and(|last| Rc::ptr_eq(last, &watch)) {
         return;
@@ -72,7 +72,7 @@ impl PendingFetches {
     pub(super) fn on_appended(&mut self, appends: usize, bytes: u64) {
         self.followers.retain(|watch| !watch.is_over());
         self.followers.iter().for_each(|watch| watch.on_more(bytes));
-        let appends = gathering::count(appends, bytes);
+        let appends = fetch_linger::count(appends, bytes);
         for mark in &self.sessions {
             mark.on_appends(appends, bytes);
         }
@@ -97,14 +97,14 @@ impl PendingFetches {
         self.sessions.iter().for_each(|mark| mark.set());
     }
 
-    pub(super) fn mark_out_of_sync(&self, leader: &Leader) {
+    pub(super) fn mark_out_of_sync(&self, leader: &LeaderState) {
         for mark in &self.sessions {
             mark.set_unless_in_sync(leader);
         }
     }
 
     /// Reports fetches that did not read this partition, because nothing had changed.
-    pub(super) fn report_unchanged(&self, leader: &mut Leader) {
+    pub(super) fn report_unchanged(&self, leader: &mut LeaderState) {
         for mark in &self.sessions {
             mark.report_fetch(leader);
         }

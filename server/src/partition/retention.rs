@@ -6,10 +6,10 @@
 
 use std::rc::Rc;
 
-use ring::{Disk, Work};
+use ring::{Disk, DiskCallKind};
 
 use super::Partition;
-use super::activity::Cleaner;
+use super::file_tasks::CleanerTaskState;
 use crate::clock;
 
 impl Partition {
@@ -26,34 +26,34 @@ impl Partition {
                 .get()
                 .and_then(|log| Some((log.check_retention(high_watermark)?, log.disk())));
             if check.is_some() {
-                state.cleaner = Cleaner::Busy;
+                state.cleaner = CleanerTaskState::Busy;
             }
             check
         };
         let Some((check, disk)) = check else { return };
         let check = move || check.run_blocking(clock::now_ms());
-        match disk.offload(Work::Change, check).await {
+        match disk.offload(DiskCallKind::Change, check).await {
             Ok(Some(expired)) => self.drop_segments(expired, disk).await,
             Ok(None) => {}
             Err(error) => self.warn("check", &error),
         }
-        self.state.borrow_mut().cleaner = Cleaner::Idle;
+        self.state.borrow_mut().cleaner = CleanerTaskState::Idle;
         self.task_ended.notify();
     }
 
-    async fn drop_segments(self: &Rc<Self>, expired: engine::Expired, disk: Disk) {
+    async fn drop_segments(self: &Rc<Self>, expired: engine::ExpiredRange, disk: Disk) {
         if expired.takes_active() {
             self.roll().await;
         }
-        let retired = self.update(|state, answers| {
+        let retired = self.update(|state, completed| {
             state.fetches.mark_changed();
             let retired = state.log.in_use().drop_expired(expired);
-            state.on_records_removed(answers);
+            state.on_records_removed(completed);
             retired
         });
         let Some(retired) = retired else { return };
         match disk
-            .offload(Work::Change, move || retired.run_blocking())
+            .offload(DiskCallKind::Change, move || retired.run_blocking())
             .await
         {
             Ok(removal) => ring::spawn(async move { removal.run().await }),
@@ -73,7 +73,7 @@ impl Partition {
         if let Some(write) = write {
             let written = self.watch_write(write.disk(), write.run()).await;
             let finished = self.take_back(written);
-            self.answer_or_wait(finished);
+            self.complete_or_await_flush(finished);
         }
         // Writes the appends that were queued meanwhile.
         ring::spawn(self.clone().write_queued());

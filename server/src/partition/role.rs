@@ -9,27 +9,27 @@ use std::rc::Rc;
 use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
-use replication::duty::Duty;
-use replication::{Election, Follower, Leader, Replicas, Role};
+use replication::role_transition::RoleKind;
+use replication::{FollowerState, LeaderEpochStart, LeaderState, PublishedReplicas, ReplicaRole};
 
-use super::activity::{Flusher, Writer};
-use super::committing::{Answers, UNKNOWN_BYTES};
-use super::{Partition, State};
+use super::advance_high_watermark::{CompletedOperations, UNKNOWN_BYTES};
+use super::file_tasks::{FlushTaskState, WriteTaskState};
+use super::{HostedPartitionState, Partition};
 
 /// The role that the metadata gives `me` at the start of a leader epoch. Records below `log_end` can be
 /// committed.
 pub(super) fn role_of(
     me: BrokerId,
-    metadata: &controller::image::Partition,
+    metadata: &controller::image::PartitionImage,
     high_watermark: Offset,
     log_end: Offset,
     min_insync_replicas: usize,
-) -> Role {
+) -> ReplicaRole {
     let (epoch, leader) = (metadata.leader_epoch, metadata.leader);
     if leader != Some(me) {
-        return Role::Following(Follower::new(epoch, leader, high_watermark, log_end));
+        return ReplicaRole::Following(FollowerState::new(epoch, leader, high_watermark, log_end));
     }
-    Role::Leading(Leader::new(&Election {
+    ReplicaRole::Leading(LeaderState::new(&LeaderEpochStart {
         epoch,
         me,
         replicas: replicas_of(metadata),
@@ -40,15 +40,15 @@ pub(super) fn role_of(
     }))
 }
 
-fn tell_brokers(leader: &mut Leader, live: &[(BrokerId, BrokerEpoch)]) {
+fn update_live_brokers(leader: &mut LeaderState, live: &[(BrokerId, BrokerEpoch)]) {
     leader.on_brokers_change(|broker| {
         let known = live.iter().find(|(id, _)| *id == broker);
         known.map(|(_, epoch)| *epoch)
     });
 }
 
-fn replicas_of(metadata: &controller::image::Partition) -> Replicas<'_> {
-    Replicas {
+fn replicas_of(metadata: &controller::image::PartitionImage) -> PublishedReplicas<'_> {
+    PublishedReplicas {
         assigned: &metadata.replicas,
         isr: &metadata.isr,
         partition_epoch: metadata.partition_epoch,
@@ -57,19 +57,19 @@ fn replicas_of(metadata: &controller::image::Partition) -> Replicas<'_> {
 
 impl Partition {
     /// The leader's state; NOT_LEADER_OR_FOLLOWER if this node does not lead.
-    pub fn leader(&self) -> Result<Ref<'_, Leader>, ErrorCode> {
+    pub fn leader(&self) -> Result<Ref<'_, LeaderState>, ErrorCode> {
         let leader = Ref::filter_map(self.state.borrow(), |state| state.role.leader());
         leader.map_err(|_| ErrorCode::NotLeaderOrFollower)
     }
 
     /// The work that the role requires of the shard.
-    pub fn duty(&self) -> Duty {
-        Duty::of(&self.state.borrow().role)
+    pub fn role_kind(&self) -> RoleKind {
+        RoleKind::of(&self.state.borrow().role)
     }
 
     /// The leader's state for a client that knows the leader epoch `known`, or none if that is negative:
     /// a client that knows an older epoch is fenced, one that knows a newer one must wait (KIP-320).
-    pub fn leader_in(&self, known: LeaderEpoch) -> Result<Ref<'_, Leader>, ErrorCode> {
+    pub fn leader_in(&self, known: LeaderEpoch) -> Result<Ref<'_, LeaderState>, ErrorCode> {
         self.check_epoch(known)?;
         self.leader()
     }
@@ -99,7 +99,7 @@ impl Partition {
     pub async fn follow_metadata(
         self: &Rc<Self>,
         me: BrokerId,
-        metadata: &controller::image::Partition,
+        metadata: &controller::image::PartitionImage,
     ) {
         self.wait_until(|state| !state.log.is_lent()).await;
         let epoch = self.state.borrow().role.epoch();
@@ -110,7 +110,7 @@ impl Partition {
             let live_brokers = self.state.borrow().live_brokers.clone();
             self.on_replica_progress(|leader| {
                 leader.on_replicas_change(replicas_of(metadata));
-                tell_brokers(leader, &live_brokers);
+                update_live_brokers(leader, &live_brokers);
             });
             return;
         }
@@ -118,18 +118,18 @@ impl Partition {
             // The batches of a write are of the epoch in which they were accepted. Others wait, or a busy
             // partition would never take its role.
             let holds_back = self.hold_back_appends();
-            let declines = |state: &State| state.disk_waits.declines_leadership;
-            self.wait_until(|state| state.writer == Writer::Idle || declines(state))
+            let declines = |state: &HostedPartitionState| state.disk_waits.declines_leadership;
+            self.wait_until(|state| state.writer == WriteTaskState::Idle || declines(state))
                 .await;
             if !declines(&self.state.borrow()) {
-                self.update(|state, answers| state.begin_epoch(me, metadata, answers));
+                self.update(|state, completed| state.begin_epoch(me, metadata, completed));
             }
             if holds_back {
                 self.admit_held_back();
             }
         } else {
             // What was accepted before is still written; nothing more is accepted.
-            self.update(|state, answers| state.begin_epoch(me, metadata, answers));
+            self.update(|state, completed| state.begin_epoch(me, metadata, completed));
             self.wait_for_writes().await;
         }
     }
@@ -147,22 +147,23 @@ impl Partition {
     /// Replaces the set of brokers that may join the in-sync replicas.
     pub fn set_live_brokers(&self, brokers: &Rc<[(BrokerId, BrokerEpoch)]>) {
         self.state.borrow_mut().live_brokers = brokers.clone();
-        self.on_replica_progress(|leader| tell_brokers(leader, brokers));
+        self.on_replica_progress(|leader| update_live_brokers(leader, brokers));
     }
 
     async fn wait_for_writes(&self) {
-        self.wait_until(|state| state.writer == Writer::Idle).await;
+        self.wait_until(|state| state.writer == WriteTaskState::Idle)
+            .await;
     }
 
     /// Ends the leadership in its own epoch. Waiting requests are rejected.
     pub fn step_down(&self) {
-        self.update(|state, answers| {
+        self.update(|state, completed| {
             let Some(log_end) = state.log.get().map(Log::log_end_offset) else {
                 return; // Given up.
             };
             state.log.on_sent(log_end);
             state.role.step_down(log_end);
-            state.refuse_waiting(answers);
+            state.reject_waiting(completed);
         });
     }
 
@@ -171,21 +172,21 @@ impl Partition {
     pub async fn retire(&self) -> Option<(Log, Offset)> {
         self.stop_compaction();
         self.wait_until(|state| !state.is_busy()).await;
-        self.update(|state, answers| {
+        self.update(|state, completed| {
             let log = state.log.retire()?;
             state.role.retire();
-            state.refuse_waiting(answers);
+            state.reject_waiting(completed);
             Some((log, state.role.high_watermark()))
         })
     }
 }
 
-impl State {
+impl HostedPartitionState {
     fn begin_epoch(
         &mut self,
         me: BrokerId,
-        metadata: &controller::image::Partition,
-        answers: &mut Answers,
+        metadata: &controller::image::PartitionImage,
+        completed: &mut CompletedOperations,
     ) {
         if metadata.leader_epoch <= self.role.epoch() {
             return; // A later role was taken while it waited for the writes.
@@ -198,19 +199,19 @@ impl State {
         }
         // A leader's last writes may still wait for their flush, and are reported later.
         let written = log.log_end_offset();
-        let log_end = self.role.leader().map_or(written, Leader::log_end);
+        let log_end = self.role.leader().map_or(written, LeaderState::log_end);
         if self.role.leader().is_some() {
             self.log.on_sent(written);
         }
         let (high_watermark, min_insync) = (self.role.high_watermark(), self.min_insync_replicas);
         let mut next = role_of(me, metadata, high_watermark, log_end, min_insync);
         if let Some(leader) = next.leader_mut() {
-            tell_brokers(leader, &self.live_brokers);
+            update_live_brokers(leader, &self.live_brokers);
         }
         self.write_failures = None;
-        self.advance(UNKNOWN_BYTES, answers, |role| role.become_next(next));
+        self.advance(UNKNOWN_BYTES, completed, |role| role.become_next(next));
         match self.role.leader() {
-            None => self.refuse_waiting(answers),
+            None => self.reject_waiting(completed),
             // The waiting fetches are of the old epoch.
             Some(_) => self.fetches.wake_all(),
         }
@@ -218,8 +219,8 @@ impl State {
 
     fn is_busy(&self) -> bool {
         self.arriving.is_busy()
-            || self.writer != Writer::Idle
-            || self.flusher != Flusher::Idle
+            || self.writer != WriteTaskState::Idle
+            || self.flusher != FlushTaskState::Idle
             || !self.cleaner.is_idle()
     }
 }

@@ -1,6 +1,6 @@
 //! Tests one partition with a log on disk and metadata in memory, without sockets.
 
-mod refusal_tests;
+mod rejection_tests;
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -8,28 +8,32 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use controller::image::{self, PartitionEpoch, RecoveryState};
+use controller::image::{self, LeaderRecoveryState, PartitionEpoch};
 use engine::TopicPartition;
-use engine::append::Origin;
-use engine::compact::{Cleanable, Limits, StopSignal, Throttle};
+use engine::append::AppendOrigin;
+use engine::compact::{
+    CleanableRange, CompactionLimits, CompactionStopSignal, CompactionThrottler,
+};
 use engine::config::LogConfig;
 use engine::directory::LogDirectory;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
 use replication::FollowerFetch;
-use ring::ThreadPool;
-use ring::event::Event;
+use ring::BackgroundThreadPool;
+use ring::event::LocalNotify;
 
 use crate::clock;
 use crate::config::throttled_replicas::ThrottledReplicas;
-use crate::config::topic_log::{Conversion, TopicSettings};
-use crate::partition::delete_records::DeletionWait;
-use crate::partition::gather::Gather;
-use crate::partition::session_marks::{SessionMark, SessionMarks};
-use crate::partition::truncating::Truncation;
-use crate::partition::watch::Watch;
-use crate::partition::{Acks, AppendOutcome, AppendWait, Opening, Partition, PartitionKey};
+use crate::config::topic_log::{DownConversionSettings, TopicSettings};
+use crate::partition::changed_partitions::{PartitionChangeMark, SessionChangeMarks};
+use crate::partition::delete_records::DelayedDeleteRecords;
+use crate::partition::fetch_watcher::FetchWatcher;
+use crate::partition::result_collector::ResultCollector;
+use crate::partition::truncate_log::TruncationTarget;
+use crate::partition::{
+    Acks, AppendOutcome, DelayedProduce, OpenPartitionArgs, Partition, PartitionKey,
+};
 
 const ME: BrokerId = BrokerId(0);
 const OTHER: BrokerId = BrokerId(1);
@@ -38,7 +42,7 @@ const OTHER: BrokerId = BrokerId(1);
 #[derive(Clone, Default)]
 struct Produced {
     outcome: Rc<RefCell<Option<AppendOutcome>>>,
-    answered: Rc<Event>,
+    completed: Rc<LocalNotify>,
 }
 
 impl Produced {
@@ -47,7 +51,7 @@ impl Produced {
             if let Some(outcome) = &*self.outcome.borrow() {
                 return outcome.error;
             }
-            self.answered.wait().await;
+            self.completed.wait().await;
         }
     }
 
@@ -60,7 +64,7 @@ fn settings(log: LogConfig) -> TopicSettings {
     TopicSettings {
         log,
         min_insync_replicas: 1,
-        conversion: Conversion {
+        conversion: DownConversionSettings {
             is_enabled: true,
             needs_zstd: false,
         },
@@ -69,15 +73,15 @@ fn settings(log: LogConfig) -> TopicSettings {
 }
 
 /// The metadata of a partition with these in-sync replicas.
-fn metadata(epoch: i32, leader: BrokerId, isr: &[BrokerId]) -> image::Partition {
-    image::Partition {
+fn metadata(epoch: i32, leader: BrokerId, isr: &[BrokerId]) -> image::PartitionImage {
+    image::PartitionImage {
         replicas: vec![ME, OTHER],
         directories: vec![Uuid::ZERO; 2],
         isr: isr.to_vec(),
         removing: Vec::new(),
         adding: Vec::new(),
         leader: Some(leader),
-        recovery: RecoveryState::Recovered,
+        recovery: LeaderRecoveryState::Recovered,
         leader_epoch: LeaderEpoch(epoch),
         partition_epoch: PartitionEpoch(0),
         eligible_leaders: Vec::new(),
@@ -100,13 +104,17 @@ fn fetched_by_other(partition: &Partition, log_start: i64, log_end: i64) {
 }
 
 /// Opens an empty partition.
-fn open(directory: &LogDirectory, log: LogConfig, metadata: &image::Partition) -> Rc<Partition> {
+fn open(
+    directory: &LogDirectory,
+    log: LogConfig,
+    metadata: &image::PartitionImage,
+) -> Rc<Partition> {
     let (topic_id, partition) = (Uuid([1; 16]), PartitionIndex(0));
     let settings = settings(log);
     let name = TopicPartition::new("t", partition);
     let config = Arc::new(settings.log.clone());
     let log = directory.create_log(&name, topic_id, config, clock::now_ms());
-    let opening = Opening {
+    let opening = OpenPartitionArgs {
         topic: "t".into(),
         key: PartitionKey {
             topic_id,
@@ -135,17 +143,17 @@ fn batch(options: BatchOptions) -> Bytes {
 
 fn append_batch(partition: &Rc<Partition>, acks: Acks, batch: Bytes) -> Produced {
     let produced = Produced::default();
-    let answered = produced.clone();
-    let wait = AppendWait {
+    let completed = produced.clone();
+    let wait = DelayedProduce {
         acks,
         deadline: ring::timer::now() + Duration::from_secs(60),
-        gather: Gather::new(1, move |outcomes: Vec<AppendOutcome>| {
-            *answered.outcome.borrow_mut() = outcomes.into_iter().next();
-            answered.answered.notify();
+        gather: ResultCollector::new(1, move |outcomes: Vec<AppendOutcome>| {
+            *completed.outcome.borrow_mut() = outcomes.into_iter().next();
+            completed.completed.notify();
         }),
         slot: 0,
     };
-    partition.append(batch, Origin::Client, wait);
+    partition.append(batch, AppendOrigin::Client, wait);
     produced
 }
 
@@ -153,7 +161,7 @@ fn append_batch(partition: &Rc<Partition>, acks: Acks, batch: Bytes) -> Produced
 fn run(test: impl AsyncFnOnce(&LogDirectory)) {
     let root = tempfile::tempdir().unwrap();
     let directory = LogDirectory::open(root.path()).unwrap();
-    let mut runtime = ring::Runtime::new(ring::Options::default()).unwrap();
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     runtime.block_on(test(&directory));
 }
 
@@ -166,13 +174,13 @@ fn a_follower_refuses_what_only_a_leader_may_do() {
             let error = append(&partition, acks).error().await;
             assert_eq!(error, ErrorCode::NotLeaderOrFollower);
         }
-        let refused = [
+        let rejected = [
             (-1, ErrorCode::NotLeaderOrFollower),
             (2, ErrorCode::FencedLeaderEpoch),
             (3, ErrorCode::NotLeaderOrFollower),
             (4, ErrorCode::UnknownLeaderEpoch),
         ];
-        for (known, error) in refused {
+        for (known, error) in rejected {
             let leader = partition.leader_in(LeaderEpoch(known));
             assert_eq!(leader.err(), Some(error), "{known}");
         }
@@ -196,9 +204,9 @@ fn producers_and_fetchers_wait_for_followers() {
         );
         assert!(committed.is_waiting());
         assert_eq!(partition.high_watermark(), Offset(0));
-        let woken = Rc::new(Event::new());
+        let woken = Rc::new(LocalNotify::new());
         let wake = woken.clone();
-        partition.watch(Watch::new(1, move || wake.notify()));
+        partition.watch(FetchWatcher::new(1, move || wake.notify()));
 
         fetched_by_other(&partition, 0, 1);
         assert_eq!(committed.error().await, ErrorCode::None);
@@ -255,9 +263,9 @@ fn deleted_records_are_reported_once_every_replica_deleted_them() {
         let low_watermarks = Rc::new(RefCell::new(Vec::new()));
         let delete = |before| {
             let low_watermarks = low_watermarks.clone();
-            let wait = DeletionWait {
+            let wait = DelayedDeleteRecords {
                 deadline: ring::timer::now() + Duration::from_secs(60),
-                gather: Gather::new(1, move |low| low_watermarks.borrow_mut().extend(low)),
+                gather: ResultCollector::new(1, move |low| low_watermarks.borrow_mut().extend(low)),
                 slot: 0,
             };
             partition.delete_records(Offset(before), wait);
@@ -269,8 +277,11 @@ fn deleted_records_are_reported_once_every_replica_deleted_them() {
         let other_leads = metadata(4, OTHER, &[ME, OTHER]);
         partition.follow_metadata(ME, &other_leads).await;
         delete(3);
-        let refused = Err(ErrorCode::NotLeaderOrFollower);
-        assert_eq!(*low_watermarks.borrow(), [Ok(Offset(2)), refused, refused]);
+        let rejected = Err(ErrorCode::NotLeaderOrFollower);
+        assert_eq!(
+            *low_watermarks.borrow(),
+            [Ok(Offset(2)), rejected, rejected]
+        );
     });
 }
 
@@ -287,19 +298,19 @@ fn waiting_producers_and_fetchers_are_refused_when_the_leader_steps_down() {
         assert!(written.is_waiting());
         // Accepted, but not written before the role ends.
         let accepted = [Acks::All, Acks::Leader].map(|acks| append(&partition, acks));
-        let woken = Rc::new(Event::new());
+        let woken = Rc::new(LocalNotify::new());
         let wake = woken.clone();
-        partition.watch(Watch::new(1 << 20, move || wake.notify()));
+        partition.watch(FetchWatcher::new(1 << 20, move || wake.notify()));
 
         let other_leads = metadata(4, OTHER, &[ME, OTHER]);
         partition.follow_metadata(ME, &other_leads).await;
-        let refused = ErrorCode::NotLeaderOrFollower;
-        assert_eq!(written.error().await, refused);
-        assert_eq!(accepted[0].error().await, refused);
+        let rejected = ErrorCode::NotLeaderOrFollower;
+        assert_eq!(written.error().await, rejected);
+        assert_eq!(accepted[0].error().await, rejected);
         assert_eq!(accepted[1].error().await, ErrorCode::None);
         woken.wait().await;
         assert_eq!(partition.log().unwrap().log_end_offset(), Offset(4));
-        assert_eq!(append(&partition, Acks::Leader).error().await, refused);
+        assert_eq!(append(&partition, Acks::Leader).error().await, rejected);
 
         // An older message changes nothing; a newer one makes it lead again.
         partition.follow_metadata(ME, &metadata(3, ME, &[ME])).await;
@@ -350,7 +361,7 @@ fn a_restart_begins_with_the_high_watermark_of_the_checkpoint() {
             (metadata(8, ME, &[ME]), Some(Offset(2)), Offset(5)),
         ];
         for (metadata, checkpoint, expected) in cases {
-            let opening = Opening {
+            let opening = OpenPartitionArgs {
                 topic: "t".into(),
                 key: partition.key,
                 log,
@@ -371,7 +382,7 @@ async fn restarted_follower(directory: &LogDirectory) -> Rc<Partition> {
         append(&partition, Acks::All).error().await;
     }
     let (log, _) = partition.retire().await.unwrap();
-    let opening = Opening {
+    let opening = OpenPartitionArgs {
         topic: "t".into(),
         key: partition.key,
         log,
@@ -383,7 +394,7 @@ async fn restarted_follower(directory: &LogDirectory) -> Rc<Partition> {
 
 /// Truncates the log of a follower. Returns the number of its segments.
 async fn truncate(partition: &Rc<Partition>, end: i64, epoch: i32) -> usize {
-    let truncation = Truncation::To(Offset(end));
+    let truncation = TruncationTarget::To(Offset(end));
     let truncated = partition.truncate(truncation, LeaderEpoch(epoch)).await;
     assert_eq!(truncated, Ok(()));
     let log = partition.log().unwrap();
@@ -420,22 +431,22 @@ fn a_log_continues_in_a_new_segment_if_consumers_may_still_be_sent_what_is_remov
 fn a_late_compaction_does_not_start_on_a_log_in_use() {
     run(async |directory| {
         let partition = open(directory, LogConfig::default(), &metadata(0, ME, &[ME]));
-        let cleanable = Cleanable {
+        let cleanable = CleanableRange {
             first_dirty: Offset::ZERO,
             first_uncleanable: Offset::ZERO,
             ratio: 1.0,
             is_due: true,
         };
-        let limits = Limits {
+        let limits = CompactionLimits {
             key_map_bytes: 1 << 16,
             load_factor: 0.9,
             io_buffer_bytes: 1 << 16,
-            throttle: Arc::new(Throttle::new(f64::MAX)),
-            stop_signal: Arc::new(StopSignal::default()),
+            throttle: Arc::new(CompactionThrottler::new(f64::MAX)),
+            stop_signal: Arc::new(CompactionStopSignal::default()),
         };
         // Another task has begun to change old segments since the check.
         assert!(partition.state.borrow_mut().cleaner.try_begin());
-        let helpers = Arc::new(ThreadPool::start("cleaner", 1));
+        let helpers = Arc::new(BackgroundThreadPool::start("cleaner", 1));
         let compacted = partition.compact(&helpers, cleanable, limits).await;
         assert_eq!(compacted, Ok(()));
         assert!(!partition.state.borrow().cleaner.is_idle());
@@ -450,8 +461,8 @@ fn a_partition_is_marked_when_its_follower_has_to_know_something() {
             LogConfig::default(),
             &metadata(3, ME, &[ME, OTHER]),
         );
-        let marks = SessionMarks::new(OTHER);
-        let mark = SessionMark::new(&marks, partition.key, 0, ring::timer::now());
+        let marks = SessionChangeMarks::new(OTHER);
+        let mark = PartitionChangeMark::new(&marks, partition.key, 0, ring::timer::now());
         partition.add_mark(&mark);
         let take = || {
             mark.on_read();
@@ -466,15 +477,15 @@ fn a_partition_is_marked_when_its_follower_has_to_know_something() {
         assert!(take(), "the high watermark has moved");
         fetched_by_other(&partition, 0, 1);
         assert!(!take());
-        let wait = DeletionWait {
+        let wait = DelayedDeleteRecords {
             deadline: ring::timer::now() + Duration::from_secs(60),
-            gather: Gather::new(1, |_| ()),
+            gather: ResultCollector::new(1, |_| ()),
             slot: 0,
         };
         partition.delete_records(Offset(1), wait);
         assert!(take(), "the log start has moved");
         let without_other = metadata(3, ME, &[ME]);
-        let without_other = image::Partition {
+        let without_other = image::PartitionImage {
             partition_epoch: PartitionEpoch(1),
             ..without_other
         };
@@ -496,9 +507,9 @@ fn a_follower_is_caught_up_until_its_last_fetch_although_that_did_not_read_the_p
             LogConfig::default(),
             &metadata(3, ME, &[ME, OTHER]),
         );
-        let marks = SessionMarks::new(OTHER);
+        let marks = SessionChangeMarks::new(OTHER);
         let begin = ring::timer::now();
-        partition.add_mark(&SessionMark::new(&marks, partition.key, 0, begin));
+        partition.add_mark(&PartitionChangeMark::new(&marks, partition.key, 0, begin));
         fetched_by_other(&partition, 0, 0);
         let after = |seconds| begin + Duration::from_secs(seconds);
         marks.on_fetch(after(100));

@@ -3,9 +3,9 @@
 
 use std::time::{Duration, Instant};
 
-use engine::append::{AppendError, Appended};
+use engine::append::{AppendError, LogAppendInfo};
 
-use super::{Partition, State};
+use super::{HostedPartitionState, Partition};
 
 /// The times of the first and the last failure since the last successful write.
 #[derive(Debug, Clone, Copy)]
@@ -30,9 +30,9 @@ impl Partition {
     }
 }
 
-impl State {
+impl HostedPartitionState {
     /// An append ended at this time.
-    pub(super) fn on_written(&mut self, result: &Result<Appended, AppendError>, at: Instant) {
+    pub(super) fn on_written(&mut self, result: &Result<LogAppendInfo, AppendError>, at: Instant) {
         match result {
             Ok(_) => self.write_failures = None,
             Err(AppendError::WriteFailed(_)) => {

@@ -9,7 +9,7 @@
 //! size of an earlier frame or receive of the same connection.
 
 use bytes::Bytes;
-use ring::buffer::Buffer;
+use ring::buffer::PooledBuffer;
 
 use crate::request::SIZE_PREFIX_BYTES;
 
@@ -37,7 +37,7 @@ pub enum FrameError {
 
 /// Splits the bytes of one connection into frames.
 pub struct FrameReader {
-    buffer: Buffer,
+    buffer: PooledBuffer,
     size_max: usize,
     /// The size up to which the next frame gets its whole buffer at once: that of the largest frame
     /// so far, up to a limit.
@@ -53,7 +53,7 @@ pub struct FrameReader {
 const TRUSTED_BYTES_MAX: usize = 1024 * 1024;
 /// The same for responses of brokers. A leader's have several MiB each, and growing to that costs a copy and
 /// new pages.
-const TRUSTED_ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
+const TRUSTED_RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Frames up to this size are received together with the bytes after them. Moving the beginning of
 /// the next frame costs less than another receive.
 const TOGETHER_FRAME_BYTES_MAX: usize = 16 * 1024;
@@ -63,7 +63,7 @@ const TOGETHER_BYTES_MAX: usize = 64 * 1024;
 impl FrameReader {
     /// A reader that rejects frames above `size_max` bytes (`socket.request.max.bytes`).
     pub fn new(size_max: usize) -> FrameReader {
-        let buffer = Buffer::with_capacity(FIRST_BUFFER_BYTES);
+        let buffer = PooledBuffer::with_capacity(FIRST_BUFFER_BYTES);
         FrameReader {
             buffer,
             size_max,
@@ -75,9 +75,9 @@ impl FrameReader {
     }
 
     /// A reader of another broker's responses, which may have any size.
-    pub fn of_answers() -> FrameReader {
+    pub fn of_responses() -> FrameReader {
         FrameReader {
-            trusted_bytes_max: TRUSTED_ANSWER_BYTES_MAX,
+            trusted_bytes_max: TRUSTED_RESPONSE_BYTES_MAX,
             ..FrameReader::new(i32::MAX as usize)
         }
     }
@@ -85,7 +85,7 @@ impl FrameReader {
     /// Returns the buffer to receive into, and the number of bytes to receive. For a large frame
     /// this ends with the frame, so that nothing has to be moved. The buffer grows here rather than
     /// after a receive, so that a connection which waits for memory allocates none.
-    pub fn take_buffer(&mut self) -> (Buffer, usize) {
+    pub fn take_buffer(&mut self) -> (PooledBuffer, usize) {
         self.make_room();
         let limit = match self.size_at(&self.buffer) {
             Ok(Some(size)) if SIZE_PREFIX_BYTES + size > TOGETHER_FRAME_BYTES_MAX => {
@@ -100,7 +100,7 @@ impl FrameReader {
     /// `frames`.
     pub fn put_buffer(
         &mut self,
-        buffer: Buffer,
+        buffer: PooledBuffer,
         frames: &mut Vec<Bytes>,
     ) -> Result<(), FrameError> {
         self.buffer = buffer;
@@ -166,7 +166,7 @@ impl FrameReader {
 
     fn make_room(&mut self) {
         if self.buffer.capacity() == 0 {
-            self.buffer = Buffer::with_capacity(FIRST_BUFFER_BYTES);
+            self.buffer = PooledBuffer::with_capacity(FIRST_BUFFER_BYTES);
         }
         let size = self.size_at(&self.buffer).ok().flatten();
         let frame = size.map_or(0, |size| SIZE_PREFIX_BYTES + size);
@@ -260,20 +260,23 @@ mod tests {
 
     #[test]
     fn invalid_sizes_and_tls_are_refused() {
-        let refused = |bytes: &[u8]| {
+        let rejected = |bytes: &[u8]| {
             let mut reader = FrameReader::new(1000);
             let (mut buffer, _) = reader.take_buffer();
             buffer.extend_from_slice(bytes);
             reader.put_buffer(buffer, &mut Vec::new()).unwrap_err()
         };
-        assert_eq!(refused(&[0xFF, 0xFF, 0xFF, 0xFF]), FrameError::Negative(-1));
         assert_eq!(
-            refused(&[0, 0, 4, 0]),
+            rejected(&[0xFF, 0xFF, 0xFF, 0xFF]),
+            FrameError::Negative(-1)
+        );
+        assert_eq!(
+            rejected(&[0, 0, 4, 0]),
             FrameError::TooLarge {
                 size: 1024,
                 max: 1000
             }
         );
-        assert_eq!(refused(&[0x16, 0x03, 0x01, 0x02]), FrameError::Tls);
+        assert_eq!(rejected(&[0x16, 0x03, 0x01, 0x02]), FrameError::Tls);
     }
 }

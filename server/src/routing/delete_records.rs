@@ -7,41 +7,41 @@ use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
 use crate::partition::PartitionKey;
-use crate::partition::delete_records::DeletionWait;
-use crate::partition::gather::Gather;
+use crate::partition::delete_records::DelayedDeleteRecords;
+use crate::partition::result_collector::ResultCollector;
 use crate::shard::Shard;
-use crate::shard::mail::{AnswerSender, Question};
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// One partition of a DeleteRecords request.
-pub struct DeletePart {
+pub struct DeleteRecordsTarget {
     pub key: PartitionKey,
     /// The new log start offset; -1 is the high watermark.
     pub before: Offset,
 }
 
 /// One request's partitions on one shard. The response has their low watermarks.
-pub struct DeleteQuestion {
+pub struct DeleteRecordsShardRequest {
     /// The deadline for the deletion on other replicas.
     pub deadline: Instant,
-    pub parts: Vec<DeletePart>,
+    pub partitions: Vec<DeleteRecordsTarget>,
 }
 
-impl Question for DeleteQuestion {
-    type Answer = Vec<Result<Offset, ErrorCode>>;
+impl ShardRequest for DeleteRecordsShardRequest {
+    type Response = Vec<Result<Offset, ErrorCode>>;
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Self::Answer>) {
-        let gather = Gather::new(self.parts.len(), |answers| done.put(answers));
-        for (slot, part) in self.parts.iter().enumerate() {
-            let Some(partition) = shard.partition(&part.key) else {
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+        let gather = ResultCollector::new(self.partitions.len(), |results| done.put(results));
+        for (slot, requested) in self.partitions.iter().enumerate() {
+            let Some(partition) = shard.partition(&requested.key) else {
                 gather.put(slot, Err(ErrorCode::NotLeaderOrFollower));
                 continue;
             };
-            let wait = DeletionWait {
+            let wait = DelayedDeleteRecords {
                 deadline: self.deadline,
                 gather: gather.clone(),
                 slot,
             };
-            partition.delete_records(part.before, wait);
+            partition.delete_records(requested.before, wait);
         }
     }
 }

@@ -5,21 +5,21 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
 use replication::IsrChange;
-use ring::event::Event;
+use ring::event::LocalNotify;
 
 use crate::partition::{Partition, PartitionKey};
 
 /// The proposals without a response. Owned by the shard of the partitions.
 #[derive(Default)]
-pub struct IsrChanges {
+pub struct ProposedIsrChanges {
     /// The latest change of each partition.
-    unanswered: RefCell<HashMap<PartitionKey, IsrChange>>,
+    in_flight: RefCell<HashMap<PartitionKey, IsrChange>>,
     unsent: RefCell<Vec<(PartitionKey, IsrChange)>>,
     /// Notified when there is something to send.
-    pub added: Event,
+    pub added: LocalNotify,
 }
 
-impl IsrChanges {
+impl ProposedIsrChanges {
     /// Takes the change that a partition's leader proposes, if there is a new one.
     pub fn collect(&self, partition: &Partition) {
         let Ok(leader) = partition.leader() else {
@@ -28,7 +28,7 @@ impl IsrChanges {
         let Some(change) = leader.isr_change() else {
             return;
         };
-        match self.unanswered.borrow_mut().entry(partition.key) {
+        match self.in_flight.borrow_mut().entry(partition.key) {
             Entry::Occupied(known) if known.get() == change => return,
             Entry::Occupied(mut known) => drop(known.insert(change.clone())),
             Entry::Vacant(unknown) => drop(unknown.insert(change.clone())),
@@ -43,11 +43,11 @@ impl IsrChanges {
         std::mem::take(&mut *self.unsent.borrow_mut())
     }
 
-    /// The controller responded to `change`. If nothing was decided, [`IsrChanges::collect`] takes it again.
-    pub fn on_answer(&self, key: &PartitionKey, change: &IsrChange) {
-        let mut unanswered = self.unanswered.borrow_mut();
-        if unanswered.get(key) == Some(change) {
-            unanswered.remove(key);
+    /// The controller responded to `change`. If nothing was decided, [`ProposedIsrChanges::collect`] takes it again.
+    pub fn on_response(&self, key: &PartitionKey, change: &IsrChange) {
+        let mut in_flight = self.in_flight.borrow_mut();
+        if in_flight.get(key) == Some(change) {
+            in_flight.remove(key);
         }
     }
 }

@@ -7,7 +7,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use crate::partition::Partition;
-use crate::routing::read::{ReadPart, ReadQuestion};
+use crate::routing::fetch_records::{FetchShardRequest, ReadPartition};
 
 /// The replicas that may serve a fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,20 +20,22 @@ pub enum ReadableReplicas {
     Near(Arc<[BrokerId]>),
 }
 
-impl ReadQuestion {
+impl FetchShardRequest {
     /// Rejects a fetch that only the leader may serve unless this node leads, and brokers that have no
     /// replica of the partition.
     pub(super) fn check_role(
         &self,
         partition: &Partition,
-        part: &ReadPart,
+        requested: &ReadPartition,
     ) -> Result<(), ErrorCode> {
         if self.replicas != ReadableReplicas::Leader {
-            return partition.check_epoch(part.current_leader_epoch);
+            return partition.check_epoch(requested.current_leader_epoch);
         }
-        let leader = partition.leader_in(part.current_leader_epoch)?;
+        let leader = partition.leader_in(requested.current_leader_epoch)?;
         match self.follower {
-            Some(follower) => leader.check_follower(follower.broker, part.current_leader_epoch),
+            Some(follower) => {
+                leader.check_follower(follower.broker, requested.current_leader_epoch)
+            }
             None => Ok(()),
         }
     }
@@ -42,12 +44,12 @@ impl ReadQuestion {
     pub(super) fn nearer_replica(
         &self,
         partition: &Partition,
-        part: &ReadPart,
+        requested: &ReadPartition,
     ) -> Option<BrokerId> {
         let ReadableReplicas::Near(near) = &self.replicas else {
             return None;
         };
         let leader = partition.leader().ok()?;
-        leader.follower_near(near, part.fetch_offset)
+        leader.follower_near(near, requested.fetch_offset)
     }
 }

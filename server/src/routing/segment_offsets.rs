@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use engine::OffsetQuery;
+use engine::ListOffsetsQuery;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
@@ -11,47 +11,47 @@ use crate::clock;
 use crate::partition::PartitionKey;
 use crate::partition::kafka_error;
 use crate::shard::Shard;
-use crate::shard::mail::{AnswerSender, Question};
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// One partition of a ListOffsets request of version 0.
-pub struct SegmentsPart {
+pub struct SegmentOffsetsPartition {
     pub key: PartitionKey,
     /// The requested segments.
-    pub query: OffsetQuery,
+    pub query: ListOffsetsQuery,
     /// The maximum number of offsets.
     pub count_max: usize,
 }
 
 /// One request's partitions on one shard. The response has the offsets of each, newest first.
-pub struct SegmentsQuestion {
-    pub parts: Vec<SegmentsPart>,
+pub struct SegmentOffsetsShardRequest {
+    pub partitions: Vec<SegmentOffsetsPartition>,
 }
 
-impl Question for SegmentsQuestion {
-    type Answer = Vec<Result<Vec<Offset>, ErrorCode>>;
+impl ShardRequest for SegmentOffsetsShardRequest {
+    type Response = Vec<Result<Vec<Offset>, ErrorCode>>;
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Self::Answer>) {
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         let shard = shard.clone();
         ring::spawn(async move {
-            let mut answers = Vec::with_capacity(self.parts.len());
-            for part in self.parts {
-                answers.push(find(&shard, part).await);
+            let mut results = Vec::with_capacity(self.partitions.len());
+            for requested in self.partitions {
+                results.push(find(&shard, requested).await);
             }
-            done.put(answers);
+            done.put(results);
         });
     }
 }
 
-async fn find(shard: &Shard, part: SegmentsPart) -> Result<Vec<Offset>, ErrorCode> {
+async fn find(shard: &Shard, requested: SegmentOffsetsPartition) -> Result<Vec<Offset>, ErrorCode> {
     let partition = shard
-        .partition(&part.key)
+        .partition(&requested.key)
         .ok_or(ErrorCode::NotLeaderOrFollower)?;
     let high_watermark = partition.leader()?.high_watermark();
     let segments = partition.log()?.segment_offsets();
-    let (query, count_max, now) = (part.query, part.count_max, clock::now_ms());
+    let (query, count_max, now) = (requested.query, requested.count_max, clock::now_ms());
     let disk = partition.log()?.disk();
     let look_up = move || segments.run_blocking(query, now, count_max);
-    let found = disk.offload(ring::Work::Lookup, look_up).await;
+    let found = disk.offload(ring::DiskCallKind::Lookup, look_up).await;
     let mut found = found.map_err(|error| kafka_error::of_io(&error))?;
     // Consumers cannot read beyond the high watermark, which takes the place of later offsets.
     if found.first().is_some_and(|first| *first > high_watermark) {

@@ -12,18 +12,18 @@ use std::sync::Arc;
 
 use controller::image;
 use engine::log::Log;
-use engine::{OpenError, TopicPartition};
+use engine::{LogOpenError, TopicPartition};
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, Uuid};
-use replication::duty::{Duty, DutyChange};
+use replication::role_transition::{RoleKind, RoleTransition};
 
 use super::Shard;
 use crate::config::topic_log::TopicSettings;
-use crate::partition::{Opening, Partition, PartitionKey};
+use crate::partition::{OpenPartitionArgs, Partition, PartitionKey};
 
 /// Why a partition has no open log. The id is the one that a new log stores for its topic.
 #[derive(Clone, Copy, Debug)]
-pub enum LogAbsence {
+pub enum MissingLogReason {
     /// The replica is new.
     NewReplica(Uuid),
     /// The replica is not new, so its log may be in a directory that is unavailable.
@@ -39,22 +39,22 @@ impl Shard {
         topic: &Arc<str>,
         key: PartitionKey,
         settings: &'a TopicSettings,
-        absence: LogAbsence,
-    ) -> Result<Opening<'a>, OpenError> {
+        absence: MissingLogReason,
+    ) -> Result<OpenPartitionArgs<'a>, LogOpenError> {
         let directories = self.node.directories.clone();
         let name = TopicPartition::new(topic, key.partition);
         let config = Arc::new(settings.log.clone());
         let log = ring::offload(move || match absence {
-            LogAbsence::NewReplica(id) => directories.create_log(&name, id, config),
-            LogAbsence::Missing(id) => directories.create_missing_log(&name, id, config),
-            LogAbsence::Failed => directories.retry_log(&name, key.topic_id, config),
+            MissingLogReason::NewReplica(id) => directories.create_log(&name, id, config),
+            MissingLogReason::Missing(id) => directories.create_missing_log(&name, id, config),
+            MissingLogReason::Failed => directories.retry_log(&name, key.topic_id, config),
         });
         let log = log.await?;
         let high_watermark = match absence {
-            LogAbsence::NewReplica(_) | LogAbsence::Missing(_) => None,
-            LogAbsence::Failed => self.node.directories.initial_high_watermark(&log),
+            MissingLogReason::NewReplica(_) | MissingLogReason::Missing(_) => None,
+            MissingLogReason::Failed => self.node.directories.initial_high_watermark(&log),
         };
-        Ok(Opening {
+        Ok(OpenPartitionArgs {
             topic: topic.clone(),
             key,
             log,
@@ -66,8 +66,8 @@ impl Shard {
     /// Opens a partition in the role that `metadata` assigns to this node.
     pub fn open_partition(
         self: &Rc<Self>,
-        opening: Opening<'_>,
-        metadata: &image::Partition,
+        opening: OpenPartitionArgs<'_>,
+        metadata: &image::PartitionImage,
     ) -> Rc<Partition> {
         let partition = Partition::open(opening, self.node.broker_id, metadata);
         partition.set_live_brokers(&self.live_brokers.borrow());
@@ -75,7 +75,7 @@ impl Shard {
         let mut partitions = self.partitions.borrow_mut();
         partitions.insert(partition.key, partition.clone());
         drop(partitions);
-        self.notify(&partition, Duty::None.changes_to(partition.duty()));
+        self.notify(&partition, RoleKind::None.changes_to(partition.role_kind()));
         partition
     }
 
@@ -84,9 +84,9 @@ impl Shard {
     pub async fn update_role(
         self: &Rc<Self>,
         partition: &Rc<Partition>,
-        metadata: &image::Partition,
+        metadata: &image::PartitionImage,
     ) {
-        let (before, epoch) = (partition.duty(), partition.leader_epoch());
+        let (before, epoch) = (partition.role_kind(), partition.leader_epoch());
         partition
             .follow_metadata(self.node.broker_id, metadata)
             .await;
@@ -94,26 +94,26 @@ impl Shard {
             return;
         }
         self.let_lead_alone(partition);
-        self.notify(partition, before.changes_to(partition.duty()));
+        self.notify(partition, before.changes_to(partition.role_kind()));
     }
 
     /// Ends the leadership of a partition before there is another leader.
     pub fn step_down(self: &Rc<Self>, partition: &Rc<Partition>) {
         partition.step_down();
-        self.notify(partition, Duty::Leading.changes_to(Duty::Following));
+        self.notify(partition, RoleKind::Leading.changes_to(RoleKind::Following));
     }
 
     /// Lets a partition that follows another broker fetch nothing more in this leader epoch.
     pub fn stop_following(self: &Rc<Self>, partition: &Rc<Partition>) {
-        if partition.duty() == Duty::Following {
-            self.notify(partition, &[DutyChange::EndFollowing]);
+        if partition.role_kind() == RoleKind::Following {
+            self.notify(partition, &[RoleTransition::EndFollowing]);
         }
     }
 
     /// Removes a partition from the shard, and ends all work on it. Returns its log and high watermark.
     pub async fn close_partition(self: &Rc<Self>, key: &PartitionKey) -> Option<(Log, Offset)> {
         let partition = self.partitions.borrow_mut().remove(key)?;
-        self.notify(&partition, partition.duty().changes_to(Duty::None));
+        self.notify(&partition, partition.role_kind().changes_to(RoleKind::None));
         for observer in self.observers {
             observer.release_log(self, &partition).await;
         }
@@ -128,7 +128,10 @@ impl Shard {
         let directories = &self.node.directories;
         directories.forget(directories.id_of(&log));
         let (partition, disk) = (log.topic_partition().clone(), log.disk());
-        match disk.offload(ring::Work::Change, move || log.delete()).await {
+        match disk
+            .offload(ring::DiskCallKind::Change, move || log.delete())
+            .await
+        {
             Ok(removal) => {
                 ring::spawn(async move { removal.run().await });
                 Ok(())
@@ -147,21 +150,21 @@ impl Shard {
 
     /// The metadata of a former cluster may name other replicas, which a standalone node never has.
     fn let_lead_alone(&self, partition: &Partition) {
-        if self.node.member().is_none() {
+        if self.node.zk_broker().is_none() {
             partition.on_replica_progress(|leader| {
                 leader.lead_alone();
             });
         }
     }
 
-    fn notify(self: &Rc<Self>, partition: &Rc<Partition>, changes: &[DutyChange]) {
+    fn notify(self: &Rc<Self>, partition: &Rc<Partition>, changes: &[RoleTransition]) {
         for change in changes {
             for observer in self.observers {
                 match change {
-                    DutyChange::BeginLeading => observer.leadership_began(self, partition),
-                    DutyChange::EndLeading => observer.leadership_ended(self, partition),
-                    DutyChange::BeginFollowing => observer.following_began(self, partition),
-                    DutyChange::EndFollowing => observer.following_ended(self, partition),
+                    RoleTransition::BeginLeading => observer.leadership_began(self, partition),
+                    RoleTransition::EndLeading => observer.leadership_ended(self, partition),
+                    RoleTransition::BeginFollowing => observer.following_began(self, partition),
+                    RoleTransition::EndFollowing => observer.following_ended(self, partition),
                 }
             }
         }

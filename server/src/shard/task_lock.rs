@@ -2,13 +2,13 @@
 
 use std::cell::Cell;
 
-use ring::event::Event;
+use ring::event::LocalNotify;
 
 /// An asynchronous mutex without data, for the tasks of one shard.
 #[derive(Default)]
 pub struct TaskLock {
     is_held: Cell<bool>,
-    released: Event,
+    released: LocalNotify,
 }
 
 /// Releases the lock when dropped.

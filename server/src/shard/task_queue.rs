@@ -6,19 +6,19 @@ use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
 
-use ring::event::Event;
+use ring::event::LocalNotify;
 
-type Task = Pin<Box<dyn Future<Output = ()>>>;
+type QueuedTask = Pin<Box<dyn Future<Output = ()>>>;
 
 /// The tasks that wait for their turn. At most one runs at a time.
 #[derive(Default)]
-pub struct TaskQueue {
-    waiting: RefCell<VecDeque<Task>>,
+pub struct SerialTaskQueue {
+    waiting: RefCell<VecDeque<QueuedTask>>,
     is_busy: Cell<bool>,
-    idle: Event,
+    idle: LocalNotify,
 }
 
-impl TaskQueue {
+impl SerialTaskQueue {
     /// Adds a task, which runs after all earlier ones.
     pub fn add(self: &Rc<Self>, task: impl Future<Output = ()> + 'static) {
         self.waiting.borrow_mut().push_back(Box::pin(task));
@@ -53,10 +53,10 @@ mod tests {
 
     #[test]
     fn tasks_run_one_after_another_in_order() {
-        let mut runtime = ring::Runtime::new(ring::Options::default()).unwrap();
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
         let log = Rc::new(RefCell::new(Vec::new()));
         runtime.block_on(async {
-            let queue = Rc::new(TaskQueue::default());
+            let queue = Rc::new(SerialTaskQueue::default());
             for n in 0..3 {
                 let log = log.clone();
                 queue.add(async move {

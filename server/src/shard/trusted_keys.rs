@@ -5,9 +5,9 @@ use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
 /// A map whose keys are hashed as one integer.
-pub type TrustedKeyMap<K, V> = HashMap<K, V, TrustedKeys>;
+pub type TrustedKeyMap<K, V> = HashMap<K, V, TrustedKeyHashBuilder>;
 /// The hashing of such keys.
-pub type TrustedKeys = BuildHasherDefault<IntegerHasher>;
+pub type TrustedKeyHashBuilder = BuildHasherDefault<IntegerHasher>;
 
 /// Hashes one integer.
 #[derive(Default)]

@@ -18,12 +18,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use controller::Record;
-use controller::bootstrap::{Registration, Stage, advance, register};
-use controller::image::{Endpoint, Image, Partition as Assignment, RecoveryState};
+use controller::MetadataRecord;
+use controller::image::{
+    AdvertisedEndpoint, LeaderRecoveryState, MetadataImage, PartitionImage as Assignment,
+};
 use controller::record::{PartitionRecord, TopicRecord};
+use controller::standalone_bootstrap::{NodeLifecycleStage, NodeRegistration, advance, register};
 use engine::TopicPartition;
-use engine::append::Origin;
+use engine::append::AppendOrigin;
 use protocol::api::ApiKey;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::error::ErrorCode;
@@ -39,23 +41,23 @@ use protocol::messages::controlled_shutdown::{
 };
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::wire::{Decoder, Encoder};
-use ring::net::{Listener, Piece, ReusePort, Stream};
+use ring::net::{OutgoingChunk, ReusePort, TcpListener, TcpStream};
 use tempfile::TempDir;
 
 use super::{AssignedLog, ShardSetup, build, drain};
 use crate::config::ServerConfig;
-use crate::connection::Connection;
-use crate::directories::DirectoryOpening;
-use crate::links;
+use crate::connection::ClientConnection;
+use crate::directories::StandaloneDirectoryOpener;
+use crate::inter_broker;
 use crate::metadata::store;
 use crate::node::Node;
-use crate::node::membership::{Member, Membership};
-use crate::partition::gather::Gather;
-use crate::partition::{Acks, AppendOutcome, AppendWait, Partition, PartitionKey};
+use crate::node::metadata_mode::{MetadataMode, ZkBroker};
+use crate::partition::result_collector::ResultCollector;
+use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, PartitionKey};
 use crate::request::frame::FrameReader;
-use crate::routing::read::{Attempt, Follower, ReadPart};
-use crate::routing::session_shares::{SessionKey, ShareQuestion};
-use crate::shard::mail::MAILBOX_LETTERS_MAX;
+use crate::routing::fetch_records::{FetchAttempt, FetchingReplica, ReadPartition};
+use crate::routing::follower_sessions::{FollowerFetchShardRequest, FollowerSessionKey};
+use crate::shard::messaging::MAILBOX_MESSAGES_MAX;
 use crate::shard::{METADATA_SHARD, Shard};
 
 const TOPIC: Uuid = Uuid([3; 16]);
@@ -70,12 +72,17 @@ const CONTROLLER: BrokerId = BrokerId(9);
 /// A node with one shard.
 struct TestNode {
     shard: Rc<Shard>,
-    connections: Rc<RefCell<Vec<Rc<Connection>>>>,
+    connections: Rc<RefCell<Vec<Rc<ClientConnection>>>>,
     _directory: TempDir,
 }
 
 impl TestNode {
-    fn start(id: BrokerId, listener: Listener, image: &Image, settings: &[(&str, &str)]) -> Self {
+    fn start(
+        id: BrokerId,
+        listener: TcpListener,
+        image: &MetadataImage,
+        settings: &[(&str, &str)],
+    ) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let id_text = id.to_string();
         let log_dirs = ["a", "b"].map(|name| directory.path().join(name).display().to_string());
@@ -88,16 +95,16 @@ impl TestNode {
         ];
         let settings = own.into_iter().chain(settings.iter().copied());
         let config = ServerConfig::local(settings).unwrap();
-        let opening = DirectoryOpening::begin(&config).unwrap();
+        let opening = StandaloneDirectoryOpener::begin(&config).unwrap();
         let store = store::open(&config, &opening).unwrap();
         let directories = opening.finish(&config, &store.image()).unwrap();
-        let member = Member::new(BrokerEpoch(i64::from(id.0)));
+        let member = ZkBroker::new(BrokerEpoch(i64::from(id.0)));
         member.follow_controller(CONTROLLER);
-        let node = Node::new(config, Membership::Member(member), directories, image);
+        let node = Node::new(config, MetadataMode::ZooKeeper(member), directories, image);
         let name = TopicPartition::new("t", KEY.partition);
         let log_config = Arc::new(node.topic_settings(image, "t").log);
         let log = node.directories.create_log(&name, TOPIC, log_config);
-        let (sender, mailbox) = ring::mailbox::channel(MAILBOX_LETTERS_MAX);
+        let (sender, mailbox) = ring::mailbox::channel(MAILBOX_MESSAGES_MAX);
         let setup = ShardSetup {
             id: METADATA_SHARD,
             node: Arc::new(node),
@@ -114,7 +121,7 @@ impl TestNode {
         };
         let (shard, mailbox) = build(setup, None);
         ring::spawn(drain(shard.clone(), mailbox));
-        links::start(&shard);
+        inter_broker::start(&shard);
         let connections = Rc::default();
         ring::spawn(accept(shard.clone(), listener, Rc::clone(&connections)));
         TestNode {
@@ -173,29 +180,29 @@ async fn append(partition: &Rc<Partition>, acks: Acks, value: &[u8]) -> ErrorCod
         value: Some(value),
         ..Default::default()
     });
-    let (outcome, answer) = ring::event::oneshot();
-    let wait = AppendWait {
+    let (outcome, received) = ring::event::oneshot();
+    let wait = DelayedProduce {
         acks,
         deadline: ring::timer::now() + Duration::from_secs(60),
-        gather: Gather::new(1, |outcomes: Vec<AppendOutcome>| {
+        gather: ResultCollector::new(1, |outcomes: Vec<AppendOutcome>| {
             outcome.send(outcomes[0].error)
         }),
         slot: 0,
     };
     let batch = Bytes::from(batch.finish());
-    partition.append(batch, Origin::Client, wait);
-    answer.await.unwrap()
+    partition.append(batch, AppendOrigin::Client, wait);
+    received.await.unwrap()
 }
 
 async fn accept(
     shard: Rc<Shard>,
-    listener: Listener,
-    connections: Rc<RefCell<Vec<Rc<Connection>>>>,
+    listener: TcpListener,
+    connections: Rc<RefCell<Vec<Rc<ClientConnection>>>>,
 ) {
     loop {
         let (stream, peer) = listener.accept().await.unwrap();
         stream.set_nodelay().unwrap();
-        let connection = Connection::new(0, peer, stream);
+        let connection = ClientConnection::new(0, peer, stream);
         connections.borrow_mut().push(connection.clone());
         let shard = shard.clone();
         ring::spawn(async move {
@@ -207,7 +214,7 @@ async fn accept(
 
 /// A response to AlterPartition that decides nothing.
 #[derive(Clone, Copy)]
-enum Refusal {
+enum AlterPartitionFault {
     /// The request is rejected.
     Request(ErrorCode),
     /// The partition is rejected.
@@ -216,14 +223,14 @@ enum Refusal {
     Missing,
 }
 
-/// Accepts every change of the in-sync replicas, unless it has [`Refusal`]s.
+/// Accepts every change of the in-sync replicas, unless it has [`AlterPartitionFault`]s.
 #[derive(Default)]
 struct TestController {
     /// The next responses to AlterPartition. Then changes are accepted.
-    refusals: RefCell<VecDeque<Refusal>>,
+    rejections: RefCell<VecDeque<AlterPartitionFault>>,
     /// The next responses to ControlledShutdown: an error code, and the number of partitions that the broker
     /// still leads.
-    shutdown_answers: RefCell<VecDeque<(ErrorCode, usize)>>,
+    shutdown_responses: RefCell<VecDeque<(ErrorCode, usize)>>,
     /// The keys and versions of followers' requests.
     asked: RefCell<BTreeMap<i16, i16>>,
     isr: RefCell<Vec<BrokerId>>,
@@ -231,14 +238,14 @@ struct TestController {
 }
 
 impl TestController {
-    async fn run(self: Rc<Self>, listener: Listener) {
+    async fn run(self: Rc<Self>, listener: TcpListener) {
         loop {
             let (stream, _) = listener.accept().await.unwrap();
             ring::spawn(self.clone().serve(stream));
         }
     }
 
-    async fn serve(self: Rc<Self>, stream: Stream) {
+    async fn serve(self: Rc<Self>, stream: TcpStream) {
         let mut reader = FrameReader::new(1 << 20);
         let mut frames = Vec::new();
         loop {
@@ -249,13 +256,13 @@ impl TestController {
             }
             reader.put_buffer(buffer, &mut frames).unwrap();
             for frame in frames.drain(..) {
-                let answer = Piece::Bytes(self.answer(&frame));
-                stream.send_pieces(vec![answer]).await.unwrap();
+                let response = OutgoingChunk::Bytes(self.respond(&frame));
+                stream.send_pieces(vec![response]).await.unwrap();
             }
         }
     }
 
-    fn answer(&self, frame: &[u8]) -> Bytes {
+    fn respond(&self, frame: &[u8]) -> Bytes {
         let (key, version) = (i16::from_be_bytes([frame[0], frame[1]]), frame[3].into());
         let spec = ApiKey::from_code(key).unwrap().spec();
         let mut decoder = Decoder::new(frame);
@@ -288,8 +295,8 @@ impl TestController {
             ApiKey::ControlledShutdown => {
                 let request = ControlledShutdownRequest::decode(&mut decoder, version).unwrap();
                 assert_eq!((request.broker_id, request.broker_epoch), (ONE.0, 1));
-                let answer = self.shutdown_answers.borrow_mut().pop_front();
-                let (error, remaining) = answer.expect("it is asked too often");
+                let received = self.shutdown_responses.borrow_mut().pop_front();
+                let (error, remaining) = received.expect("it is asked too often");
                 let remaining_partitions = (0..remaining).map(|at| RemainingPartition {
                     topic_name: "t".into(),
                     partition_index: at as i32,
@@ -300,7 +307,7 @@ impl TestController {
                 };
                 response.encode(&mut encoder, version).unwrap();
             }
-            other => self.answer_follower(other, version, &mut encoder),
+            other => self.respond_to_follower(other, version, &mut encoder),
         }
         let size = encoder.len() as i32 - 4;
         encoder.patch_i32(0, size);
@@ -312,8 +319,8 @@ impl TestController {
             panic!("{request:?}")
         };
         let change = &topic.partitions[0];
-        if let Some(refusal) = self.refusals.borrow_mut().pop_front() {
-            return refusal.answer(topic.topic_id);
+        if let Some(rejection) = self.rejections.borrow_mut().pop_front() {
+            return rejection.respond(topic.topic_id);
         }
         assert_eq!(change.partition_epoch, self.partition_epoch.get());
         self.partition_epoch.set(change.partition_epoch + 1);
@@ -341,18 +348,18 @@ impl TestController {
     }
 }
 
-impl Refusal {
-    fn answer(self, topic_id: Uuid) -> AlterPartitionResponse<'static> {
+impl AlterPartitionFault {
+    fn respond(self, topic_id: Uuid) -> AlterPartitionResponse<'static> {
         let error_code = match self {
-            Refusal::Request(error) => error.code(),
-            Refusal::Partition(_) | Refusal::Missing => 0,
+            AlterPartitionFault::Request(error) => error.code(),
+            AlterPartitionFault::Partition(_) | AlterPartitionFault::Missing => 0,
         };
         let partition = match self {
-            Refusal::Partition(error) => Some(ResponsePartitionData {
+            AlterPartitionFault::Partition(error) => Some(ResponsePartitionData {
                 error_code: error.code(),
                 ..Default::default()
             }),
-            Refusal::Request(_) | Refusal::Missing => None,
+            AlterPartitionFault::Request(_) | AlterPartitionFault::Missing => None,
         };
         let topics = partition.map(|partition| ResponseTopicData {
             topic_id,
@@ -378,7 +385,7 @@ impl Pair {
     async fn start(settings: &[(&str, &str)]) -> Pair {
         let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
         let [one, two, controller] =
-            [ONE, TWO, CONTROLLER].map(|_| Listener::bind(any, ReusePort::No, 16).unwrap());
+            [ONE, TWO, CONTROLLER].map(|_| TcpListener::bind(any, ReusePort::No, 16).unwrap());
         let listeners = [(ONE, &one), (TWO, &two), (CONTROLLER, &controller)];
         let image = image(&listeners.map(|(id, it)| (id, it.local_addr().unwrap().port())));
         let decides = Rc::new(TestController::default());
@@ -410,7 +417,7 @@ impl Pair {
             removing: Vec::new(),
             adding: Vec::new(),
             leader: Some(leader),
-            recovery: RecoveryState::Recovered,
+            recovery: LeaderRecoveryState::Recovered,
             leader_epoch: LeaderEpoch(epoch),
             partition_epoch: PartitionEpoch(100 * epoch),
             eligible_leaders: Vec::new(),
@@ -424,14 +431,14 @@ impl Pair {
     }
 }
 
-fn image(brokers: &[(BrokerId, u16)]) -> Image {
+fn image(brokers: &[(BrokerId, u16)]) -> MetadataImage {
     let mut records = Vec::new();
     for (id, port) in brokers {
-        let registration = Registration {
+        let registration = NodeRegistration {
             id: *id,
             epoch: BrokerEpoch(i64::from(id.0)),
             incarnation: TOPIC,
-            endpoints: vec![Endpoint {
+            endpoints: vec![AdvertisedEndpoint {
                 name: "PLAINTEXT".into(),
                 host: "localhost".into(),
                 port: *port,
@@ -441,14 +448,14 @@ fn image(brokers: &[(BrokerId, u16)]) -> Image {
             log_dirs: Vec::new(),
         };
         records.push(register(&registration));
-        records.push(advance(*id, registration.epoch, Stage::Ready));
+        records.push(advance(*id, registration.epoch, NodeLifecycleStage::Ready));
     }
-    records.push(Record::Topic(TopicRecord {
+    records.push(MetadataRecord::Topic(TopicRecord {
         name: "t".into(),
         topic_id: TOPIC,
     }));
     for partition_id in [0, 1] {
-        records.push(Record::Partition(PartitionRecord {
+        records.push(MetadataRecord::Partition(PartitionRecord {
             partition_id,
             topic_id: TOPIC,
             replicas: vec![ONE.0, TWO.0],
@@ -457,7 +464,7 @@ fn image(brokers: &[(BrokerId, u16)]) -> Image {
             ..Default::default()
         }));
     }
-    let mut image = Image::new("cluster");
+    let mut image = MetadataImage::new("cluster");
     for record in records {
         image.apply(&record).unwrap();
     }
@@ -474,6 +481,6 @@ async fn until(is_reached: impl Fn() -> bool) {
 }
 
 fn run(test: impl AsyncFnOnce()) {
-    let mut runtime = ring::Runtime::new(ring::Options::default()).unwrap();
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     runtime.block_on(test());
 }

@@ -2,46 +2,54 @@
 
 use std::sync::Arc;
 
-use controller::bootstrap::Registration;
-use controller::directories::{AssignedDirectory, directory_of};
-use controller::image::{Endpoint, Image};
+use controller::image::{AdvertisedEndpoint, MetadataImage};
+use controller::replica_directories::{AssignedDirectory, directory_of};
+use controller::standalone_bootstrap::NodeRegistration;
 use engine::TopicPartition;
 use protocol::ids::{BrokerEpoch, Uuid};
 
-use super::logs::{self, AssignedLog, is_replica};
-use super::{Prepared, ServeError};
+use super::load_logs::{self, AssignedLog, is_replica};
+use super::{PreparedNode, ServeError};
 use crate::config::ServerConfig;
-use crate::directories::{Directories, DirectoryOpening};
+use crate::directories::{LogDirectories, StandaloneDirectoryOpener};
 use crate::entropy::random_uuid;
-use crate::listeners::accept::{self, Bound};
+use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
-use crate::metadata::{placement, start_up, store};
+use crate::metadata::{assign_directories, startup_records, store};
 use crate::node::Node;
-use crate::node::membership::Membership;
+use crate::node::metadata_mode::MetadataMode;
 
 /// Opens everything that the shards need.
-pub fn prepare(config: ServerConfig) -> Result<(Prepared, Vec<Bound>), ServeError> {
+pub fn prepare(config: ServerConfig) -> Result<(PreparedNode, Vec<BoundListener>), ServeError> {
     let listeners = accept::bind(&config)?;
-    let opening = DirectoryOpening::begin(&config)?;
+    let opening = StandaloneDirectoryOpener::begin(&config)?;
     let mut store = store::open(&config, &opening)?;
     let directories = opening.finish(&config, &store.image())?;
-    let endpoints = advertised::endpoints(&config, &listeners.iter().map(Bound::port).collect());
+    let endpoints = advertised::endpoints(
+        &config,
+        &listeners.iter().map(BoundListener::port).collect(),
+    );
     let registration = registration(&config, &directories, endpoints);
-    start_up::register(&mut *store, registration)?;
+    startup_records::register(&mut *store, registration)?;
     if let Some(found) = directories.of_zookeeper_broker()? {
-        start_up::adopt_topics(&mut *store, config.node_id, &found, &config.internal_topics)?;
+        startup_records::adopt_topics(
+            &mut *store,
+            config.node_id,
+            &found,
+            &config.internal_topics,
+        )?;
     }
     let image = store.image();
     config.report_ignored(&image);
     let is_own = |partition: &TopicPartition, topic_id: Option<Uuid>| {
         is_replica(&image, config.node_id, partition, topic_id)
     };
-    let found = logs::load(&config, &directories, &image, &is_own)?;
-    let node = Node::new(config, Membership::Standalone, directories, &image);
+    let found = load_logs::load(&config, &directories, &image, &is_own)?;
+    let node = Node::new(config, MetadataMode::Standalone, directories, &image);
     let logs = found.assign_replicas(&node, &image);
     let assigned = misrecorded_directories(&node, &image, &logs);
-    start_up::assign_directories(&mut *store, node.broker_id, &assigned)?;
-    let prepared = Prepared {
+    startup_records::assign_directories(&mut *store, node.broker_id, &assigned)?;
+    let prepared = PreparedNode {
         node: Arc::new(node),
         logs,
         store,
@@ -53,10 +61,10 @@ pub fn prepare(config: ServerConfig) -> Result<(Prepared, Vec<Bound>), ServeErro
 /// The registration of this node.
 fn registration(
     config: &ServerConfig,
-    directories: &Directories,
-    endpoints: Vec<Endpoint>,
-) -> Registration {
-    Registration {
+    directories: &LogDirectories,
+    endpoints: Vec<AdvertisedEndpoint>,
+) -> NodeRegistration {
+    NodeRegistration {
         id: config.node_id,
         epoch: BrokerEpoch::NONE, // The offset that the record will have.
         incarnation: random_uuid(),
@@ -70,7 +78,7 @@ fn registration(
 /// to that one.
 fn misrecorded_directories(
     node: &Node,
-    image: &Image,
+    image: &MetadataImage,
     assigned: &[Vec<AssignedLog>],
 ) -> Vec<AssignedDirectory> {
     let of_log = |assigned: &AssignedLog| {
@@ -81,7 +89,7 @@ fn misrecorded_directories(
             return None;
         }
         let directories = &node.directories;
-        placement::unreported_directory(
+        assign_directories::unreported_directory(
             node.broker_id,
             directories,
             assigned.key,

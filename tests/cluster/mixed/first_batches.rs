@@ -15,11 +15,11 @@ fn no_batch_overtakes_a_refused_first_one() {
     });
     let mut client = cluster[3].connect();
     let mut send = |topic, sequence| {
-        let answer = produce_to(&mut client, topic, &batch_by(7, 0, sequence, &[b"a"]));
-        answer.expect("the broker answers").0
+        let response = produce_to(&mut client, topic, &batch_by(7, 0, sequence, &[b"a"]));
+        response.expect("the broker answers").0
     };
-    let second_first_second = |refusal| match BrokerKind::selected() {
-        BrokerKind::Chiplog => [refusal, 0, 0],
+    let second_first_second = |rejection| match BrokerKind::selected() {
+        BrokerKind::Chiplog => [rejection, 0, 0],
         BrokerKind::Kafka => [0, OUT_OF_ORDER_SEQUENCE_NUMBER, 0],
     };
 

@@ -69,9 +69,14 @@ fn a_frozen_disk_costs_only_its_own_replicas() -> io::Result<()> {
         );
         (!has_it("frozen-led") && !has_it("frozen-followed")).then_some(())
     });
-    let mut answer = waiting.receive_answer(sent)?;
-    let _ = (answer.i32(), answer.string(), answer.i32(), answer.i32());
-    assert_eq!(answer.i16(), NOT_LEADER_OR_FOLLOWER);
+    let mut response = waiting.receive_response(sent)?;
+    let _ = (
+        response.i32(),
+        response.string(),
+        response.i32(),
+        response.i32(),
+    );
+    assert_eq!(response.i16(), NOT_LEADER_OR_FOLLOWER);
     cluster.wait_until_all_say("broker 1 leads", |it| it.leader("frozen-led", 0) == Some(1));
     assert_eq!(append(&cluster, 1, "frozen-led"), 0);
 
@@ -120,9 +125,14 @@ fn a_leader_that_cannot_begin_its_next_epoch_acknowledges_nothing() -> io::Resul
     let sent_late = late.send(PRODUCE, 7, &produce("frozen", 1, &records))?;
     drop(frozen);
     for (client, sent) in [(&mut waiting, sent), (&mut late, sent_late)] {
-        let mut answer = client.receive_answer(sent)?;
-        let _ = (answer.i32(), answer.string(), answer.i32(), answer.i32());
-        assert_eq!(answer.i16(), NOT_LEADER_OR_FOLLOWER);
+        let mut response = client.receive_response(sent)?;
+        let _ = (
+            response.i32(),
+            response.string(),
+            response.i32(),
+            response.i32(),
+        );
+        assert_eq!(response.i16(), NOT_LEADER_OR_FOLLOWER);
     }
     cluster[3].start_again();
     cluster.wait_until_settled();

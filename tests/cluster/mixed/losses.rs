@@ -55,7 +55,7 @@ fn lose_disk(cluster: &mut Cluster, topic: &str, in_sync_min: usize) {
     fs::create_dir(node.log_directory()).expect("the directory can be created");
     node.start_again();
     to_controller.repair();
-    to_controller.wait_for_answer();
+    to_controller.wait_for_response();
 
     cluster[leader].kill();
     cluster.wait_until_gone(leader);

@@ -194,8 +194,8 @@ fn fill(leader: &Node, topic: &str) {
     write(leader, topic, 0..1);
     let mut client = leader.connect();
     for _ in 1..200 {
-        let answer = produce_to(&mut client, topic, &batch(&[&[b'x'; 1000]]));
-        assert_eq!(answer.expect("the leader answers").0, 0);
+        let response = produce_to(&mut client, topic, &batch(&[&[b'x'; 1000]]));
+        assert_eq!(response.expect("the leader answers").0, 0);
     }
 }
 

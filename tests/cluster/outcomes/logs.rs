@@ -92,9 +92,14 @@ fn what_keeps_clients_waiting_is_logged_at_a_limited_rate() {
         "the coordinator is loaded, and refuses a commit",
         SOON,
         || {
-            let mut answer = client.ask(OFFSET_COMMIT, 2, &commit);
-            let _topic_and_partition = (answer.i32(), answer.string(), answer.i32(), answer.i32());
-            (answer.i16() == COORDINATOR_NOT_AVAILABLE).then_some(())
+            let mut response = client.ask(OFFSET_COMMIT, 2, &commit);
+            let _topic_and_partition = (
+                response.i32(),
+                response.string(),
+                response.i32(),
+                response.i32(),
+            );
+            (response.i16() == COORDINATOR_NOT_AVAILABLE).then_some(())
         },
     );
     broker.wait_for_line(&["WARN", "groups cannot form", "min.insync.replicas=2"]);

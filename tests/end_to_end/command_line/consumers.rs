@@ -39,12 +39,12 @@ fn read_committed_output_matches_kafka() {
         let batch = producer.batch(sequences[who], &[value.as_bytes()]);
         sequences[who] += 1;
         let body = producer.produce("words", &[(0, batch)]);
-        let mut answer = client.ask(PRODUCE, 7, &body);
+        let mut response = client.ask(PRODUCE, 7, &body);
         assert_eq!(
-            (answer.i32(), answer.string().as_deref()),
+            (response.i32(), response.string().as_deref()),
             (1, Some("words"))
         );
-        assert_eq!((answer.i32(), answer.i32(), answer.i16()), (1, 0, 0));
+        assert_eq!((response.i32(), response.i32(), response.i16()), (1, 0, 0));
     };
     let mut control = node.connect();
     for (value, commits) in [
@@ -366,10 +366,13 @@ fn share(node: &Node, topic: &str, pair: [Console; 2]) -> [String; 2] {
             let values: Vec<&[u8]> = values.iter().map(|value| value.as_bytes()).collect();
             let head = Body::new().i16(-1).i16(-1).i32(30_000).i32(1).string(topic);
             let body = head.i32(1).i32(partition).bytes(&batch(&values));
-            let mut answer = node.connect().ask(PRODUCE, 7, &body);
-            assert_eq!((answer.i32(), answer.string().as_deref()), (1, Some(topic)));
+            let mut response = node.connect().ask(PRODUCE, 7, &body);
             assert_eq!(
-                (answer.i32(), answer.i32(), answer.i16()),
+                (response.i32(), response.string().as_deref()),
+                (1, Some(topic))
+            );
+            assert_eq!(
+                (response.i32(), response.i32(), response.i16()),
                 (1, partition, 0)
             );
         }

@@ -102,10 +102,10 @@ fn consumer_settings_have_types() {
         ),
         ("isolation.level", "none", "String must be one of"),
     ] {
-        let refused = consume(&node, &format!("{key}={value}\n"));
-        let text = format!("{}{}", refused.output, refused.errors);
+        let rejected = consume(&node, &format!("{key}={value}\n"));
+        let text = format!("{}{}", rejected.output, rejected.errors);
         let reason = format!("Invalid value {value} for configuration {key}");
-        assert_eq!(refused.exit, 1, "{text}");
+        assert_eq!(rejected.exit, 1, "{text}");
         assert!(text.contains(&reason) && text.contains(expected), "{text}");
     }
 }

@@ -9,7 +9,7 @@ use chiplog_tests::java::Run;
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::state::{SOON, reach};
 
-use crate::disk_failures::produce_until_refused;
+use crate::disk_failures::produce_until_rejected;
 
 const LINES: usize = 60;
 
@@ -34,7 +34,7 @@ fn take_partition_1_offline(node: &Node, places: &[tempfile::TempDir; 3]) {
     assert_ne!(has("__consumer_offsets-0"), has("words-1"));
     let place = places[has("victim-0").expect("it was created")].path();
     fs::remove_dir_all(place.join("victim-0")).expect("the directory can be removed");
-    produce_until_refused(node, "victim");
+    produce_until_rejected(node, "victim");
     reach("the partition has no leader", SOON, || {
         let described = run(node, "topics", &["--describe", "--topic", "words"]).succeeded();
         described

@@ -31,7 +31,7 @@ impl Configs {
 
     /// Checks that both tools fail with the same message, except for the class of the Java
     /// exception.
-    fn refused(&self, arguments: &[&[&str]]) {
+    fn rejected(&self, arguments: &[&[&str]]) {
         let all = self.all(arguments);
         let kafkas = java::run(Tool::Configs, &all);
         let ours = chiplog(&[&["configs"], &*all].concat());
@@ -151,16 +151,16 @@ fn quota_output_matches_kafka() {
         &["--delete-config", "rate,producer_byte_rate"],
         &["--delete-config", "consumer_byte_rate"],
     ] {
-        configs.refused(&[&["--alter"], what, &user]);
+        configs.rejected(&[&["--alter"], what, &user]);
     }
-    configs.refused(&[&[
+    configs.rejected(&[&[
         "--alter",
         "--add-config",
         "producer_byte_rate=1",
         "--ip",
         "127.0.0.9",
     ]]);
-    configs.refused(&[&[
+    configs.rejected(&[&[
         "--alter",
         "--add-config",
         "connection_creation_rate=1",
@@ -227,7 +227,7 @@ fn scram_output_matches_kafka() {
         &["--delete-config", "SCRAM-SHA-512"],
         &["--delete-config", "SCRAM-SHA-1,rate"],
     ] {
-        configs.refused(&[&["--alter"], &ANN, what]);
+        configs.rejected(&[&["--alter"], &ANN, what]);
     }
     if node.target() == Target::Chiplog {
         let both = "SCRAM-SHA-256=[password=x],SCRAM-SHA-512=[password=x]";
@@ -235,9 +235,9 @@ fn scram_output_matches_kafka() {
         assert_eq!(alter(&["--delete-config", "SCRAM-SHA-512"]), done);
     }
     let add = ["--alter", "--add-config", "SCRAM-SHA-256=[password=x]"];
-    configs.refused(&[&add, &["--user-defaults"]]);
-    configs.refused(&[&add, &["--client", "c"]]);
-    configs.refused(&[&[
+    configs.rejected(&[&add, &["--user-defaults"]]);
+    configs.rejected(&[&add, &["--client", "c"]]);
+    configs.rejected(&[&[
         "--alter",
         "--delete-config",
         "SCRAM-SHA-256",

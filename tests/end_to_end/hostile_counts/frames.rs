@@ -21,7 +21,7 @@ pub struct Case {
     pub version: i16,
     pub body: Body,
     /// The expected length of the response, if it is known.
-    pub answer_bytes: Option<usize>,
+    pub response_bytes: Option<usize>,
 }
 
 /// Concatenates `count` elements.
@@ -53,7 +53,7 @@ pub fn produce(topic: &str) -> Case {
         api_key: PRODUCE,
         version: 9,
         body: parts.raw(&each.0).raw(&[0, 0]),
-        answer_bytes: fixed(1 + 1 + 1 + topic.len() + 4 + 1 + 4 + 1, 33, count),
+        response_bytes: fixed(1 + 1 + 1 + topic.len() + 4 + 1 + 4 + 1, 33, count),
     }
 }
 
@@ -72,15 +72,15 @@ pub fn fetch(version: i16, topic: &str) -> Case {
     });
     let head = head.i32(1).string(topic).i32(count as i32);
     // Repeated partitions are answered once if they exist.
-    let answered = if topic == TOPIC { 1 } else { count };
+    let responded = if topic == TOPIC { 1 } else { count };
     Case {
         what: "partitions of Fetch",
         api_key: FETCH,
         version,
         body: head.raw(&each.0),
-        answer_bytes: match version {
-            0 => fixed(4 + 2 + topic.len() + 4, 18, answered),
-            _ => fixed(4 + 4 + 2 + topic.len() + 4, 30, answered),
+        response_bytes: match version {
+            0 => fixed(4 + 2 + topic.len() + 4, 18, responded),
+            _ => fixed(4 + 4 + 2 + topic.len() + 4, 30, responded),
         },
     }
 }
@@ -102,7 +102,7 @@ pub fn fetch_session() -> Case {
         api_key: FETCH,
         version: 12,
         body: head.raw(&each.0).raw(&[0, 1, 1, 0]),
-        answer_bytes: fixed(1 + 4 + 2 + 4 + 1 + 8 + 3 + 2, 37, count),
+        response_bytes: fixed(1 + 4 + 2 + 4 + 1 + 8 + 3 + 2, 37, count),
     }
 }
 
@@ -122,7 +122,7 @@ pub fn list_offsets(topic: &str) -> Case {
         api_key: LIST_OFFSETS,
         version: 2,
         body: head.raw(&each.0),
-        answer_bytes: fixed(4 + 4 + 2 + topic.len() + 4, 22, count),
+        response_bytes: fixed(4 + 4 + 2 + topic.len() + 4, 22, count),
     }
 }
 
@@ -137,7 +137,7 @@ pub fn offset_for_leader_epoch(topic: &str) -> Case {
         api_key: OFFSET_FOR_LEADER_EPOCH,
         version: 2,
         body: head.raw(&each.0),
-        answer_bytes: fixed(4 + 4 + 2 + topic.len() + 4, 18, count),
+        response_bytes: fixed(4 + 4 + 2 + topic.len() + 4, 18, count),
     }
 }
 
@@ -152,7 +152,7 @@ pub fn delete_records(topic: &str) -> Case {
         api_key: DELETE_RECORDS,
         version: 0,
         body: head.raw(&each.0).i32(1000),
-        answer_bytes: fixed(4 + 4 + 2 + topic.len() + 4, 14, count),
+        response_bytes: fixed(4 + 4 + 2 + topic.len() + 4, 14, count),
     }
 }
 
@@ -176,7 +176,7 @@ pub fn metadata_of_names() -> Case {
         api_key: METADATA,
         version: 4,
         body: Body::new().i32(count as i32).raw(&each.0).i8(0),
-        answer_bytes: None,
+        response_bytes: None,
     }
 }
 
@@ -188,7 +188,7 @@ pub fn metadata_of_one_name() -> Case {
         api_key: METADATA,
         version: 4,
         body: Body::new().i32(count as i32).raw(&each.0).i8(0),
-        answer_bytes: None,
+        response_bytes: None,
     }
 }
 
@@ -201,7 +201,7 @@ pub fn metadata_of_ids() -> Case {
         api_key: METADATA,
         version: 12,
         body: head.raw(&each.0).raw(&[0, 0, 0]),
-        answer_bytes: None,
+        response_bytes: None,
     }
 }
 
@@ -213,7 +213,7 @@ pub fn describe_configs(name: &str) -> Case {
         api_key: DESCRIBE_CONFIGS,
         version: 1,
         body: Body::new().i32(count as i32).raw(&each.0).i8(0),
-        answer_bytes: None,
+        response_bytes: None,
     }
 }
 
@@ -226,7 +226,7 @@ pub fn describe_configs_of_keys() -> Case {
         api_key: DESCRIBE_CONFIGS,
         version: 1,
         body: head.raw(&each.0).i8(0),
-        answer_bytes: None,
+        response_bytes: None,
     }
 }
 
@@ -244,7 +244,7 @@ pub fn find_coordinator(same: bool) -> Case {
         api_key: FIND_COORDINATOR,
         version: 4,
         body: head.raw(&each.0).raw(&[0]),
-        answer_bytes: None,
+        response_bytes: None,
     }
 }
 
@@ -259,7 +259,7 @@ pub fn create_topics() -> Case {
         api_key: CREATE_TOPICS,
         version: 1,
         body: Body::new().i32(count as i32).raw(&each.0).i32(1000).i8(0),
-        answer_bytes: None,
+        response_bytes: None,
     }
 }
 
@@ -272,7 +272,7 @@ pub fn create_topics_with_settings() -> Case {
         api_key: CREATE_TOPICS,
         version: 1,
         body: topic.i32(count as i32).raw(&each.0).i32(1000).i8(0),
-        answer_bytes: None,
+        response_bytes: None,
     }
 }
 
@@ -284,7 +284,7 @@ pub fn delete_topics() -> Case {
         api_key: DELETE_TOPICS,
         version: 1,
         body: Body::new().i32(count as i32).raw(&each.0).i32(1000),
-        answer_bytes: fixed(4 + 4, 9, count),
+        response_bytes: fixed(4 + 4, 9, count),
     }
 }
 
@@ -296,7 +296,7 @@ pub fn create_partitions() -> Case {
         api_key: CREATE_PARTITIONS,
         version: 0,
         body: Body::new().i32(count as i32).raw(&each.0).i32(1000).i8(0),
-        answer_bytes: None,
+        response_bytes: None,
     }
 }
 
@@ -308,7 +308,7 @@ pub fn alter_configs(api_key: i16) -> Case {
         api_key,
         version: 0,
         body: Body::new().i32(count as i32).raw(&each.0).i8(0),
-        answer_bytes: None,
+        response_bytes: None,
     }
 }
 
@@ -321,6 +321,6 @@ pub fn alter_configs_of_keys() -> Case {
         api_key: ALTER_CONFIGS,
         version: 0,
         body: head.raw(&each.0).i8(0),
-        answer_bytes: None,
+        response_bytes: None,
     }
 }

@@ -35,7 +35,7 @@ impl Many {
     }
 
     /// Returns the request with as many elements as fit into 16 MiB.
-    pub fn largest_refused(&self) -> Body {
+    pub fn largest_rejected(&self) -> Body {
         let wire = (self.element)(Body::new(), 1 << 20).0.len();
         self.of(FRAME_BYTES / wire)
     }

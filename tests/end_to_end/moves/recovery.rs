@@ -72,9 +72,14 @@ fn deleted_records_stay_deleted_after_a_move_and_a_kill() -> io::Result<()> {
     let (error, _) = produce_to(&mut node.connect(), "t", &batch(&records))?;
     assert_eq!(error, 0);
     let body = Body::new().i32(1).string("t").i32(1).i32(0).i64(4);
-    let mut answer = node.connect().ask(DELETE_RECORDS, 1, &body.i32(30_000));
-    let _ = (answer.i32(), answer.i32(), answer.string(), answer.i32());
-    assert_eq!((answer.i32(), answer.i64(), answer.i16()), (0, 4, 0));
+    let mut response = node.connect().ask(DELETE_RECORDS, 1, &body.i32(30_000));
+    let _ = (
+        response.i32(),
+        response.i32(),
+        response.string(),
+        response.i32(),
+    );
+    assert_eq!((response.i32(), response.i64(), response.i16()), (0, 4, 0));
     for _ in 0..2 {
         let to = elsewhere(&node, "t");
         assert_eq!(alter(&node, to, "t"), 0);
@@ -91,11 +96,11 @@ fn deleted_records_stay_deleted_after_a_move_and_a_kill() -> io::Result<()> {
 fn start_offset(node: &Node, topic: &str) -> i64 {
     const EARLIEST: i64 = -2;
     let body = Body::new().i32(-1).i32(1).string(topic).i32(1).i32(0);
-    let mut answer = node.connect().ask(LIST_OFFSETS, 1, &body.i64(EARLIEST));
-    let _ = (answer.i32(), answer.string(), answer.i32());
-    assert_eq!((answer.i32(), answer.i16()), (0, 0));
-    answer.i64(); // timestamp
-    answer.i64()
+    let mut response = node.connect().ask(LIST_OFFSETS, 1, &body.i64(EARLIEST));
+    let _ = (response.i32(), response.string(), response.i32());
+    assert_eq!((response.i32(), response.i16()), (0, 0));
+    response.i64(); // timestamp
+    response.i64()
 }
 
 /// Starts a node with log directories that Kafka can use.

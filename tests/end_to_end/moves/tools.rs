@@ -208,11 +208,16 @@ fn compacted_and_internal_topics_can_be_moved() {
         let to = directory(&node, "most").display().to_string();
         let topic = "__consumer_offsets";
         let body = Body::new().i32(1).string(&to).i32(1).string(topic);
-        let mut answer = node
-            .connect()
-            .ask(ALTER_REPLICA_LOG_DIRS, 1, &body.i32(1).i32(partition));
-        let _ = (answer.i32(), answer.i32(), answer.string(), answer.i32());
-        assert_eq!((answer.i32(), answer.i16()), (partition, 0));
+        let mut response =
+            node.connect()
+                .ask(ALTER_REPLICA_LOG_DIRS, 1, &body.i32(1).i32(partition));
+        let _ = (
+            response.i32(),
+            response.i32(),
+            response.string(),
+            response.i32(),
+        );
+        assert_eq!((response.i32(), response.i16()), (partition, 0));
     }
     reach("all of them have moved", 2 * SOON, || {
         let here = fs::read_dir(directory(&node, "most")).expect("it exists");

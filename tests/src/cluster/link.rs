@@ -33,7 +33,7 @@ struct State {
     /// A process, and the bytes at which it is to be interrupted.
     trigger: Option<(u32, Vec<u8>)>,
     /// The client's port of the connection that sent these bytes, until its response arrives.
-    unanswered: Option<u16>,
+    in_flight: Option<u16>,
 }
 
 /// One direction of a connection.
@@ -95,9 +95,9 @@ impl Link {
     }
 
     /// Waits for the response to the request that [`Link::cut_at`] held back.
-    pub fn wait_for_answer(&self) {
+    pub fn wait_for_response(&self) {
         reach("the request is answered", SOON, || {
-            self.cuts.lock().unanswered.is_none().then_some(())
+            self.cuts.lock().in_flight.is_none().then_some(())
         });
     }
 }
@@ -112,14 +112,14 @@ impl Cuts {
         let mut state = self.lock();
         if !flow.is_from_client {
             state
-                .unanswered
+                .in_flight
                 .take_if(|port| *port == flow.port && !bytes.is_empty());
             return None;
         }
         let (_, trigger) = state.trigger.as_ref().filter(|it| it.0 == flow.process)?;
         let at = bytes.windows(trigger.len()).position(|it| it == trigger)?;
         state.trigger = None;
-        state.unanswered = Some(flow.port);
+        state.in_flight = Some(flow.port);
         state.processes.insert(flow.process);
         Some(at)
     }

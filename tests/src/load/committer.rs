@@ -52,8 +52,8 @@ pub fn run(group: &'static str, context: &Context) {
 }
 
 fn fetch(consumer: &BaseConsumer) -> KafkaResult<Option<i64>> {
-    let answer = consumer.committed_offsets(position(Offset::Invalid), CALL_TIMEOUT)?;
-    let partition = &answer.elements()[0];
+    let response = consumer.committed_offsets(position(Offset::Invalid), CALL_TIMEOUT)?;
+    let partition = &response.elements()[0];
     partition.error()?;
     Ok(partition.offset().to_raw().filter(|offset| *offset >= 0))
 }

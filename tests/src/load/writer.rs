@@ -136,11 +136,11 @@ impl<'a> Writer<'a> {
                 writer: self.name,
                 number,
             };
-            let unanswered = Sent {
+            let in_flight = Sent {
                 outcome: Outcome::Unknown,
                 offset: None,
             };
-            self.context.history().sent.insert(record, unanswered);
+            self.context.history().sent.insert(record, in_flight);
             let value = encode(record);
             let message = BaseRecord::<(), str>::to(topic).partition(partition.1);
             self.producer

@@ -61,24 +61,24 @@ impl Node {
         const ALL_TOPICS: i32 = -1;
         let mut client = Connection::open_at(self.address()).ok()?;
         let body = Body::new().i32(ALL_TOPICS);
-        let mut answer = client.try_ask(METADATA, 1, &body).ok()?;
+        let mut response = client.try_ask(METADATA, 1, &body).ok()?;
         let mut brokers = Vec::new();
-        for _ in 0..answer.i32() {
-            brokers.push(answer.i32());
-            answer.string(); // host
-            answer.i32(); // port
-            answer.string(); // rack
+        for _ in 0..response.i32() {
+            brokers.push(response.i32());
+            response.string(); // host
+            response.i32(); // port
+            response.string(); // rack
         }
-        let controller = answer.i32();
+        let controller = response.i32();
         let mut partitions = Vec::new();
-        for _ in 0..answer.i32() {
-            answer.i16(); // error
-            let topic = answer.string().expect("topics have names");
-            answer.i8(); // whether it is internal
-            for _ in 0..answer.i32() {
-                answer.i16(); // error
-                let (number, leader) = (answer.i32(), answer.i32());
-                let mut ids = || (0..answer.i32()).map(|_| answer.i32()).collect();
+        for _ in 0..response.i32() {
+            response.i16(); // error
+            let topic = response.string().expect("topics have names");
+            response.i8(); // whether it is internal
+            for _ in 0..response.i32() {
+                response.i16(); // error
+                let (number, leader) = (response.i32(), response.i32());
+                let mut ids = || (0..response.i32()).map(|_| response.i32()).collect();
                 partitions.push(Partition {
                     topic: topic.clone(),
                     number,

@@ -1,19 +1,19 @@
 //! Parses `bootstrap.servers` as Kafka's clients do: `[protocol://]host:port`, separated by commas.
 //! The host may be in brackets.
 
-use super::Error;
+use super::ClientError;
 
 /// Returns each address as `host:port`.
-pub fn parse(list: &str) -> Result<Vec<String>, Error> {
+pub fn parse(list: &str) -> Result<Vec<String>, ClientError> {
     let names = list.split(',').map(str::trim);
     let names = names.filter(|name| !name.is_empty());
     let addresses = names.map(|name| {
-        let wrong = || Error::Settings(format!("Invalid url in bootstrap.servers: {name}"));
+        let wrong = || ClientError::Settings(format!("Invalid url in bootstrap.servers: {name}"));
         address(name).ok_or_else(wrong)
     });
-    let addresses = addresses.collect::<Result<Vec<String>, Error>>()?;
+    let addresses = addresses.collect::<Result<Vec<String>, ClientError>>()?;
     match addresses.is_empty() {
-        true => Err(Error::Settings(
+        true => Err(ClientError::Settings(
             "No resolvable bootstrap urls given in bootstrap.servers".to_owned(),
         )),
         false => Ok(addresses),

@@ -3,19 +3,19 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::config::Settings;
+use super::config::ClientSettings;
 use crate::interrupt::{self, CHECK_INTERVAL};
 
 /// The state of the backoff.
-pub struct Backoff {
+pub struct ExponentialBackoff {
     next: Duration,
     longest: Duration,
 }
 
-impl Backoff {
+impl ExponentialBackoff {
     /// Creates a backoff in its initial state.
-    pub fn new(settings: &Settings) -> Backoff {
-        Backoff {
+    pub fn new(settings: &ClientSettings) -> ExponentialBackoff {
+        ExponentialBackoff {
             next: settings.retry_backoff,
             longest: settings.retry_backoff_longest,
         }

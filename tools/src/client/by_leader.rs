@@ -6,27 +6,33 @@ use std::time::Instant;
 
 use protocol::error::ErrorCode;
 
-use super::backoff::Backoff;
-use super::{Client, Error, RETRIES_REPORTED_AFTER, Topic, TopicPartition};
+use super::backoff::ExponentialBackoff;
+use super::{
+    ClientError, ClientTopicMetadata, ClientTopicPartition, ClusterClient, RETRIES_REPORTED_AFTER,
+};
 use crate::note::note;
 
 /// The result for each partition.
-pub type ByPartition<T> = BTreeMap<TopicPartition, Result<T, Error>>;
+pub type ResultsByPartition<T> = BTreeMap<ClientTopicPartition, Result<T, ClientError>>;
 
-impl Client {
+impl ClusterClient {
     /// Calls `send` for each leader with its partitions, and collects the results of the
     /// partitions. The returned map contains every partition. Partitions without a leader are waited
     /// for only as long as an election takes; a leader that does not respond may still be replaced.
     pub fn send_to_leaders<T>(
         &mut self,
-        partitions: impl IntoIterator<Item = TopicPartition>,
-        mut send: impl FnMut(&mut Client, i32, &[TopicPartition]) -> Result<ByPartition<T>, Error>,
-    ) -> Result<ByPartition<T>, Error> {
+        partitions: impl IntoIterator<Item = ClientTopicPartition>,
+        mut send: impl FnMut(
+            &mut ClusterClient,
+            i32,
+            &[ClientTopicPartition],
+        ) -> Result<ResultsByPartition<T>, ClientError>,
+    ) -> Result<ResultsByPartition<T>, ClientError> {
         let begin = Instant::now();
         let deadline = self.deadline();
-        let mut backoff = Backoff::new(&self.settings);
-        let mut left: Vec<TopicPartition> = partitions.into_iter().collect();
-        let mut responses = ByPartition::new();
+        let mut backoff = ExponentialBackoff::new(&self.settings);
+        let mut left: Vec<ClientTopicPartition> = partitions.into_iter().collect();
+        let mut responses = ResultsByPartition::new();
         let mut has_warned = false;
         loop {
             responses.extend(self.send_to_leaders_once(&left, &mut send)?);
@@ -34,9 +40,9 @@ impl Client {
             if left.is_empty() {
                 return Ok(responses);
             }
-            let has_no_leader = |at: &TopicPartition| {
+            let has_no_leader = |at: &ClientTopicPartition| {
                 let error = responses[at].as_ref().err();
-                error.and_then(Error::code) == Some(ErrorCode::LeaderNotAvailable)
+                error.and_then(ClientError::code) == Some(ErrorCode::LeaderNotAvailable)
             };
             if left.iter().all(has_no_leader) && !self.may_wait_for_election() {
                 return Ok(responses);
@@ -55,7 +61,7 @@ impl Client {
                     if let Some(Err(last)) = responses.remove(&at) {
                         let after = deadline - begin;
                         let last = Box::new(last);
-                        responses.insert(at, Err(Error::TimedOut { after, last }));
+                        responses.insert(at, Err(ClientError::TimedOut { after, last }));
                     }
                 }
                 return Ok(responses);
@@ -63,19 +69,23 @@ impl Client {
         }
     }
 
-    /// Like [`Client::send_to_leaders`], without retrying.
+    /// Like [`ClusterClient::send_to_leaders`], without retrying.
     pub fn send_to_leaders_once<T>(
         &mut self,
-        partitions: &[TopicPartition],
-        mut send: impl FnMut(&mut Client, i32, &[TopicPartition]) -> Result<ByPartition<T>, Error>,
-    ) -> Result<ByPartition<T>, Error> {
-        let failed = |partitions: &[TopicPartition], error: &Error| {
+        partitions: &[ClientTopicPartition],
+        mut send: impl FnMut(
+            &mut ClusterClient,
+            i32,
+            &[ClientTopicPartition],
+        ) -> Result<ResultsByPartition<T>, ClientError>,
+    ) -> Result<ResultsByPartition<T>, ClientError> {
+        let failed = |partitions: &[ClientTopicPartition], error: &ClientError| {
             let partitions = partitions.iter().cloned();
             let failed = partitions.map(|at| (at, Err(error.clone())));
-            failed.collect::<ByPartition<T>>()
+            failed.collect::<ResultsByPartition<T>>()
         };
         // Partitions without a result are retried.
-        let mut responses = failed(partitions, &Error::of(ErrorCode::NetworkException));
+        let mut responses = failed(partitions, &ClientError::of(ErrorCode::NetworkException));
         let (leaders, without) = match self.leaders(partitions) {
             Err(error) if error.is_retriable() => return Ok(failed(partitions, &error)),
             found => found?,
@@ -83,7 +93,7 @@ impl Client {
         responses.extend(without.into_iter().map(|(at, error)| (at, Err(error))));
         for (leader, partitions) in leaders {
             match send(self, leader, &partitions) {
-                Ok(answered) => responses.extend(answered),
+                Ok(leader_results) => responses.extend(leader_results),
                 // Results of other leaders are kept.
                 Err(error) if error.is_retriable() => responses.extend(failed(&partitions, &error)),
                 Err(error) => return Err(error),
@@ -93,10 +103,13 @@ impl Client {
     }
 
     /// Groups the partitions by leader, and returns an error for each partition without a leader.
-    fn leaders(&mut self, partitions: &[TopicPartition]) -> Result<PartitionsByLeader, Error> {
-        let mut leaders: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
+    fn leaders(
+        &mut self,
+        partitions: &[ClientTopicPartition],
+    ) -> Result<PartitionsByLeader, ClientError> {
+        let mut leaders: BTreeMap<i32, Vec<ClientTopicPartition>> = BTreeMap::new();
         let mut without = Vec::new();
-        let mut topics: BTreeMap<&str, Result<Topic, ErrorCode>> = BTreeMap::new();
+        let mut topics: BTreeMap<&str, Result<ClientTopicMetadata, ErrorCode>> = BTreeMap::new();
         for at in partitions {
             let name = at.topic.as_str();
             if !topics.contains_key(name) {
@@ -118,7 +131,7 @@ impl Client {
             };
             match leader {
                 Ok(leader) => leaders.entry(leader).or_default().push(at.clone()),
-                Err(code) => without.push((at.clone(), Error::of(code))),
+                Err(code) => without.push((at.clone(), ClientError::of(code))),
             }
         }
         Ok((leaders, without))
@@ -126,6 +139,6 @@ impl Client {
 }
 
 type PartitionsByLeader = (
-    BTreeMap<i32, Vec<TopicPartition>>,
-    Vec<(TopicPartition, Error)>,
+    BTreeMap<i32, Vec<ClientTopicPartition>>,
+    Vec<(ClientTopicPartition, ClientError)>,
 );

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
 
-use super::{Client, CoordinatorType, Error, TopicPartition};
+use super::{ClientError, ClientTopicPartition, ClusterClient, CoordinatorType};
 
 /// A group's committed offset of one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Committed {
+pub struct GroupCommittedOffset {
     /// The offset of the next record to be consumed.
     pub offset: i64,
     /// The leader epoch of the last consumed record; -1 if unknown.
@@ -17,15 +17,15 @@ pub struct Committed {
     pub metadata: String,
 }
 
-impl Client {
+impl ClusterClient {
     /// Returns the committed offsets of these partitions, or of all partitions.
     pub fn committed_offsets(
         &mut self,
         group: &str,
-        partitions: Option<&[TopicPartition]>,
-    ) -> Result<BTreeMap<TopicPartition, Committed>, Error> {
+        partitions: Option<&[ClientTopicPartition]>,
+    ) -> Result<BTreeMap<ClientTopicPartition, GroupCommittedOffset>, ClientError> {
         let topics = partitions.map(|partitions| {
-            let topics = TopicPartition::by_topic(partitions.iter().map(|at| (at, ())));
+            let topics = ClientTopicPartition::by_topic(partitions.iter().map(|at| (at, ())));
             let topics = topics.into_iter();
             topics
                 .map(|(name, indexes)| OffsetFetchRequestTopic {
@@ -42,17 +42,18 @@ impl Client {
         self.retry(|client| {
             let coordinator = client.coordinator(CoordinatorType::Group, group)?;
             let response = client.send_to_broker(coordinator, &request)?;
-            Error::check(response.error_code, None)?;
+            ClientError::check(response.error_code, None)?;
             let mut committed = BTreeMap::new();
             for topic in response.topics {
                 for partition in topic.partitions {
-                    Error::check(partition.error_code, None)?;
-                    let at = TopicPartition::new(topic.name.as_ref(), partition.partition_index);
+                    ClientError::check(partition.error_code, None)?;
+                    let at =
+                        ClientTopicPartition::new(topic.name.as_ref(), partition.partition_index);
                     if partition.committed_offset >= 0 {
                         let metadata = partition.metadata.unwrap_or_default();
                         committed.insert(
                             at,
-                            Committed {
+                            GroupCommittedOffset {
                                 offset: partition.committed_offset,
                                 leader_epoch: partition.committed_leader_epoch,
                                 metadata: metadata.into_owned(),

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use controller::config_values::Values;
+use controller::config_values::ConfigValues;
 
-use super::Error;
+use super::ClientError;
 
 /// An election takes a fraction of this once the cluster has noticed a failure. A partition that
 /// has no leader for longer waits for a broker to return.
@@ -13,7 +13,7 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The settings of a client.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct ClientSettings {
     /// `client.id`.
     pub client_id: String,
     /// `request.timeout.ms`: the timeout of a single request.
@@ -30,16 +30,16 @@ pub struct Settings {
     pub retry_backoff_longest: Duration,
 }
 
-impl Settings {
+impl ClientSettings {
     /// Reads the settings from `values`. `client_id` is the default of `client.id`.
-    pub fn new(values: &Values, client_id: &str) -> Result<Settings, Error> {
+    pub fn new(values: &ConfigValues, client_id: &str) -> Result<ClientSettings, ClientError> {
         let protocol = values.text("security.protocol").unwrap_or_default();
         if !protocol.eq_ignore_ascii_case("PLAINTEXT") {
-            return Err(Error::Settings(format!(
+            return Err(ClientError::Settings(format!(
                 "security.protocol={protocol} is not supported by this tool: only PLAINTEXT is"
             )));
         }
-        Ok(Settings {
+        Ok(ClientSettings {
             client_id: values.text("client.id").unwrap_or(client_id.to_owned()),
             request_timeout: values.millis("request.timeout.ms"),
             api_timeout: values.millis("default.api.timeout.ms"),
@@ -55,7 +55,7 @@ impl Settings {
 }
 
 /// Returns the unknown keys, except those that only matter for secure connections.
-pub fn unknown(values: &Values) -> impl Iterator<Item = &str> {
+pub fn unknown(values: &ConfigValues) -> impl Iterator<Item = &str> {
     values.unknown().filter(|key| {
         let is_security = key.starts_with("ssl.") || key.starts_with("sasl.");
         !is_security && *key != "security.providers"
@@ -65,19 +65,21 @@ pub fn unknown(values: &Values) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::keys;
+    use crate::client::known_properties;
 
-    fn values(pairs: &[(&str, &str)]) -> Result<Values, String> {
+    fn values(pairs: &[(&str, &str)]) -> Result<ConfigValues, String> {
         let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
         let given = pairs.iter().map(owned).collect();
-        Values::new(given, keys::producer).map_err(|error| error.message)
+        ConfigValues::new(given, known_properties::producer).map_err(|error| error.message)
     }
 
     #[test]
     fn unsupported_security_protocols_are_refused() {
-        let of = |protocol| Settings::new(&values(&[("security.protocol", protocol)]).unwrap(), "");
-        let refusal = of("SSL").unwrap_err().to_string();
-        assert!(refusal.contains("security.protocol=SSL"), "{refusal}");
+        let of = |protocol| {
+            ClientSettings::new(&values(&[("security.protocol", protocol)]).unwrap(), "")
+        };
+        let rejection = of("SSL").unwrap_err().to_string();
+        assert!(rejection.contains("security.protocol=SSL"), "{rejection}");
         assert!(of(" plaintext ").is_ok());
         assert!(values(&[("security.protocol", "TLS")]).is_err());
     }
@@ -91,7 +93,7 @@ mod tests {
             ("no.such.key", "1"),
         ]);
         let given = given.unwrap();
-        let settings = Settings::new(&given, "tool").unwrap();
+        let settings = ClientSettings::new(&given, "tool").unwrap();
         assert_eq!(settings.request_timeout, Duration::from_secs(5));
         assert_eq!(settings.api_timeout, Duration::from_secs(60));
         assert_eq!(settings.client_id, "tool");

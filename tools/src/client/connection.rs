@@ -11,7 +11,7 @@ use protocol::messages::api_versions::{ApiVersion, ApiVersionsRequest};
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::wire::{Decoder, Encoder};
 
-use super::{Error, Exchange, Settings};
+use super::{ClientError, ClientRequest, ClientSettings};
 use crate::interrupt::{self, CHECK_INTERVAL};
 
 /// The version of ApiVersions requests. Every broker since 2.4 supports it.
@@ -29,13 +29,13 @@ pub struct WaitLimits {
 }
 
 /// Reads a socket whose own timeout is [`CHECK_INTERVAL`].
-struct LimitedReader<'a> {
+struct DeadlineReader<'a> {
     stream: &'a TcpStream,
     limits: WaitLimits,
 }
 
 /// A connection to a broker whose supported versions are known.
-pub struct Connection {
+pub struct ToolBrokerConnection {
     stream: TcpStream,
     address: String,
     client_id: String,
@@ -43,14 +43,18 @@ pub struct Connection {
     correlation: i32,
 }
 
-impl Connection {
+impl ToolBrokerConnection {
     /// Connects to `host:port` and requests the supported versions. A broker that accepts the
     /// connection but does not respond gets no more time than one that does not accept it.
-    pub fn open(address: &str, settings: &Settings, grace: Duration) -> Result<Connection, Error> {
+    pub fn open(
+        address: &str,
+        settings: &ClientSettings,
+        grace: Duration,
+    ) -> Result<ToolBrokerConnection, ClientError> {
         let timeout = settings.connect_timeout.min(settings.request_timeout);
         let limits = WaitLimits { timeout, grace };
         let stream = connect_unless_interrupted(address, settings, grace);
-        let mut connection = Connection {
+        let mut connection = ToolBrokerConnection {
             stream: stream.map_err(|error| failed(address, error, grace))?,
             address: address.to_owned(),
             client_id: settings.client_id.clone(),
@@ -62,13 +66,13 @@ impl Connection {
             client_software_version: env!("CARGO_PKG_VERSION").into(),
         };
         let response = connection.send_in_version(limits, &request, API_VERSIONS_VERSION)?;
-        Error::check(response.error_code, None)?;
+        ClientError::check(response.error_code, None)?;
         connection.versions = response.api_keys;
         Ok(connection)
     }
 
     /// Returns the newest version that both sides support; fails if it is older than `oldest`.
-    pub fn version_of<E: Exchange>(&self, oldest: i16) -> Result<i16, Error> {
+    pub fn version_of<E: ClientRequest>(&self, oldest: i16) -> Result<i16, ClientError> {
         let oldest = oldest.max(E::OLDEST);
         let key = E::KEY.code();
         let offered = self.versions.iter().find(|api| api.api_key == key);
@@ -76,7 +80,7 @@ impl Connection {
             let newest = api.max_version.min(E::NEWEST);
             (newest >= api.min_version.max(oldest)).then_some(newest)
         });
-        agreed.ok_or_else(|| Error::Unsupported {
+        agreed.ok_or_else(|| ClientError::Unsupported {
             address: self.address.clone(),
             key: E::KEY,
             oldest,
@@ -85,31 +89,31 @@ impl Connection {
     }
 
     /// Sends a request and waits for its response.
-    pub fn send_within<E: Exchange>(
+    pub fn send_within<E: ClientRequest>(
         &mut self,
         limits: WaitLimits,
         request: &E,
         oldest: i16,
-    ) -> Result<E::Response, Error> {
+    ) -> Result<E::Response, ClientError> {
         let version = self.version_of::<E>(oldest)?;
         self.send_in_version(limits, request, version)
     }
 
-    fn send_in_version<E: Exchange>(
+    fn send_in_version<E: ClientRequest>(
         &mut self,
         limits: WaitLimits,
         request: &E,
         version: i16,
-    ) -> Result<E::Response, Error> {
+    ) -> Result<E::Response, ClientError> {
         self.correlation += 1;
         let frame = self.frame(request, version)?;
         let failed = |error| failed(&self.address, error, limits.grace);
         (&self.stream).write_all(&frame).map_err(failed)?;
-        if !request.is_answered() {
+        if !request.expects_response() {
             return Ok(E::Response::default());
         }
         let response = self.receive(limits).map_err(failed)?;
-        let unreadable = |source| Error::Decode {
+        let unreadable = |source| ClientError::Decode {
             address: self.address.clone(),
             key: E::KEY,
             source,
@@ -126,8 +130,8 @@ impl Connection {
         E::decode(&mut decoder, version).map_err(unreadable)
     }
 
-    fn frame<E: Exchange>(&self, request: &E, version: i16) -> Result<Vec<u8>, Error> {
-        let cannot_encode = |source| Error::Encode {
+    fn frame<E: ClientRequest>(&self, request: &E, version: i16) -> Result<Vec<u8>, ClientError> {
+        let cannot_encode = |source| ClientError::Encode {
             key: E::KEY,
             source,
         };
@@ -153,7 +157,7 @@ impl Connection {
 
     fn receive(&self, limits: WaitLimits) -> io::Result<Vec<u8>> {
         let stream = &self.stream;
-        let mut reader = LimitedReader { stream, limits };
+        let mut reader = DeadlineReader { stream, limits };
         let mut length = [0; 4];
         reader.read_exact(&mut length)?;
         let length = u64::from(u32::from_be_bytes(length));
@@ -170,7 +174,7 @@ impl Connection {
     }
 }
 
-impl Read for LimitedReader<'_> {
+impl Read for DeadlineReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let begin = Instant::now();
         loop {
@@ -185,15 +189,15 @@ impl Read for LimitedReader<'_> {
     }
 }
 
-fn failed(address: &str, source: io::Error, grace: Duration) -> Error {
+fn failed(address: &str, source: io::Error, grace: Duration) -> ClientError {
     let source = match source.kind() {
-        ErrorKind::WouldBlock if interrupt::is_due(grace) => return Error::Interrupted,
+        ErrorKind::WouldBlock if interrupt::is_due(grace) => return ClientError::Interrupted,
         ErrorKind::WouldBlock => {
             io::Error::new(ErrorKind::TimedOut, "no response within request.timeout.ms")
         }
         _ => source,
     };
-    Error::Connection {
+    ClientError::Connection {
         address: address.to_owned(),
         source: Arc::new(source),
     }
@@ -202,7 +206,7 @@ fn failed(address: &str, source: io::Error, grace: Duration) -> Error {
 /// Connects on another thread, since neither the lookup of a name nor a connect can be interrupted.
 fn connect_unless_interrupted(
     address: &str,
-    settings: &Settings,
+    settings: &ClientSettings,
     grace: Duration,
 ) -> io::Result<TcpStream> {
     let (address, settings) = (address.to_owned(), settings.clone());
@@ -217,7 +221,7 @@ fn connect_unless_interrupted(
     }
 }
 
-fn connect(address: &str, settings: &Settings) -> io::Result<TcpStream> {
+fn connect(address: &str, settings: &ClientSettings) -> io::Result<TcpStream> {
     let mut last = None;
     let mut addresses: Vec<SocketAddr> = address.to_socket_addrs()?.collect();
     // A broker that advertises "localhost" mostly listens on 127.0.0.1.

@@ -2,15 +2,15 @@
 
 use protocol::error::ErrorCode;
 
-use super::backoff::Backoff;
-use super::{Client, CoordinatorType, Error};
+use super::backoff::ExponentialBackoff;
+use super::{ClientError, ClusterClient, CoordinatorType};
 
 /// What the brokers returned.
-pub struct Listing<T> {
+pub struct CoordinatorListing<T> {
     /// The results by broker.
     pub found: Vec<(i32, T)>,
     /// Each part of the cluster that is not in the results, with the reason.
-    pub lacking: Vec<(String, Error)>,
+    pub lacking: Vec<(String, ClientError)>,
 }
 
 impl CoordinatorType {
@@ -22,18 +22,18 @@ impl CoordinatorType {
     }
 }
 
-impl Client {
+impl ClusterClient {
     /// Calls `send` for each broker. A broker lists only what is in the partitions that it leads, so
     /// after a failure the request is sent to all again: one of them may have taken over.
     pub(super) fn send_to_coordinators<T>(
         &mut self,
         of: CoordinatorType,
-        mut send: impl FnMut(&mut Client, i32) -> Result<T, Error>,
-    ) -> Result<Listing<T>, Error> {
+        mut send: impl FnMut(&mut ClusterClient, i32) -> Result<T, ClientError>,
+    ) -> Result<CoordinatorListing<T>, ClientError> {
         let deadline = self.deadline();
-        let mut backoff = Backoff::new(&self.settings);
+        let mut backoff = ExponentialBackoff::new(&self.settings);
         loop {
-            let mut listing = Listing {
+            let mut listing = CoordinatorListing {
                 found: Vec::new(),
                 lacking: self.retry(|client| client.without_coordinator(of))?,
             };
@@ -55,16 +55,19 @@ impl Client {
     }
 
     /// Updates the known brokers, and returns the internal topic's partitions that have no leader.
-    fn without_coordinator(&mut self, of: CoordinatorType) -> Result<Vec<(String, Error)>, Error> {
+    fn without_coordinator(
+        &mut self,
+        of: CoordinatorType,
+    ) -> Result<Vec<(String, ClientError)>, ClientError> {
         let topic = match self.topic(of.topic()) {
             // The topic is not created yet, or this client may not describe it.
-            Err(Error::Refused { .. }) => return Ok(Vec::new()),
+            Err(ClientError::Rejected { .. }) => return Ok(Vec::new()),
             topic => topic?,
         };
         let offline = topic.partitions.iter().filter(|it| it.leader.is_none());
         let offline: Vec<String> = offline.map(|it| it.index.to_string()).collect();
         let part = format!("partitions {} of {}", offline.join(","), topic.name);
-        let error = Error::of(ErrorCode::CoordinatorNotAvailable);
+        let error = ClientError::of(ErrorCode::CoordinatorNotAvailable);
         Ok(Vec::from_iter(
             (!offline.is_empty()).then_some((part, error)),
         ))

@@ -11,7 +11,7 @@ use protocol::wire::{DecodeError, EncodeError};
 
 /// Why a request failed.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum Error {
+pub enum ClientError {
     /// The settings are invalid.
     #[error("{0}")]
     Settings(String),
@@ -24,7 +24,7 @@ pub enum Error {
     },
     /// The broker returned an error.
     #[error("{}", message_of(*code, message.as_deref()))]
-    Refused {
+    Rejected {
         /// Kafka's error code.
         code: i16,
         /// The broker's error message, if it sent one.
@@ -73,46 +73,46 @@ pub enum Error {
         /// `default.api.timeout.ms`.
         after: Duration,
         /// The error of the last attempt.
-        last: Box<Error>,
+        last: Box<ClientError>,
     },
 }
 
-impl Error {
+impl ClientError {
     /// Creates an error with this code.
-    pub fn of(code: ErrorCode) -> Error {
-        Error::Refused {
+    pub fn of(code: ErrorCode) -> ClientError {
+        ClientError::Rejected {
             code: code.code(),
             message: None,
         }
     }
 
     /// Creates an error with this code and message.
-    pub fn with_message(code: ErrorCode, message: String) -> Error {
-        Error::Refused {
+    pub fn with_message(code: ErrorCode, message: String) -> ClientError {
+        ClientError::Rejected {
             code: code.code(),
             message: Some(message),
         }
     }
 
     /// Returns an error unless the code is 0.
-    pub fn check(code: i16, message: Option<Cow<'_, str>>) -> Result<(), Error> {
+    pub fn check(code: i16, message: Option<Cow<'_, str>>) -> Result<(), ClientError> {
         match code {
             0 => Ok(()),
-            code => Err(Error::Refused {
+            code => Err(ClientError::Rejected {
                 code,
                 message: message.map(Cow::into_owned),
             }),
         }
     }
 
-    /// Like [`Error::check`], for one of several items in a response. The outer error means that
+    /// Like [`ClientError::check`], for one of several items in a response. The outer error means that
     /// another broker is responsible and the whole request must be repeated; the inner result is
     /// that of the item.
     pub fn check_item(
         code: i16,
         message: Option<Cow<'_, str>>,
-    ) -> Result<Result<(), Error>, Error> {
-        match Error::check(code, message) {
+    ) -> Result<Result<(), ClientError>, ClientError> {
+        match ClientError::check(code, message) {
             Err(error) if error.is_wrong_broker() => Err(error),
             outcomes => Ok(outcomes),
         }
@@ -121,8 +121,8 @@ impl Error {
     /// Returns Kafka's error code, if the broker returned one.
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
-            Error::Refused { code, .. } => ErrorCode::from_code(*code),
-            Error::TimedOut { last, .. } => last.code(),
+            ClientError::Rejected { code, .. } => ErrorCode::from_code(*code),
+            ClientError::TimedOut { last, .. } => last.code(),
             _ => None,
         }
     }
@@ -131,15 +131,17 @@ impl Error {
     pub fn is_connection_error(&self) -> bool {
         matches!(
             self,
-            Error::Connection { .. } | Error::Decode { .. } | Error::Interrupted
+            ClientError::Connection { .. } | ClientError::Decode { .. } | ClientError::Interrupted
         )
     }
 
     /// Returns whether the same request may succeed later.
     pub fn is_retriable(&self) -> bool {
         match self {
-            Error::Connection { .. } | Error::NoController | Error::NoSuchBroker(_) => true,
-            Error::Refused { code, .. } => {
+            ClientError::Connection { .. }
+            | ClientError::NoController
+            | ClientError::NoSuchBroker(_) => true,
+            ClientError::Rejected { code, .. } => {
                 ErrorCode::from_code(*code).is_some_and(is_retriable_code)
             }
             _ => false,
@@ -148,7 +150,7 @@ impl Error {
 
     /// Returns whether the error is retriable, or a timeout after retriable errors.
     pub fn is_temporary(&self) -> bool {
-        self.is_retriable() || matches!(self, Error::TimedOut { .. })
+        self.is_retriable() || matches!(self, ClientError::TimedOut { .. })
     }
 
     /// Returns whether the cluster could not serve the request, as opposed to rejecting it. Clients
@@ -175,10 +177,12 @@ impl Error {
         let name = match self.code() {
             Some(code) => java_name(code),
             None => match self {
-                Error::TimedOut { .. } => "Timeout".to_owned(),
-                Error::Unsupported { .. } | Error::Encode { .. } => "UnsupportedVersion".to_owned(),
-                Error::Connection { .. } => "Disconnect".to_owned(),
-                Error::Interrupted => "Interrupt".to_owned(),
+                ClientError::TimedOut { .. } => "Timeout".to_owned(),
+                ClientError::Unsupported { .. } | ClientError::Encode { .. } => {
+                    "UnsupportedVersion".to_owned()
+                }
+                ClientError::Connection { .. } => "Disconnect".to_owned(),
+                ClientError::Interrupted => "Interrupt".to_owned(),
                 _ => return "org.apache.kafka.common.KafkaException".to_owned(),
             },
         };
@@ -256,7 +260,7 @@ mod tests {
 
     #[test]
     fn exception_classes_match_kafka() {
-        let class = |code| Error::of(code).java_class();
+        let class = |code| ClientError::of(code).java_class();
         let start = "org.apache.kafka.common.errors.";
         for (code, name) in [
             (
@@ -273,13 +277,13 @@ mod tests {
 
     #[test]
     fn the_brokers_message_takes_precedence() {
-        let given = Error::check(3, Some("no such thing".into())).unwrap_err();
+        let given = ClientError::check(3, Some("no such thing".into())).unwrap_err();
         assert_eq!(given.to_string(), "no such thing");
-        let silent = Error::check(3, None).unwrap_err().to_string();
+        let silent = ClientError::check(3, None).unwrap_err().to_string();
         assert!(
             silent.starts_with(|first: char| first.is_uppercase()),
             "{silent}"
         );
-        assert!(Error::check(0, None).is_ok());
+        assert!(ClientError::check(0, None).is_ok());
     }
 }

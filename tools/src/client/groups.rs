@@ -16,48 +16,50 @@ use protocol::messages::offset_delete::{
 use protocol::records::consumer_protocol::ConsumerProtocolAssignment;
 use protocol::wire::Decoder;
 
-use super::{ByPartition, Client, CoordinatorType, Error, TopicPartition};
+use super::{
+    ClientError, ClientTopicPartition, ClusterClient, CoordinatorType, ResultsByPartition,
+};
 
 /// The description of a group.
 #[derive(Clone, Debug)]
-pub struct Group {
+pub struct ConsumerGroupDescription {
     pub id: String,
     /// `Stable`, `Empty`, `Dead` and so on.
     pub state: String,
     /// The name of the assignor chosen.
     pub assignor: String,
-    pub members: Vec<Member>,
+    pub members: Vec<GroupMemberDescription>,
     /// The coordinator: its id and `host:port`.
     pub coordinator: (i32, String),
 }
 
 /// A member of a group.
 #[derive(Clone, Debug)]
-pub struct Member {
+pub struct GroupMemberDescription {
     pub id: String,
     /// Its static id, if it has one.
     pub instance_id: Option<String>,
     pub client_id: String,
     /// The host that it connects from.
     pub host: String,
-    pub assignment: Vec<TopicPartition>,
+    pub assignment: Vec<ClientTopicPartition>,
 }
 
-impl Client {
+impl ClusterClient {
     /// Returns all consumer groups of the cluster, or only those with these states and types. Warns
     /// about coordinators that are not available.
     pub fn list_groups(
         &mut self,
         states: &[String],
         types: &[String],
-    ) -> Result<Vec<ListedGroup<'static>>, Error> {
+    ) -> Result<Vec<ListedGroup<'static>>, ClientError> {
         let request = ListGroupsRequest {
             states_filter: states.iter().map(|state| state.as_str().into()).collect(),
             types_filter: types.iter().map(|kind| kind.as_str().into()).collect(),
         };
         let listing = self.send_to_coordinators(CoordinatorType::Group, |client, broker| {
             let response = client.send_to_broker(broker, &request)?;
-            Error::check(response.error_code, None)?;
+            ClientError::check(response.error_code, None)?;
             Ok(response.groups)
         })?;
         for (part, error) in &listing.lacking {
@@ -76,7 +78,7 @@ impl Client {
     }
 
     /// Describes a group. The state of a group that does not exist is `Dead`.
-    pub fn describe_group(&mut self, id: &str) -> Result<Group, Error> {
+    pub fn describe_group(&mut self, id: &str) -> Result<ConsumerGroupDescription, ClientError> {
         let request = DescribeGroupsRequest {
             groups: vec![id.into()],
             include_authorized_operations: false,
@@ -84,16 +86,16 @@ impl Client {
         self.retry(|client| {
             let coordinator = client.coordinator(CoordinatorType::Group, id)?;
             let response = client.send_to_broker(coordinator, &request)?;
-            let unknown = || Error::of(ErrorCode::GroupIdNotFound);
+            let unknown = || ClientError::of(ErrorCode::GroupIdNotFound);
             let group = response.groups.into_iter().next().ok_or_else(unknown)?;
-            Error::check(group.error_code, None)?;
+            ClientError::check(group.error_code, None)?;
             let address = client.brokers[&coordinator].clone();
-            Group::of(group, (coordinator, address))
+            ConsumerGroupDescription::of(group, (coordinator, address))
         })
     }
 
     /// Deletes a group and its offsets.
-    pub fn delete_group(&mut self, id: &str) -> Result<(), Error> {
+    pub fn delete_group(&mut self, id: &str) -> Result<(), ClientError> {
         let request = DeleteGroupsRequest {
             groups_names: vec![id.into()],
         };
@@ -103,7 +105,7 @@ impl Client {
             response
                 .results
                 .iter()
-                .try_for_each(|result| Error::check(result.error_code, None))
+                .try_for_each(|result| ClientError::check(result.error_code, None))
         })
     }
 
@@ -111,9 +113,10 @@ impl Client {
     pub fn delete_offsets(
         &mut self,
         group: &str,
-        partitions: &[TopicPartition],
-    ) -> Result<ByPartition<()>, Error> {
-        let topics = TopicPartition::by_topic(partitions.iter().map(|at| (at, ()))).into_iter();
+        partitions: &[ClientTopicPartition],
+    ) -> Result<ResultsByPartition<()>, ClientError> {
+        let topics =
+            ClientTopicPartition::by_topic(partitions.iter().map(|at| (at, ()))).into_iter();
         let partition = |(partition_index, ())| OffsetDeleteRequestPartition { partition_index };
         let request = OffsetDeleteRequest {
             group_id: group.into(),
@@ -127,12 +130,13 @@ impl Client {
         self.retry(|client| {
             let coordinator = client.coordinator(CoordinatorType::Group, group)?;
             let response = client.send_to_broker(coordinator, &request)?;
-            Error::check(response.error_code, None)?;
-            let mut deleted = ByPartition::new();
+            ClientError::check(response.error_code, None)?;
+            let mut deleted = ResultsByPartition::new();
             for topic in response.topics {
                 for partition in topic.partitions {
-                    let at = TopicPartition::new(topic.name.as_ref(), partition.partition_index);
-                    deleted.insert(at, Error::check(partition.error_code, None));
+                    let at =
+                        ClientTopicPartition::new(topic.name.as_ref(), partition.partition_index);
+                    deleted.insert(at, ClientError::check(partition.error_code, None));
                 }
             }
             Ok(deleted)
@@ -143,15 +147,15 @@ impl Client {
     pub fn alter_offsets(
         &mut self,
         group: &str,
-        offsets: &BTreeMap<TopicPartition, i64>,
-    ) -> Result<(), Error> {
+        offsets: &BTreeMap<ClientTopicPartition, i64>,
+    ) -> Result<(), ClientError> {
         let partition = |(partition_index, offset): (i32, &i64)| OffsetCommitRequestPartition {
             partition_index,
             committed_offset: *offset,
             committed_metadata: Some("".into()),
             ..Default::default()
         };
-        let topics = TopicPartition::by_topic(offsets).into_iter();
+        let topics = ClientTopicPartition::by_topic(offsets).into_iter();
         let request = OffsetCommitRequest {
             group_id: group.into(),
             generation_id_or_member_epoch: -1,
@@ -167,28 +171,34 @@ impl Client {
             let coordinator = client.coordinator(CoordinatorType::Group, group)?;
             let response = client.send_to_broker(coordinator, &request)?;
             let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-            partitions.try_for_each(|partition| Error::check(partition.error_code, None))
+            partitions.try_for_each(|partition| ClientError::check(partition.error_code, None))
         })
     }
 }
 
-impl Group {
-    fn of(group: DescribedGroup<'_>, coordinator: (i32, String)) -> Result<Group, Error> {
+impl ConsumerGroupDescription {
+    fn of(
+        group: DescribedGroup<'_>,
+        coordinator: (i32, String),
+    ) -> Result<ConsumerGroupDescription, ClientError> {
         let is_of_consumers = group.protocol_type == "consumer" || group.protocol_type.is_empty();
         if !is_of_consumers {
-            return Err(Error::Settings(format!(
+            return Err(ClientError::Settings(format!(
                 "GroupId {} is not a consumer group ({}).",
                 group.group_id, group.protocol_type
             )));
         }
-        let members = group.members.into_iter().map(|member| Member {
-            id: member.member_id.into_owned(),
-            instance_id: member.group_instance_id.map(|id| id.into_owned()),
-            client_id: member.client_id.into_owned(),
-            host: member.client_host.into_owned(),
-            assignment: assigned_partitions(&member.member_assignment),
-        });
-        Ok(Group {
+        let members = group
+            .members
+            .into_iter()
+            .map(|member| GroupMemberDescription {
+                id: member.member_id.into_owned(),
+                instance_id: member.group_instance_id.map(|id| id.into_owned()),
+                client_id: member.client_id.into_owned(),
+                host: member.client_host.into_owned(),
+                assignment: assigned_partitions(&member.member_assignment),
+            });
+        Ok(ConsumerGroupDescription {
             id: group.group_id.into_owned(),
             state: group.group_state.into_owned(),
             assignor: group.protocol_data.into_owned(),
@@ -199,7 +209,7 @@ impl Group {
 }
 
 /// Decodes the partitions of an assignment. Returns none if the assignment is malformed.
-pub fn assigned_partitions(assignment: &[u8]) -> Vec<TopicPartition> {
+pub fn assigned_partitions(assignment: &[u8]) -> Vec<ClientTopicPartition> {
     let mut decoder = Decoder::from_peer(assignment);
     let version = decoder
         .i16()
@@ -208,7 +218,7 @@ pub fn assigned_partitions(assignment: &[u8]) -> Vec<TopicPartition> {
     let mut partitions = Vec::new();
     for topic in read.assigned_partitions {
         for partition in topic.partitions {
-            partitions.push(TopicPartition::new(topic.topic.as_ref(), partition));
+            partitions.push(ClientTopicPartition::new(topic.topic.as_ref(), partition));
         }
     }
     partitions

@@ -6,7 +6,7 @@ use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 
-use super::{ByPartition, Client, Error, TopicPartition};
+use super::{ClientError, ClientTopicPartition, ClusterClient, ResultsByPartition};
 
 /// The id in place of a broker's in requests of consumers.
 const CONSUMER: i32 = -1;
@@ -55,7 +55,7 @@ impl OffsetSpec {
 
 /// Which records are visible.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Isolation {
+pub enum ClientIsolationLevel {
     /// All records below the high watermark.
     #[default]
     ReadUncommitted = 0,
@@ -72,29 +72,29 @@ pub struct ListedOffset {
     pub timestamp: i64,
 }
 
-impl Client {
+impl ClusterClient {
     /// Looks up offsets of partitions at their leaders.
     pub fn list_offsets(
         &mut self,
-        wanted: &BTreeMap<TopicPartition, OffsetSpec>,
-        isolation: Isolation,
-    ) -> Result<ByPartition<ListedOffset>, Error> {
+        wanted: &BTreeMap<ClientTopicPartition, OffsetSpec>,
+        isolation: ClientIsolationLevel,
+    ) -> Result<ResultsByPartition<ListedOffset>, ClientError> {
         self.send_to_leaders(wanted.keys().cloned(), |client, leader, partitions| {
-            let asked = partitions.iter().map(|at| (at, wanted[at])).collect();
-            client.list_offsets_of(leader, &asked, isolation)
+            let requested = partitions.iter().map(|at| (at, wanted[at])).collect();
+            client.list_offsets_of(leader, &requested, isolation)
         })
     }
 
-    /// Like [`Client::list_offsets`], without retrying.
+    /// Like [`ClusterClient::list_offsets`], without retrying.
     pub fn list_offsets_once(
         &mut self,
-        wanted: &BTreeMap<TopicPartition, OffsetSpec>,
-        isolation: Isolation,
-    ) -> Result<ByPartition<ListedOffset>, Error> {
-        let partitions: Vec<TopicPartition> = wanted.keys().cloned().collect();
+        wanted: &BTreeMap<ClientTopicPartition, OffsetSpec>,
+        isolation: ClientIsolationLevel,
+    ) -> Result<ResultsByPartition<ListedOffset>, ClientError> {
+        let partitions: Vec<ClientTopicPartition> = wanted.keys().cloned().collect();
         self.send_to_leaders_once(&partitions, |client, leader, partitions| {
-            let asked = partitions.iter().map(|at| (at, wanted[at])).collect();
-            client.list_offsets_of(leader, &asked, isolation)
+            let requested = partitions.iter().map(|at| (at, wanted[at])).collect();
+            client.list_offsets_of(leader, &requested, isolation)
         })
     }
 
@@ -102,10 +102,14 @@ impl Client {
     pub fn log_ends(
         &mut self,
         broker: i32,
-        partitions: &[TopicPartition],
-    ) -> Result<ByPartition<i64>, Error> {
+        partitions: &[ClientTopicPartition],
+    ) -> Result<ResultsByPartition<i64>, ClientError> {
         let wanted = partitions.iter().map(|at| (at, OffsetSpec::Latest));
-        let request = request(COMPARING, &wanted.collect(), Isolation::ReadUncommitted);
+        let request = request(
+            COMPARING,
+            &wanted.collect(),
+            ClientIsolationLevel::ReadUncommitted,
+        );
         let response = self.send_to_broker_at_least(broker, &request, 1)?;
         let ends = found(response).into_iter();
         Ok(ends
@@ -116,19 +120,20 @@ impl Client {
     fn list_offsets_of(
         &mut self,
         leader: i32,
-        wanted: &BTreeMap<&TopicPartition, OffsetSpec>,
-        isolation: Isolation,
-    ) -> Result<ByPartition<ListedOffset>, Error> {
+        wanted: &BTreeMap<&ClientTopicPartition, OffsetSpec>,
+        isolation: ClientIsolationLevel,
+    ) -> Result<ResultsByPartition<ListedOffset>, ClientError> {
         let request = request(CONSUMER, wanted, isolation);
         let oldest = wanted.values().map(|spec| spec.version_min());
-        let oldest = oldest
-            .max()
-            .unwrap_or(1)
-            .max(if isolation == Isolation::ReadCommitted {
-                2
-            } else {
-                1
-            });
+        let oldest =
+            oldest
+                .max()
+                .unwrap_or(1)
+                .max(if isolation == ClientIsolationLevel::ReadCommitted {
+                    2
+                } else {
+                    1
+                });
         let response = self.send_to_broker_at_least(leader, &request, oldest)?;
         Ok(found(response))
     }
@@ -136,15 +141,15 @@ impl Client {
 
 fn request<'a>(
     replica_id: i32,
-    wanted: &BTreeMap<&'a TopicPartition, OffsetSpec>,
-    isolation: Isolation,
+    wanted: &BTreeMap<&'a ClientTopicPartition, OffsetSpec>,
+    isolation: ClientIsolationLevel,
 ) -> ListOffsetsRequest<'a> {
     let partition = |(index, spec): (i32, OffsetSpec)| ListOffsetsPartition {
         partition_index: index,
         timestamp: spec.to_wire(),
         ..Default::default()
     };
-    let topics = TopicPartition::by_topic(wanted.iter().map(|(at, spec)| (*at, *spec)));
+    let topics = ClientTopicPartition::by_topic(wanted.iter().map(|(at, spec)| (*at, *spec)));
     let topics = topics.into_iter().map(|(name, specs)| ListOffsetsTopic {
         name: name.into(),
         partitions: specs.into_iter().map(partition).collect(),
@@ -156,16 +161,16 @@ fn request<'a>(
     }
 }
 
-fn found(response: ListOffsetsResponse<'_>) -> ByPartition<ListedOffset> {
-    let mut found = ByPartition::new();
+fn found(response: ListOffsetsResponse<'_>) -> ResultsByPartition<ListedOffset> {
+    let mut found = ResultsByPartition::new();
     for topic in response.topics {
         for partition in topic.partitions {
-            let at = TopicPartition::new(topic.name.as_ref(), partition.partition_index);
+            let at = ClientTopicPartition::new(topic.name.as_ref(), partition.partition_index);
             let offset = ListedOffset {
                 offset: partition.offset,
                 timestamp: partition.timestamp,
             };
-            let checked = Error::check(partition.error_code, None);
+            let checked = ClientError::check(partition.error_code, None);
             found.insert(at, checked.map(|()| offset));
         }
     }

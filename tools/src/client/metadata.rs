@@ -9,19 +9,19 @@ use protocol::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
 };
 
-use super::{Client, Error};
+use super::{ClientError, ClusterClient};
 
 /// A partition of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TopicPartition {
+pub struct ClientTopicPartition {
     pub topic: String,
     pub partition: i32,
 }
 
-impl TopicPartition {
+impl ClientTopicPartition {
     /// Creates the identifier of a partition.
-    pub fn new(topic: impl Into<String>, partition: i32) -> TopicPartition {
-        TopicPartition {
+    pub fn new(topic: impl Into<String>, partition: i32) -> ClientTopicPartition {
+        ClientTopicPartition {
             topic: topic.into(),
             partition,
         }
@@ -29,7 +29,7 @@ impl TopicPartition {
 
     /// Groups items by topic, as requests do.
     pub fn by_topic<'a, T>(
-        items: impl IntoIterator<Item = (&'a TopicPartition, T)>,
+        items: impl IntoIterator<Item = (&'a ClientTopicPartition, T)>,
     ) -> BTreeMap<&'a str, Vec<(i32, T)>> {
         let mut topics: BTreeMap<&str, Vec<(i32, T)>> = BTreeMap::new();
         for (at, item) in items {
@@ -40,7 +40,7 @@ impl TopicPartition {
     }
 }
 
-impl fmt::Display for TopicPartition {
+impl fmt::Display for ClientTopicPartition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.topic, self.partition)
     }
@@ -48,19 +48,19 @@ impl fmt::Display for TopicPartition {
 
 /// The metadata of a topic.
 #[derive(Clone, Debug)]
-pub struct Topic {
+pub struct ClientTopicMetadata {
     pub name: String,
     /// Its id; zero if the broker does not support topic ids.
     pub id: Uuid,
     /// Whether it is an internal topic.
     pub is_internal: bool,
     /// Its partitions, by number.
-    pub partitions: Vec<Partition>,
+    pub partitions: Vec<ClientPartitionMetadata>,
 }
 
 /// The metadata of a partition.
 #[derive(Clone, Debug, Default)]
-pub struct Partition {
+pub struct ClientPartitionMetadata {
     pub index: i32,
     /// Its leader, if it has one.
     pub leader: Option<i32>,
@@ -74,9 +74,9 @@ pub struct Partition {
     pub last_known_eligible: Option<Vec<i32>>,
 }
 
-impl Client {
+impl ClusterClient {
     /// Returns all topics, sorted by name.
-    pub fn all_topics(&mut self) -> Result<Vec<Topic>, Error> {
+    pub fn all_topics(&mut self) -> Result<Vec<ClientTopicMetadata>, ClientError> {
         let request = MetadataRequest {
             topics: None,
             allow_auto_topic_creation: true,
@@ -88,23 +88,27 @@ impl Client {
             .topics
             .into_iter()
             .filter(|topic| topic.error_code == 0);
-        let mut topics: Vec<Topic> = usable.map(Topic::of).collect();
+        let mut topics: Vec<ClientTopicMetadata> = usable.map(ClientTopicMetadata::of).collect();
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)
     }
 
     /// Returns a topic, without retrying. An unknown topic is an error and is not created.
-    pub fn topic(&mut self, name: &str) -> Result<Topic, Error> {
+    pub fn topic(&mut self, name: &str) -> Result<ClientTopicMetadata, ClientError> {
         self.topic_if(name, false)
     }
 
     /// Returns a topic, without retrying. For an unknown topic this returns an error, but the
     /// broker may create it automatically.
-    pub fn topic_or_create(&mut self, name: &str) -> Result<Topic, Error> {
+    pub fn topic_or_create(&mut self, name: &str) -> Result<ClientTopicMetadata, ClientError> {
         self.topic_if(name, true)
     }
 
-    fn topic_if(&mut self, name: &str, may_be_created: bool) -> Result<Topic, Error> {
+    fn topic_if(
+        &mut self,
+        name: &str,
+        may_be_created: bool,
+    ) -> Result<ClientTopicMetadata, ClientError> {
         let request = MetadataRequest {
             topics: Some(vec![MetadataRequestTopic {
                 name: Some(name.into()),
@@ -115,10 +119,10 @@ impl Client {
         };
         let response = self.send_to_any(&request)?;
         self.update_cluster(&response);
-        let unknown = || Error::of(ErrorCode::UnknownTopicOrPartition);
+        let unknown = || ClientError::of(ErrorCode::UnknownTopicOrPartition);
         let topic = response.topics.into_iter().next().ok_or_else(unknown)?;
-        Error::check(topic.error_code, None)?;
-        Ok(Topic::of(topic))
+        ClientError::check(topic.error_code, None)?;
+        Ok(ClientTopicMetadata::of(topic))
     }
 
     /// Updates the known brokers and the controller from a response.
@@ -135,19 +139,22 @@ impl Client {
     }
 }
 
-impl Topic {
-    fn of(topic: MetadataResponseTopic<'_>) -> Topic {
-        let partitions = topic.partitions.into_iter().map(|partition| Partition {
-            index: partition.partition_index,
-            leader: Some(partition.leader_id).filter(|id| *id >= 0),
-            replicas: partition.replica_nodes,
-            in_sync: partition.isr_nodes,
-            eligible_leaders: None,
-            last_known_eligible: None,
-        });
-        let mut partitions: Vec<Partition> = partitions.collect();
+impl ClientTopicMetadata {
+    fn of(topic: MetadataResponseTopic<'_>) -> ClientTopicMetadata {
+        let partitions = topic
+            .partitions
+            .into_iter()
+            .map(|partition| ClientPartitionMetadata {
+                index: partition.partition_index,
+                leader: Some(partition.leader_id).filter(|id| *id >= 0),
+                replicas: partition.replica_nodes,
+                in_sync: partition.isr_nodes,
+                eligible_leaders: None,
+                last_known_eligible: None,
+            });
+        let mut partitions: Vec<ClientPartitionMetadata> = partitions.collect();
         partitions.sort_by_key(|partition| partition.index);
-        Topic {
+        ClientTopicMetadata {
             name: topic.name.unwrap_or_default().into_owned(),
             id: topic.topic_id,
             is_internal: topic.is_internal,
@@ -156,8 +163,8 @@ impl Topic {
     }
 
     /// Returns all its partitions.
-    pub fn all_partitions(&self) -> impl Iterator<Item = TopicPartition> {
+    pub fn all_partitions(&self) -> impl Iterator<Item = ClientTopicPartition> {
         let indexes = self.partitions.iter().map(|partition| partition.index);
-        indexes.map(|index| TopicPartition::new(&self.name, index))
+        indexes.map(|index| ClientTopicPartition::new(&self.name, index))
     }
 }

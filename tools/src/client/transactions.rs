@@ -10,7 +10,10 @@ use protocol::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 
-use super::{ByPartition, Client, CoordinatorType, Error, Listing, TopicPartition};
+use super::{
+    ClientError, ClientTopicPartition, ClusterClient, CoordinatorListing, CoordinatorType,
+    ResultsByPartition,
+};
 
 /// The transaction to abort.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +24,7 @@ pub struct HangingTransaction {
     pub coordinator_epoch: i32,
 }
 
-impl Client {
+impl ClusterClient {
     /// Returns all transactional ids with their coordinators. `producers` filters by producer id
     /// unless it is empty; `duration_millis` is the minimum age of the transaction unless it is
     /// negative.
@@ -29,7 +32,8 @@ impl Client {
         &mut self,
         producers: &[i64],
         duration_millis: i64,
-    ) -> Result<Listing<Vec<list_transactions::TransactionState<'static>>>, Error> {
+    ) -> Result<CoordinatorListing<Vec<list_transactions::TransactionState<'static>>>, ClientError>
+    {
         let request = ListTransactionsRequest {
             producer_id_filters: producers.to_vec(),
             duration_filter: duration_millis,
@@ -37,7 +41,7 @@ impl Client {
         };
         self.send_to_coordinators(CoordinatorType::Transaction, |client, broker| {
             let response = client.send_to_broker(broker, &request)?;
-            Error::check(response.error_code, None)?;
+            ClientError::check(response.error_code, None)?;
             Ok(response.transaction_states)
         })
     }
@@ -46,17 +50,17 @@ impl Client {
     pub fn describe_transaction(
         &mut self,
         id: &str,
-    ) -> Result<(i32, describe_transactions::TransactionState<'static>), Error> {
+    ) -> Result<(i32, describe_transactions::TransactionState<'static>), ClientError> {
         let request = DescribeTransactionsRequest {
             transactional_ids: vec![id.into()],
         };
         self.retry(|client| {
             let coordinator = client.coordinator(CoordinatorType::Transaction, id)?;
             let response = client.send_to_broker(coordinator, &request)?;
-            let unknown = || Error::of(ErrorCode::TransactionalIdNotFound);
+            let unknown = || ClientError::of(ErrorCode::TransactionalIdNotFound);
             let states = response.transaction_states.into_iter();
             let state = states.last().ok_or_else(unknown)?;
-            Error::check(state.error_code, None)?;
+            ClientError::check(state.error_code, None)?;
             Ok((coordinator, state))
         })
     }
@@ -65,8 +69,8 @@ impl Client {
     pub fn describe_producers(
         &mut self,
         broker: Option<i32>,
-        partitions: &[TopicPartition],
-    ) -> Result<ByPartition<Vec<ProducerState>>, Error> {
+        partitions: &[ClientTopicPartition],
+    ) -> Result<ResultsByPartition<Vec<ProducerState>>, ClientError> {
         match broker {
             Some(broker) => self.retry(|client| client.describe_producers_of(broker, partitions)),
             None => self
@@ -79,9 +83,10 @@ impl Client {
     fn describe_producers_of(
         &mut self,
         broker: i32,
-        partitions: &[TopicPartition],
-    ) -> Result<ByPartition<Vec<ProducerState>>, Error> {
-        let topics = TopicPartition::by_topic(partitions.iter().map(|at| (at, ()))).into_iter();
+        partitions: &[ClientTopicPartition],
+    ) -> Result<ResultsByPartition<Vec<ProducerState>>, ClientError> {
+        let topics =
+            ClientTopicPartition::by_topic(partitions.iter().map(|at| (at, ()))).into_iter();
         let request = DescribeProducersRequest {
             topics: topics
                 .map(|(name, indexes)| TopicRequest {
@@ -91,11 +96,11 @@ impl Client {
                 .collect(),
         };
         let response = self.send_to_broker(broker, &request)?;
-        let mut producers = ByPartition::new();
+        let mut producers = ResultsByPartition::new();
         for topic in response.topics {
             for partition in topic.partitions {
-                let at = TopicPartition::new(topic.name.as_ref(), partition.partition_index);
-                let checked = Error::check(partition.error_code, partition.error_message);
+                let at = ClientTopicPartition::new(topic.name.as_ref(), partition.partition_index);
+                let checked = ClientError::check(partition.error_code, partition.error_message);
                 producers.insert(at, checked.map(|()| partition.active_producers));
             }
         }
@@ -105,9 +110,9 @@ impl Client {
     /// Writes an abort marker to one partition.
     pub fn abort_transaction(
         &mut self,
-        at: &TopicPartition,
+        at: &ClientTopicPartition,
         transaction: HangingTransaction,
-    ) -> Result<(), Error> {
+    ) -> Result<(), ClientError> {
         let request = WriteTxnMarkersRequest {
             markers: vec![WritableTxnMarker {
                 producer_id: transaction.producer_id,
@@ -127,8 +132,8 @@ impl Client {
                 .into_iter()
                 .flat_map(|marker| marker.topics);
             let partitions = topics.flat_map(|topic| topic.partitions);
-            let responses =
-                partitions.map(|partition| (at.clone(), Error::check(partition.error_code, None)));
+            let responses = partitions
+                .map(|partition| (at.clone(), ClientError::check(partition.error_code, None)));
             Ok(responses.collect())
         })?;
         responses.into_values().collect()

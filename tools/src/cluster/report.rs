@@ -4,14 +4,14 @@ use std::io::{self, Write};
 
 use serde_json::{Value, json};
 
-use super::{Broker, Cluster, Partition};
-use crate::table::Table;
+use super::{BrokerOverview, ClusterOverview, PartitionOverview};
+use crate::table::TextTable;
 
 const NOTHING: &str = "-";
 
 /// The replicas of one broker.
 #[derive(Default)]
-struct Share {
+struct BrokerReplicaCounts {
     leads: usize,
     /// Partitions that it leads when all brokers are online and leaders are balanced.
     preferred: usize,
@@ -21,32 +21,32 @@ struct Share {
     lag: Option<i64>,
 }
 
-impl Cluster {
-    fn share_of(&self, broker: i32) -> Share {
-        let mut share = Share {
+impl ClusterOverview {
+    fn replica_counts_of(&self, broker: i32) -> BrokerReplicaCounts {
+        let mut counts = BrokerReplicaCounts {
             lag: Some(0),
-            ..Share::default()
+            ..BrokerReplicaCounts::default()
         };
         for partition in &self.partitions {
-            share.leads += usize::from(partition.leader == Some(broker));
-            share.preferred += usize::from(partition.replicas.first() == Some(&broker));
+            counts.leads += usize::from(partition.leader == Some(broker));
+            counts.preferred += usize::from(partition.replicas.first() == Some(&broker));
             if partition.replicas.contains(&broker) {
-                share.replicas += 1;
-                share.out_of_sync += usize::from(!partition.in_sync.contains(&broker));
+                counts.replicas += 1;
+                counts.out_of_sync += usize::from(!partition.in_sync.contains(&broker));
             }
             if let Some(lag) = partition.lags.get(&broker) {
-                share.lag = share.lag.zip(*lag).map(|(sum, lag)| sum + lag);
+                counts.lag = counts.lag.zip(*lag).map(|(sum, lag)| sum + lag);
             }
         }
-        share
+        counts
     }
 
-    fn under_replicated(&self) -> impl Iterator<Item = &Partition> {
+    fn under_replicated(&self) -> impl Iterator<Item = &PartitionOverview> {
         let partitions = self.partitions.iter();
         partitions.filter(|partition| partition.is_under_replicated())
     }
 
-    fn offline(&self) -> impl Iterator<Item = &Partition> {
+    fn offline(&self) -> impl Iterator<Item = &PartitionOverview> {
         let partitions = self.partitions.iter();
         partitions.filter(|partition| partition.leader.is_none())
     }
@@ -66,9 +66,10 @@ impl Cluster {
         )?;
         writeln!(out)?;
         self.print_brokers(out)?;
-        let lacking =
-            |partition: &&Partition| partition.leader.is_none() || partition.is_under_replicated();
-        let mut table = Table::new(&["Topic", "Partition", "Leader", "Replicas", "Isr"]);
+        let lacking = |partition: &&PartitionOverview| {
+            partition.leader.is_none() || partition.is_under_replicated()
+        };
+        let mut table = TextTable::new(&["Topic", "Partition", "Leader", "Replicas", "Isr"]);
         for partition in self.partitions.iter().filter(lacking) {
             table.push(vec![
                 partition.at.topic.clone(),
@@ -79,7 +80,7 @@ impl Cluster {
             ]);
         }
         print_unless_empty(&table, out)?;
-        let mut table = Table::new(&["Topic", "Partition", "Follower", "InSync", "Lag"]);
+        let mut table = TextTable::new(&["Topic", "Partition", "Follower", "InSync", "Lag"]);
         for partition in &self.partitions {
             for (follower, lag) in &partition.lags {
                 let is_in_sync = partition.in_sync.contains(follower);
@@ -98,7 +99,7 @@ impl Cluster {
     }
 
     fn print_brokers(&self, out: &mut dyn Write) -> io::Result<()> {
-        let mut table = Table::new(&[
+        let mut table = TextTable::new(&[
             "Broker",
             "Address",
             "Rack",
@@ -108,8 +109,8 @@ impl Cluster {
             "OutOfSync",
             "Lag",
         ]);
-        for Broker { id, address } in &self.brokers {
-            let share = self.share_of(*id);
+        for BrokerOverview { id, address } in &self.brokers {
+            let counts = self.replica_counts_of(*id);
             let (address, rack) = match address {
                 Some((address, rack)) => (address.as_str(), rack.as_deref()),
                 None => ("offline", None),
@@ -118,11 +119,11 @@ impl Cluster {
                 id.to_string(),
                 address.to_owned(),
                 rack.unwrap_or(NOTHING).to_owned(),
-                share.leads.to_string(),
-                share.preferred.to_string(),
-                share.replicas.to_string(),
-                share.out_of_sync.to_string(),
-                or_nothing(share.lag),
+                counts.leads.to_string(),
+                counts.preferred.to_string(),
+                counts.replicas.to_string(),
+                counts.out_of_sync.to_string(),
+                or_nothing(counts.lag),
             ]);
         }
         table.print(false, out)
@@ -130,20 +131,20 @@ impl Cluster {
 
     /// Returns the same as an object.
     pub(super) fn json(&self) -> Value {
-        let brokers = self.brokers.iter().map(|Broker { id, address }| {
-            let share = self.share_of(*id);
+        let brokers = self.brokers.iter().map(|BrokerOverview { id, address }| {
+            let counts = self.replica_counts_of(*id);
             json!({
                 "broker": id,
                 "address": address.as_ref().map(|(address, _)| address),
                 "rack": address.as_ref().and_then(|(_, rack)| rack.as_ref()),
-                "leads": share.leads,
-                "preferred": share.preferred,
-                "replicas": share.replicas,
-                "outOfSync": share.out_of_sync,
-                "lag": share.lag,
+                "leads": counts.leads,
+                "preferred": counts.preferred,
+                "replicas": counts.replicas,
+                "outOfSync": counts.out_of_sync,
+                "lag": counts.lag,
             })
         });
-        let partition = |partition: &Partition| {
+        let partition = |partition: &PartitionOverview| {
             json!({
                 "topic": partition.at.topic,
                 "partition": partition.at.partition,
@@ -174,7 +175,7 @@ impl Cluster {
     }
 }
 
-fn print_unless_empty(table: &Table, out: &mut dyn Write) -> io::Result<()> {
+fn print_unless_empty(table: &TextTable, out: &mut dyn Write) -> io::Result<()> {
     if table.is_empty() {
         return Ok(());
     }
@@ -196,12 +197,17 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::client::TopicPartition;
+    use crate::client::ClientTopicPartition;
 
-    fn partition(index: i32, leader: Option<i32>, isr: &[i32], lag: Option<i64>) -> Partition {
+    fn partition(
+        index: i32,
+        leader: Option<i32>,
+        isr: &[i32],
+        lag: Option<i64>,
+    ) -> PartitionOverview {
         let lags = [1, 2].into_iter().filter(|id| Some(*id) != leader);
-        Partition {
-            at: TopicPartition::new("t", index),
+        PartitionOverview {
+            at: ClientTopicPartition::new("t", index),
             leader,
             replicas: vec![1, 2],
             in_sync: isr.to_vec(),
@@ -209,13 +215,13 @@ mod tests {
         }
     }
 
-    fn cluster() -> Cluster {
+    fn cluster() -> ClusterOverview {
         let address = Some(("h:9092".to_owned(), Some("a".to_owned())));
-        Cluster {
+        ClusterOverview {
             controller: Some(1),
             brokers: vec![
-                Broker { id: 1, address },
-                Broker {
+                BrokerOverview { id: 1, address },
+                BrokerOverview {
                     id: 2,
                     address: None,
                 },

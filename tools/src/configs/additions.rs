@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::Options;
-use crate::failure::Failure;
+use super::ConfigCommandOptions;
+use crate::failure::ToolError;
 use crate::input_file;
 
 /// Reads `--add-config-file` or `--add-config`.
-pub fn read(options: &Options) -> Result<BTreeMap<String, String>, Failure> {
+pub fn read(options: &ConfigCommandOptions) -> Result<BTreeMap<String, String>, ToolError> {
     let mut additions = match &options.add_config_file {
         Some(path) => input_file::properties(path)?,
         None => BTreeMap::new(),
@@ -20,18 +20,18 @@ pub fn read(options: &Options) -> Result<BTreeMap<String, String>, Failure> {
     }
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     match additions.keys().find(|key| !key.chars().all(is_plain)) {
-        Some(key) => Err(Failure::usage(format!(
+        Some(key) => Err(ToolError::usage(format!(
             "Invalid character found for config key: {key}"
         ))),
         None => Ok(additions),
     }
 }
 
-fn parse(text: &str) -> Result<Vec<(String, String)>, Failure> {
+fn parse(text: &str) -> Result<Vec<(String, String)>, ToolError> {
     let pair = |piece: &str| {
         let sides = split_outside_brackets(piece, '=');
         let [key, value] = &sides[..] else {
-            return Err(Failure::usage(
+            return Err(ToolError::usage(
                 "requirement failed: Invalid entity config: all configs to be added must be in \
                  the format \"key=val\".",
             ));

@@ -4,12 +4,12 @@
 use clap::error::Error as ClapError;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
-use super::resources::Resource;
-use crate::failure::Failure;
+use super::resources::ConfigResourceKind;
+use crate::failure::ToolError;
 
 /// A type of entity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EntityType {
+pub enum ConfigEntityType {
     Topics,
     Clients,
     Users,
@@ -21,32 +21,35 @@ pub enum EntityType {
 
 /// An entity, all of a type, or a type's default.
 #[derive(Clone, Debug)]
-pub struct Entity {
-    pub kind: EntityType,
+pub struct ConfigEntitySelector {
+    pub kind: ConfigEntityType,
     /// Its name; `None` for all entities of the type, an empty string for the default.
     pub name: Option<String>,
 }
 
 /// The values of `--entity-name`, and an empty name for each `--entity-default`, in order.
-pub struct EntityNames(pub Vec<String>);
+pub struct ConfigEntityNames(pub Vec<String>);
 
-impl EntityType {
-    const ALL: [EntityType; 7] = [
-        EntityType::Topics,
-        EntityType::Clients,
-        EntityType::Users,
-        EntityType::Brokers,
-        EntityType::Ips,
-        EntityType::BrokerLoggers,
-        EntityType::ClientMetrics,
+impl ConfigEntityType {
+    const ALL: [ConfigEntityType; 7] = [
+        ConfigEntityType::Topics,
+        ConfigEntityType::Clients,
+        ConfigEntityType::Users,
+        ConfigEntityType::Brokers,
+        ConfigEntityType::Ips,
+        ConfigEntityType::BrokerLoggers,
+        ConfigEntityType::ClientMetrics,
     ];
 
     /// Parses the value of `--entity-type`.
-    pub fn parse(text: &str) -> Result<EntityType, Failure> {
-        let mut all = EntityType::ALL.into_iter();
+    pub fn parse(text: &str) -> Result<ConfigEntityType, ToolError> {
+        let mut all = ConfigEntityType::ALL.into_iter();
         all.find(|kind| kind.plural() == text).ok_or_else(|| {
-            let names: Vec<&str> = EntityType::ALL.iter().map(|kind| kind.plural()).collect();
-            Failure::usage(format!(
+            let names: Vec<&str> = ConfigEntityType::ALL
+                .iter()
+                .map(|kind| kind.plural())
+                .collect();
+            ToolError::usage(format!(
                 "Invalid entity type {text}, the entity type must be one of {} with a \
                  --bootstrap-server or --bootstrap-controller argument",
                 names.join(", ")
@@ -57,13 +60,13 @@ impl EntityType {
     /// Returns the name on the command line.
     pub fn plural(self) -> &'static str {
         match self {
-            EntityType::Topics => "topics",
-            EntityType::Clients => "clients",
-            EntityType::Users => "users",
-            EntityType::Brokers => "brokers",
-            EntityType::Ips => "ips",
-            EntityType::BrokerLoggers => "broker-loggers",
-            EntityType::ClientMetrics => "client-metrics",
+            ConfigEntityType::Topics => "topics",
+            ConfigEntityType::Clients => "clients",
+            ConfigEntityType::Users => "users",
+            ConfigEntityType::Brokers => "brokers",
+            ConfigEntityType::Ips => "ips",
+            ConfigEntityType::BrokerLoggers => "broker-loggers",
+            ConfigEntityType::ClientMetrics => "client-metrics",
         }
     }
 
@@ -74,23 +77,23 @@ impl EntityType {
     }
 
     /// Returns the type of resource; `None` for types that have quotas instead of settings.
-    pub fn resource(self) -> Option<Resource> {
+    pub fn resource(self) -> Option<ConfigResourceKind> {
         match self {
-            EntityType::Topics => Some(Resource::Topic),
-            EntityType::Brokers => Some(Resource::Broker),
-            EntityType::BrokerLoggers => Some(Resource::BrokerLogger),
-            EntityType::ClientMetrics => Some(Resource::ClientMetrics),
-            EntityType::Clients | EntityType::Users | EntityType::Ips => None,
+            ConfigEntityType::Topics => Some(ConfigResourceKind::Topic),
+            ConfigEntityType::Brokers => Some(ConfigResourceKind::Broker),
+            ConfigEntityType::BrokerLoggers => Some(ConfigResourceKind::BrokerLogger),
+            ConfigEntityType::ClientMetrics => Some(ConfigResourceKind::ClientMetrics),
+            ConfigEntityType::Clients | ConfigEntityType::Users | ConfigEntityType::Ips => None,
         }
     }
 
     /// Returns whether quotas can be set for a combination of this type and another one.
     pub fn is_of_clients(self) -> bool {
-        matches!(self, EntityType::Clients | EntityType::Users)
+        matches!(self, ConfigEntityType::Clients | ConfigEntityType::Users)
     }
 }
 
-impl Entity {
+impl ConfigEntitySelector {
     /// Returns whether this is a single entity.
     pub fn is_named(&self) -> bool {
         self.name.as_ref().is_some_and(|name| !name.is_empty())
@@ -102,7 +105,7 @@ impl Entity {
     }
 }
 
-impl FromArgMatches for EntityNames {
+impl FromArgMatches for ConfigEntityNames {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, ClapError> {
         let mut names: Vec<(usize, String)> = Vec::new();
         for id in ["entity-name", "entity-default"] {
@@ -111,18 +114,18 @@ impl FromArgMatches for EntityNames {
             names.extend(places.zip(values.cloned()));
         }
         names.sort();
-        Ok(EntityNames(
+        Ok(ConfigEntityNames(
             names.into_iter().map(|(_, name)| name).collect(),
         ))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), ClapError> {
-        *self = EntityNames::from_arg_matches(matches)?;
+        *self = ConfigEntityNames::from_arg_matches(matches)?;
         Ok(())
     }
 }
 
-impl Args for EntityNames {
+impl Args for ConfigEntityNames {
     fn augment_args(command: Command) -> Command {
         let name = Arg::new("entity-name")
             .long("entity-name")

@@ -13,10 +13,10 @@ use protocol::messages::describe_client_quotas::{
 };
 use serde_json::{Value, json};
 
-use super::entity::{Entity, EntityType};
-use super::{Options, scram};
-use crate::client::{Client, Error};
-use crate::failure::Failure;
+use super::entity::{ConfigEntitySelector, ConfigEntityType};
+use super::{ConfigCommandOptions, scram};
+use crate::client::{ClientError, ClusterClient};
+use crate::failure::ToolError;
 use crate::java_order::{java_hash, map_order};
 
 /// Matches the entity with this name.
@@ -36,16 +36,16 @@ const IP_QUOTAS: [&str; 1] = ["connection_creation_rate"];
 
 /// Prints quotas, and for users without a client also their credentials.
 pub fn describe(
-    client: &mut Client,
-    entities: &[Entity],
-    options: &Options,
+    client: &mut ClusterClient,
+    entities: &[ConfigEntitySelector],
+    options: &ConfigCommandOptions,
     out: &mut dyn Write,
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     let quotas = in_order(quotas(client, entities)?);
     let of_users = entities
         .iter()
-        .all(|entity| entity.kind == EntityType::Users);
-    let names_default = entities.iter().any(Entity::is_default);
+        .all(|entity| entity.kind == ConfigEntityType::Users);
+    let names_default = entities.iter().any(ConfigEntitySelector::is_default);
     let has_credentials = of_users && !names_default;
     let user = entities[0].name.as_deref();
     if options.output.is_json() {
@@ -103,21 +103,21 @@ fn in_order(quotas: Vec<EntryData<'static>>) -> Vec<EntryData<'static>> {
 }
 
 /// What to alter. Quotas and credentials cannot be altered together.
-enum Kind {
+enum UserAlterationKind {
     Quotas,
     Credentials,
 }
 
 /// Sets and deletes quotas of an entity, or credentials of a user.
 pub fn alter(
-    client: &mut Client,
-    entities: &[Entity],
+    client: &mut ClusterClient,
+    entities: &[ConfigEntitySelector],
     additions: &BTreeMap<String, String>,
     deletions: &[String],
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     match kind_of_change(entities, additions, deletions)? {
-        Kind::Quotas => alter_quotas(client, entities, additions, deletions),
-        Kind::Credentials => {
+        UserAlterationKind::Quotas => alter_quotas(client, entities, additions, deletions),
+        UserAlterationKind::Credentials => {
             let user = entities[0].name.as_deref().unwrap_or_default();
             scram::alter(client, user, additions, deletions)
         }
@@ -125,11 +125,11 @@ pub fn alter(
 }
 
 fn alter_quotas(
-    client: &mut Client,
-    entities: &[Entity],
+    client: &mut ClusterClient,
+    entities: &[ConfigEntitySelector],
     additions: &BTreeMap<String, String>,
     deletions: &[String],
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     let old = quotas(client, entities)?;
     let is_old = |key: &str| {
         let mut values = old.first().into_iter().flat_map(|entry| &entry.values);
@@ -142,12 +142,12 @@ fn alter_quotas(
         .collect();
     if !unknown.is_empty() {
         let unknown = unknown.join(",");
-        return Err(Failure::message(format!("Invalid config(s): {unknown}")));
+        return Err(ToolError::message(format!("Invalid config(s): {unknown}")));
     }
     let mut ops = Vec::new();
     for (key, value) in additions {
         let value = value.parse::<f64>().map_err(|_| {
-            Failure::usage(format!(
+            ToolError::usage(format!(
                 "Cannot parse quota configuration value for {key}: {value}"
             ))
         })?;
@@ -162,7 +162,7 @@ fn alter_quotas(
         value: 0.0,
         remove: true,
     }));
-    let entity = |entity: &Entity| RequestEntityData {
+    let entity = |entity: &ConfigEntitySelector| RequestEntityData {
         entity_type: wire_type(entity.kind).into(),
         entity_name: entity
             .name
@@ -187,32 +187,32 @@ fn alter_quotas(
 
 /// Returns whether the keys belong to quotas or to credentials.
 fn kind_of_change(
-    entities: &[Entity],
+    entities: &[ConfigEntitySelector],
     additions: &BTreeMap<String, String>,
     deletions: &[String],
-) -> Result<Kind, Failure> {
+) -> Result<UserAlterationKind, ToolError> {
     let keys = || additions.keys().chain(deletions).map(String::as_str);
     let is_scram = |key: &str| ScramMechanism::from_name(key).is_some();
-    if entities[0].kind == EntityType::Ips {
+    if entities[0].kind == ConfigEntityType::Ips {
         let unknown: Vec<&str> = keys().filter(|key| !IP_QUOTAS.contains(key)).collect();
         return match unknown.is_empty() {
-            true => Ok(Kind::Quotas),
-            false => Err(Failure::usage(format!(
+            true => Ok(UserAlterationKind::Quotas),
+            false => Err(ToolError::usage(format!(
                 "Only connection quota configs can be added for 'ips' using --bootstrap-server. \
                  Unexpected config names: {}",
                 unknown.join(",")
             ))),
         };
     }
-    let of_a_client = entities.len() == 2 || entities[0].kind == EntityType::Clients;
+    let of_a_client = entities.len() == 2 || entities[0].kind == ConfigEntityType::Clients;
     let is_unknown = |key: &&str| !CLIENT_QUOTAS.contains(key) && (of_a_client || !is_scram(key));
     let (what, whose) = match of_a_client {
         true => ("quota", "clients"),
         false => ("quota and SCRAM credential", "users"),
     };
-    let refuse = |done: &str, collection: &str, unknown: &[&str]| {
+    let reject = |done: &str, collection: &str, unknown: &[&str]| {
         let unknown = unknown.join(", ");
-        Failure::usage(format!(
+        ToolError::usage(format!(
             "Only {what} configs can be {done} for '{whose}' using --bootstrap-server. \
              Unexpected config names: {collection}({unknown})"
         ))
@@ -223,7 +223,7 @@ fn kind_of_change(
         .filter(is_unknown)
         .collect();
     if !unknown.is_empty() {
-        return Err(refuse("added", "Set", &unknown));
+        return Err(reject("added", "Set", &unknown));
     }
     let unknown: Vec<&str> = deletions
         .iter()
@@ -231,28 +231,31 @@ fn kind_of_change(
         .filter(is_unknown)
         .collect();
     if !unknown.is_empty() {
-        return Err(refuse("deleted", "ArrayBuffer", &unknown));
+        return Err(reject("deleted", "ArrayBuffer", &unknown));
     }
     if !keys().any(is_scram) {
-        return Ok(Kind::Quotas);
+        return Ok(UserAlterationKind::Quotas);
     }
     if entities[0].is_default() {
-        return Err(Failure::usage(
+        return Err(ToolError::usage(
             "The use of --entity-default or --user-defaults is not allowed with User SCRAM \
              Credentials using --bootstrap-server.",
         ));
     }
     match keys().all(is_scram) {
-        true => Ok(Kind::Credentials),
-        false => Err(Failure::usage(
+        true => Ok(UserAlterationKind::Credentials),
+        false => Err(ToolError::usage(
             "Cannot alter both quota and SCRAM credential configs simultaneously for 'users' using \
              --bootstrap-server.",
         )),
     }
 }
 
-fn quotas(client: &mut Client, entities: &[Entity]) -> Result<Vec<EntryData<'static>>, Failure> {
-    let component = |entity: &Entity| {
+fn quotas(
+    client: &mut ClusterClient,
+    entities: &[ConfigEntitySelector],
+) -> Result<Vec<EntryData<'static>>, ToolError> {
+    let component = |entity: &ConfigEntitySelector| {
         let (match_type, matched) = match entity.name.as_deref() {
             None => (SPECIFIED, None),
             Some("") => (DEFAULT, None),
@@ -269,7 +272,7 @@ fn quotas(client: &mut Client, entities: &[Entity]) -> Result<Vec<EntryData<'sta
         strict: true,
     };
     let response = client.retry(|client| client.send_to_any(&request))?;
-    Error::check(response.error_code, response.error_message)?;
+    ClientError::check(response.error_code, response.error_message)?;
     let entries = response.entries.unwrap_or_default();
     let count = entries.len();
     Ok(map_order(entries, count, |entry| {
@@ -293,10 +296,10 @@ fn json_of(quota: &EntryData<'_>) -> Value {
     json!({"entity": entity, "quotas": values})
 }
 
-fn wire_type(kind: EntityType) -> &'static str {
+fn wire_type(kind: ConfigEntityType) -> &'static str {
     match kind {
-        EntityType::Users => "user",
-        EntityType::Clients => "client-id",
+        ConfigEntityType::Users => "user",
+        ConfigEntityType::Clients => "client-id",
         _ => "ip",
     }
 }

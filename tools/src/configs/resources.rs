@@ -12,9 +12,9 @@ use protocol::messages::incremental_alter_configs::{
 use protocol::messages::list_client_metrics_resources::ListClientMetricsResourcesRequest;
 use serde_json::{Value, json};
 
-use super::Options;
-use crate::client::{Client, Error};
-use crate::failure::Failure;
+use super::ConfigCommandOptions;
+use crate::client::{ClientError, ClusterClient};
+use crate::failure::ToolError;
 use crate::java_order::{java_hash, map_order};
 
 /// The operation that sets a value.
@@ -24,22 +24,22 @@ const DELETE: i8 = 1;
 
 /// A type of resource with its code in requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Resource {
+pub enum ConfigResourceKind {
     Topic = 2,
     Broker = 4,
     BrokerLogger = 8,
     ClientMetrics = 16,
 }
 
-type Setting = DescribeConfigsResourceResult<'static>;
+type ResourceConfigEntry = DescribeConfigsResourceResult<'static>;
 
-impl Resource {
+impl ConfigResourceKind {
     fn plural(self) -> &'static str {
         match self {
-            Resource::Topic => "topics",
-            Resource::Broker => "brokers",
-            Resource::BrokerLogger => "broker-loggers",
-            Resource::ClientMetrics => "client-metrics",
+            ConfigResourceKind::Topic => "topics",
+            ConfigResourceKind::Broker => "brokers",
+            ConfigResourceKind::BrokerLogger => "broker-loggers",
+            ConfigResourceKind::ClientMetrics => "client-metrics",
         }
     }
 
@@ -51,31 +51,31 @@ impl Resource {
     /// Returns the source of values set with this tool; `None` if all sources are to be printed.
     fn own_source(self, name: &str) -> Option<i8> {
         match self {
-            Resource::Topic => Some(1),
-            Resource::Broker if name.is_empty() => Some(3),
-            Resource::Broker => Some(2),
-            Resource::BrokerLogger => None,
-            Resource::ClientMetrics => Some(7),
+            ConfigResourceKind::Topic => Some(1),
+            ConfigResourceKind::Broker if name.is_empty() => Some(3),
+            ConfigResourceKind::Broker => Some(2),
+            ConfigResourceKind::BrokerLogger => None,
+            ConfigResourceKind::ClientMetrics => Some(7),
         }
     }
 
     /// Returns the broker to send requests to; `None` for any broker.
     fn broker(self, name: &str) -> Option<i32> {
         match self {
-            Resource::Broker | Resource::BrokerLogger => name.parse().ok(),
-            Resource::Topic | Resource::ClientMetrics => None,
+            ConfigResourceKind::Broker | ConfigResourceKind::BrokerLogger => name.parse().ok(),
+            ConfigResourceKind::Topic | ConfigResourceKind::ClientMetrics => None,
         }
     }
 }
 
 /// Prints the settings of a resource, or of all resources of the type.
 pub fn describe(
-    client: &mut Client,
-    resource: Resource,
+    client: &mut ClusterClient,
+    resource: ConfigResourceKind,
     name: Option<&str>,
-    options: &Options,
+    options: &ConfigCommandOptions,
     out: &mut dyn Write,
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     let names = match name {
         Some(name) => vec![name.to_owned()],
         None => all_of(client, resource)?,
@@ -96,7 +96,7 @@ pub fn describe(
             }
         }
         let settings = match settings(client, resource, &name, options.all) {
-            Err(Failure::Client(error))
+            Err(ToolError::Client(error))
                 if !is_only && resource.broker(&name).is_some() && error.is_unavailable() =>
             {
                 client.warn_lacking(
@@ -131,23 +131,23 @@ pub fn describe(
     if options.output.is_json() {
         writeln!(out, "{}", json!(rows))?;
     }
-    Failure::if_incomplete(client)
+    ToolError::if_incomplete(client)
 }
 
 /// Sets and deletes settings of a resource.
 pub fn alter(
-    client: &mut Client,
-    resource: Resource,
+    client: &mut ClusterClient,
+    resource: ConfigResourceKind,
     name: &str,
     additions: &BTreeMap<String, String>,
     deletions: &[String],
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     let old = settings(client, resource, name, false)?;
     let is_old = |key: &str| old.iter().any(|setting| setting.name == key);
     let unknown = deletions.iter().filter(|key| !is_old(key));
     let mut unknown: Vec<&str> = unknown.map(String::as_str).collect();
     let mut what = "config";
-    if resource == Resource::BrokerLogger {
+    if resource == ConfigResourceKind::BrokerLogger {
         what = "broker logger";
         unknown.extend(
             additions
@@ -157,7 +157,7 @@ pub fn alter(
         );
     }
     if !unknown.is_empty() {
-        return Err(Failure::message(format!(
+        return Err(ToolError::message(format!(
             "Invalid {what}(s): {}",
             unknown.join(",")
         )));
@@ -194,11 +194,11 @@ pub fn alter(
 
 /// Returns the settings of a resource, sorted by name: all, or only those set with this tool.
 fn settings(
-    client: &mut Client,
-    resource: Resource,
+    client: &mut ClusterClient,
+    resource: ConfigResourceKind,
     name: &str,
     all: bool,
-) -> Result<Vec<Setting>, Failure> {
+) -> Result<Vec<ResourceConfigEntry>, ToolError> {
     let request = DescribeConfigsRequest {
         resources: vec![DescribeConfigsResource {
             resource_type: resource as i8,
@@ -214,7 +214,7 @@ fn settings(
     })?;
     let mut settings = Vec::new();
     for result in response.results {
-        Error::check(result.error_code, result.error_message)?;
+        ClientError::check(result.error_code, result.error_message)?;
         settings.extend(result.configs);
     }
     if let Some(source) = resource.own_source(name).filter(|_| !all) {
@@ -224,28 +224,31 @@ fn settings(
     Ok(settings)
 }
 
-fn all_of(client: &mut Client, resource: Resource) -> Result<Vec<String>, Failure> {
+fn all_of(
+    client: &mut ClusterClient,
+    resource: ConfigResourceKind,
+) -> Result<Vec<String>, ToolError> {
     Ok(match resource {
-        Resource::Topic => {
+        ConfigResourceKind::Topic => {
             let topics = client.all_topics()?.into_iter().map(|topic| topic.name);
             map_order(topics.collect(), 16, |name: &String| java_hash(name))
         }
-        Resource::Broker | Resource::BrokerLogger => {
-            client.retry(Client::refresh)?;
+        ConfigResourceKind::Broker | ConfigResourceKind::BrokerLogger => {
+            client.retry(ClusterClient::refresh)?;
             let ids = client.broker_ids().into_iter().map(|id| id.to_string());
             ids.chain([String::new()]).collect()
         }
-        Resource::ClientMetrics => {
+        ConfigResourceKind::ClientMetrics => {
             let request = ListClientMetricsResourcesRequest {};
             let response = client.retry(|client| client.send_to_any(&request))?;
-            Error::check(response.error_code, None)?;
+            ClientError::check(response.error_code, None)?;
             let names = response.client_metrics_resources.into_iter();
             names.map(|resource| resource.name.into_owned()).collect()
         }
     })
 }
 
-fn json_of(setting: &Setting) -> Value {
+fn json_of(setting: &ResourceConfigEntry) -> Value {
     let synonyms = setting.synonyms.iter().map(|synonym| {
         json!({
             "source": source_name(synonym.source),

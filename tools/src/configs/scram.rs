@@ -14,8 +14,8 @@ use protocol::messages::describe_user_scram_credentials::{
 };
 use serde_json::{Value, json};
 
-use crate::client::{Client, Error};
-use crate::failure::Failure;
+use crate::client::{ClientError, ClusterClient};
+use crate::failure::ToolError;
 
 const ITERATIONS_MIN: i32 = 4096;
 /// The length of a salt: 130 random bits, encoded in 32 letters and digits.
@@ -24,11 +24,11 @@ const LETTERS: &[u8; 32] = b"0123456789abcdefghijklmnopqrstuv";
 
 /// Sets and deletes credentials of a user.
 pub fn alter(
-    client: &mut Client,
+    client: &mut ClusterClient,
     user: &str,
     additions: &BTreeMap<String, String>,
     deletions: &[String],
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     let deletions = deletions.iter().filter_map(|name| {
         Some(ScramCredentialDeletion {
             name: user.into(),
@@ -41,7 +41,7 @@ pub fn alter(
     });
     let request = AlterUserScramCredentialsRequest {
         deletions: deletions.collect(),
-        upsertions: upsertions.collect::<Result<_, Failure>>()?,
+        upsertions: upsertions.collect::<Result<_, ToolError>>()?,
     };
     client.change(|client| {
         let results = client.send_to_controller(&request)?.results.into_iter();
@@ -55,7 +55,7 @@ fn upsertion<'a>(
     user: &'a str,
     mechanism: ScramMechanism,
     value: &str,
-) -> Result<ScramCredentialUpsertion<'a>, Failure> {
+) -> Result<ScramCredentialUpsertion<'a>, ToolError> {
     let (iterations, password) = parse(mechanism, value)?;
     if user.is_empty() {
         return Err(unacceptable("Username must not be empty"));
@@ -75,8 +75,8 @@ fn upsertion<'a>(
 }
 
 /// Creates the error with which Kafka's client rejects a credential.
-fn unacceptable(text: &str) -> Failure {
-    Failure::Client(Error::Refused {
+fn unacceptable(text: &str) -> ToolError {
+    ToolError::Client(ClientError::Rejected {
         code: ErrorCode::UnacceptableCredential.code(),
         message: Some(text.to_owned()),
     })
@@ -84,12 +84,12 @@ fn unacceptable(text: &str) -> Failure {
 
 /// Parses `[iterations=<n>,]password=<password>`. Without iterations or with -1, returns the
 /// minimum.
-fn parse(mechanism: ScramMechanism, value: &str) -> Result<(i32, &str), Failure> {
+fn parse(mechanism: ScramMechanism, value: &str) -> Result<(i32, &str), ToolError> {
     let name = mechanism.name();
     let invalid = || {
         // Kafka prints the name of the Java constant.
         let constant = name.replace('-', "_");
-        Failure::usage(format!("Invalid credential property {constant}={value}"))
+        ToolError::usage(format!("Invalid credential property {constant}={value}"))
     };
     let (iterations, password) = match value.strip_prefix("iterations=") {
         Some(rest) => rest.split_once(',').ok_or_else(invalid)?,
@@ -102,22 +102,22 @@ fn parse(mechanism: ScramMechanism, value: &str) -> Result<(i32, &str), Failure>
     }
     let number = iterations
         .parse::<i32>()
-        .map_err(|_| Failure::usage(format!("For input string: \"{iterations}\"")))?;
+        .map_err(|_| ToolError::usage(format!("For input string: \"{iterations}\"")))?;
     let number = match number {
         -1 => ITERATIONS_MIN,
         number => number,
     };
     match number < ITERATIONS_MIN {
-        true => Err(Failure::usage(format!(
+        true => Err(ToolError::usage(format!(
             "Iterations {number} is less than the minimum {ITERATIONS_MIN} required for {name}"
         ))),
         false => Ok((number, password)),
     }
 }
 
-fn salt() -> Result<Vec<u8>, Failure> {
+fn salt() -> Result<Vec<u8>, ToolError> {
     let mut salt = vec![0; SALT_LETTERS];
-    getrandom::fill(&mut salt).map_err(|error| Failure::message(error.to_string()))?;
+    getrandom::fill(&mut salt).map_err(|error| ToolError::message(error.to_string()))?;
     for byte in &mut salt {
         *byte = LETTERS[usize::from(*byte) % LETTERS.len()];
     }
@@ -126,10 +126,10 @@ fn salt() -> Result<Vec<u8>, Failure> {
 
 /// Prints the credentials of one user or of all users.
 pub fn describe(
-    client: &mut Client,
+    client: &mut ClusterClient,
     user: Option<&str>,
     out: &mut dyn Write,
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     for found in credentials(client, user)? {
         let infos = found.credential_infos.iter();
         let infos: Vec<String> = infos
@@ -146,7 +146,7 @@ pub fn describe(
 }
 
 /// Returns the credentials as JSON, with one value per user.
-pub fn described(client: &mut Client, user: Option<&str>) -> Result<Vec<Value>, Failure> {
+pub fn described(client: &mut ClusterClient, user: Option<&str>) -> Result<Vec<Value>, ToolError> {
     let found = credentials(client, user)?.into_iter();
     Ok(found
         .map(|found| {
@@ -160,14 +160,14 @@ pub fn described(client: &mut Client, user: Option<&str>) -> Result<Vec<Value>, 
 }
 
 fn credentials(
-    client: &mut Client,
+    client: &mut ClusterClient,
     user: Option<&str>,
-) -> Result<Vec<DescribeUserScramCredentialsResult<'static>>, Failure> {
+) -> Result<Vec<DescribeUserScramCredentialsResult<'static>>, ToolError> {
     let request = DescribeUserScramCredentialsRequest {
         users: user.map(|name| vec![UserName { name: name.into() }]),
     };
     let response = client.retry(|client| client.send_to_any(&request))?;
-    Error::check(response.error_code, response.error_message)?;
+    ClientError::check(response.error_code, response.error_message)?;
     // The result of a user without credentials has an error code.
     let found = response.results.into_iter();
     Ok(found.filter(|result| result.error_code == 0).collect())

@@ -6,17 +6,20 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use protocol::batch::{BatchError, BatchView, TimestampType, control::ControlType};
+use protocol::batch::{BatchError, BatchView, TimestampType, control::ControlRecordType};
 use protocol::error::ErrorCode;
-use protocol::legacy_record_set::{self, Entries, LegacyError, LegacyRecord};
+use protocol::legacy_record_set::{self, LegacyEntryIter, LegacyRecord, LegacyRecordError};
 use protocol::messages::fetch::{
     AbortedTransaction, FetchPartition, FetchRequest, FetchTopic, PartitionData,
 };
 use protocol::wire::Records;
 
-use super::missing::Missing;
+use super::unavailable_partitions::UnavailablePartitions;
 use crate::client::backoff::pause;
-use crate::client::{ByPartition, Client, Error, Isolation, OffsetSpec, TopicPartition};
+use crate::client::{
+    ClientError, ClientIsolationLevel, ClientTopicPartition, ClusterClient, OffsetSpec,
+    ResultsByPartition,
+};
 
 /// `fetch.max.bytes`; the default of Kafka's consumer.
 const FETCH_BYTES_MAX: i32 = 50 * 1024 * 1024;
@@ -32,8 +35,8 @@ const LEGACY_MAGICS: [i8; 2] = [0, 1];
 
 /// A record that was fetched and is passed to the formatter.
 #[derive(Clone, Debug)]
-pub struct Record {
-    pub at: TopicPartition,
+pub struct ConsumerRecord {
+    pub at: ClientTopicPartition,
     pub offset: i64,
     /// The timestamp and its type; messages of Kafka before 0.10 have none.
     pub timestamp: Option<(TimestampType, i64)>,
@@ -46,28 +49,28 @@ pub struct Record {
 }
 
 /// The assigned partitions and their positions.
-pub struct Fetcher {
-    isolation: Isolation,
+pub struct ConsumerFetcher {
+    isolation: ClientIsolationLevel,
     /// The new position if an offset is out of range; `None` makes that an error.
     reset: Option<OffsetSpec>,
     /// Partitions whose start offset must still be looked up.
-    unpositioned: BTreeMap<TopicPartition, OffsetSpec>,
-    positions: BTreeMap<TopicPartition, i64>,
-    leaders: BTreeMap<TopicPartition, i32>,
-    missing: Missing,
-    ready: VecDeque<Record>,
+    unpositioned: BTreeMap<ClientTopicPartition, OffsetSpec>,
+    positions: BTreeMap<ClientTopicPartition, i64>,
+    leaders: BTreeMap<ClientTopicPartition, i32>,
+    missing: UnavailablePartitions,
+    ready: VecDeque<ConsumerRecord>,
 }
 
-impl Fetcher {
+impl ConsumerFetcher {
     /// Creates a fetcher without partitions.
-    pub fn new(isolation: Isolation, reset: Option<OffsetSpec>) -> Fetcher {
-        Fetcher {
+    pub fn new(isolation: ClientIsolationLevel, reset: Option<OffsetSpec>) -> ConsumerFetcher {
+        ConsumerFetcher {
             isolation,
             reset,
             unpositioned: BTreeMap::new(),
             positions: BTreeMap::new(),
             leaders: BTreeMap::new(),
-            missing: Missing::new(),
+            missing: UnavailablePartitions::new(),
             ready: VecDeque::new(),
         }
     }
@@ -76,18 +79,18 @@ impl Fetcher {
     /// looked up.
     pub fn assign(
         &mut self,
-        positions: BTreeMap<TopicPartition, i64>,
-        unpositioned: BTreeMap<TopicPartition, OffsetSpec>,
+        positions: BTreeMap<ClientTopicPartition, i64>,
+        unpositioned: BTreeMap<ClientTopicPartition, OffsetSpec>,
     ) {
         self.positions = positions;
         self.unpositioned = unpositioned;
         self.leaders.clear();
-        self.missing = Missing::new();
+        self.missing = UnavailablePartitions::new();
         self.ready.clear();
     }
 
     /// Returns the offset of the next record to return of each partition.
-    pub fn positions(&self) -> BTreeMap<TopicPartition, i64> {
+    pub fn positions(&self) -> BTreeMap<ClientTopicPartition, i64> {
         let mut positions = self.positions.clone();
         for record in self.ready.iter().rev() {
             positions.insert(record.at.clone(), record.offset);
@@ -96,20 +99,20 @@ impl Fetcher {
     }
 
     /// Returns the next fetched record, without waiting.
-    pub fn next(&mut self) -> Option<Record> {
+    pub fn next(&mut self) -> Option<ConsumerRecord> {
         self.ready.pop_front()
     }
 
     /// Fetches once from each leader, which waits a little for new records. Returns the number of
     /// partitions whose start offset was found.
-    pub fn fetch(&mut self, client: &mut Client) -> Result<usize, Error> {
+    pub fn fetch(&mut self, client: &mut ClusterClient) -> Result<usize, ClientError> {
         let unpositioned_before = self.unpositioned.len();
         let is_complete = unpositioned_before == 0 && self.leaders.len() == self.positions.len();
         if !is_complete && Instant::now() >= self.missing.next_search() {
             self.search(client)?;
         }
         let placed = unpositioned_before - self.unpositioned.len();
-        let mut by_leader: BTreeMap<i32, Vec<TopicPartition>> = BTreeMap::new();
+        let mut by_leader: BTreeMap<i32, Vec<ClientTopicPartition>> = BTreeMap::new();
         for (at, leader) in &self.leaders {
             by_leader.entry(*leader).or_default().push(at.clone());
         }
@@ -139,7 +142,7 @@ impl Fetcher {
     }
 
     /// Warns about the partitions that cannot be read, and notes them as lacking.
-    pub fn report_missing(&mut self, client: &mut Client) {
+    pub fn report_missing(&mut self, client: &mut ClusterClient) {
         self.missing.report(Duration::ZERO);
         for error in self.missing.errors() {
             client.note_lacking(error);
@@ -147,8 +150,8 @@ impl Fetcher {
     }
 
     /// Looks up missing start offsets and leaders, without retrying.
-    fn search(&mut self, client: &mut Client) -> Result<(), Error> {
-        let mut searched = ByPartition::new();
+    fn search(&mut self, client: &mut ClusterClient) -> Result<(), ClientError> {
+        let mut searched = ResultsByPartition::new();
         if !self.unpositioned.is_empty() {
             for (at, found) in client.list_offsets_once(&self.unpositioned, self.isolation)? {
                 if let Ok(found) = &found {
@@ -160,7 +163,7 @@ impl Fetcher {
         }
         let placed = self.positions.keys();
         let without = placed.filter(|at| !self.leaders.contains_key(*at));
-        let without: Vec<TopicPartition> = without.cloned().collect();
+        let without: Vec<ClientTopicPartition> = without.cloned().collect();
         let found = client.send_to_leaders_once(&without, |_, leader, partitions| {
             let led = partitions.iter().map(|at| (at.clone(), Ok(leader)));
             Ok(led.collect())
@@ -177,13 +180,13 @@ impl Fetcher {
 
     fn fetch_of(
         &mut self,
-        client: &mut Client,
+        client: &mut ClusterClient,
         leader: i32,
-        partitions: &[TopicPartition],
+        partitions: &[ClientTopicPartition],
         wait: Duration,
-    ) -> Result<(), Error> {
+    ) -> Result<(), ClientError> {
         let wanted = partitions.iter().map(|at| (at, self.positions[at]));
-        let topics = TopicPartition::by_topic(wanted).into_iter();
+        let topics = ClientTopicPartition::by_topic(wanted).into_iter();
         let partition = |(partition, fetch_offset)| FetchPartition {
             partition,
             fetch_offset,
@@ -207,18 +210,22 @@ impl Fetcher {
             ..Default::default()
         };
         let response = client.send_to_broker(leader, &request)?;
-        Error::check(response.error_code, None)?;
+        ClientError::check(response.error_code, None)?;
         for topic in response.responses {
             for data in topic.partitions {
-                let at = TopicPartition::new(topic.topic.as_ref(), data.partition_index);
+                let at = ClientTopicPartition::new(topic.topic.as_ref(), data.partition_index);
                 self.take(at, data)?;
             }
         }
         Ok(())
     }
 
-    fn take(&mut self, at: TopicPartition, data: PartitionData<'_>) -> Result<(), Error> {
-        let checked = Error::check(data.error_code, None);
+    fn take(
+        &mut self,
+        at: ClientTopicPartition,
+        data: PartitionData<'_>,
+    ) -> Result<(), ClientError> {
+        let checked = ClientError::check(data.error_code, None);
         self.missing.on_fetch(at.clone(), checked.clone());
         match checked {
             Ok(()) => {}
@@ -240,22 +247,23 @@ impl Fetcher {
         }
         let records = data.records.unwrap_or(Records::EMPTY);
         let bytes = records.bytes().unwrap_or_default();
-        let mut aborted = Aborted::new(data.aborted_transactions.unwrap_or_default());
+        let mut aborted =
+            AbortedTransactionFilter::new(data.aborted_transactions.unwrap_or_default());
         let mut rest = bytes;
         // The last batch or message may be incomplete because of the size limit.
         while let Some(magic) = legacy_record_set::magic_of(rest) {
             let taken = if LEGACY_MAGICS.contains(&magic) {
-                let mut entries = Entries::new(rest);
+                let mut entries = LegacyEntryIter::new(rest);
                 match entries.next() {
-                    None | Some(Err(LegacyError::Truncated)) => break,
-                    Some(entry) => entry.map_err(|_| Error::of(ErrorCode::CorruptMessage))?,
+                    None | Some(Err(LegacyRecordError::Truncated)) => break,
+                    Some(entry) => entry.map_err(|_| ClientError::of(ErrorCode::CorruptMessage))?,
                 };
                 self.take_message(&at, &rest[..entries.position()])?;
                 entries.position()
             } else {
                 let batch = match BatchView::first_of(rest) {
                     Err(BatchError::Truncated { .. }) => break,
-                    batch => batch.map_err(|_| Error::of(ErrorCode::CorruptMessage))?,
+                    batch => batch.map_err(|_| ClientError::of(ErrorCode::CorruptMessage))?,
                 };
                 self.take_batch(&at, &batch, &mut aborted)?;
                 batch.bytes.len()
@@ -266,14 +274,18 @@ impl Fetcher {
     }
 
     /// Adds a message of a format before Kafka 0.11, or all messages compressed in it.
-    fn take_message(&mut self, at: &TopicPartition, message: &[u8]) -> Result<(), Error> {
+    fn take_message(
+        &mut self,
+        at: &ClientTopicPartition,
+        message: &[u8],
+    ) -> Result<(), ClientError> {
         let mut position = self.positions[at];
         let mut take = |record: LegacyRecord<'_>| {
             if record.offset.0 < position {
                 return;
             }
             position = record.offset.0 + 1;
-            self.ready.push_back(Record {
+            self.ready.push_back(ConsumerRecord {
                 at: at.clone(),
                 offset: record.offset.0,
                 timestamp: record.timestamp.map(|time| (record.timestamp_type, time.0)),
@@ -283,17 +295,17 @@ impl Fetcher {
             });
         };
         legacy_record_set::read(message, BATCH_BYTES_MAX, &mut take)
-            .map_err(|_| Error::of(ErrorCode::CorruptMessage))?;
+            .map_err(|_| ClientError::of(ErrorCode::CorruptMessage))?;
         self.positions.insert(at.clone(), position);
         Ok(())
     }
 
     fn take_batch(
         &mut self,
-        at: &TopicPartition,
+        at: &ClientTopicPartition,
         batch: &BatchView<'_>,
-        aborted: &mut Aborted,
-    ) -> Result<(), Error> {
+        aborted: &mut AbortedTransactionFilter,
+    ) -> Result<(), ClientError> {
         let position = self.positions[at];
         let next = batch.header.next_offset().0;
         let is_skipped = aborted.skips(batch);
@@ -301,7 +313,7 @@ impl Fetcher {
             return Ok(());
         }
         if !is_skipped {
-            let corrupt = |_| Error::of(ErrorCode::CorruptMessage);
+            let corrupt = |_| ClientError::of(ErrorCode::CorruptMessage);
             batch.validate_relaxed().map_err(corrupt)?;
             let timestamp_type = batch.header.attributes.timestamp_type();
             let mut scratch = Vec::new();
@@ -314,7 +326,7 @@ impl Fetcher {
                     continue;
                 }
                 let headers = record.headers;
-                self.ready.push_back(Record {
+                self.ready.push_back(ConsumerRecord {
                     at: at.clone(),
                     offset: record.offset.0,
                     timestamp: Some((timestamp_type, record.timestamp.0)),
@@ -332,17 +344,17 @@ impl Fetcher {
 }
 
 /// The aborted transactions in a fetch response.
-struct Aborted {
+struct AbortedTransactionFilter {
     /// Transactions that start after the current batch.
     upcoming: VecDeque<AbortedTransaction>,
     /// Producers whose transaction at the current batch is aborted.
     producers: BTreeSet<i64>,
 }
 
-impl Aborted {
-    fn new(mut transactions: Vec<AbortedTransaction>) -> Aborted {
+impl AbortedTransactionFilter {
+    fn new(mut transactions: Vec<AbortedTransaction>) -> AbortedTransactionFilter {
         transactions.sort_by_key(|transaction| transaction.first_offset);
-        Aborted {
+        AbortedTransactionFilter {
             upcoming: transactions.into(),
             producers: BTreeSet::new(),
         }
@@ -363,7 +375,7 @@ impl Aborted {
                 .into_iter()
                 .flatten();
             let is_abort = |key: Option<&[u8]>| {
-                key.and_then(ControlType::from_key) == Some(ControlType::Abort)
+                key.and_then(ControlRecordType::from_key) == Some(ControlRecordType::Abort)
             };
             if records.flatten().any(|record| is_abort(record.key)) {
                 self.producers.remove(&producer);

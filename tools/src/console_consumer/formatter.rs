@@ -3,30 +3,30 @@
 
 use std::io::{self, Write};
 
-use controller::config_values::Values;
+use controller::config_values::ConfigValues;
 use protocol::batch::TimestampType;
 use serde_json::{Value, json};
 
-use super::fetcher::Record;
-use super::internal_records::Internal;
-use crate::connect::Output;
-use crate::failure::Failure;
+use super::fetcher::ConsumerRecord;
+use super::internal_records::InternalRecordKind;
+use crate::connect::OutputOptions;
+use crate::failure::ToolError;
 use crate::note::note;
 
 /// A formatter of records.
-pub enum Formatter {
+pub enum MessageFormatter {
     /// Prints the columns that the properties select.
-    Default(Box<Columns>),
+    Default(Box<FormatterColumns>),
     /// Prints all fields as one JSON object per line.
-    Json(Box<Columns>),
+    Json(Box<FormatterColumns>),
     /// Prints records of an internal topic, each followed by this separator.
-    Internal(Internal, &'static str),
+    Internal(InternalRecordKind, &'static str),
     /// Prints nothing.
     NoOp,
 }
 
 /// The columns to print, and their separators.
-pub struct Columns {
+pub struct FormatterColumns {
     timestamp: bool,
     key: bool,
     value: bool,
@@ -37,14 +37,14 @@ pub struct Columns {
     line_separator: String,
     headers_separator: String,
     null_literal: String,
-    key_deserializer: Deserializer,
-    value_deserializer: Deserializer,
-    headers_deserializer: Deserializer,
+    key_deserializer: FormatterDeserializer,
+    value_deserializer: FormatterDeserializer,
+    headers_deserializer: FormatterDeserializer,
 }
 
 /// The type of a key, value or header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Deserializer {
+enum FormatterDeserializer {
     Bytes,
     Short,
     Integer,
@@ -54,19 +54,23 @@ enum Deserializer {
     Boolean,
 }
 
-impl Formatter {
+impl MessageFormatter {
     /// Creates the formatter for this Java class, or its JSON variant.
-    pub fn new(class: &str, values: &Values, output: &Output) -> Result<Formatter, Failure> {
-        if let Some(internal) = Internal::of_class(class) {
+    pub fn new(
+        class: &str,
+        values: &ConfigValues,
+        output: &OutputOptions,
+    ) -> Result<MessageFormatter, ToolError> {
+        if let Some(internal) = InternalRecordKind::of_class(class) {
             let end = if output.is_json() { "\n" } else { "" };
-            return Ok(Formatter::Internal(internal, end));
+            return Ok(MessageFormatter::Internal(internal, end));
         }
-        let columns = || Box::new(Columns::new(values));
+        let columns = || Box::new(FormatterColumns::new(values));
         match class.rsplit('.').next().unwrap_or_default() {
-            "DefaultMessageFormatter" if output.is_json() => Ok(Formatter::Json(columns())),
-            "DefaultMessageFormatter" => Ok(Formatter::Default(columns())),
-            "NoOpMessageFormatter" => Ok(Formatter::NoOp),
-            _ => Err(Failure::usage(format!(
+            "DefaultMessageFormatter" if output.is_json() => Ok(MessageFormatter::Json(columns())),
+            "DefaultMessageFormatter" => Ok(MessageFormatter::Default(columns())),
+            "NoOpMessageFormatter" => Ok(MessageFormatter::NoOp),
+            _ => Err(ToolError::usage(format!(
                 "This tool has no formatter {class}: it has the Default-, NoOp-, Offsets-, \
                  GroupMetadata- and TransactionLogMessageFormatter"
             ))),
@@ -74,19 +78,19 @@ impl Formatter {
     }
 
     /// Prints a record. Returns false if it cannot be deserialized.
-    pub fn write(&self, record: &Record, out: &mut dyn Write) -> io::Result<bool> {
+    pub fn write(&self, record: &ConsumerRecord, out: &mut dyn Write) -> io::Result<bool> {
         match self {
-            Formatter::NoOp => Ok(true),
-            Formatter::Internal(internal, end) => match internal.text(record) {
+            MessageFormatter::NoOp => Ok(true),
+            MessageFormatter::Internal(internal, end) => match internal.text(record) {
                 Ok(Some(text)) => write!(out, "{text}{end}").map(|()| true),
                 Ok(None) => Ok(true),
                 Err(_) => Ok(false),
             },
-            Formatter::Json(columns) => match columns.json(record) {
+            MessageFormatter::Json(columns) => match columns.json(record) {
                 Some(json) => writeln!(out, "{json}").map(|()| true),
                 None => Ok(false),
             },
-            Formatter::Default(columns) => match columns.line(record) {
+            MessageFormatter::Default(columns) => match columns.line(record) {
                 Some(line) => out.write_all(&line).map(|()| true),
                 None => Ok(false),
             },
@@ -94,17 +98,17 @@ impl Formatter {
     }
 }
 
-impl Columns {
-    fn new(values: &Values) -> Columns {
+impl FormatterColumns {
+    fn new(values: &ConfigValues) -> FormatterColumns {
         let text = |key: &str, default: &str| {
             let given = values.given().get(key);
             given.map_or(default, String::as_str).to_owned()
         };
         let deserializer = |key: &str| match values.given().get(key) {
-            Some(class) => Deserializer::of_class(class.trim()),
-            None => Deserializer::Bytes,
+            Some(class) => FormatterDeserializer::of_class(class.trim()),
+            None => FormatterDeserializer::Bytes,
         };
-        Columns {
+        FormatterColumns {
             timestamp: values.flag("print.timestamp"),
             key: values.flag("print.key"),
             value: values.flag("print.value"),
@@ -122,7 +126,7 @@ impl Columns {
     }
 
     /// Formats the selected columns, followed by the line separator.
-    fn line(&self, record: &Record) -> Option<Vec<u8>> {
+    fn line(&self, record: &ConsumerRecord) -> Option<Vec<u8>> {
         let mut columns: Vec<Vec<u8>> = Vec::new();
         if self.timestamp {
             let text = match record.timestamp {
@@ -154,8 +158,8 @@ impl Columns {
     }
 
     /// Formats the record as JSON. Invalid UTF-8 is replaced by replacement characters.
-    fn json(&self, record: &Record) -> Option<Value> {
-        let text = |deserializer: Deserializer, bytes: &Option<Vec<u8>>| {
+    fn json(&self, record: &ConsumerRecord) -> Option<Value> {
+        let text = |deserializer: FormatterDeserializer, bytes: &Option<Vec<u8>>| {
             let Some(bytes) = bytes else {
                 return Some(Value::Null);
             };
@@ -178,7 +182,7 @@ impl Columns {
         }))
     }
 
-    fn headers(&self, record: &Record) -> Option<Vec<u8>> {
+    fn headers(&self, record: &ConsumerRecord) -> Option<Vec<u8>> {
         if record.headers.is_empty() {
             return Some(b"NO_HEADERS".to_vec());
         }
@@ -191,7 +195,7 @@ impl Columns {
         Some(headers?.join(self.headers_separator.as_bytes()))
     }
 
-    fn text(&self, deserializer: Deserializer, bytes: Option<&[u8]>) -> Option<Vec<u8>> {
+    fn text(&self, deserializer: FormatterDeserializer, bytes: Option<&[u8]>) -> Option<Vec<u8>> {
         match bytes {
             None => Some(self.null_literal.as_bytes().to_vec()),
             Some(bytes) => deserializer.text(bytes),
@@ -206,20 +210,20 @@ fn name_of(kind: TimestampType) -> &'static str {
     }
 }
 
-impl Deserializer {
-    fn of_class(class: &str) -> Deserializer {
+impl FormatterDeserializer {
+    fn of_class(class: &str) -> FormatterDeserializer {
         let name = class.strip_prefix("org.apache.kafka.common.serialization.");
         match name.unwrap_or(class) {
-            "StringDeserializer" => Deserializer::Bytes,
-            "ShortDeserializer" => Deserializer::Short,
-            "IntegerDeserializer" => Deserializer::Integer,
-            "LongDeserializer" => Deserializer::Long,
-            "FloatDeserializer" => Deserializer::Float,
-            "DoubleDeserializer" => Deserializer::Double,
-            "BooleanDeserializer" => Deserializer::Boolean,
+            "StringDeserializer" => FormatterDeserializer::Bytes,
+            "ShortDeserializer" => FormatterDeserializer::Short,
+            "IntegerDeserializer" => FormatterDeserializer::Integer,
+            "LongDeserializer" => FormatterDeserializer::Long,
+            "FloatDeserializer" => FormatterDeserializer::Float,
+            "DoubleDeserializer" => FormatterDeserializer::Double,
+            "BooleanDeserializer" => FormatterDeserializer::Boolean,
             _ => {
                 note!("ERROR Unable to instantiate a deserializer from {class}");
-                Deserializer::Bytes
+                FormatterDeserializer::Bytes
             }
         }
     }
@@ -227,18 +231,20 @@ impl Deserializer {
     /// Formats the bytes; `None` if their length does not match the type.
     fn text(self, bytes: &[u8]) -> Option<Vec<u8>> {
         let text = match self {
-            Deserializer::Bytes => return Some(bytes.to_vec()),
-            Deserializer::Short => i16::from_be_bytes(bytes.try_into().ok()?).to_string(),
-            Deserializer::Integer => i32::from_be_bytes(bytes.try_into().ok()?).to_string(),
-            Deserializer::Long => i64::from_be_bytes(bytes.try_into().ok()?).to_string(),
-            Deserializer::Float => {
+            FormatterDeserializer::Bytes => return Some(bytes.to_vec()),
+            FormatterDeserializer::Short => i16::from_be_bytes(bytes.try_into().ok()?).to_string(),
+            FormatterDeserializer::Integer => {
+                i32::from_be_bytes(bytes.try_into().ok()?).to_string()
+            }
+            FormatterDeserializer::Long => i64::from_be_bytes(bytes.try_into().ok()?).to_string(),
+            FormatterDeserializer::Float => {
                 format!("{:?}", f32::from_be_bytes(bytes.try_into().ok()?))
             }
-            Deserializer::Double => {
+            FormatterDeserializer::Double => {
                 let value = f64::from_be_bytes(bytes.try_into().ok()?);
                 controller::config_key::java_double(value)
             }
-            Deserializer::Boolean => match bytes {
+            FormatterDeserializer::Boolean => match bytes {
                 [0] => "false".to_owned(),
                 [1] => "true".to_owned(),
                 _ => return None,

@@ -1,12 +1,12 @@
 //! Formats records of internal topics as JSON, as kafka-console-consumer's formatters do.
 
-use super::fetcher::Record;
-use crate::dump_log::json::{Json, message_json};
+use super::fetcher::ConsumerRecord;
+use crate::dump_log::json::{OrderedJsonValue, message_json};
 use crate::dump_log::layouts;
 
 /// The kind of records to print.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Internal {
+pub enum InternalRecordKind {
     /// Committed offsets, of `__consumer_offsets`.
     Offsets,
     /// Groups, of `__consumer_offsets`.
@@ -15,40 +15,40 @@ pub enum Internal {
     Transactions,
 }
 
-impl Internal {
+impl InternalRecordKind {
     /// Returns the kind of records that the formatter of this Java class prints.
-    pub fn of_class(class: &str) -> Option<Internal> {
+    pub fn of_class(class: &str) -> Option<InternalRecordKind> {
         match class.rsplit(['.', '$']).next().unwrap_or_default() {
-            "OffsetsMessageFormatter" => Some(Internal::Offsets),
-            "GroupMetadataMessageFormatter" => Some(Internal::Groups),
-            "TransactionLogMessageFormatter" => Some(Internal::Transactions),
+            "OffsetsMessageFormatter" => Some(InternalRecordKind::Offsets),
+            "GroupMetadataMessageFormatter" => Some(InternalRecordKind::Groups),
+            "TransactionLogMessageFormatter" => Some(InternalRecordKind::Transactions),
             _ => None,
         }
     }
 
     /// Formats a record. Returns `None` if it is of another kind, and an error if it is malformed.
-    pub fn text(self, record: &Record) -> Result<Option<String>, String> {
+    pub fn text(self, record: &ConsumerRecord) -> Result<Option<String>, String> {
         let key = match &record.key {
-            None => Json::Null,
+            None => OrderedJsonValue::Null,
             Some(key) => match self.key(key)? {
                 Some(key) => key,
                 None => return Ok(None),
             },
         };
         let value = match &record.value {
-            None => Json::Null,
+            None => OrderedJsonValue::Null,
             Some(value) => read(&[self.value_schema()], value)?.1,
         };
         Ok(Some(
-            Json::object([("key", key), ("value", value)]).to_string(),
+            OrderedJsonValue::object([("key", key), ("value", value)]).to_string(),
         ))
     }
 
-    fn key(self, bytes: &[u8]) -> Result<Option<Json>, String> {
+    fn key(self, bytes: &[u8]) -> Result<Option<OrderedJsonValue>, String> {
         let (own, other) = match self {
-            Internal::Offsets => ("OffsetCommitKey", "GroupMetadataKey"),
-            Internal::Groups => ("GroupMetadataKey", "OffsetCommitKey"),
-            Internal::Transactions => {
+            InternalRecordKind::Offsets => ("OffsetCommitKey", "GroupMetadataKey"),
+            InternalRecordKind::Groups => ("GroupMetadataKey", "OffsetCommitKey"),
+            InternalRecordKind::Transactions => {
                 return Ok(Some(read(&["TransactionLogKey"], bytes)?.1));
             }
         };
@@ -58,15 +58,18 @@ impl Internal {
 
     fn value_schema(self) -> &'static str {
         match self {
-            Internal::Offsets => "OffsetCommitValue",
-            Internal::Groups => "GroupMetadataValue",
-            Internal::Transactions => "TransactionLogValue",
+            InternalRecordKind::Offsets => "OffsetCommitValue",
+            InternalRecordKind::Groups => "GroupMetadataValue",
+            InternalRecordKind::Transactions => "TransactionLogValue",
         }
     }
 }
 
 /// Decodes a version of two bytes and a message of the first schema that has this version.
-fn read(schemas: &[&'static str], bytes: &[u8]) -> Result<(Option<&'static str>, Json), String> {
+fn read(
+    schemas: &[&'static str],
+    bytes: &[u8],
+) -> Result<(Option<&'static str>, OrderedJsonValue), String> {
     let Some((version, rest)) = bytes.split_first_chunk() else {
         return Err("a record of an internal topic begins with a version".to_owned());
     };
@@ -77,8 +80,11 @@ fn read(schemas: &[&'static str], bytes: &[u8]) -> Result<(Option<&'static str>,
     let schema = schemas.iter().copied().find(has_version);
     let data = match schema {
         Some(schema) => message_json(schema, rest, version)?,
-        None => Json::Text("unknown".to_owned()),
+        None => OrderedJsonValue::Text("unknown".to_owned()),
     };
-    let version = Json::Integer(version.into());
-    Ok((schema, Json::object([("version", version), ("data", data)])))
+    let version = OrderedJsonValue::Integer(version.into());
+    Ok((
+        schema,
+        OrderedJsonValue::object([("version", version), ("data", data)]),
+    ))
 }

@@ -20,9 +20,10 @@ use protocol::records::consumer_protocol::{
 };
 use protocol::wire::{Decoder, Encoder};
 
-use super::Settings;
+use super::ConsumerSettings;
 use crate::client::{
-    Client, CoordinatorType, Error, RETRIES_REPORTED_AFTER, TopicPartition, assigned_partitions,
+    ClientError, ClientTopicPartition, ClusterClient, CoordinatorType, RETRIES_REPORTED_AFTER,
+    assigned_partitions,
 };
 use crate::note::note;
 
@@ -35,10 +36,10 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 const RANGE: &str = "range";
 
 /// A member of a group.
-pub struct Membership {
-    client: Client,
+pub struct ConsumerGroupMembership {
+    client: ClusterClient,
     group: String,
-    settings: Settings,
+    settings: ConsumerSettings,
     member_id: String,
     generation: i32,
     coordinator: i32,
@@ -47,17 +48,21 @@ pub struct Membership {
 
 /// The state of the membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MembershipState {
+pub enum ConsumerMemberState {
     /// The member keeps its partitions.
     Stable,
     /// The member must join again.
     MustJoin,
 }
 
-impl Membership {
+impl ConsumerGroupMembership {
     /// Creates a membership without joining the group.
-    pub fn new(client: Client, group: &str, settings: Settings) -> Membership {
-        Membership {
+    pub fn new(
+        client: ClusterClient,
+        group: &str,
+        settings: ConsumerSettings,
+    ) -> ConsumerGroupMembership {
+        ConsumerGroupMembership {
             client,
             group: group.to_owned(),
             settings,
@@ -79,7 +84,7 @@ impl Membership {
     }
 
     /// Joins the group with a subscription to `topics`, and returns the assigned partitions.
-    pub fn join(&mut self, topics: &[String]) -> Result<Vec<TopicPartition>, Error> {
+    pub fn join(&mut self, topics: &[String]) -> Result<Vec<ClientTopicPartition>, ClientError> {
         self.coordinator = self
             .client
             .coordinator(CoordinatorType::Group, &self.group)?;
@@ -113,7 +118,7 @@ impl Membership {
         }
     }
 
-    fn join_once(&mut self, topics: &[String]) -> Result<Vec<TopicPartition>, Error> {
+    fn join_once(&mut self, topics: &[String]) -> Result<Vec<ClientTopicPartition>, ClientError> {
         let subscription = ConsumerProtocolSubscription {
             topics: topics.iter().map(|topic| topic.as_str().into()).collect(),
             ..Default::default()
@@ -134,17 +139,20 @@ impl Membership {
             reason: None,
         };
         let (timeout, coordinator) = (self.rebalance_timeout(), self.coordinator);
-        let send = |client: &mut Client| client.send_to_broker(coordinator, &request);
+        let send = |client: &mut ClusterClient| client.send_to_broker(coordinator, &request);
         let joined = self.client.with_request_timeout(timeout, send)?;
         if !joined.member_id.is_empty() {
             self.member_id = joined.member_id.clone().into_owned();
         }
-        Error::check(joined.error_code, None)?;
+        ClientError::check(joined.error_code, None)?;
         self.generation = joined.generation_id;
         self.sync(&joined)
     }
 
-    fn sync(&mut self, joined: &JoinGroupResponse<'_>) -> Result<Vec<TopicPartition>, Error> {
+    fn sync(
+        &mut self,
+        joined: &JoinGroupResponse<'_>,
+    ) -> Result<Vec<ClientTopicPartition>, ClientError> {
         let leads = joined.leader == self.member_id && !joined.skip_assignment;
         let assignments = if leads {
             self.assign(&joined.members)?
@@ -161,9 +169,9 @@ impl Membership {
             assignments,
         };
         let (timeout, coordinator) = (self.rebalance_timeout(), self.coordinator);
-        let send = |client: &mut Client| client.send_to_broker(coordinator, &request);
+        let send = |client: &mut ClusterClient| client.send_to_broker(coordinator, &request);
         let response = self.client.with_request_timeout(timeout, send)?;
-        Error::check(response.error_code, None)?;
+        ClientError::check(response.error_code, None)?;
         Ok(assigned_partitions(&response.assignment))
     }
 
@@ -174,7 +182,7 @@ impl Membership {
     fn assign(
         &mut self,
         members: &[JoinGroupResponseMember<'_>],
-    ) -> Result<Vec<SyncGroupRequestAssignment<'static>>, Error> {
+    ) -> Result<Vec<SyncGroupRequestAssignment<'static>>, ClientError> {
         let mut subscribed: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for member in members {
             for topic in subscribed_topics(&member.metadata) {
@@ -217,9 +225,9 @@ impl Membership {
     }
 
     /// Sends a heartbeat if one is due.
-    pub fn heartbeat(&mut self) -> Result<MembershipState, Error> {
+    pub fn heartbeat(&mut self) -> Result<ConsumerMemberState, ClientError> {
         if Instant::now() < self.next_heartbeat {
-            return Ok(MembershipState::Stable);
+            return Ok(ConsumerMemberState::Stable);
         }
         self.next_heartbeat = Instant::now() + self.settings.heartbeat_interval;
         let request = HeartbeatRequest {
@@ -229,16 +237,16 @@ impl Membership {
             group_instance_id: self.settings.instance_id.as_deref().map(Into::into),
         };
         let response = self.client.send_to_broker(self.coordinator, &request);
-        let checked = response.and_then(|response| Error::check(response.error_code, None));
+        let checked = response.and_then(|response| ClientError::check(response.error_code, None));
         match checked {
-            Ok(()) => Ok(MembershipState::Stable),
+            Ok(()) => Ok(ConsumerMemberState::Stable),
             Err(error) => match error.code() {
                 Some(
                     ErrorCode::RebalanceInProgress
                     | ErrorCode::UnknownMemberId
                     | ErrorCode::IllegalGeneration,
-                ) => Ok(MembershipState::MustJoin),
-                _ if error.is_retriable() => Ok(MembershipState::MustJoin),
+                ) => Ok(ConsumerMemberState::MustJoin),
+                _ if error.is_retriable() => Ok(ConsumerMemberState::MustJoin),
                 _ => Err(error),
             },
         }
@@ -246,7 +254,10 @@ impl Membership {
 
     /// Commits these positions. Errors about the generation are ignored, because another member has
     /// the partitions then.
-    pub fn commit(&mut self, positions: &BTreeMap<TopicPartition, i64>) -> Result<(), Error> {
+    pub fn commit(
+        &mut self,
+        positions: &BTreeMap<ClientTopicPartition, i64>,
+    ) -> Result<(), ClientError> {
         if positions.is_empty() || self.generation < 0 {
             return Ok(());
         }
@@ -256,7 +267,7 @@ impl Membership {
             committed_metadata: Some("".into()),
             ..Default::default()
         };
-        let topics = TopicPartition::by_topic(positions).into_iter();
+        let topics = ClientTopicPartition::by_topic(positions).into_iter();
         let request = OffsetCommitRequest {
             group_id: self.group.as_str().into(),
             generation_id_or_member_epoch: self.generation,
@@ -281,7 +292,7 @@ impl Membership {
                 .into_iter()
                 .flat_map(|topic| topic.partitions);
             for partition in partitions {
-                Error::check(partition.error_code, None)?;
+                ClientError::check(partition.error_code, None)?;
             }
             Ok(())
         });
@@ -305,8 +316,8 @@ impl Membership {
     /// Returns the committed offsets of these partitions, without those that have none.
     pub fn committed(
         &mut self,
-        partitions: &[TopicPartition],
-    ) -> Result<BTreeMap<TopicPartition, i64>, Error> {
+        partitions: &[ClientTopicPartition],
+    ) -> Result<BTreeMap<ClientTopicPartition, i64>, ClientError> {
         let offsets = self
             .client
             .committed_offsets(&self.group, Some(partitions))?;

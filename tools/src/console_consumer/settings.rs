@@ -4,27 +4,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use controller::config_values::Values;
+use controller::config_values::ConfigValues;
 
-use super::{Options, StartOffset};
-use crate::client::{Isolation, OffsetSpec, keys};
+use super::{ConsoleConsumerOptions, ConsumerStartOffset};
+use crate::client::{ClientIsolationLevel, OffsetSpec, known_properties};
 use crate::connect::key_values;
-use crate::failure::Failure;
+use crate::failure::ToolError;
 use crate::input_file;
 
 /// The settings of the consumer.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct ConsumerSettings {
     /// The group to join.
     pub group: Option<String>,
     /// `group.instance.id`, of a static member.
     pub instance_id: Option<String>,
     /// The start offset in the partition given by `--partition`.
-    pub begin: StartOffset,
+    pub begin: ConsumerStartOffset,
     /// `auto.offset.reset`; `None` means that a missing offset is an error.
     pub reset: Option<OffsetSpec>,
     /// `isolation.level`.
-    pub isolation: Isolation,
+    pub isolation: ClientIsolationLevel,
     /// `enable.auto.commit`.
     pub commits: bool,
     /// `auto.commit.interval.ms`.
@@ -37,9 +37,11 @@ pub struct Settings {
     pub rebalance_timeout: Duration,
 }
 
-impl Settings {
+impl ConsumerSettings {
     /// Returns the settings and the properties that they were read from.
-    pub fn new(options: &Options) -> Result<(Settings, Values), Failure> {
+    pub fn new(
+        options: &ConsoleConsumerOptions,
+    ) -> Result<(ConsumerSettings, ConfigValues), ToolError> {
         let mut properties = match &options.consumer_config {
             Some(path) => input_file::properties(path)?,
             None => BTreeMap::new(),
@@ -53,7 +55,7 @@ impl Settings {
         let groups: BTreeSet<String> = groups.map(|group| group.trim().to_owned()).collect();
         if groups.len() > 1 {
             let named = groups.iter().map(|group| format!("'{group}'"));
-            return Err(Failure::usage(format!(
+            return Err(ToolError::usage(format!(
                 "The group ids provided in different places (directly using '--group', via \
                  '--consumer-property', or via '--consumer.config') do not match. Detected group \
                  ids: {}",
@@ -62,21 +64,21 @@ impl Settings {
         }
         let group = groups.into_iter().next();
         if group.is_some() && options.partition.is_some() {
-            return Err(Failure::usage(
+            return Err(ToolError::usage(
                 "Options group and partition cannot be specified together.",
             ));
         }
         if let Some(level) = &options.isolation_level {
             properties.insert("isolation.level".to_owned(), level.clone());
         }
-        let values = Values::new(properties, keys::consumer)?;
+        let values = ConfigValues::new(properties, known_properties::consumer)?;
         let isolation = match values.text("isolation.level").as_deref() {
-            Some("read_committed") => Isolation::ReadCommitted,
-            _ => Isolation::ReadUncommitted,
+            Some("read_committed") => ClientIsolationLevel::ReadCommitted,
+            _ => ClientIsolationLevel::ReadUncommitted,
         };
         let reset = values.text("auto.offset.reset");
         let reset = reset.filter(|_| values.is_given("auto.offset.reset"));
-        let settings = Settings {
+        let settings = ConsumerSettings {
             group,
             instance_id: values.text("group.instance.id"),
             begin: begin(options)?,
@@ -93,7 +95,7 @@ impl Settings {
 }
 
 /// Returns the properties of the formatter.
-pub fn formatter_values(options: &Options) -> Result<Values, Failure> {
+pub fn formatter_values(options: &ConsoleConsumerOptions) -> Result<ConfigValues, ToolError> {
     let mut properties = match &options.formatter_config {
         Some(path) => input_file::separators(path)?,
         None => BTreeMap::new(),
@@ -107,22 +109,22 @@ pub fn formatter_values(options: &Options) -> Result<Values, Failure> {
         }
     }
     properties.extend(key_values(&options.property));
-    Ok(Values::new(properties, keys::console)?)
+    Ok(ConfigValues::new(properties, known_properties::console)?)
 }
 
-fn begin(options: &Options) -> Result<StartOffset, Failure> {
+fn begin(options: &ConsoleConsumerOptions) -> Result<ConsumerStartOffset, ToolError> {
     let Some(text) = &options.offset else {
         return Ok(match options.from_beginning {
-            true => StartOffset::Earliest,
-            false => StartOffset::Latest,
+            true => ConsumerStartOffset::Earliest,
+            false => ConsumerStartOffset::Latest,
         });
     };
     match text.to_lowercase().as_str() {
-        "earliest" => Ok(StartOffset::Earliest),
-        "latest" => Ok(StartOffset::Latest),
+        "earliest" => Ok(ConsumerStartOffset::Earliest),
+        "latest" => Ok(ConsumerStartOffset::Latest),
         number => match number.parse::<i64>() {
-            Ok(offset) if offset >= 0 => Ok(StartOffset::At(offset)),
-            _ => Err(Failure::usage(format!(
+            Ok(offset) if offset >= 0 => Ok(ConsumerStartOffset::At(offset)),
+            _ => Err(ToolError::usage(format!(
                 "The provided offset value '{text}' is incorrect. Valid values are 'earliest', \
                  'latest', or a non-negative long."
             ))),
@@ -130,12 +132,12 @@ fn begin(options: &Options) -> Result<StartOffset, Failure> {
     }
 }
 
-fn reset_to(given: Option<&str>, from_beginning: bool) -> Result<Option<OffsetSpec>, Failure> {
+fn reset_to(given: Option<&str>, from_beginning: bool) -> Result<Option<OffsetSpec>, ToolError> {
     match given {
         None if from_beginning => Ok(Some(OffsetSpec::Earliest)),
         None => Ok(Some(OffsetSpec::Latest)),
         Some("earliest") => Ok(Some(OffsetSpec::Earliest)),
-        Some(other) if from_beginning => Err(Failure::usage(format!(
+        Some(other) if from_beginning => Err(ToolError::usage(format!(
             "Can't simultaneously specify --from-beginning and 'auto.offset.reset={other}', \
              please remove one option"
         ))),
@@ -149,14 +151,15 @@ mod tests {
     use super::*;
     use clap::{Args, Command, FromArgMatches};
 
-    fn settings(properties: &[&str]) -> Result<Settings, String> {
+    fn settings(properties: &[&str]) -> Result<ConsumerSettings, String> {
         let words = properties
             .iter()
             .flat_map(|one| ["--consumer-property", one]);
-        let command = Options::augment_args(Command::new("console-consumer"));
+        let command = ConsoleConsumerOptions::augment_args(Command::new("console-consumer"));
         let matches = command.get_matches_from(["console-consumer"].into_iter().chain(words));
-        let options = Options::from_arg_matches(&matches).expect("the options are known");
-        let settings = Settings::new(&options).map(|(settings, _)| settings);
+        let options =
+            ConsoleConsumerOptions::from_arg_matches(&matches).expect("the options are known");
+        let settings = ConsumerSettings::new(&options).map(|(settings, _)| settings);
         settings.map_err(|failure| failure.to_string())
     }
 

@@ -14,48 +14,48 @@ use protocol::messages::produce::{
 };
 use protocol::wire::Records;
 
-use super::SendSettings;
-use super::line::Record;
+use super::ProducerSettings;
+use super::accumulator::{ProducerBatch, ProducerBatchIdentity, QueuedRecord, RecordAccumulator};
+use super::batch_errors::{BatchErrorHandling, BatchRejection, split};
+use super::parse_line::ProducerRecord;
 use super::partitioner::{StickyPartitioner, of_key};
-use super::queues::{Batch, Identity, QueuedRecord, Queues};
-use super::refusal::{ErrorHandling, Refusal, split};
 use crate::client::backoff::pause;
-use crate::client::{Client, Error, Topic};
+use crate::client::{ClientError, ClientTopicMetadata, ClusterClient};
 use crate::note::note;
 
 /// The length to which keys are truncated in messages.
 const KEY_SHOWN_CHARS: usize = 40;
 
 /// The result of the batch of each partition.
-type Outcomes = BTreeMap<i32, Result<(), Refusal>>;
+type BatchResults = BTreeMap<i32, Result<(), BatchRejection>>;
 
 /// A producer to one topic.
-pub struct Sender {
-    client: Client,
-    sending: SendSettings,
-    topic: Option<Topic>,
+pub struct ProducerSender {
+    client: ClusterClient,
+    sending: ProducerSettings,
+    topic: Option<ClientTopicMetadata>,
     /// Whether the metadata of the topic must be refreshed.
     is_topic_stale: bool,
     producer: Option<(ProducerId, ProducerEpoch)>,
     sequences: BTreeMap<i32, i32>,
-    queues: Queues,
+    queues: RecordAccumulator,
     sticky: StickyPartitioner,
     /// Whether a warning about delayed batches was printed.
     has_warned: bool,
     failed_count: u64,
-    last_failure: Option<Error>,
+    last_failure: Option<ClientError>,
 }
 
-impl Sender {
+impl ProducerSender {
     /// Creates a producer, without connecting.
-    pub fn new(client: Client, sending: SendSettings) -> Sender {
-        Sender {
+    pub fn new(client: ClusterClient, sending: ProducerSettings) -> ProducerSender {
+        ProducerSender {
             client,
             topic: None,
             is_topic_stale: false,
             producer: None,
             sequences: BTreeMap::new(),
-            queues: Queues::new(sending.batch_bytes),
+            queues: RecordAccumulator::new(sending.batch_bytes),
             sending,
             sticky: StickyPartitioner::default(),
             has_warned: false,
@@ -65,11 +65,11 @@ impl Sender {
     }
 
     /// Queues the record of a line. Sends batches while `buffer.memory` is exceeded.
-    pub fn add(&mut self, line: u64, record: Record) -> Result<(), Error> {
+    pub fn add(&mut self, line: u64, record: ProducerRecord) -> Result<(), ClientError> {
         if self.topic.is_none() {
             let name = &self.sending.topic;
             match self.client.retry(|client| client.topic_or_create(name)) {
-                Err(error @ Error::Interrupted) => {
+                Err(error @ ClientError::Interrupted) => {
                     self.report_failed(&QueuedRecord::new(line, record), &error);
                     return Ok(());
                 }
@@ -82,7 +82,7 @@ impl Sender {
             let text = format!("It takes {bytes} bytes, and max.request.size is {bytes_max}.");
             self.report_failed(
                 &queued,
-                &Error::with_message(ErrorCode::MessageTooLarge, text),
+                &ClientError::with_message(ErrorCode::MessageTooLarge, text),
             );
             return Ok(());
         }
@@ -112,7 +112,7 @@ impl Sender {
     }
 
     /// Returns and clears the last error that affects later records too.
-    pub fn take_failure(&mut self) -> Result<(), Error> {
+    pub fn take_failure(&mut self) -> Result<(), ClientError> {
         self.last_failure.take().map_or(Ok(()), Err)
     }
 
@@ -149,15 +149,19 @@ impl Sender {
             }
             let (batches, mut outcomes) = self.send(leader, batches);
             for batch in batches {
-                let unanswered = || Err(Refusal::of(Error::of(ErrorCode::UnknownServerError)));
+                let in_flight = || {
+                    Err(BatchRejection::of(ClientError::of(
+                        ErrorCode::UnknownServerError,
+                    )))
+                };
                 let outcome = outcomes.remove(&batch.partition);
-                self.handle_outcome(batch, outcome.unwrap_or_else(unanswered));
+                self.handle_outcome(batch, outcome.unwrap_or_else(in_flight));
             }
         }
     }
 
     /// Refreshes the leaders and requests a producer id, if necessary.
-    fn prepare(&mut self) -> Result<(), Error> {
+    fn prepare(&mut self) -> Result<(), ClientError> {
         if self.is_topic_stale {
             self.topic = Some(self.client.topic_or_create(&self.sending.topic)?);
             self.is_topic_stale = false;
@@ -168,7 +172,7 @@ impl Sender {
                 transaction_timeout_ms: i32::MAX,
                 ..Default::default()
             })?;
-            Error::check(response.error_code, None)?;
+            ClientError::check(response.error_code, None)?;
             let epoch = ProducerEpoch(response.producer_epoch);
             self.producer = Some((ProducerId(response.producer_id), epoch));
             self.sequences.clear();
@@ -178,14 +182,14 @@ impl Sender {
 
     /// Groups the batches by leader into requests of at most `max.request.size`, or with one larger
     /// batch.
-    fn requests(&mut self, batches: Vec<Batch>) -> Vec<(i32, Vec<Batch>)> {
-        let mut requests: Vec<(i32, Vec<Batch>)> = Vec::new();
+    fn requests(&mut self, batches: Vec<ProducerBatch>) -> Vec<(i32, Vec<ProducerBatch>)> {
+        let mut requests: Vec<(i32, Vec<ProducerBatch>)> = Vec::new();
         let mut open: BTreeMap<i32, (usize, usize)> = BTreeMap::new();
         for batch in batches {
             let partitions = self.topic.iter().flat_map(|topic| &topic.partitions);
             let mut partitions = partitions.filter(|known| known.index == batch.partition);
             let Some(leader) = partitions.next().and_then(|known| known.leader) else {
-                self.retry_later(batch, Error::of(ErrorCode::LeaderNotAvailable));
+                self.retry_later(batch, ClientError::of(ErrorCode::LeaderNotAvailable));
                 continue;
             };
             match open.get_mut(&leader) {
@@ -202,18 +206,22 @@ impl Sender {
         requests
     }
 
-    fn send(&mut self, leader: i32, mut batches: Vec<Batch>) -> (Vec<Batch>, Outcomes) {
+    fn send(
+        &mut self,
+        leader: i32,
+        mut batches: Vec<ProducerBatch>,
+    ) -> (Vec<ProducerBatch>, BatchResults) {
         let compression = self.sending.compression;
         let mut partition_data = Vec::new();
         for batch in &mut batches {
             // Retries keep these fields, so that the broker detects duplicates.
             let identity = *batch.sent_as.get_or_insert_with(|| match self.producer {
-                Some((producer_id, producer_epoch)) => Identity {
+                Some((producer_id, producer_epoch)) => ProducerBatchIdentity {
                     producer_id,
                     producer_epoch,
                     sequence: *self.sequences.entry(batch.partition).or_insert(0),
                 },
-                None => Identity::NONE,
+                None => ProducerBatchIdentity::NONE,
             });
             partition_data.push(PartitionProduceData {
                 index: batch.partition,
@@ -238,32 +246,32 @@ impl Sender {
                 let topics = response.responses.into_iter();
                 let responses = topics.flat_map(|topic| topic.partition_responses);
                 let outcome = |response: PartitionProduceResponse<'_>| {
-                    (response.index, Refusal::check(response))
+                    (response.index, BatchRejection::check(response))
                 };
                 responses.map(outcome).collect()
             }
             Err(error) => {
                 let partitions = batches.iter().map(|batch| batch.partition);
-                let refused = |partition| (partition, Err(Refusal::of(error.clone())));
-                partitions.map(refused).collect()
+                let rejected = |partition| (partition, Err(BatchRejection::of(error.clone())));
+                partitions.map(rejected).collect()
             }
         };
         (batches, outcomes)
     }
 
     /// Handles the result of a batch.
-    fn handle_outcome(&mut self, mut batch: Batch, outcome: Result<(), Refusal>) {
-        let Err(refusal) = outcome else {
+    fn handle_outcome(&mut self, mut batch: ProducerBatch, outcome: Result<(), BatchRejection>) {
+        let Err(rejection) = outcome else {
             self.has_warned = false;
             self.count(&batch);
             return;
         };
-        batch.may_be_stored |= !refusal.is_about_records();
+        batch.may_be_stored |= !rejection.is_about_records();
         let is_late = batch.since.elapsed() >= self.sending.delivery_timeout;
         let may_retry = batch.retries < self.sending.retries && !is_late;
-        match refusal.handling(batch.records.len(), may_retry) {
-            handling @ (ErrorHandling::Retry | ErrorHandling::RetryAsNewProducer) => {
-                if handling == ErrorHandling::RetryAsNewProducer {
+        match rejection.handling(batch.records.len(), may_retry) {
+            handling @ (BatchErrorHandling::Retry | BatchErrorHandling::RetryAsNewProducer) => {
+                if handling == BatchErrorHandling::RetryAsNewProducer {
                     batch.sent_as = None;
                     self.producer = None;
                 }
@@ -275,29 +283,32 @@ impl Sender {
                 self.queues
                     .put_back(vec![batch], Some(Instant::now() + backoff));
             }
-            ErrorHandling::Split => {
+            BatchErrorHandling::Split => {
                 self.replace_producer(&batch);
                 let records = std::mem::take(&mut batch.records);
-                let (left, refused) = split(records, &refusal.of_records);
-                for (queued, error) in refused {
+                let (left, rejected) = split(records, &rejection.of_records);
+                for (queued, error) in rejected {
                     self.report_failed(&queued, &error);
                 }
                 let left = left.into_iter().map(|records| batch.with(records));
                 self.queues.put_back(left.collect(), None);
             }
-            ErrorHandling::Fail => self.fail(&batch, refusal),
+            BatchErrorHandling::Fail => self.fail(&batch, rejection),
         }
     }
 
     /// Queues a batch that cannot be sent at the moment, until `delivery.timeout.ms` has passed.
-    fn retry_later(&mut self, batch: Batch, error: Error) {
+    fn retry_later(&mut self, batch: ProducerBatch, error: ClientError) {
         let after = self.sending.delivery_timeout;
         if !error.is_retriable() {
-            return self.fail(&batch, Refusal::of(error));
+            return self.fail(&batch, BatchRejection::of(error));
         }
         if batch.since.elapsed() >= after {
             let last = Box::new(error);
-            return self.fail(&batch, Refusal::of(Error::TimedOut { after, last }));
+            return self.fail(
+                &batch,
+                BatchRejection::of(ClientError::TimedOut { after, last }),
+            );
         }
         if !std::mem::replace(&mut self.has_warned, true) {
             let (topic, partition) = (&self.sending.topic, batch.partition);
@@ -311,26 +322,26 @@ impl Sender {
         self.queues.put_back(vec![batch], Some(retry_at));
     }
 
-    fn fail(&mut self, batch: &Batch, refusal: Refusal) {
+    fn fail(&mut self, batch: &ProducerBatch, rejection: BatchRejection) {
         self.replace_producer(batch);
         for queued in &batch.records {
-            self.report_failed(queued, &refusal.error);
+            self.report_failed(queued, &rejection.error);
         }
-        if !refusal.is_about_records() {
-            self.last_failure = Some(refusal.error);
+        if !rejection.is_about_records() {
+            self.last_failure = Some(rejection.error);
         }
     }
 
     /// Gets a new producer id if the batch may be stored without an acknowledgement. The next batch
     /// could be taken for a duplicate or a gap otherwise.
-    fn replace_producer(&mut self, batch: &Batch) {
+    fn replace_producer(&mut self, batch: &ProducerBatch) {
         if batch.may_be_stored {
             self.producer = None;
         }
     }
 
     /// Advances the sequence number of the partition, if the batch has the current producer id.
-    fn count(&mut self, batch: &Batch) {
+    fn count(&mut self, batch: &ProducerBatch) {
         let current = self.producer.map(|(id, _)| id);
         if let Some(sent) = batch
             .sent_as
@@ -341,7 +352,7 @@ impl Sender {
         }
     }
 
-    fn report_failed(&mut self, queued: &QueuedRecord, error: &Error) {
+    fn report_failed(&mut self, queued: &QueuedRecord, error: &ClientError) {
         self.failed_count += 1;
         let key = queued.record.key.as_deref().map(|key| {
             let key = String::from_utf8_lossy(key);

@@ -5,16 +5,16 @@ use std::io::Write;
 use protocol::error::ErrorCode;
 use serde_json::{Value, json};
 
-use super::{Options, chosen_groups, print_error, topics};
-use crate::client::{Client, Error, TopicPartition};
-use crate::failure::Failure;
+use super::{ConsumerGroupsOptions, chosen_groups, print_error, topics};
+use crate::client::{ClientError, ClientTopicPartition, ClusterClient};
+use crate::failure::ToolError;
 
 /// Deletes groups, and prints the errors.
 pub fn delete_groups(
-    client: &mut Client,
-    options: &Options,
+    client: &mut ClusterClient,
+    options: &ConsumerGroupsOptions,
     out: &mut dyn Write,
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     let mut deleted = Vec::new();
     let mut failed = Vec::new();
     for group in chosen_groups(client, options)? {
@@ -67,21 +67,21 @@ pub fn delete_groups(
 
 /// Deletes offsets of a group, and prints the result for each partition.
 pub fn delete_offsets(
-    client: &mut Client,
-    options: &Options,
+    client: &mut ClusterClient,
+    options: &ConsumerGroupsOptions,
     out: &mut dyn Write,
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     let [group] = &options.group[..] else {
-        return Err(Failure::message(
+        return Err(ToolError::message(
             "Found multiple arguments for option group, but you asked for only one",
         ));
     };
     let (mut partitions, without) = topics::parse(&options.topic)?;
-    let mut results: Vec<(TopicPartition, Result<(), Error>)> = Vec::new();
+    let mut results: Vec<(ClientTopicPartition, Result<(), ClientError>)> = Vec::new();
     for topic in without {
         match client.topic(&topic) {
             Ok(topic) => partitions.extend(topic.all_partitions()),
-            Err(error) => results.push((TopicPartition::new(topic, -1), Err(error))),
+            Err(error) => results.push((ClientTopicPartition::new(topic, -1), Err(error))),
         }
     }
     partitions.sort();
@@ -104,8 +104,8 @@ pub fn delete_offsets(
         Ok(responses) => results.extend(responses),
         Err(error) => {
             let text = error_text(&error);
-            let refused = |at| (at, Err(Error::Settings(text.clone())));
-            results.extend(partitions.into_iter().map(refused));
+            let rejected = |at| (at, Err(ClientError::Settings(text.clone())));
+            results.extend(partitions.into_iter().map(rejected));
         }
     }
     results.sort_by_key(|(at, _)| format!("{}{}", at.topic, at.partition));
@@ -136,20 +136,20 @@ pub fn delete_offsets(
     Ok(())
 }
 
-/// Formats an error as Java does. The text of [`Error::Settings`] is already formatted.
-fn error_text(error: &Error) -> String {
+/// Formats an error as Java does. The text of [`ClientError::Settings`] is already formatted.
+fn error_text(error: &ClientError) -> String {
     match error {
-        Error::Settings(text) => text.clone(),
+        ClientError::Settings(text) => text.clone(),
         error => format!("{}: {error}", error.java_class()),
     }
 }
 
 fn print_result(
     group: &str,
-    options: &Options,
-    error: Option<&Error>,
+    options: &ConsumerGroupsOptions,
+    error: Option<&ClientError>,
     out: &mut dyn Write,
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     let Some(error) = error else {
         writeln!(
             out,

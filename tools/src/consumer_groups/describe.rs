@@ -6,17 +6,20 @@ use std::io::Write;
 
 use serde_json::{Value, json};
 
-use super::{Options, chosen_groups, print_error};
-use crate::client::{Client, Committed, Group, Isolation, Member, OffsetSpec, TopicPartition};
-use crate::failure::Failure;
+use super::{ConsumerGroupsOptions, chosen_groups, print_error};
+use crate::client::{
+    ClientIsolationLevel, ClientTopicPartition, ClusterClient, ConsumerGroupDescription,
+    GroupCommittedOffset, GroupMemberDescription, OffsetSpec,
+};
+use crate::failure::ToolError;
 use crate::java_order::{map_order, partition_hash};
 use crate::note::note;
 
 const NOTHING: &str = "-";
 
 /// A row of the table of offsets.
-struct Row {
-    at: TopicPartition,
+struct GroupOffsetRow {
+    at: ClientTopicPartition,
     current: Option<i64>,
     end: Option<i64>,
     /// Member id, host and client id.
@@ -25,13 +28,13 @@ struct Row {
 
 /// Describes the selected groups, sorted by id.
 pub fn describe(
-    client: &mut Client,
-    options: &Options,
+    client: &mut ClusterClient,
+    options: &ConsumerGroupsOptions,
     out: &mut dyn Write,
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     let mut ids = chosen_groups(client, options)?;
     ids.sort();
-    let mut groups: Vec<Group> = Vec::new();
+    let mut groups: Vec<ConsumerGroupDescription> = Vec::new();
     for id in &ids {
         match client.describe_group(id) {
             Err(error) if ids.len() > 1 => {
@@ -58,7 +61,7 @@ pub fn describe(
             }
         } else {
             let rows = match rows(client, group) {
-                Err(Failure::Client(error)) if ids.len() > 1 && error.is_unavailable() => {
+                Err(ToolError::Client(error)) if ids.len() > 1 && error.is_unavailable() => {
                     let what = format!("Consumer group '{}' cannot be described", group.id);
                     client.warn_lacking(&what, &error);
                     continue;
@@ -78,7 +81,11 @@ pub fn describe(
 }
 
 /// Prints a note if the group is not stable. Returns whether there are rows to print.
-fn has_rows(group: &Group, rows: usize, out: &mut dyn Write) -> Result<bool, Failure> {
+fn has_rows(
+    group: &ConsumerGroupDescription,
+    rows: usize,
+    out: &mut dyn Write,
+) -> Result<bool, ToolError> {
     let id = &group.id;
     match group.state.as_str() {
         "Dead" => print_error(out, &format!("Consumer group '{id}' does not exist."))?,
@@ -91,34 +98,37 @@ fn has_rows(group: &Group, rows: usize, out: &mut dyn Write) -> Result<bool, Fai
 
 /// Returns the rows of members, those with most partitions first, then those of unassigned
 /// partitions with a committed offset.
-fn rows(client: &mut Client, group: &Group) -> Result<Vec<Row>, Failure> {
+fn rows(
+    client: &mut ClusterClient,
+    group: &ConsumerGroupDescription,
+) -> Result<Vec<GroupOffsetRow>, ToolError> {
     let committed = client.committed_offsets(&group.id, None)?;
-    let mut members: Vec<&Member> = group.members.iter().collect();
+    let mut members: Vec<&GroupMemberDescription> = group.members.iter().collect();
     members.retain(|member| !member.assignment.is_empty());
     members.sort_by_key(|member| std::cmp::Reverse(member.assignment.len()));
     let mut rows = Vec::new();
-    let mut unassigned: BTreeMap<TopicPartition, Committed> = committed.clone();
+    let mut unassigned: BTreeMap<ClientTopicPartition, GroupCommittedOffset> = committed.clone();
     for member in members {
         let named = [&member.id, &member.host, &member.client_id].map(String::clone);
         unassigned.retain(|at, _| !member.assignment.contains(at));
         rows.extend(rows_of(client, &member.assignment, &committed, &named)?);
     }
-    let unassigned: Vec<TopicPartition> = unassigned.into_keys().collect();
+    let unassigned: Vec<ClientTopicPartition> = unassigned.into_keys().collect();
     let no_member = [NOTHING; 3].map(str::to_owned);
     rows.extend(rows_of(client, &unassigned, &committed, &no_member)?);
     Ok(rows)
 }
 
 fn rows_of(
-    client: &mut Client,
-    partitions: &[TopicPartition],
-    committed: &BTreeMap<TopicPartition, Committed>,
+    client: &mut ClusterClient,
+    partitions: &[ClientTopicPartition],
+    committed: &BTreeMap<ClientTopicPartition, GroupCommittedOffset>,
     member: &[String; 3],
-) -> Result<Vec<Row>, Failure> {
+) -> Result<Vec<GroupOffsetRow>, ToolError> {
     let mut sorted = partitions.to_vec();
     sorted.sort_by_key(|at| at.partition);
     let wanted = sorted.iter().map(|at| (at.clone(), OffsetSpec::Latest));
-    let mut ends = client.list_offsets(&wanted.collect(), Isolation::ReadUncommitted)?;
+    let mut ends = client.list_offsets(&wanted.collect(), ClientIsolationLevel::ReadUncommitted)?;
     let mut rows = Vec::new();
     for at in map_order(sorted, 16, partition_hash) {
         let end = match ends.remove(&at) {
@@ -128,7 +138,7 @@ fn rows_of(
             }
             end => end.transpose()?.map(|end| end.offset),
         };
-        rows.push(Row {
+        rows.push(GroupOffsetRow {
             current: committed.get(&at).map(|committed| committed.offset),
             end,
             at,
@@ -138,17 +148,22 @@ fn rows_of(
     Ok(rows)
 }
 
-impl Row {
+impl GroupOffsetRow {
     fn lag(&self) -> Option<i64> {
         Some(self.end? - self.current?)
     }
 }
 
-fn print_offsets(group: &Group, rows: &[Row], out: &mut dyn Write) -> Result<(), Failure> {
+fn print_offsets(
+    group: &ConsumerGroupDescription,
+    rows: &[GroupOffsetRow],
+    out: &mut dyn Write,
+) -> Result<(), ToolError> {
     if !has_rows(group, rows.len(), out)? {
         return Ok(());
     }
-    let widest = |text: &dyn Fn(&Row) -> usize| rows.iter().map(text).max().unwrap_or(0).max(15);
+    let widest =
+        |text: &dyn Fn(&GroupOffsetRow) -> usize| rows.iter().map(text).max().unwrap_or(0).max(15);
     let group_width = group.id.chars().count().max(15);
     let topic_width = widest(&|row| row.at.topic.chars().count());
     let id_width = widest(&|row| row.member[0].chars().count());
@@ -203,7 +218,11 @@ fn print_offsets(group: &Group, rows: &[Row], out: &mut dyn Write) -> Result<(),
     Ok(())
 }
 
-fn print_members(group: &Group, verbose: bool, out: &mut dyn Write) -> Result<(), Failure> {
+fn print_members(
+    group: &ConsumerGroupDescription,
+    verbose: bool,
+    out: &mut dyn Write,
+) -> Result<(), ToolError> {
     let mut widths = [15; 5];
     widths[2] = 17;
     let mut has_instances = false;
@@ -263,7 +282,7 @@ fn print_members(group: &Group, verbose: bool, out: &mut dyn Write) -> Result<()
     Ok(())
 }
 
-fn print_state(group: &Group, out: &mut dyn Write) -> Result<(), Failure> {
+fn print_state(group: &ConsumerGroupDescription, out: &mut dyn Write) -> Result<(), ToolError> {
     if !has_rows(group, 1, out)? {
         return Ok(());
     }
@@ -296,11 +315,11 @@ fn print_state(group: &Group, out: &mut dyn Write) -> Result<(), Failure> {
 }
 
 /// Formats the partitions of each topic, without its name: `(0,1), (2)`.
-fn assignment_text(partitions: &[TopicPartition]) -> String {
+fn assignment_text(partitions: &[ClientTopicPartition]) -> String {
     if partitions.is_empty() {
         return NOTHING.to_owned();
     }
-    let topics = TopicPartition::by_topic(partitions.iter().map(|at| (at, ())));
+    let topics = ClientTopicPartition::by_topic(partitions.iter().map(|at| (at, ())));
     let mut texts: Vec<String> = Vec::new();
     for indexes in topics.into_values() {
         // Kafka's tool sorts them as strings.
@@ -315,7 +334,7 @@ fn assignment_text(partitions: &[TopicPartition]) -> String {
     texts.join(", ")
 }
 
-fn offsets_json(group: &Group, rows: &[Row]) -> Value {
+fn offsets_json(group: &ConsumerGroupDescription, rows: &[GroupOffsetRow]) -> Value {
     let rows = rows.iter().map(|row| {
         let [member, host, client] = row
             .member
@@ -336,7 +355,7 @@ fn offsets_json(group: &Group, rows: &[Row]) -> Value {
     json!({"group": group.id, "state": group.state, "offsets": rows})
 }
 
-fn members_json(group: &Group) -> Value {
+fn members_json(group: &ConsumerGroupDescription) -> Value {
     let members = group.members.iter().map(|member| {
         let partitions = member.assignment.iter();
         let partitions = partitions.map(|at| json!({"topic": at.topic, "partition": at.partition}));
@@ -352,7 +371,7 @@ fn members_json(group: &Group) -> Value {
     json!({"group": group.id, "state": group.state, "members": members})
 }
 
-fn state_json(group: &Group) -> Value {
+fn state_json(group: &ConsumerGroupDescription) -> Value {
     let (id, address) = &group.coordinator;
     json!({
         "group": group.id,

@@ -4,9 +4,9 @@ use std::io::Write;
 
 use serde_json::json;
 
-use super::Options;
-use crate::client::Client;
-use crate::failure::Failure;
+use super::ConsumerGroupsOptions;
+use crate::client::ClusterClient;
+use crate::failure::ToolError;
 use crate::java_order::{java_hash, map_order};
 
 const STATES: [&str; 7] = [
@@ -20,7 +20,11 @@ const STATES: [&str; 7] = [
 ];
 const TYPES: [&str; 2] = ["Consumer", "Classic"];
 
-pub fn list(client: &mut Client, options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
+pub fn list(
+    client: &mut ClusterClient,
+    options: &ConsumerGroupsOptions,
+    out: &mut dyn Write,
+) -> Result<(), ToolError> {
     let states = names(options.state.as_deref(), &STATES, "state list", "states")?;
     let types = names(options.kind.as_deref(), &TYPES, "types list", "types")?;
     let groups = client.list_groups(&states, &types)?;
@@ -74,13 +78,13 @@ fn names(
     all: &[&'static str],
     what: &str,
     plural: &str,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Vec<String>, ToolError> {
     let Some(list) = list.filter(|list| !list.is_empty()) else {
         return Ok(Vec::new());
     };
     let name = |text: &str| {
         known(text.trim(), all).map(str::to_owned).ok_or_else(|| {
-            Failure::usage(format!(
+            ToolError::usage(format!(
                 "Invalid {what} '{list}'. Valid {plural} are: {}",
                 all.join(", ")
             ))

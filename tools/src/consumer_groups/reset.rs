@@ -7,21 +7,25 @@ use std::time::SystemTime;
 
 use serde_json::{Value, json};
 
-use super::reset_plan::{self, Plan};
-use super::{Options, chosen_groups, print_error, reset_time, topics};
-use crate::client::{Client, Isolation, OffsetSpec, TopicPartition};
-use crate::failure::Failure;
+use super::reset_plan::{self, OffsetResetPlan};
+use super::{ConsumerGroupsOptions, chosen_groups, print_error, reset_time, topics};
+use crate::client::{ClientIsolationLevel, ClientTopicPartition, ClusterClient, OffsetSpec};
+use crate::failure::ToolError;
 use crate::java_order::{map_order, partition_hash};
 use crate::note::note;
 
 /// Resets offsets, or only prints the new ones.
-pub fn reset(client: &mut Client, options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
-    let mut plans: Vec<(String, Vec<(TopicPartition, i64)>)> = Vec::new();
+pub fn reset(
+    client: &mut ClusterClient,
+    options: &ConsumerGroupsOptions,
+    out: &mut dyn Write,
+) -> Result<(), ToolError> {
+    let mut plans: Vec<(String, Vec<(ClientTopicPartition, i64)>)> = Vec::new();
     let groups = chosen_groups(client, options)?;
     let is_only = groups.len() == 1;
     for id in groups {
         match reset_group(client, options, &id, out) {
-            Err(Failure::Client(error)) if !is_only => {
+            Err(ToolError::Client(error)) if !is_only => {
                 client.note_lacking(&error);
                 print_error(out, &format!("Group '{id}' is not reset: {error}"))?;
             }
@@ -39,11 +43,11 @@ pub fn reset(client: &mut Client, options: &Options, out: &mut dyn Write) -> Res
 
 /// Resets the offsets of a group, and returns the new ones. Returns none if the group has members.
 fn reset_group(
-    client: &mut Client,
-    options: &Options,
+    client: &mut ClusterClient,
+    options: &ConsumerGroupsOptions,
     id: &str,
     out: &mut dyn Write,
-) -> Result<Vec<(TopicPartition, i64)>, Failure> {
+) -> Result<Vec<(ClientTopicPartition, i64)>, ToolError> {
     let group = client.describe_group(id)?;
     if !matches!(group.state.as_str(), "Empty" | "Dead") {
         let text = format!(
@@ -65,9 +69,9 @@ fn reset_group(
 }
 
 /// The new offsets of each group, in the order in which Kafka's tool prints them.
-type Plans = [(String, Vec<(TopicPartition, i64)>)];
+type OffsetResetPlans = [(String, Vec<(ClientTopicPartition, i64)>)];
 
-fn print_json(plans: &Plans, out: &mut dyn Write) -> Result<(), Failure> {
+fn print_json(plans: &OffsetResetPlans, out: &mut dyn Write) -> Result<(), ToolError> {
     let rows = plans.iter().flat_map(|(group, plan)| {
         plan.iter().map(move |(at, offset)| {
             json!({
@@ -82,7 +86,11 @@ fn print_json(plans: &Plans, out: &mut dyn Write) -> Result<(), Failure> {
     Ok(())
 }
 
-fn print_csv(plans: &Plans, options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
+fn print_csv(
+    plans: &OffsetResetPlans,
+    options: &ConsumerGroupsOptions,
+    out: &mut dyn Write,
+) -> Result<(), ToolError> {
     let with_groups = options.group.len() != 1;
     for (group, plan) in plans {
         for (at, offset) in plan {
@@ -95,7 +103,7 @@ fn print_csv(plans: &Plans, options: &Options, out: &mut dyn Write) -> Result<()
 }
 
 /// Prints the table. Like Kafka's tool, it has a line break before the heading and no others.
-fn print_table(plans: &Plans, out: &mut dyn Write) -> Result<(), Failure> {
+fn print_table(plans: &OffsetResetPlans, out: &mut dyn Write) -> Result<(), ToolError> {
     let mut print = |group: &str, topic: &str, partition: &str, offset: &str| {
         write!(out, "{group:30} {topic:30} {partition:10} {offset:15}")
     };
@@ -122,10 +130,10 @@ fn print_table(plans: &Plans, out: &mut dyn Write) -> Result<(), Failure> {
 
 /// Returns the partitions to reset; none with `--from-file`, which lists them.
 fn scope(
-    client: &mut Client,
-    options: &Options,
+    client: &mut ClusterClient,
+    options: &ConsumerGroupsOptions,
     group: &str,
-) -> Result<BTreeSet<TopicPartition>, Failure> {
+) -> Result<BTreeSet<ClientTopicPartition>, ToolError> {
     if options.all_topics {
         let committed = client.committed_offsets(group, None)?;
         Ok(committed.into_keys().collect())
@@ -135,19 +143,19 @@ fn scope(
     } else if options.reset.from_file.is_some() {
         Ok(BTreeSet::new())
     } else {
-        Err(Failure::usage(
+        Err(ToolError::usage(
             "One of the reset scopes should be defined: --all-topics, --topic.",
         ))
     }
 }
 
 fn plan(
-    client: &mut Client,
-    options: &Options,
+    client: &mut ClusterClient,
+    options: &ConsumerGroupsOptions,
     group: &str,
-    partitions: BTreeSet<TopicPartition>,
+    partitions: BTreeSet<ClientTopicPartition>,
     out: &mut dyn Write,
-) -> Result<Plan, Failure> {
+) -> Result<OffsetResetPlan, ToolError> {
     let reset = &options.reset;
     if let Some(offset) = reset.to_offset {
         let wanted = partitions.into_iter().map(|at| (at, offset));
@@ -158,10 +166,10 @@ fn plan(
         offsets(client, &partitions, OffsetSpec::Latest)
     } else if let Some(shift) = reset.shift_by {
         let committed = client.committed_offsets(group, None)?;
-        let mut wanted = Plan::new();
+        let mut wanted = OffsetResetPlan::new();
         for at in partitions {
             let Some(committed) = committed.get(&at) else {
-                return Err(Failure::usage(format!(
+                return Err(ToolError::usage(format!(
                     "Cannot shift offset for partition {at} since there is no current committed \
                      offset"
                 )));
@@ -186,7 +194,7 @@ fn plan(
             Some(wanted) => within_logs(client, wanted),
             None => {
                 print_error(out, &format!("No reset plan for group {group} found"))?;
-                Ok(Plan::new())
+                Ok(OffsetResetPlan::new())
             }
         }
     } else {
@@ -205,14 +213,14 @@ fn plan(
 /// Looks up offsets of partitions. Omits unavailable partitions with a warning, so that the
 /// committed offset of the group does not change there.
 fn offsets(
-    client: &mut Client,
-    partitions: &BTreeSet<TopicPartition>,
+    client: &mut ClusterClient,
+    partitions: &BTreeSet<ClientTopicPartition>,
     spec: OffsetSpec,
-) -> Result<Plan, Failure> {
+) -> Result<OffsetResetPlan, ToolError> {
     let wanted = partitions.iter().map(|at| (at.clone(), spec)).collect();
-    let found = client.list_offsets(&wanted, Isolation::ReadUncommitted)?;
+    let found = client.list_offsets(&wanted, ClientIsolationLevel::ReadUncommitted)?;
     let is_only = found.len() == 1;
-    let mut plan = Plan::new();
+    let mut plan = OffsetResetPlan::new();
     for (at, found) in found {
         match found {
             Err(error) if !is_only && error.is_unavailable() => {
@@ -232,17 +240,19 @@ fn offsets(
 /// Returns the first offsets with this timestamp or a later one, and the end offsets of partitions
 /// without such a record.
 fn at_time(
-    client: &mut Client,
-    partitions: &BTreeSet<TopicPartition>,
+    client: &mut ClusterClient,
+    partitions: &BTreeSet<ClientTopicPartition>,
     timestamp: i64,
     out: &mut dyn Write,
-) -> Result<Plan, Failure> {
+) -> Result<OffsetResetPlan, ToolError> {
     let mut plan = offsets(client, partitions, OffsetSpec::Timestamp(timestamp))?;
     let without = plan.iter().filter(|(_, offset)| **offset == -1);
-    let without: BTreeSet<TopicPartition> = without.map(|(at, _)| at.clone()).collect();
-    let ordered = map_order(without.iter().collect(), 16, |at: &&TopicPartition| {
-        partition_hash(at)
-    });
+    let without: BTreeSet<ClientTopicPartition> = without.map(|(at, _)| at.clone()).collect();
+    let ordered = map_order(
+        without.iter().collect(),
+        16,
+        |at: &&ClientTopicPartition| partition_hash(at),
+    );
     for at in ordered {
         writeln!(
             out,
@@ -256,8 +266,11 @@ fn at_time(
 }
 
 /// Limits offsets to those in the logs, with a warning.
-fn within_logs(client: &mut Client, wanted: Plan) -> Result<Plan, Failure> {
-    let partitions: BTreeSet<TopicPartition> = wanted.keys().cloned().collect();
+fn within_logs(
+    client: &mut ClusterClient,
+    wanted: OffsetResetPlan,
+) -> Result<OffsetResetPlan, ToolError> {
+    let partitions: BTreeSet<ClientTopicPartition> = wanted.keys().cloned().collect();
     let first = offsets(client, &partitions, OffsetSpec::Earliest)?;
     let ends = offsets(client, &first.keys().cloned().collect(), OffsetSpec::Latest)?;
     let mut plan = BTreeMap::new();

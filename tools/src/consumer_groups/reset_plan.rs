@@ -4,22 +4,28 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::client::TopicPartition;
-use crate::failure::Failure;
+use crate::client::ClientTopicPartition;
+use crate::failure::ToolError;
 use crate::input_file;
 
 /// The new offset of each partition.
-pub type Plan = BTreeMap<TopicPartition, i64>;
+pub type OffsetResetPlan = BTreeMap<ClientTopicPartition, i64>;
 
 /// Reads a file. Lines without a group apply to `only_group`.
-pub fn read(path: &Path, only_group: Option<&str>) -> Result<BTreeMap<String, Plan>, Failure> {
+pub fn read(
+    path: &Path,
+    only_group: Option<&str>,
+) -> Result<BTreeMap<String, OffsetResetPlan>, ToolError> {
     parse(&input_file::text(path)?, only_group)
 }
 
-fn parse(text: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Plan>, Failure> {
-    let mut plans: BTreeMap<String, Plan> = BTreeMap::new();
+fn parse(
+    text: &str,
+    only_group: Option<&str>,
+) -> Result<BTreeMap<String, OffsetResetPlan>, ToolError> {
+    let mut plans: BTreeMap<String, OffsetResetPlan> = BTreeMap::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
-        let wrong = || Failure::message(format!("This line is not part of a reset plan: {line}"));
+        let wrong = || ToolError::message(format!("This line is not part of a reset plan: {line}"));
         let cells = cells(line);
         let (group, cells) = match (&cells[..], only_group) {
             ([_, _, _], Some(group)) => (group, &cells[..]),
@@ -29,13 +35,13 @@ fn parse(text: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Plan>,
         let partition = cells[1].trim().parse().map_err(|_| wrong())?;
         let offset = cells[2].trim().parse().map_err(|_| wrong())?;
         let plan = plans.entry(group.to_owned()).or_default();
-        plan.insert(TopicPartition::new(&cells[0], partition), offset);
+        plan.insert(ClientTopicPartition::new(&cells[0], partition), offset);
     }
     Ok(plans)
 }
 
 /// Formats a line of a plan.
-pub fn line(group: Option<&str>, at: &TopicPartition, offset: i64) -> String {
+pub fn line(group: Option<&str>, at: &ClientTopicPartition, offset: i64) -> String {
     let names = group.into_iter().chain([at.topic.as_str()]);
     let mut cells: Vec<String> = names.map(quoted).collect();
     cells.extend([at.partition.to_string(), offset.to_string()]);
@@ -72,18 +78,22 @@ mod tests {
 
     #[test]
     fn plans_round_trip() {
-        let at = TopicPartition::new("words", 3);
+        let at = ClientTopicPartition::new("words", 3);
         for group in ["plain", "with, comma", "with \"quotes\"", " blank "] {
             let text = line(Some(group), &at, 42);
             let plans = parse(&text, None).unwrap();
-            assert_eq!(plans[group], Plan::from([(at.clone(), 42)]), "{text}");
+            assert_eq!(
+                plans[group],
+                OffsetResetPlan::from([(at.clone(), 42)]),
+                "{text}"
+            );
         }
         let text = "words,3,42\r\nwords , 4 ,0\n \"words\" ,5, 1 \n";
         let plans = parse(text, Some("readers")).unwrap();
         let expected = [(3, 42), (4, 0), (5, 1)];
-        let expected =
-            expected.map(|(partition, offset)| (TopicPartition::new("words", partition), offset));
-        assert_eq!(plans["readers"], Plan::from(expected));
+        let expected = expected
+            .map(|(partition, offset)| (ClientTopicPartition::new("words", partition), offset));
+        assert_eq!(plans["readers"], OffsetResetPlan::from(expected));
         assert!(parse("words,3,42", None).is_err());
         assert!(parse("words,x,42", Some("readers")).is_err());
     }

@@ -3,14 +3,14 @@
 use chrono::NaiveDate;
 use regex::Regex;
 
-use crate::failure::Failure;
+use crate::failure::ToolError;
 
 /// Parses a time to milliseconds since 1970. A time without a zone is UTC. As in Kafka's tool, text
 /// after the time is ignored, and digits after the seconds are a number of milliseconds: `.5` is 5
 /// ms.
-pub fn datetime(text: &str) -> Result<i64, Failure> {
+pub fn datetime(text: &str) -> Result<i64, ToolError> {
     let Some((_, time)) = text.split_once('T').filter(|(_, time)| !time.is_empty()) else {
-        return Err(Failure::message(
+        return Err(ToolError::message(
             "java.text.ParseException: Error parsing timestamp. It does not contain a 'T' according to ISO8601 format",
         ));
     };
@@ -19,7 +19,7 @@ pub fn datetime(text: &str) -> Result<i64, Failure> {
         false => format!("{text}Z"),
     };
     let wrong = || {
-        Failure::message(format!(
+        ToolError::message(format!(
             "java.text.ParseException: Unparseable date: \"{with_zone}\""
         ))
     };
@@ -50,8 +50,8 @@ pub fn datetime(text: &str) -> Result<i64, Failure> {
 
 /// Parses ISO 8601's `PnDTnHnMn.nS` to milliseconds. Each number and the whole duration may have a
 /// sign.
-pub fn duration_millis(text: &str) -> Result<i64, Failure> {
-    let wrong = || Failure::message("Text cannot be parsed to a Duration".to_owned());
+pub fn duration_millis(text: &str) -> Result<i64, ToolError> {
+    let wrong = || ToolError::message("Text cannot be parsed to a Duration".to_owned());
     let pattern = r"(?i)^([-+]?)P(?:([-+]?\d+)D)?(T(?:([-+]?\d+)H)?(?:([-+]?\d+)M)?(?:([-+]?\d+(?:[.,]\d{0,9})?)S)?)?$";
     let pattern = Regex::new(pattern).expect("it is a regular expression");
     let parts = pattern.captures(text).ok_or_else(wrong)?;

@@ -1,10 +1,10 @@
 //! Parses `--topic`: `topic` selects all partitions, `topic:0,1,2` some of them.
 
-use crate::client::{Client, TopicPartition};
-use crate::failure::Failure;
+use crate::client::{ClientTopicPartition, ClusterClient};
+use crate::failure::ToolError;
 
 /// Returns the listed partitions, and the topics of which all partitions are selected.
-pub fn parse(arguments: &[String]) -> Result<(Vec<TopicPartition>, Vec<String>), Failure> {
+pub fn parse(arguments: &[String]) -> Result<(Vec<ClientTopicPartition>, Vec<String>), ToolError> {
     let mut partitions = Vec::new();
     let mut topics = Vec::new();
     for argument in arguments {
@@ -13,17 +13,17 @@ pub fn parse(arguments: &[String]) -> Result<(Vec<TopicPartition>, Vec<String>),
             continue;
         };
         if list.is_empty() || list.contains(':') {
-            return Err(Failure::usage(format!(
+            return Err(ToolError::usage(format!(
                 "Invalid topic arg '{argument}', expected topic name and partitions"
             )));
         }
         for number in list.split(',') {
             let index = number.parse().map_err(|_| {
-                Failure::usage(format!(
+                ToolError::usage(format!(
                     "Invalid partition '{number}' specified in topic arg '{argument}''"
                 ))
             })?;
-            partitions.push(TopicPartition::new(topic, index));
+            partitions.push(ClientTopicPartition::new(topic, index));
         }
     }
     Ok((partitions, topics))
@@ -31,9 +31,9 @@ pub fn parse(arguments: &[String]) -> Result<(Vec<TopicPartition>, Vec<String>),
 
 /// Returns all selected partitions.
 pub fn partitions(
-    client: &mut Client,
+    client: &mut ClusterClient,
     arguments: &[String],
-) -> Result<Vec<TopicPartition>, Failure> {
+) -> Result<Vec<ClientTopicPartition>, ToolError> {
     let (mut partitions, topics) = parse(arguments)?;
     for topic in topics {
         partitions.extend(client.topic(&topic)?.all_partitions());
@@ -49,7 +49,10 @@ mod tests {
     fn partitions_follow_a_colon() {
         let words = ["a:0,2", "b"].map(str::to_owned);
         let (partitions, topics) = parse(&words).unwrap();
-        let expected = [TopicPartition::new("a", 0), TopicPartition::new("a", 2)];
+        let expected = [
+            ClientTopicPartition::new("a", 0),
+            ClientTopicPartition::new("a", 2),
+        ];
         assert_eq!((&partitions[..], &topics[..]), (&expected[..], &words[1..]));
         for wrong in ["a:", "a:x", "a:1:2"] {
             assert!(parse(&[wrong.to_owned()]).is_err(), "{wrong}");

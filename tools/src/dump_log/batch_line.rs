@@ -2,11 +2,11 @@
 
 use std::io::Write;
 
-use protocol::batch::{Attributes, BatchHeader, BatchView, TimestampType};
+use protocol::batch::{BatchAttributes, BatchHeader, BatchView, TimestampType};
 
-use super::fatal::Fatal;
-use super::legacy;
-use super::segment_file::RawBatch;
+use super::fatal_error::FatalDumpError;
+use super::legacy_messages;
+use super::segment_file::UndecodedBatch;
 
 /// The magic of record batches; older formats have lower ones.
 const MAGIC_BATCH: i8 = 2;
@@ -15,10 +15,13 @@ const MAGIC_BATCH: i8 = 2;
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
 /// Prints the line of a batch, and returns the data for the lines of its records.
-pub fn print(batch: &RawBatch, out: &mut dyn Write) -> Result<Kind, Fatal> {
+pub fn print(
+    batch: &UndecodedBatch,
+    out: &mut dyn Write,
+) -> Result<DumpedBatchFormat, FatalDumpError> {
     let size = batch.bytes.len();
     if batch.magic < MAGIC_BATCH {
-        let message = legacy::Message::parse(&batch.bytes)?;
+        let message = legacy_messages::DumpedLegacyMessage::parse(&batch.bytes)?;
         let timestamp_type = message.timestamp_type_name();
         writeln!(
             out,
@@ -32,7 +35,7 @@ pub fn print(batch: &RawBatch, out: &mut dyn Write) -> Result<Kind, Fatal> {
             message.crc,
             message.is_valid,
         )?;
-        return Ok(Kind::Legacy { timestamp_type });
+        return Ok(DumpedBatchFormat::Legacy { timestamp_type });
     }
     let header = header(batch)?;
     let attributes = header.attributes;
@@ -65,14 +68,14 @@ pub fn print(batch: &RawBatch, out: &mut dyn Write) -> Result<Kind, Fatal> {
         header.crc,
         computed == header.crc,
     )?;
-    Ok(Kind::Batch {
+    Ok(DumpedBatchFormat::Batch {
         timestamp_type,
         header: Box::new(header),
     })
 }
 
 /// The data of a batch that the lines of its records need.
-pub enum Kind {
+pub enum DumpedBatchFormat {
     /// A message of a format before Kafka 0.11.
     Legacy {
         /// The printed name of the timestamp type.
@@ -87,19 +90,21 @@ pub enum Kind {
 }
 
 /// Parses the header of a batch.
-pub fn header(batch: &RawBatch) -> Result<BatchHeader, Fatal> {
-    BatchHeader::parse(&batch.bytes).map_err(|error| Fatal::corrupt_record(error.to_string()))
+pub fn header(batch: &UndecodedBatch) -> Result<BatchHeader, FatalDumpError> {
+    BatchHeader::parse(&batch.bytes)
+        .map_err(|error| FatalDumpError::corrupt_record(error.to_string()))
 }
 
 /// Returns a view of the batch.
-pub fn view(batch: &RawBatch) -> Result<BatchView<'_>, Fatal> {
-    BatchView::first_of(&batch.bytes).map_err(|error| Fatal::corrupt_record(error.to_string()))
+pub fn view(batch: &UndecodedBatch) -> Result<BatchView<'_>, FatalDumpError> {
+    BatchView::first_of(&batch.bytes)
+        .map_err(|error| FatalDumpError::corrupt_record(error.to_string()))
 }
 
 /// Returns the last offset of a batch of any format.
-pub fn last_offset(batch: &RawBatch) -> Result<i64, Fatal> {
+pub fn last_offset(batch: &UndecodedBatch) -> Result<i64, FatalDumpError> {
     match batch.magic < MAGIC_BATCH {
-        true => Ok(legacy::Message::parse(&batch.bytes)?.offset),
+        true => Ok(legacy_messages::DumpedLegacyMessage::parse(&batch.bytes)?.offset),
         false => Ok(header(batch)?.last_offset().0),
     }
 }
@@ -112,10 +117,10 @@ pub fn timestamp_type_name(kind: TimestampType) -> &'static str {
     }
 }
 
-fn codec_name(attributes: Attributes) -> Result<&'static str, Fatal> {
+fn codec_name(attributes: BatchAttributes) -> Result<&'static str, FatalDumpError> {
     let id = usize::from(attributes.0.unsigned_abs() & 7);
     CODECS.get(id).copied().ok_or_else(|| {
-        Fatal::new(
+        FatalDumpError::new(
             "java.lang.IllegalArgumentException",
             format!("Unknown compression type id: {id}"),
         )

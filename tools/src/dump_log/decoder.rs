@@ -2,11 +2,11 @@
 
 use std::io::Write;
 
-use super::fatal::Fatal;
+use super::fatal_error::FatalDumpError;
 use super::{group_decoder, metadata_decoder, transaction_decoder};
 
 /// The fields of a record that decoders need.
-pub struct LogRecord<'a> {
+pub struct RecordToDecode<'a> {
     pub offset: i64,
     pub timestamp: i64,
     pub key: Option<&'a [u8]>,
@@ -15,7 +15,7 @@ pub struct LogRecord<'a> {
 
 /// The formatted content of a record.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Decoded {
+pub struct DecodedKeyAndPayload {
     /// Printed after `key:`.
     pub key: Option<String>,
     /// Printed after `payload:`.
@@ -23,13 +23,13 @@ pub struct Decoded {
 }
 
 /// The decoder of the records of a log.
-pub enum Decoders {
+pub enum RecordDecoder {
     /// Separate decoders for keys and values.
     Plain {
         /// The decoder of keys.
-        key: Plain,
+        key: BuiltInDecoder,
         /// The decoder of values.
-        value: Plain,
+        value: BuiltInDecoder,
     },
     /// The records of `__consumer_offsets`.
     Offsets,
@@ -41,7 +41,7 @@ pub enum Decoders {
 
 /// A decoder that is part of Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Plain {
+pub enum BuiltInDecoder {
     /// UTF-8.
     Text,
     /// Four bytes.
@@ -53,12 +53,12 @@ pub enum Plain {
 }
 
 /// Returns the decoder for a Java class, by its current or deprecated name.
-pub fn by_class(class: &str, out: &mut dyn Write) -> Result<Plain, Fatal> {
+pub fn by_class(class: &str, out: &mut dyn Write) -> Result<BuiltInDecoder, FatalDumpError> {
     let known = [
-        ("StringDecoder", Plain::Text),
-        ("IntegerDecoder", Plain::Integer),
-        ("LongDecoder", Plain::Long),
-        ("DefaultDecoder", Plain::Bytes),
+        ("StringDecoder", BuiltInDecoder::Text),
+        ("IntegerDecoder", BuiltInDecoder::Integer),
+        ("LongDecoder", BuiltInDecoder::Long),
+        ("DefaultDecoder", BuiltInDecoder::Bytes),
     ];
     for (name, plain) in known {
         if class == format!("kafka.serializer.{name}") {
@@ -72,12 +72,15 @@ pub fn by_class(class: &str, out: &mut dyn Write) -> Result<Plain, Fatal> {
             return Ok(plain);
         }
     }
-    Err(Fatal::new("java.lang.ClassNotFoundException", class))
+    Err(FatalDumpError::new(
+        "java.lang.ClassNotFoundException",
+        class,
+    ))
 }
 
-impl Plain {
-    fn decode(self, bytes: &[u8]) -> Result<String, Fatal> {
-        let underflow = || Fatal::bare("java.nio.BufferUnderflowException");
+impl BuiltInDecoder {
+    fn decode(self, bytes: &[u8]) -> Result<String, FatalDumpError> {
+        let underflow = || FatalDumpError::bare("java.nio.BufferUnderflowException");
         match self {
             Self::Text => Ok(String::from_utf8_lossy(bytes).into_owned()),
             Self::Integer => {
@@ -93,11 +96,14 @@ impl Plain {
     }
 }
 
-impl Decoders {
+impl RecordDecoder {
     /// Formats the content of a record.
-    pub fn decode(&self, record: &LogRecord<'_>) -> Result<Decoded, Fatal> {
+    pub fn decode(
+        &self,
+        record: &RecordToDecode<'_>,
+    ) -> Result<DecodedKeyAndPayload, FatalDumpError> {
         match self {
-            Self::Plain { key, value } => Ok(Decoded {
+            Self::Plain { key, value } => Ok(DecodedKeyAndPayload {
                 key: record.key.map(|bytes| key.decode(bytes)).transpose()?,
                 payload: record.value.map(|bytes| value.decode(bytes)).transpose()?,
             }),

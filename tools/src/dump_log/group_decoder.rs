@@ -1,8 +1,8 @@
 //! Formats the records of `__consumer_offsets`.
 
-use super::decoder::{Decoded, LogRecord};
-use super::fatal::Fatal;
-use super::json::{Json, message_json};
+use super::decoder::{DecodedKeyAndPayload, RecordToDecode};
+use super::fatal_error::FatalDumpError;
+use super::json::{OrderedJsonValue, message_json};
 
 /// The schemas of key and value, indexed by the version at the start of the key.
 const SCHEMAS: [(&str, &str); 9] = [
@@ -36,9 +36,9 @@ const SCHEMAS: [(&str, &str); 9] = [
 const CONSUMER_PROTOCOL: &str = "consumer";
 
 /// Formats key and value as JSON, or the reason why they cannot be decoded.
-pub fn decode(record: &LogRecord<'_>) -> Result<Decoded, Fatal> {
+pub fn decode(record: &RecordToDecode<'_>) -> Result<DecodedKeyAndPayload, FatalDumpError> {
     let Some(key) = record.key else {
-        return Err(Fatal::new(
+        return Err(FatalDumpError::new(
             "java.lang.RuntimeException",
             format!(
                 "Failed to decode message at offset {} using offset topic decoder \
@@ -48,39 +48,43 @@ pub fn decode(record: &LogRecord<'_>) -> Result<Decoded, Fatal> {
         ));
     };
     Ok(match texts(key, record.value) {
-        Ok((key, payload)) => Decoded {
+        Ok((key, payload)) => DecodedKeyAndPayload {
             key: Some(key),
             payload: Some(payload),
         },
-        Err(DecodeError::UnknownType(kind)) => only_key(format!(
+        Err(GroupRecordDecodeError::UnknownType(kind)) => only_key(format!(
             "Unknown record type {kind} at offset {}, skipping.",
             record.offset
         )),
-        Err(DecodeError::Malformed(reason)) => only_key(format!(
+        Err(GroupRecordDecodeError::Malformed(reason)) => only_key(format!(
             "Error at offset {}, skipping. {reason}",
             record.offset
         )),
     })
 }
 
-fn only_key(key: String) -> Decoded {
-    Decoded {
+fn only_key(key: String) -> DecodedKeyAndPayload {
+    DecodedKeyAndPayload {
         key: Some(key),
         payload: None,
     }
 }
 
-enum DecodeError {
+enum GroupRecordDecodeError {
     UnknownType(i16),
     Malformed(String),
 }
 
-fn texts(key: &[u8], value: Option<&[u8]>) -> Result<(String, String), DecodeError> {
+fn texts(key: &[u8], value: Option<&[u8]>) -> Result<(String, String), GroupRecordDecodeError> {
     let (kind, key) = versioned(key, "key")?;
     let at = usize::try_from(kind).ok().filter(|at| *at < SCHEMAS.len());
-    let (key_schema, value_schema) = SCHEMAS[at.ok_or(DecodeError::UnknownType(kind))?];
+    let (key_schema, value_schema) =
+        SCHEMAS[at.ok_or(GroupRecordDecodeError::UnknownType(kind))?];
     let key = read(key_schema, key, kind, "key")?;
-    let key = Json::object([("type", Json::Text(kind.to_string())), ("data", key)]);
+    let key = OrderedJsonValue::object([
+        ("type", OrderedJsonValue::Text(kind.to_string())),
+        ("data", key),
+    ]);
     let Some(value) = value else {
         return Ok((key.to_string(), "<DELETE>".into()));
     };
@@ -89,35 +93,41 @@ fn texts(key: &[u8], value: Option<&[u8]>) -> Result<(String, String), DecodeErr
     if value_schema == "GroupMetadataValue" {
         decode_members(&mut value);
     }
-    let value = Json::object([
-        ("version", Json::Text(version.to_string())),
+    let value = OrderedJsonValue::object([
+        ("version", OrderedJsonValue::Text(version.to_string())),
         ("data", value),
     ]);
     Ok((key.to_string(), value.to_string()))
 }
 
-fn versioned<'a>(bytes: &'a [u8], what: &str) -> Result<(i16, &'a [u8]), DecodeError> {
+fn versioned<'a>(bytes: &'a [u8], what: &str) -> Result<(i16, &'a [u8]), GroupRecordDecodeError> {
     match bytes.split_first_chunk() {
         Some((version, rest)) => Ok((i16::from_be_bytes(*version), rest)),
-        None => Err(DecodeError::Malformed(format!(
+        None => Err(GroupRecordDecodeError::Malformed(format!(
             "Could not read version from {what}'s buffer."
         ))),
     }
 }
 
-fn read(schema: &str, bytes: &[u8], version: i16, what: &str) -> Result<Json, DecodeError> {
+fn read(
+    schema: &str,
+    bytes: &[u8],
+    version: i16,
+    what: &str,
+) -> Result<OrderedJsonValue, GroupRecordDecodeError> {
     message_json(schema, bytes, version).map_err(|reason| {
-        DecodeError::Malformed(format!(
+        GroupRecordDecodeError::Malformed(format!(
             "Could not read record with version {version} from {what}'s buffer due to: {reason}."
         ))
     })
 }
 
 /// Replaces the encoded subscriptions and assignments of the members by JSON.
-fn decode_members(group: &mut Json) {
+fn decode_members(group: &mut OrderedJsonValue) {
     let is_consumer =
-        group.member("protocolType") == Some(&mut Json::Text(CONSUMER_PROTOCOL.into()));
-    let Some(Json::Array(members)) = group.member("members").filter(|_| is_consumer) else {
+        group.member("protocolType") == Some(&mut OrderedJsonValue::Text(CONSUMER_PROTOCOL.into()));
+    let Some(OrderedJsonValue::Array(members)) = group.member("members").filter(|_| is_consumer)
+    else {
         return;
     };
     for member in members {
@@ -127,11 +137,13 @@ fn decode_members(group: &mut Json) {
 }
 
 /// Decodes a field of a member. Malformed fields remain bytes.
-fn decode_field(member: &mut Json, field: &str, schema: &str) {
+fn decode_field(member: &mut OrderedJsonValue, field: &str, schema: &str) {
     let Some(value) = member.member(field) else {
         return;
     };
-    let Json::Bytes(bytes) = value else { return };
+    let OrderedJsonValue::Bytes(bytes) = value else {
+        return;
+    };
     let Some((version, rest)) = bytes.split_first_chunk() else {
         return;
     };

@@ -2,19 +2,19 @@
 
 use std::path::Path;
 
-use super::fatal::Fatal;
+use super::fatal_error::FatalDumpError;
 
 /// An index in memory.
-pub struct IndexFile<const ENTRY_BYTES: usize> {
+pub struct DumpedIndexFile<const ENTRY_BYTES: usize> {
     bytes: Vec<u8>,
     /// The base offset, to which the offsets in entries are relative.
     pub base_offset: i64,
 }
 
-impl<const ENTRY_BYTES: usize> IndexFile<ENTRY_BYTES> {
-    pub fn open(path: &Path) -> Result<Self, Fatal> {
+impl<const ENTRY_BYTES: usize> DumpedIndexFile<ENTRY_BYTES> {
+    pub fn open(path: &Path) -> Result<Self, FatalDumpError> {
         let base_offset = super::base_offset(path)?;
-        let bytes = std::fs::read(path).map_err(|error| Fatal::file(path, &error))?;
+        let bytes = std::fs::read(path).map_err(|error| FatalDumpError::file(path, &error))?;
         Ok(Self { bytes, base_offset })
     }
 

@@ -5,11 +5,11 @@ use std::fmt;
 
 use protocol::wire::{Decoder, Layout};
 
-use super::layouts::{self, Field, Kind, Message};
+use super::layouts::{self, InternalRecordLayout, LayoutField, LayoutFieldType};
 
 /// A JSON value. Members of objects keep their order.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Json {
+pub enum OrderedJsonValue {
     Null,
     Bool(bool),
     Integer(i64),
@@ -18,12 +18,12 @@ pub enum Json {
     Text(String),
     /// Bytes, formatted as base64.
     Bytes(Vec<u8>),
-    Array(Vec<Json>),
-    Object(Vec<(String, Json)>),
+    Array(Vec<OrderedJsonValue>),
+    Object(Vec<(String, OrderedJsonValue)>),
 }
 
-impl Json {
-    pub fn object<const N: usize>(members: [(&str, Json); N]) -> Self {
+impl OrderedJsonValue {
+    pub fn object<const N: usize>(members: [(&str, OrderedJsonValue); N]) -> Self {
         Self::Object(
             members
                 .into_iter()
@@ -33,7 +33,7 @@ impl Json {
     }
 
     /// Returns a member of an object.
-    pub fn member(&mut self, name: &str) -> Option<&mut Json> {
+    pub fn member(&mut self, name: &str) -> Option<&mut OrderedJsonValue> {
         match self {
             Self::Object(members) => members
                 .iter_mut()
@@ -45,17 +45,17 @@ impl Json {
 }
 
 /// Decodes a message with this schema and version. Trailing bytes are ignored.
-pub fn message_json(schema: &str, bytes: &[u8], version: i16) -> Result<Json, String> {
+pub fn message_json(schema: &str, bytes: &[u8], version: i16) -> Result<OrderedJsonValue, String> {
     let message = layouts::by_name(schema).ok_or_else(|| format!("no schema {schema}"))?;
     Ok(read_message(message, bytes, version)?.0)
 }
 
 /// Decodes a message, and returns it with the number of trailing bytes.
 pub fn read_message(
-    message: &'static Message,
+    message: &'static InternalRecordLayout,
     bytes: &[u8],
     version: i16,
-) -> Result<(Json, usize), String> {
+) -> Result<(OrderedJsonValue, usize), String> {
     if !message.versions.contains(&version) {
         return Err(format!("Can't read version {version} of {}", message.name));
     }
@@ -66,7 +66,7 @@ pub fn read_message(
     } else {
         Layout::Fixed
     });
-    let mut reader = Reader {
+    let mut reader = RecordJsonReader {
         input,
         message,
         version,
@@ -80,19 +80,19 @@ pub fn read_message(
     }
 }
 
-struct Reader<'a> {
+struct RecordJsonReader<'a> {
     input: Decoder<'a>,
-    message: &'static Message,
+    message: &'static InternalRecordLayout,
     version: i16,
     flexible: bool,
 }
 
-impl Reader<'_> {
+impl RecordJsonReader<'_> {
     /// After an error, the decoder returns default values, and the caller discards the result.
-    fn read_struct(&mut self, name: &str) -> Json {
+    fn read_struct(&mut self, name: &str) -> OrderedJsonValue {
         let message = self.message;
         let fields = message.structs.get(name).expect("a struct of the message");
-        let mut values: Vec<Option<Json>> = Vec::with_capacity(fields.len());
+        let mut values: Vec<Option<OrderedJsonValue>> = Vec::with_capacity(fields.len());
         for field in fields {
             let is_plain = field.plain.contains(&self.version);
             values.push(is_plain.then(|| self.read_field(field)));
@@ -111,58 +111,58 @@ impl Reader<'_> {
             .iter()
             .zip(values)
             .filter_map(|(field, value)| Some((field.json_name.clone(), value?)));
-        Json::Object(members.collect())
+        OrderedJsonValue::Object(members.collect())
     }
 
-    fn has_tag(&self, field: &Field, tag: u32) -> bool {
+    fn has_tag(&self, field: &LayoutField, tag: u32) -> bool {
         let versions = field.tagged.as_ref().filter(|(other, _)| *other == tag);
         versions.is_some_and(|(_, versions)| versions.contains(&self.version))
     }
 
-    fn read_field(&mut self, field: &Field) -> Json {
+    fn read_field(&mut self, field: &LayoutField) -> OrderedJsonValue {
         self.read(&field.kind, field.nullable.contains(&self.version))
     }
 
     /// Reads a tagged field. Nullable structs are encoded differently there.
-    fn read_tagged(&mut self, field: &Field) -> Json {
+    fn read_tagged(&mut self, field: &LayoutField) -> OrderedJsonValue {
         let may_be_null = field.nullable.contains(&self.version);
         match &field.kind {
-            Kind::Struct(name) if may_be_null => match self.input.unsigned_varint() {
-                0 => Json::Null,
+            LayoutFieldType::Struct(name) if may_be_null => match self.input.unsigned_varint() {
+                0 => OrderedJsonValue::Null,
                 _ => self.read_struct(name),
             },
             kind => self.read(kind, may_be_null),
         }
     }
 
-    fn read(&mut self, kind: &Kind, nullable: bool) -> Json {
+    fn read(&mut self, kind: &LayoutFieldType, nullable: bool) -> OrderedJsonValue {
         let input = &mut self.input;
         match kind {
-            Kind::Bool => Json::Bool(input.bool()),
-            Kind::Signed(1) => Json::Integer(input.i8().into()),
-            Kind::Signed(2) => Json::Integer(input.i16().into()),
-            Kind::Signed(4) => Json::Integer(input.i32().into()),
-            Kind::Signed(_) => Json::Integer(input.i64()),
-            Kind::Unsigned16 => Json::Integer(input.u16().into()),
-            Kind::Double => Json::Double(input.f64()),
-            Kind::Uuid => Json::Text(input.uuid().to_string()),
-            Kind::Text if nullable => match input.nullable_string() {
-                Some(text) => Json::Text(text.into_owned()),
-                None => Json::Null,
+            LayoutFieldType::Bool => OrderedJsonValue::Bool(input.bool()),
+            LayoutFieldType::Signed(1) => OrderedJsonValue::Integer(input.i8().into()),
+            LayoutFieldType::Signed(2) => OrderedJsonValue::Integer(input.i16().into()),
+            LayoutFieldType::Signed(4) => OrderedJsonValue::Integer(input.i32().into()),
+            LayoutFieldType::Signed(_) => OrderedJsonValue::Integer(input.i64()),
+            LayoutFieldType::Unsigned16 => OrderedJsonValue::Integer(input.u16().into()),
+            LayoutFieldType::Double => OrderedJsonValue::Double(input.f64()),
+            LayoutFieldType::Uuid => OrderedJsonValue::Text(input.uuid().to_string()),
+            LayoutFieldType::Text if nullable => match input.nullable_string() {
+                Some(text) => OrderedJsonValue::Text(text.into_owned()),
+                None => OrderedJsonValue::Null,
             },
-            Kind::Text => Json::Text(input.string().into_owned()),
-            Kind::Bytes if nullable => match input.nullable_bytes() {
-                Some(bytes) => Json::Bytes(bytes.into_owned()),
-                None => Json::Null,
+            LayoutFieldType::Text => OrderedJsonValue::Text(input.string().into_owned()),
+            LayoutFieldType::Bytes if nullable => match input.nullable_bytes() {
+                Some(bytes) => OrderedJsonValue::Bytes(bytes.into_owned()),
+                None => OrderedJsonValue::Null,
             },
-            Kind::Bytes => Json::Bytes(input.bytes().into_owned()),
-            Kind::Struct(_) if nullable && input.i8() < 0 => Json::Null,
-            Kind::Struct(name) => self.read_struct(name),
-            Kind::Array(element) => self.read_array(element, nullable),
+            LayoutFieldType::Bytes => OrderedJsonValue::Bytes(input.bytes().into_owned()),
+            LayoutFieldType::Struct(_) if nullable && input.i8() < 0 => OrderedJsonValue::Null,
+            LayoutFieldType::Struct(name) => self.read_struct(name),
+            LayoutFieldType::Array(element) => self.read_array(element, nullable),
         }
     }
 
-    fn read_array(&mut self, element: &Kind, nullable: bool) -> Json {
+    fn read_array(&mut self, element: &LayoutFieldType, nullable: bool) -> OrderedJsonValue {
         let count = match self.flexible {
             true => i64::from(self.input.unsigned_varint()) - 1,
             false => i64::from(self.input.i32()),
@@ -171,7 +171,7 @@ impl Reader<'_> {
             if !nullable {
                 self.input.refuse_null();
             }
-            return Json::Null;
+            return OrderedJsonValue::Null;
         }
         let mut elements = Vec::new();
         for _ in 0..count {
@@ -181,24 +181,26 @@ impl Reader<'_> {
             }
             elements.push(self.read(element, false));
         }
-        Json::Array(elements)
+        OrderedJsonValue::Array(elements)
     }
 
     /// Returns the default value of a field.
-    fn default_of(&self, field: &Field) -> Json {
+    fn default_of(&self, field: &LayoutField) -> OrderedJsonValue {
         if field.default == Some("null") {
-            return Json::Null;
+            return OrderedJsonValue::Null;
         }
         let text = field.default.unwrap_or_default();
         match &field.kind {
-            Kind::Bool => Json::Bool(text == "true"),
-            Kind::Signed(_) | Kind::Unsigned16 => Json::Integer(text.parse().unwrap_or(0)),
-            Kind::Double => Json::Double(text.parse().unwrap_or(0.0)),
-            Kind::Uuid => Json::Text(protocol::ids::Uuid::ZERO.to_string()),
-            Kind::Text => Json::Text(text.to_owned()),
-            Kind::Bytes => Json::Bytes(Vec::new()),
-            Kind::Array(_) => Json::Array(Vec::new()),
-            Kind::Struct(name) => {
+            LayoutFieldType::Bool => OrderedJsonValue::Bool(text == "true"),
+            LayoutFieldType::Signed(_) | LayoutFieldType::Unsigned16 => {
+                OrderedJsonValue::Integer(text.parse().unwrap_or(0))
+            }
+            LayoutFieldType::Double => OrderedJsonValue::Double(text.parse().unwrap_or(0.0)),
+            LayoutFieldType::Uuid => OrderedJsonValue::Text(protocol::ids::Uuid::ZERO.to_string()),
+            LayoutFieldType::Text => OrderedJsonValue::Text(text.to_owned()),
+            LayoutFieldType::Bytes => OrderedJsonValue::Bytes(Vec::new()),
+            LayoutFieldType::Array(_) => OrderedJsonValue::Array(Vec::new()),
+            LayoutFieldType::Struct(name) => {
                 let fields = self
                     .message
                     .structs
@@ -208,13 +210,13 @@ impl Reader<'_> {
                     .iter()
                     .filter(|field| field.plain.contains(&self.version));
                 let members = plain.map(|field| (field.json_name.clone(), self.default_of(field)));
-                Json::Object(members.collect())
+                OrderedJsonValue::Object(members.collect())
             }
         }
     }
 }
 
-impl fmt::Display for Json {
+impl fmt::Display for OrderedJsonValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Null => f.write_str("null"),
@@ -267,9 +269,12 @@ mod tests {
 
     #[test]
     fn text_and_bytes_match_jackson() {
-        let text = Json::Text("a\"\\\n\u{1}é".into());
+        let text = OrderedJsonValue::Text("a\"\\\n\u{1}é".into());
         assert_eq!(text.to_string(), "\"a\\\"\\\\\\n\\u0001é\"");
-        assert_eq!(Json::Bytes(b"ab".to_vec()).to_string(), "\"YWI=\"");
+        assert_eq!(
+            OrderedJsonValue::Bytes(b"ab".to_vec()).to_string(),
+            "\"YWI=\""
+        );
     }
 
     #[test]

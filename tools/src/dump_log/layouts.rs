@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 const TEXT: &str = include_str!("record_layouts.txt");
 
 /// The schema of a record.
-pub struct Message {
+pub struct InternalRecordLayout {
     /// Its name in Kafka's schemas.
     pub name: &'static str,
     /// Its type, if it is a metadata record.
@@ -21,14 +21,14 @@ pub struct Message {
     /// The flexible versions, which have tagged fields and compact lengths.
     pub flexible: RangeInclusive<i16>,
     /// The structs by name, including that of the message.
-    pub structs: HashMap<&'static str, Vec<Field>>,
+    pub structs: HashMap<&'static str, Vec<LayoutField>>,
 }
 
 /// A field of a struct.
-pub struct Field {
+pub struct LayoutField {
     /// Its name in JSON.
     pub json_name: String,
-    pub kind: Kind,
+    pub kind: LayoutFieldType,
     /// The versions in which it is a regular field.
     pub plain: RangeInclusive<i16>,
     /// The tag, and the versions in which it is a tagged field.
@@ -41,7 +41,7 @@ pub struct Field {
 
 /// The type of a field.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum LayoutFieldType {
     /// One byte, 0 or 1.
     Bool,
     /// A signed integer with this number of bytes.
@@ -59,23 +59,23 @@ pub enum Kind {
     /// A struct of the same message.
     Struct(&'static str),
     /// Count and elements.
-    Array(Box<Kind>),
+    Array(Box<LayoutFieldType>),
 }
 
-static MESSAGES: LazyLock<Vec<Message>> = LazyLock::new(parse);
+static MESSAGES: LazyLock<Vec<InternalRecordLayout>> = LazyLock::new(parse);
 
 /// Returns the schema with this name.
-pub fn by_name(name: &str) -> Option<&'static Message> {
+pub fn by_name(name: &str) -> Option<&'static InternalRecordLayout> {
     MESSAGES.iter().find(|message| message.name == name)
 }
 
 /// Returns the schema of a type of metadata record.
-pub fn by_key(key: i16) -> Option<&'static Message> {
+pub fn by_key(key: i16) -> Option<&'static InternalRecordLayout> {
     MESSAGES.iter().find(|message| message.key == Some(key))
 }
 
-fn parse() -> Vec<Message> {
-    let mut messages: Vec<Message> = Vec::new();
+fn parse() -> Vec<InternalRecordLayout> {
+    let mut messages: Vec<InternalRecordLayout> = Vec::new();
     let mut current = "";
     for line in TEXT.lines().filter(|line| !line.starts_with('#')) {
         let words: Vec<&'static str> = line.split_whitespace().collect();
@@ -88,7 +88,7 @@ fn parse() -> Vec<Message> {
                 let key = key.parse().ok().filter(|_| kind == "metadata");
                 let (versions, flexible) = (span(versions), span(flexible));
                 let structs = HashMap::new();
-                messages.push(Message {
+                messages.push(InternalRecordLayout {
                     name,
                     key,
                     versions,
@@ -107,7 +107,7 @@ fn parse() -> Vec<Message> {
     messages
 }
 
-fn last(messages: &mut [Message]) -> &mut Message {
+fn last(messages: &mut [InternalRecordLayout]) -> &mut InternalRecordLayout {
     messages.last_mut().expect("a struct follows its message")
 }
 
@@ -116,8 +116,8 @@ fn parse_field(
     kind: &'static str,
     plain: &'static str,
     more: &[&'static str],
-) -> Field {
-    let mut field = Field {
+) -> LayoutField {
+    let mut field = LayoutField {
         json_name: json_name(name),
         kind: parse_kind(kind),
         plain: span(plain),
@@ -139,21 +139,21 @@ fn parse_field(
     field
 }
 
-fn parse_kind(text: &'static str) -> Kind {
+fn parse_kind(text: &'static str) -> LayoutFieldType {
     match text {
-        "bool" => Kind::Bool,
-        "int8" => Kind::Signed(1),
-        "int16" => Kind::Signed(2),
-        "int32" => Kind::Signed(4),
-        "int64" => Kind::Signed(8),
-        "uint16" => Kind::Unsigned16,
-        "float64" => Kind::Double,
-        "uuid" => Kind::Uuid,
-        "string" => Kind::Text,
-        "bytes" => Kind::Bytes,
+        "bool" => LayoutFieldType::Bool,
+        "int8" => LayoutFieldType::Signed(1),
+        "int16" => LayoutFieldType::Signed(2),
+        "int32" => LayoutFieldType::Signed(4),
+        "int64" => LayoutFieldType::Signed(8),
+        "uint16" => LayoutFieldType::Unsigned16,
+        "float64" => LayoutFieldType::Double,
+        "uuid" => LayoutFieldType::Uuid,
+        "string" => LayoutFieldType::Text,
+        "bytes" => LayoutFieldType::Bytes,
         other => match other.strip_prefix("[]") {
-            Some(element) => Kind::Array(Box::new(parse_kind(element))),
-            None => Kind::Struct(other),
+            Some(element) => LayoutFieldType::Array(Box::new(parse_kind(element))),
+            None => LayoutFieldType::Struct(other),
         },
     }
 }

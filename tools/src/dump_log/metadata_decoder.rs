@@ -2,25 +2,25 @@
 
 use protocol::wire::Decoder;
 
-use super::decoder::{Decoded, LogRecord};
-use super::json::{Json, read_message};
+use super::decoder::{DecodedKeyAndPayload, RecordToDecode};
+use super::json::{OrderedJsonValue, read_message};
 use super::layouts;
 
 const FRAME_VERSION: u32 = 1;
 
 /// Formats a metadata record as JSON, or the reason why it cannot be decoded.
-pub fn decode(record: &LogRecord<'_>) -> Decoded {
+pub fn decode(record: &RecordToDecode<'_>) -> DecodedKeyAndPayload {
     let payload = match json(record.value.unwrap_or_default()) {
         Ok(json) => json.to_string(),
         Err(reason) => format!("Error at {}, skipping. {reason}", record.offset),
     };
-    Decoded {
+    DecodedKeyAndPayload {
         key: None,
         payload: Some(payload),
     }
 }
 
-fn json(value: &[u8]) -> Result<Json, String> {
+fn json(value: &[u8]) -> Result<OrderedJsonValue, String> {
     let mut input = Decoder::new(value);
     let frame = number(&mut input, "frame version")?;
     if frame == 0 {
@@ -50,9 +50,9 @@ fn json(value: &[u8]) -> Result<Json, String> {
     if left > 0 {
         return Err(format!("Found {left} byte(s) of garbage after {key}"));
     }
-    Ok(Json::object([
-        ("type", Json::Text(type_name(message.name))),
-        ("version", Json::Integer(version.into())),
+    Ok(OrderedJsonValue::object([
+        ("type", OrderedJsonValue::Text(type_name(message.name))),
+        ("version", OrderedJsonValue::Integer(version.into())),
         ("data", data),
     ]))
 }

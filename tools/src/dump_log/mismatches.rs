@@ -7,19 +7,19 @@ use super::scala_order::ScalaOrder;
 use crate::java_order::java_hash;
 
 /// Pairs of numbers for each file.
-type ByFile = Vec<(PathBuf, Vec<(i64, i64)>)>;
+type MismatchesByFile = Vec<(PathBuf, Vec<(i64, i64)>)>;
 
 /// The mismatches by kind and file.
 #[derive(Default)]
-pub struct Mismatches {
-    offset_index: ByFile,
-    time_index: ByFile,
-    time_order: ByFile,
-    time_offsets: ByFile,
-    gaps: ByFile,
+pub struct IndexMismatches {
+    offset_index: MismatchesByFile,
+    time_index: MismatchesByFile,
+    time_order: MismatchesByFile,
+    time_offsets: MismatchesByFile,
+    gaps: MismatchesByFile,
 }
 
-fn list<'a>(files: &'a mut ByFile, path: &Path) -> &'a mut Vec<(i64, i64)> {
+fn list<'a>(files: &'a mut MismatchesByFile, path: &Path) -> &'a mut Vec<(i64, i64)> {
     let path = super::absolute(path);
     match files.iter().position(|(other, _)| *other == path) {
         Some(at) => &mut files[at].1,
@@ -31,7 +31,7 @@ fn list<'a>(files: &'a mut ByFile, path: &Path) -> &'a mut Vec<(i64, i64)> {
 }
 
 /// Returns the files in the order of Kafka's tool.
-fn in_order(files: &ByFile) -> impl Iterator<Item = &(PathBuf, Vec<(i64, i64)>)> {
+fn in_order(files: &MismatchesByFile) -> impl Iterator<Item = &(PathBuf, Vec<(i64, i64)>)> {
     let mut order = ScalaOrder::default();
     for file in files {
         order.insert(java_hash(&file.0.to_string_lossy()), file);
@@ -39,7 +39,7 @@ fn in_order(files: &ByFile) -> impl Iterator<Item = &(PathBuf, Vec<(i64, i64)>)>
     order.into_entries()
 }
 
-impl Mismatches {
+impl IndexMismatches {
     /// Adds an index entry that refers to a batch with another offset.
     pub fn index_offset(&mut self, path: &Path, index: i64, log: i64) {
         // Kafka's tool prints the last one first.

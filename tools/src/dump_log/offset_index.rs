@@ -5,11 +5,11 @@ use std::io::Write;
 use std::path::Path;
 
 use super::batch_line::last_offset;
-use super::fatal::Fatal;
-use super::index_file::IndexFile;
-use super::mismatches::Mismatches;
-use super::segment_file::SegmentFile;
-use super::{Options, absolute, sibling};
+use super::fatal_error::FatalDumpError;
+use super::index_file::DumpedIndexFile;
+use super::mismatches::IndexMismatches;
+use super::segment_file::DumpedSegmentFile;
+use super::{DumpLogOptions, absolute, sibling};
 
 /// Each entry has a relative offset and a position of four bytes each.
 const ENTRY_BYTES: usize = 8;
@@ -17,36 +17,37 @@ const ENTRY_BYTES: usize = 8;
 const WARM_ENTRIES: usize = 8192 / ENTRY_BYTES;
 
 /// The entries of a `.index` file, in memory.
-pub struct OffsetIndex(IndexFile<ENTRY_BYTES>);
+pub struct DumpedOffsetIndex(DumpedIndexFile<ENTRY_BYTES>);
 
 /// An entry of the index, which refers to a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct DumpedOffsetEntry {
     /// The last offset of the batch.
     pub offset: i64,
     /// The position of the batch in the log.
     pub position: i32,
 }
 
-impl OffsetIndex {
-    pub fn open(path: &Path) -> Result<Self, Fatal> {
-        Ok(Self(IndexFile::open(path)?))
+impl DumpedOffsetIndex {
+    pub fn open(path: &Path) -> Result<Self, FatalDumpError> {
+        Ok(Self(DumpedIndexFile::open(path)?))
     }
 
-    fn entry(&self, at: usize) -> Entry {
+    fn entry(&self, at: usize) -> DumpedOffsetEntry {
         let [a, b, c, d, e, f, g, h] = *self.0.entry(at);
         let relative = i32::from_be_bytes([a, b, c, d]);
         let position = i32::from_be_bytes([e, f, g, h]);
-        Entry {
+        DumpedOffsetEntry {
             offset: self.0.base_offset.wrapping_add(relative.into()),
             position,
         }
     }
 
     /// Returns the used entries. The file of an active segment has unused ones at the end.
-    fn written(&self) -> impl Iterator<Item = Entry> + '_ {
-        let is_unwritten =
-            move |at: usize, entry: &Entry| at > 0 && entry.offset == self.0.base_offset;
+    fn written(&self) -> impl Iterator<Item = DumpedOffsetEntry> + '_ {
+        let is_unwritten = move |at: usize, entry: &DumpedOffsetEntry| {
+            at > 0 && entry.offset == self.0.base_offset
+        };
         (0..self.0.entries())
             .map(|at| (at, self.entry(at)))
             .take_while(move |(at, entry)| !is_unwritten(*at, entry))
@@ -83,9 +84,9 @@ impl OffsetIndex {
         self.entry(low).position
     }
 
-    fn sanity_check(&self, path: &Path) -> Result<(), Fatal> {
+    fn sanity_check(&self, path: &Path) -> Result<(), FatalDumpError> {
         let corrupt = |text: String| {
-            Fatal::new(
+            FatalDumpError::new(
                 "org.apache.kafka.storage.internals.log.CorruptIndexException",
                 text,
             )
@@ -115,12 +116,12 @@ impl OffsetIndex {
 /// Prints an index and compares it with its log.
 pub fn dump(
     path: &Path,
-    options: &Options,
+    options: &DumpLogOptions,
     out: &mut dyn Write,
-    mismatches: &mut Mismatches,
-) -> Result<(), Fatal> {
-    let log = SegmentFile::open(&sibling(path, "log"))?;
-    let index = OffsetIndex::open(path)?;
+    mismatches: &mut IndexMismatches,
+) -> Result<(), FatalDumpError> {
+    let log = DumpedSegmentFile::open(&sibling(path, "log"))?;
+    let index = DumpedOffsetIndex::open(path)?;
     if index.0.entries() == 0 {
         writeln!(out, "{} is empty.", path.display())?;
         return Ok(());
@@ -134,7 +135,7 @@ pub fn dump(
         let position = log.check_position(entry.position)?;
         let end = position + options.max_message_size.max(0) as u64;
         let Some(batch) = log.batch_at(position, end)? else {
-            return Err(Fatal::bare("java.util.NoSuchElementException"));
+            return Err(FatalDumpError::bare("java.util.NoSuchElementException"));
         };
         let found = last_offset(&batch)?;
         if found != entry.offset {

@@ -5,15 +5,19 @@ use std::path::Path;
 
 use protocol::checksum::crc32c;
 
-use super::fatal::Fatal;
+use super::fatal_error::FatalDumpError;
 
 const VERSION: i16 = 1;
 /// The size of version and CRC, which the CRC does not cover.
 const HEAD_BYTES: usize = 6;
 
 /// Prints a snapshot. If it is damaged, prints an error and continues.
-pub fn dump(path: &Path, out: &mut dyn Write, errors: &mut dyn Write) -> Result<(), Fatal> {
-    let bytes = std::fs::read(path).map_err(|error| Fatal::file(path, &error))?;
+pub fn dump(
+    path: &Path,
+    out: &mut dyn Write,
+    errors: &mut dyn Write,
+) -> Result<(), FatalDumpError> {
+    let bytes = std::fs::read(path).map_err(|error| FatalDumpError::file(path, &error))?;
     match read(&bytes) {
         Ok(entries) => {
             for entry in entries {
@@ -25,7 +29,7 @@ pub fn dump(path: &Path, out: &mut dyn Write, errors: &mut dyn Write) -> Result<
     Ok(())
 }
 
-struct Entry {
+struct DumpedProducerEntry {
     producer_id: i64,
     producer_epoch: i16,
     last_sequence: i32,
@@ -36,9 +40,9 @@ struct Entry {
     transaction_first_offset: i64,
 }
 
-fn read(bytes: &[u8]) -> Result<Vec<Entry>, String> {
+fn read(bytes: &[u8]) -> Result<Vec<DumpedProducerEntry>, String> {
     let schema = |reason: String| format!("Snapshot failed schema validation: {reason}");
-    let mut input = Input(bytes);
+    let mut input = SnapshotFieldReader(bytes);
     let version = i16::from_be_bytes(input.take("version").map_err(schema)?);
     let stored = u32::from_be_bytes(input.take("crc").map_err(schema)?);
     let entries = read_entries(&mut input)
@@ -58,7 +62,7 @@ fn read(bytes: &[u8]) -> Result<Vec<Entry>, String> {
     Ok(entries)
 }
 
-fn read_entries(input: &mut Input<'_>) -> Result<Vec<Entry>, String> {
+fn read_entries(input: &mut SnapshotFieldReader<'_>) -> Result<Vec<DumpedProducerEntry>, String> {
     let count = input
         .0
         .split_off(..4)
@@ -73,7 +77,7 @@ fn read_entries(input: &mut Input<'_>) -> Result<Vec<Entry>, String> {
         ));
     }
     let read_entry = |_| {
-        Ok(Entry {
+        Ok(DumpedProducerEntry {
             producer_id: i64::from_be_bytes(input.take("producer_id")?),
             producer_epoch: i16::from_be_bytes(input.take("epoch")?),
             last_sequence: i32::from_be_bytes(input.take("last_sequence")?),
@@ -88,9 +92,9 @@ fn read_entries(input: &mut Input<'_>) -> Result<Vec<Entry>, String> {
 }
 
 /// Reads fields from a slice. Errors name the incomplete field.
-struct Input<'a>(&'a [u8]);
+struct SnapshotFieldReader<'a>(&'a [u8]);
 
-impl Input<'_> {
+impl SnapshotFieldReader<'_> {
     fn take<const N: usize>(&mut self, field: &str) -> Result<[u8; N], String> {
         let bytes = self
             .0
@@ -102,7 +106,7 @@ impl Input<'_> {
     }
 }
 
-fn print(entry: &Entry, out: &mut dyn Write) -> Result<(), Fatal> {
+fn print(entry: &DumpedProducerEntry, out: &mut dyn Write) -> Result<(), FatalDumpError> {
     let first_offset = match entry.transaction_first_offset {
         offset if offset >= 0 => format!("OptionalLong[{offset}]"),
         _ => "OptionalLong.empty".into(),

@@ -2,30 +2,32 @@
 
 use std::io::Write;
 
-use protocol::batch::control::{ControlType, EndMarker, TransactionResult};
+use protocol::batch::control::{ControlRecordType, EndTransactionMarker, TransactionResult};
 
-use super::decoder::LogRecord;
-use super::fatal::Fatal;
+use super::decoder::RecordToDecode;
+use super::fatal_error::FatalDumpError;
 use super::json::message_json;
 
 /// Prints the end of the line of a control record.
-pub fn print(record: &LogRecord<'_>, out: &mut dyn Write) -> Result<(), Fatal> {
+pub fn print(record: &RecordToDecode<'_>, out: &mut dyn Write) -> Result<(), FatalDumpError> {
     let key = record.key.unwrap_or_default();
     let [_, _, high, low, ..] = key else {
-        return Err(Fatal::invalid_record(format!(
+        return Err(FatalDumpError::invalid_record(format!(
             "Invalid value size found for end control record key. Must have at least 4 bytes, \
              but found only {}",
             key.len()
         )));
     };
     let id = i16::from_be_bytes([*high, *low]);
-    let message = match ControlType::from_key(key) {
-        Some(ControlType::Abort | ControlType::Commit) => return print_marker(record, out),
-        Some(ControlType::SnapshotHeader) => ("SnapshotHeader", "SnapshotHeaderRecord"),
-        Some(ControlType::SnapshotFooter) => ("SnapshotFooter", "SnapshotFooterRecord"),
-        Some(ControlType::KraftVersion) => ("KRaftVersion", "KRaftVersionRecord"),
-        Some(ControlType::KraftVoters) => ("KRaftVoters", "VotersRecord"),
-        Some(ControlType::LeaderChange) => {
+    let message = match ControlRecordType::from_key(key) {
+        Some(ControlRecordType::Abort | ControlRecordType::Commit) => {
+            return print_marker(record, out);
+        }
+        Some(ControlRecordType::SnapshotHeader) => ("SnapshotHeader", "SnapshotHeaderRecord"),
+        Some(ControlRecordType::SnapshotFooter) => ("SnapshotFooter", "SnapshotFooterRecord"),
+        Some(ControlRecordType::KraftVersion) => ("KRaftVersion", "KRaftVersionRecord"),
+        Some(ControlRecordType::KraftVoters) => ("KRaftVoters", "VotersRecord"),
+        Some(ControlRecordType::LeaderChange) => {
             write!(out, " controlType: LEADER_CHANGE({id})")?;
             return Ok(());
         }
@@ -41,15 +43,17 @@ pub fn print(record: &LogRecord<'_>, out: &mut dyn Write) -> Result<(), Fatal> {
         .first_chunk()
         .map_or(0, |bytes| i16::from_be_bytes(*bytes));
     let json = message_json(schema, value, version)
-        .map_err(|error| Fatal::new("java.lang.IllegalArgumentException", error))?;
+        .map_err(|error| FatalDumpError::new("java.lang.IllegalArgumentException", error))?;
     write!(out, " {label} {json}")?;
     Ok(())
 }
 
-fn print_marker(record: &LogRecord<'_>, out: &mut dyn Write) -> Result<(), Fatal> {
-    let marker = EndMarker::parse(record.key.unwrap_or_default(), record.value);
+fn print_marker(record: &RecordToDecode<'_>, out: &mut dyn Write) -> Result<(), FatalDumpError> {
+    let marker = EndTransactionMarker::parse(record.key.unwrap_or_default(), record.value);
     let Some(marker) = marker else {
-        return Err(Fatal::invalid_record("Invalid end transaction marker"));
+        return Err(FatalDumpError::invalid_record(
+            "Invalid end transaction marker",
+        ));
     };
     let result = match marker.result {
         TransactionResult::Abort => "ABORT",

@@ -6,12 +6,12 @@ use std::path::Path;
 
 use protocol::batch::{BatchHeader, sequence_after};
 
-use super::batch_line::{self, Kind};
-use super::decoder::{Decoders, LogRecord};
-use super::fatal::Fatal;
-use super::mismatches::Mismatches;
-use super::segment_file::{RawBatch, SegmentFile};
-use super::{LogOptions, legacy, raft_control};
+use super::batch_line::{self, DumpedBatchFormat};
+use super::decoder::{RecordDecoder, RecordToDecode};
+use super::fatal_error::FatalDumpError;
+use super::mismatches::IndexMismatches;
+use super::segment_file::{DumpedSegmentFile, UndecodedBatch};
+use super::{SegmentDumpOptions, legacy_messages, raft_control};
 
 /// The snapshot from which a new KRaft node starts.
 const BOOTSTRAP_SNAPSHOT: &str = "bootstrap.checkpoint";
@@ -20,16 +20,16 @@ const DECOMPRESSED_BYTES_MAX: usize = i32::MAX as usize;
 
 pub fn dump(
     path: &Path,
-    options: &LogOptions,
-    decoders: &Decoders,
+    options: &SegmentDumpOptions,
+    decoders: &RecordDecoder,
     out: &mut dyn Write,
-    mismatches: &mut Mismatches,
-) -> Result<(), Fatal> {
+    mismatches: &mut IndexMismatches,
+) -> Result<(), FatalDumpError> {
     print_head(path, out)?;
-    let file = SegmentFile::open(path)?;
+    let file = DumpedSegmentFile::open(path)?;
     let end = file.len().min(options.bytes_max);
     let mut valid_bytes = 0;
-    let mut records = Records {
+    let mut records = RecordPrinter {
         path,
         options,
         decoders,
@@ -55,7 +55,7 @@ pub fn dump(
     Ok(())
 }
 
-fn print_head(path: &Path, out: &mut dyn Write) -> Result<(), Fatal> {
+fn print_head(path: &Path, out: &mut dyn Write) -> Result<(), FatalDumpError> {
     let name = path
         .file_name()
         .and_then(|name| name.to_str())
@@ -74,31 +74,39 @@ fn print_head(path: &Path, out: &mut dyn Write) -> Result<(), Fatal> {
         });
         let Some((offset, epoch)) = id else {
             let text = "No value present";
-            return Err(Fatal::new("java.util.NoSuchElementException", text));
+            return Err(FatalDumpError::new(
+                "java.util.NoSuchElementException",
+                text,
+            ));
         };
         writeln!(out, "Snapshot end offset: {offset}, epoch: {epoch}")?;
     }
     Ok(())
 }
 
-struct Records<'a> {
+struct RecordPrinter<'a> {
     path: &'a Path,
-    options: &'a LogOptions,
-    decoders: &'a Decoders,
-    mismatches: &'a mut Mismatches,
+    options: &'a SegmentDumpOptions,
+    decoders: &'a RecordDecoder,
+    mismatches: &'a mut IndexMismatches,
     last_offset: i64,
 }
 
-impl Records<'_> {
-    fn print(&mut self, batch: &RawBatch, kind: &Kind, out: &mut dyn Write) -> Result<(), Fatal> {
+impl RecordPrinter<'_> {
+    fn print(
+        &mut self,
+        batch: &UndecodedBatch,
+        kind: &DumpedBatchFormat,
+        out: &mut dyn Write,
+    ) -> Result<(), FatalDumpError> {
         match kind {
-            Kind::Legacy { timestamp_type } => {
-                let message = legacy::Message::parse(&batch.bytes)?;
+            DumpedBatchFormat::Legacy { timestamp_type } => {
+                let message = legacy_messages::DumpedLegacyMessage::parse(&batch.bytes)?;
                 message.for_each(&batch.bytes, &mut |message| {
                     self.print_legacy(message, timestamp_type, out)
                 })
             }
-            Kind::Batch {
+            DumpedBatchFormat::Batch {
                 timestamp_type,
                 header,
             } => {
@@ -108,7 +116,7 @@ impl Records<'_> {
                 for record in records.map_err(invalid)? {
                     let record = record.map_err(invalid)?;
                     let names: Vec<&str> = record.headers.map(|(name, _)| name).collect();
-                    let record = LogRecord {
+                    let record = RecordToDecode {
                         offset: record.offset.0,
                         timestamp: record.timestamp.0,
                         key: record.key,
@@ -123,11 +131,11 @@ impl Records<'_> {
 
     fn print_legacy(
         &mut self,
-        message: &legacy::Message<'_>,
+        message: &legacy_messages::DumpedLegacyMessage<'_>,
         timestamp_type: &str,
         out: &mut dyn Write,
-    ) -> Result<(), Fatal> {
-        let record = LogRecord {
+    ) -> Result<(), FatalDumpError> {
+        let record = RecordToDecode {
             offset: message.offset,
             timestamp: message.timestamp,
             key: message.key,
@@ -146,12 +154,12 @@ impl Records<'_> {
 
     fn print_one(
         &mut self,
-        record: &LogRecord<'_>,
+        record: &RecordToDecode<'_>,
         header: &BatchHeader,
         timestamp_type: &str,
         header_names: &[&str],
         out: &mut dyn Write,
-    ) -> Result<(), Fatal> {
+    ) -> Result<(), FatalDumpError> {
         self.check_gap(record.offset);
         if !self.options.skips_record_metadata {
             print_metadata(record, timestamp_type, out)?;
@@ -184,7 +192,11 @@ impl Records<'_> {
         self.last_offset = offset;
     }
 
-    fn print_content(&self, record: &LogRecord<'_>, out: &mut dyn Write) -> Result<(), Fatal> {
+    fn print_content(
+        &self,
+        record: &RecordToDecode<'_>,
+        out: &mut dyn Write,
+    ) -> Result<(), FatalDumpError> {
         if !self.options.prints_content {
             return Ok(());
         }
@@ -206,10 +218,10 @@ impl Records<'_> {
 }
 
 fn print_metadata(
-    record: &LogRecord<'_>,
+    record: &RecordToDecode<'_>,
     timestamp_type: &str,
     out: &mut dyn Write,
-) -> Result<(), Fatal> {
+) -> Result<(), FatalDumpError> {
     let size = |bytes: Option<&[u8]>| bytes.map_or(-1, |bytes| bytes.len() as i64);
     write!(
         out,
@@ -222,6 +234,6 @@ fn print_metadata(
     Ok(())
 }
 
-fn invalid(error: protocol::batch::BatchError) -> Fatal {
-    Fatal::invalid_record(error.to_string())
+fn invalid(error: protocol::batch::BatchError) -> FatalDumpError {
+    FatalDumpError::invalid_record(error.to_string())
 }

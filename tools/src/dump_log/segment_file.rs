@@ -8,7 +8,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use super::fatal::Fatal;
+use super::fatal_error::FatalDumpError;
 
 /// The size of the fields up to the format byte.
 const HEAD_BYTES: u64 = 17;
@@ -18,14 +18,14 @@ const LENGTH_OVERHEAD: u64 = 12;
 const LENGTH_MIN: i32 = 14;
 
 /// A `.log` or `.checkpoint` file that is read batch by batch.
-pub struct SegmentFile {
+pub struct DumpedSegmentFile {
     path: PathBuf,
     file: File,
     len: u64,
 }
 
 /// An encoded batch, or message of a format before Kafka 0.11.
-pub struct RawBatch {
+pub struct UndecodedBatch {
     /// Its position in the file.
     pub position: u64,
     /// The encoded batch.
@@ -34,12 +34,12 @@ pub struct RawBatch {
     pub magic: i8,
 }
 
-impl SegmentFile {
-    pub fn open(path: &Path) -> Result<Self, Fatal> {
-        let file = File::open(path).map_err(|error| Fatal::file(path, &error))?;
+impl DumpedSegmentFile {
+    pub fn open(path: &Path) -> Result<Self, FatalDumpError> {
+        let file = File::open(path).map_err(|error| FatalDumpError::file(path, &error))?;
         let len = file
             .metadata()
-            .map_err(|error| Fatal::file(path, &error))?
+            .map_err(|error| FatalDumpError::file(path, &error))?
             .len();
         Ok(Self {
             path: path.to_owned(),
@@ -54,8 +54,13 @@ impl SegmentFile {
     }
 
     /// Checks that a position from an index is within the file.
-    pub fn check_position(&self, position: i32) -> Result<u64, Fatal> {
-        let refuse = |text| Err(Fatal::new("java.lang.IllegalArgumentException", text));
+    pub fn check_position(&self, position: i32) -> Result<u64, FatalDumpError> {
+        let reject = |text| {
+            Err(FatalDumpError::new(
+                "java.lang.IllegalArgumentException",
+                text,
+            ))
+        };
         let name = format!(
             "FileRecords(size={}, file={}, start=0, end={})",
             self.len,
@@ -63,8 +68,8 @@ impl SegmentFile {
             i32::MAX
         );
         match u64::try_from(position) {
-            Err(_) => refuse(format!("Invalid position: {position} in read from {name}")),
-            Ok(beyond) if beyond > self.len => refuse(format!(
+            Err(_) => reject(format!("Invalid position: {position} in read from {name}")),
+            Ok(beyond) if beyond > self.len => reject(format!(
                 "Slice from position {position} exceeds end position of {name}"
             )),
             Ok(position) => Ok(position),
@@ -73,7 +78,11 @@ impl SegmentFile {
 
     /// Returns the batch at `position`, if it is complete before `end`. Returns `None` if only
     /// zeros follow: the log of a node that is running or was killed is padded with zeros.
-    pub fn batch_at(&self, position: u64, end: u64) -> Result<Option<RawBatch>, Fatal> {
+    pub fn batch_at(
+        &self,
+        position: u64,
+        end: u64,
+    ) -> Result<Option<UndecodedBatch>, FatalDumpError> {
         let end = end.min(self.len);
         if position + HEAD_BYTES >= end {
             return Ok(None);
@@ -89,7 +98,7 @@ impl SegmentFile {
         }
         let length = i32::from_be_bytes([head[8], head[9], head[10], head[11]]);
         if length < LENGTH_MIN {
-            return Err(Fatal::corrupt_record(format!(
+            return Err(FatalDumpError::corrupt_record(format!(
                 "Found record size {length} smaller than minimum record overhead ({LENGTH_MIN}) \
                  in file {}.",
                 self.path.display()
@@ -101,7 +110,7 @@ impl SegmentFile {
         }
         let mut bytes = vec![0; size as usize];
         self.read(&mut bytes, position)?;
-        Ok(Some(RawBatch {
+        Ok(Some(UndecodedBatch {
             position,
             bytes,
             magic: head[16] as i8,
@@ -113,7 +122,7 @@ impl SegmentFile {
         &self,
         mut position: u64,
         end: u64,
-    ) -> impl Iterator<Item = Result<RawBatch, Fatal>> + '_ {
+    ) -> impl Iterator<Item = Result<UndecodedBatch, FatalDumpError>> + '_ {
         let mut failed = false;
         std::iter::from_fn(move || {
             if failed {
@@ -128,14 +137,14 @@ impl SegmentFile {
         })
     }
 
-    fn is_zero_from(&self, mut position: u64) -> Result<bool, Fatal> {
+    fn is_zero_from(&self, mut position: u64) -> Result<bool, FatalDumpError> {
         let mut piece = vec![0; 64 * 1024];
         while position < self.len {
             piece.truncate((self.len - position).min(piece.len() as u64) as usize);
             match self.file.read_exact_at(&mut piece, position) {
                 // The node has closed the segment and truncated the padding.
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(true),
-                read => read.map_err(|error| Fatal::file(&self.path, &error))?,
+                read => read.map_err(|error| FatalDumpError::file(&self.path, &error))?,
             }
             if piece.iter().any(|byte| *byte != 0) {
                 return Ok(false);
@@ -145,8 +154,8 @@ impl SegmentFile {
         Ok(true)
     }
 
-    fn read(&self, into: &mut [u8], position: u64) -> Result<(), Fatal> {
+    fn read(&self, into: &mut [u8], position: u64) -> Result<(), FatalDumpError> {
         let read = self.file.read_exact_at(into, position);
-        read.map_err(|error| Fatal::file(&self.path, &error))
+        read.map_err(|error| FatalDumpError::file(&self.path, &error))
     }
 }

@@ -8,12 +8,12 @@ use std::path::Path;
 
 use clap::Parser;
 
-use super::{Options, dump};
+use super::{DumpLogOptions, dump};
 
 #[derive(Parser)]
 struct Line {
     #[command(flatten)]
-    options: Options,
+    options: DumpLogOptions,
 }
 
 fn run(arguments: &str) -> String {

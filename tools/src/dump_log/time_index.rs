@@ -4,13 +4,13 @@ use std::io::Write;
 use std::path::Path;
 
 use super::batch_line;
-use super::fatal::Fatal;
-use super::index_file::IndexFile;
-use super::legacy;
-use super::mismatches::Mismatches;
-use super::offset_index::OffsetIndex;
-use super::segment_file::{RawBatch, SegmentFile};
-use super::{Options, absolute, sibling};
+use super::fatal_error::FatalDumpError;
+use super::index_file::DumpedIndexFile;
+use super::legacy_messages;
+use super::mismatches::IndexMismatches;
+use super::offset_index::DumpedOffsetIndex;
+use super::segment_file::{DumpedSegmentFile, UndecodedBatch};
+use super::{DumpLogOptions, absolute, sibling};
 
 /// Each entry has a timestamp of eight bytes and a relative offset of four.
 const ENTRY_BYTES: usize = 12;
@@ -18,15 +18,15 @@ const NO_TIMESTAMP: i64 = -1;
 const DECOMPRESSED_BYTES_MAX: usize = i32::MAX as usize;
 
 #[derive(Clone, Copy)]
-struct Entry {
+struct DumpedTimeEntry {
     timestamp: i64,
     offset: i64,
 }
 
-struct TimeIndex(IndexFile<ENTRY_BYTES>);
+struct DumpedTimeIndex(DumpedIndexFile<ENTRY_BYTES>);
 
-impl TimeIndex {
-    fn entry(&self, at: usize) -> Entry {
+impl DumpedTimeIndex {
+    fn entry(&self, at: usize) -> DumpedTimeEntry {
         let (timestamp, relative) = self
             .0
             .entry(at)
@@ -34,15 +34,15 @@ impl TimeIndex {
             .expect("an entry has twelve bytes");
         let relative: [u8; 4] = relative.try_into().expect("four bytes remain");
         let relative = i32::from_be_bytes(relative);
-        Entry {
+        DumpedTimeEntry {
             timestamp: i64::from_be_bytes(*timestamp),
             offset: self.0.base_offset.wrapping_add(relative.into()),
         }
     }
 
-    fn sanity_check(&self, path: &Path) -> Result<(), Fatal> {
+    fn sanity_check(&self, path: &Path) -> Result<(), FatalDumpError> {
         let corrupt = |text: String| {
-            Fatal::new(
+            FatalDumpError::new(
                 "org.apache.kafka.storage.internals.log.CorruptIndexException",
                 text,
             )
@@ -81,13 +81,13 @@ impl TimeIndex {
 /// Prints a time index and compares it with its log.
 pub fn dump(
     path: &Path,
-    options: &Options,
+    options: &DumpLogOptions,
     out: &mut dyn Write,
-    mismatches: &mut Mismatches,
-) -> Result<(), Fatal> {
-    let log = SegmentFile::open(&sibling(path, "log"))?;
-    let offsets = OffsetIndex::open(&sibling(path, "index"))?;
-    let index = TimeIndex(IndexFile::open(path)?);
+    mismatches: &mut IndexMismatches,
+) -> Result<(), FatalDumpError> {
+    let log = DumpedSegmentFile::open(&sibling(path, "log"))?;
+    let offsets = DumpedOffsetIndex::open(&sibling(path, "index"))?;
+    let index = DumpedTimeIndex(DumpedIndexFile::open(path)?);
     if options.index_sanity_check {
         index.sanity_check(path)?;
         writeln!(out, "{} passed sanity check.", path.display())?;
@@ -115,12 +115,12 @@ pub fn dump(
 
 fn check(
     path: &Path,
-    entry: Entry,
+    entry: DumpedTimeEntry,
     previous: i64,
-    log: &SegmentFile,
-    offsets: &OffsetIndex,
-    mismatches: &mut Mismatches,
-) -> Result<(), Fatal> {
+    log: &DumpedSegmentFile,
+    offsets: &DumpedOffsetIndex,
+    mismatches: &mut IndexMismatches,
+) -> Result<(), FatalDumpError> {
     let start = log.check_position(offsets.position_of(entry.offset))?;
     for batch in log.batches(start, log.len()) {
         let batch = batch?;
@@ -147,17 +147,18 @@ fn check(
 
 /// Returns the maximum timestamp of the records, which may differ from that in the header of the
 /// batch.
-fn max_timestamp(batch: &RawBatch) -> Result<i64, Fatal> {
+fn max_timestamp(batch: &UndecodedBatch) -> Result<i64, FatalDumpError> {
     let mut largest = NO_TIMESTAMP;
     if batch.magic < 2 {
-        let message = legacy::Message::parse(&batch.bytes)?;
+        let message = legacy_messages::DumpedLegacyMessage::parse(&batch.bytes)?;
         message.for_each(&batch.bytes, &mut |record| {
             largest = largest.max(record.timestamp);
             Ok(())
         })?;
         return Ok(largest);
     }
-    let invalid = |error: protocol::batch::BatchError| Fatal::invalid_record(error.to_string());
+    let invalid =
+        |error: protocol::batch::BatchError| FatalDumpError::invalid_record(error.to_string());
     let view = batch_line::view(batch)?;
     let mut scratch = Vec::new();
     for record in view

@@ -3,8 +3,8 @@
 use protocol::records::transaction::{TransactionLogKey, TransactionLogValue};
 use protocol::wire::Decoder;
 
-use super::decoder::{Decoded, LogRecord};
-use super::fatal::Fatal;
+use super::decoder::{DecodedKeyAndPayload, RecordToDecode};
+use super::fatal_error::FatalDumpError;
 use super::scala_order::ScalaOrder;
 use crate::java_order::java_hash;
 
@@ -20,13 +20,13 @@ const STATES: [&str; 8] = [
 ];
 
 /// Formats the transactional id and the state of its transaction.
-pub fn decode(record: &LogRecord<'_>) -> Result<Decoded, Fatal> {
+pub fn decode(record: &RecordToDecode<'_>) -> Result<DecodedKeyAndPayload, FatalDumpError> {
     let Some(key) = record.key else {
-        return Err(Fatal::bare("java.lang.NullPointerException"));
+        return Err(FatalDumpError::bare("java.lang.NullPointerException"));
     };
     let (version, key) = versioned(key)?;
     if !(TransactionLogKey::VERSION_MIN..=TransactionLogKey::VERSION_MAX).contains(&version) {
-        return Ok(Decoded {
+        return Ok(DecodedKeyAndPayload {
             key: Some(format!("unknown::version={version}")),
             payload: None,
         });
@@ -41,28 +41,28 @@ pub fn decode(record: &LogRecord<'_>) -> Result<Decoded, Fatal> {
         "transaction_metadata::transactionalId={}",
         key.transactional_id
     );
-    Ok(Decoded {
+    Ok(DecodedKeyAndPayload {
         key: Some(key),
         payload: Some(payload),
     })
 }
 
-fn versioned(bytes: &[u8]) -> Result<(i16, &[u8]), Fatal> {
+fn versioned(bytes: &[u8]) -> Result<(i16, &[u8]), FatalDumpError> {
     match bytes.split_first_chunk() {
         Some((version, rest)) => Ok((i16::from_be_bytes(*version), rest)),
-        None => Err(Fatal::bare("java.nio.BufferUnderflowException")),
+        None => Err(FatalDumpError::bare("java.nio.BufferUnderflowException")),
     }
 }
 
-fn damaged(reason: &str) -> Fatal {
-    Fatal::new("java.lang.RuntimeException", reason)
+fn damaged(reason: &str) -> FatalDumpError {
+    FatalDumpError::new("java.lang.RuntimeException", reason)
 }
 
-fn value_text(bytes: &[u8]) -> Result<String, Fatal> {
+fn value_text(bytes: &[u8]) -> Result<String, FatalDumpError> {
     let (version, bytes) = versioned(bytes)?;
     let versions = TransactionLogValue::VERSION_MIN..=TransactionLogValue::VERSION_MAX;
     if !versions.contains(&version) {
-        return Err(Fatal::new(
+        return Err(FatalDumpError::new(
             "java.lang.IllegalStateException",
             format!("Unknown version {version} from the transaction log message value"),
         ));
@@ -71,7 +71,7 @@ fn value_text(bytes: &[u8]) -> Result<String, Fatal> {
         .map_err(|error| damaged(&error.to_string()))?;
     let status = value.transaction_status;
     let Some(state) = usize::try_from(status).ok().and_then(|at| STATES.get(at)) else {
-        return Err(Fatal::new(
+        return Err(FatalDumpError::new(
             "java.lang.IllegalStateException",
             format!("Unknown transaction state id {status} from the transaction status message"),
         ));

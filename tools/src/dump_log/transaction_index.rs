@@ -3,26 +3,26 @@
 use std::io::Write;
 use std::path::Path;
 
-use super::fatal::Fatal;
+use super::fatal_error::FatalDumpError;
 
 /// Version, producer id and three offsets.
 const ENTRY_BYTES: usize = 34;
 const VERSION_MAX: i8 = 0;
 
 /// Prints a transaction index.
-pub fn dump(path: &Path, out: &mut dyn Write) -> Result<(), Fatal> {
+pub fn dump(path: &Path, out: &mut dyn Write) -> Result<(), FatalDumpError> {
     super::base_offset(path)?;
     // Kafka's tool treats a missing file as an empty one.
     let bytes = match std::fs::read(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
-        read => read.map_err(|error| Fatal::file(path, &error))?,
+        read => read.map_err(|error| FatalDumpError::file(path, &error))?,
     };
     let (entries, _) = bytes.as_chunks::<ENTRY_BYTES>();
     for entry in entries {
         // Kafka's tool reads only the first of the two bytes, too.
         let version = entry[0] as i8;
         if version > VERSION_MAX {
-            return Err(Fatal::new(
+            return Err(FatalDumpError::new(
                 "org.apache.kafka.common.KafkaException",
                 format!(
                     "Unexpected aborted transaction version {version} in transaction index {}, \

@@ -2,65 +2,68 @@
 
 use std::ops::Range;
 
-use crate::client::TopicPartition;
-use crate::failure::Failure;
+use crate::client::ClientTopicPartition;
+use crate::failure::ToolError;
 use crate::topic_filter::TopicFilter;
 
 /// Rules that select partitions. One matching rule is enough.
-pub struct Rules(Vec<Rule>);
+pub struct TopicPartitionFilter(Vec<TopicPartitionRule>);
 
-struct Rule {
+struct TopicPartitionRule {
     topics: TopicFilter,
-    partitions: Partitions,
+    partitions: PartitionSelection,
 }
 
-enum Partitions {
+enum PartitionSelection {
     Range(Range<i32>),
     List(Vec<i32>),
 }
 
-impl Rules {
+impl TopicPartitionFilter {
     /// Creates the rules from the three options.
     pub fn new(
         topic_partitions: Option<&str>,
         topic: Option<&str>,
         partitions: Option<&str>,
-    ) -> Result<Rules, Failure> {
+    ) -> Result<TopicPartitionFilter, ToolError> {
         if let Some(list) = topic_partitions {
             if topic.is_some() || partitions.is_some() {
-                return Err(Failure::message(
+                return Err(ToolError::message(
                     "--topic-partitions cannot be used with --topic or --partitions",
                 ));
             }
             return list
                 .split(',')
-                .map(Rule::parse)
+                .map(TopicPartitionRule::parse)
                 .collect::<Result<_, _>>()
-                .map(Rules);
+                .map(TopicPartitionFilter);
         }
         let partitions = match partitions.filter(|list| !list.is_empty()) {
-            None => Partitions::Range(0..i32::MAX),
+            None => PartitionSelection::Range(0..i32::MAX),
             Some(list) => {
                 let numbers = list.split(',').map(str::parse).collect::<Result<_, _>>();
                 let numbers = numbers.map_err(|_| {
-                    Failure::message(format!(
+                    ToolError::message(format!(
                         "--partitions expects a comma separated list of numeric partition ids, \
                          but received: {list}"
                     ))
                 })?;
-                Partitions::List(numbers)
+                PartitionSelection::List(numbers)
             }
         };
         let topics = TopicFilter::new(topic.unwrap_or(".*"))?;
-        Ok(Rules(vec![Rule { topics, partitions }]))
+        Ok(TopicPartitionFilter(vec![TopicPartitionRule {
+            topics,
+            partitions,
+        }]))
     }
 
     /// Returns whether a rule matches the partition.
-    pub fn allow(&self, at: &TopicPartition) -> Result<bool, Failure> {
+    pub fn allow(&self, at: &ClientTopicPartition) -> Result<bool, ToolError> {
         for rule in &self.0 {
             let is_match = match &rule.partitions {
-                Partitions::Range(range) => range.contains(&at.partition),
-                Partitions::List(numbers) => numbers.contains(&at.partition),
+                PartitionSelection::Range(range) => range.contains(&at.partition),
+                PartitionSelection::List(numbers) => numbers.contains(&at.partition),
             };
             if is_match && rule.topics.allows(&at.topic)? {
                 return Ok(true);
@@ -70,10 +73,10 @@ impl Rules {
     }
 }
 
-impl Rule {
+impl TopicPartitionRule {
     /// Parses `TOPIC`, `TOPIC:3`, `TOPIC:1-3`, `TOPIC:1-` or `TOPIC:-3`. The topic is optional.
-    fn parse(text: &str) -> Result<Rule, Failure> {
-        let invalid = || Failure::message(format!("Invalid rule specification: {text}"));
+    fn parse(text: &str) -> Result<TopicPartitionRule, ToolError> {
+        let invalid = || ToolError::message(format!("Invalid rule specification: {text}"));
         let (topic, partitions) = text.split_once(':').unwrap_or((text, ""));
         let number = |digits: &str, default: i32| match digits {
             "" => Ok(default),
@@ -90,9 +93,9 @@ impl Rule {
                 only..only.saturating_add(1)
             }
         };
-        Ok(Rule {
+        Ok(TopicPartitionRule {
             topics: TopicFilter::new(if topic.is_empty() { ".*" } else { topic })?,
-            partitions: Partitions::Range(range),
+            partitions: PartitionSelection::Range(range),
         })
     }
 }
@@ -101,9 +104,10 @@ impl Rule {
 mod tests {
     use super::*;
 
-    fn selected(rules: &Rules) -> String {
-        let partitions = (0..5)
-            .flat_map(|partition| ["a", "b"].map(|topic| TopicPartition::new(topic, partition)));
+    fn selected(rules: &TopicPartitionFilter) -> String {
+        let partitions = (0..5).flat_map(|partition| {
+            ["a", "b"].map(|topic| ClientTopicPartition::new(topic, partition))
+        });
         let selected = partitions.filter(|at| rules.allow(at).unwrap());
         selected
             .map(|at| format!("{}{} ", at.topic, at.partition))
@@ -120,21 +124,24 @@ mod tests {
             ("b:0-1,b:2-3", "b0 b2 "),
         ] {
             assert_eq!(
-                selected(&Rules::new(Some(list), None, None).unwrap()),
+                selected(&TopicPartitionFilter::new(Some(list), None, None).unwrap()),
                 expected,
                 "{list}"
             );
         }
         for wrong in ["a:x", "a:1-2-3", "a:1:2"] {
-            assert!(Rules::new(Some(wrong), None, None).is_err(), "{wrong}");
+            assert!(
+                TopicPartitionFilter::new(Some(wrong), None, None).is_err(),
+                "{wrong}"
+            );
         }
     }
 
     #[test]
     fn topic_and_partitions_go_together_but_not_with_patterns() {
-        let rules = Rules::new(None, Some("a|c"), Some("0,3")).unwrap();
+        let rules = TopicPartitionFilter::new(None, Some("a|c"), Some("0,3")).unwrap();
         assert_eq!(selected(&rules), "a0 a3 ");
-        assert!(Rules::new(Some("a"), Some("a"), None).is_err());
-        assert!(Rules::new(None, None, Some("0,x")).is_err());
+        assert!(TopicPartitionFilter::new(Some("a"), Some("a"), None).is_err());
+        assert!(TopicPartitionFilter::new(None, None, Some("0,x")).is_err());
     }
 }

@@ -3,7 +3,7 @@
 //! A set has a bit for each ASCII character and a single one for all others, since names of topics
 //! have only ASCII characters.
 
-use super::letters::{Letter, Letters};
+use super::pattern_chars::{PatternChar, PatternChars};
 
 /// A set of characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,26 +91,26 @@ impl CharSet {
 
     /// Parses a set including its `]`; the `[` was read.
     pub fn parse(
-        letters: &mut Letters,
+        pattern_chars: &mut PatternChars,
         ignores_case: bool,
         depth_max: usize,
     ) -> Result<CharSet, String> {
         if depth_max == 0 {
             return Err("sets of characters are nested too deeply".to_owned());
         }
-        let is_negated = letters.take("^");
+        let is_negated = pattern_chars.take("^");
         // The operands before and after the last &&.
         let mut before: Option<CharSet> = None;
         let mut part: Option<CharSet> = None;
         let mut begins_with_set = false;
-        while part.is_none() || !letters.take("]") {
-            if letters.starts_with("&&") {
+        while part.is_none() || !pattern_chars.take("]") {
+            if pattern_chars.starts_with("&&") {
                 return Err("missing operand before && in a set".to_owned());
             }
-            let is_set = letters.take("[");
+            let is_set = pattern_chars.take("[");
             let item = match is_set {
-                true => CharSet::parse(letters, ignores_case, depth_max - 1)?,
-                false => CharSet::parse_item(letters, ignores_case)?,
+                true => CharSet::parse(pattern_chars, ignores_case, depth_max - 1)?,
+                false => CharSet::parse_item(pattern_chars, ignores_case)?,
             };
             begins_with_set = part.map_or(is_set, |_| begins_with_set);
             if before.is_some() && begins_with_set && !is_set {
@@ -120,8 +120,11 @@ impl CharSet {
                 );
             }
             part = Some(part.map_or(item, |part| part.or(item)));
-            if letters.take("&&") {
-                if ["]", "&", "^"].iter().any(|text| letters.starts_with(text)) {
+            if pattern_chars.take("&&") {
+                if ["]", "&", "^"]
+                    .iter()
+                    .any(|text| pattern_chars.starts_with(text))
+                {
                     return Err("after && in a set, ], & and ^ are not supported".to_owned());
                 }
                 before = part
@@ -135,14 +138,16 @@ impl CharSet {
     }
 
     /// Parses a character, a range of characters, or a named set.
-    fn parse_item(letters: &mut Letters, ignores_case: bool) -> Result<CharSet, String> {
-        let first = CharSet::parse_char(letters, ignores_case)?;
-        let is_range =
-            letters.starts_with("-") && !["-]", "-["].iter().any(|text| letters.starts_with(text));
+    fn parse_item(pattern_chars: &mut PatternChars, ignores_case: bool) -> Result<CharSet, String> {
+        let first = CharSet::parse_char(pattern_chars, ignores_case)?;
+        let is_range = pattern_chars.starts_with("-")
+            && !["-]", "-["]
+                .iter()
+                .any(|text| pattern_chars.starts_with(text));
         let set = match first.only_char() {
             Some(low) if is_range => {
-                letters.next();
-                let high = CharSet::parse_char(letters, ignores_case)?.only_char();
+                pattern_chars.next();
+                let high = CharSet::parse_char(pattern_chars, ignores_case)?.only_char();
                 let high = high.filter(|high| low <= *high);
                 let high = high.ok_or("invalid range in a set of characters")?;
                 CharSet::matching(|char| (low..=high).contains(&char))
@@ -152,11 +157,11 @@ impl CharSet {
         Ok(set.in_any_case(ignores_case))
     }
 
-    fn parse_char(letters: &mut Letters, ignores_case: bool) -> Result<CharSet, String> {
-        match letters.next() {
+    fn parse_char(pattern_chars: &mut PatternChars, ignores_case: bool) -> Result<CharSet, String> {
+        match pattern_chars.next() {
             None => Err("a set of characters is not closed".to_owned()),
-            Some(Letter::Plain('\\')) => CharSet::parse_escape(letters, ignores_case),
-            Some(Letter::Plain(char) | Letter::Quoted(char)) => CharSet::of_ascii(char),
+            Some(PatternChar::Plain('\\')) => CharSet::parse_escape(pattern_chars, ignores_case),
+            Some(PatternChar::Plain(char) | PatternChar::Quoted(char)) => CharSet::of_ascii(char),
         }
     }
 
@@ -173,35 +178,40 @@ impl CharSet {
     }
 
     /// Parses an escape sequence for one or more characters; the backslash was read.
-    pub fn parse_escape(letters: &mut Letters, ignores_case: bool) -> Result<CharSet, String> {
-        let Some(Letter::Plain(letter) | Letter::Quoted(letter)) = letters.next() else {
+    pub fn parse_escape(
+        pattern_chars: &mut PatternChars,
+        ignores_case: bool,
+    ) -> Result<CharSet, String> {
+        let Some(PatternChar::Plain(pattern_char) | PatternChar::Quoted(pattern_char)) =
+            pattern_chars.next()
+        else {
             return Err("the pattern ends with a backslash".to_owned());
         };
-        let set = match letter.to_ascii_lowercase() {
+        let set = match pattern_char.to_ascii_lowercase() {
             'd' => CharSet::matching(|char| char.is_ascii_digit()),
             'w' => CharSet::matching(|char| char.is_ascii_alphanumeric() || char == '_'),
             's' => CharSet::matching(|char| matches!(char, ' ' | '\t'..='\r')),
             'h' => CharSet::matching(|char| matches!(char, ' ' | '\t')),
             'v' => CharSet::matching(|char| matches!(char, '\n'..='\r')),
-            'p' => CharSet::parse_property(letters, ignores_case)?,
+            'p' => CharSet::parse_property(pattern_chars, ignores_case)?,
             _ => {
-                return match letter {
+                return match pattern_char {
                     't' => Ok(CharSet::of('\t')),
                     'n' => Ok(CharSet::of('\n')),
                     'r' => Ok(CharSet::of('\r')),
                     'f' => Ok(CharSet::of('\x0c')),
                     'a' => Ok(CharSet::of('\x07')),
                     'e' => Ok(CharSet::of('\x1b')),
-                    'x' => CharSet::of_ascii(letters.take_hexadecimal(2)?),
-                    'u' => CharSet::of_ascii(letters.take_hexadecimal(4)?),
-                    letter if letter.is_ascii_alphanumeric() => {
-                        Err(format!(r"\{letter} is not supported here"))
+                    'x' => CharSet::of_ascii(pattern_chars.take_hexadecimal(2)?),
+                    'u' => CharSet::of_ascii(pattern_chars.take_hexadecimal(4)?),
+                    pattern_char if pattern_char.is_ascii_alphanumeric() => {
+                        Err(format!(r"\{pattern_char} is not supported here"))
                     }
-                    letter => CharSet::of_ascii(letter),
+                    pattern_char => CharSet::of_ascii(pattern_char),
                 };
             }
         };
-        Ok(if letter.is_ascii_uppercase() {
+        Ok(if pattern_char.is_ascii_uppercase() {
             set.not()
         } else {
             set
@@ -209,10 +219,13 @@ impl CharSet {
     }
 
     /// Parses `L` or `{Alpha}` after `\p`.
-    fn parse_property(letters: &mut Letters, ignores_case: bool) -> Result<CharSet, String> {
+    fn parse_property(
+        pattern_chars: &mut PatternChars,
+        ignores_case: bool,
+    ) -> Result<CharSet, String> {
         let mut name = String::new();
-        let is_braced = letters.take("{");
-        while let Some(Letter::Plain(char)) = letters.next() {
+        let is_braced = pattern_chars.take("{");
+        while let Some(PatternChar::Plain(char)) = pattern_chars.next() {
             if is_braced && char == '}' {
                 break;
             }

@@ -7,12 +7,16 @@ use protocol::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
 
-use super::Options;
-use crate::client::{Client, Error};
+use super::TopicCommandOptions;
+use crate::client::{ClientError, ClusterClient};
 use crate::connect::required;
-use crate::failure::Failure;
+use crate::failure::ToolError;
 
-pub fn create(client: &mut Client, options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
+pub fn create(
+    client: &mut ClusterClient,
+    options: &TopicCommandOptions,
+    out: &mut dyn Write,
+) -> Result<(), ToolError> {
     let name = required(options.topic.as_deref(), "topic")?;
     let assignment = assignment(options)?;
     let configs = configs(&options.config)?;
@@ -24,12 +28,12 @@ pub fn create(client: &mut Client, options: &Options, out: &mut dyn Write) -> Re
         )?;
     }
     if !(1..=i32::from(i16::MAX)).contains(&options.replication_factor.unwrap_or(1)) {
-        return Err(Failure::message(
+        return Err(ToolError::message(
             "The replication factor must be between 1 and 32767 inclusive",
         ));
     }
     if options.partitions.is_some_and(|partitions| partitions < 1) {
-        return Err(Failure::message("The partitions must be greater than 0"));
+        return Err(ToolError::message("The partitions must be greater than 0"));
     }
     let assignments = (0..).zip(assignment.iter().flatten());
     let assignments = assignments.map(|(partition_index, brokers)| CreatableReplicaAssignment {
@@ -55,12 +59,12 @@ pub fn create(client: &mut Client, options: &Options, out: &mut dyn Write) -> Re
     let response = client.retry(|client| {
         let response = client.send_to_controller(&request)?;
         let Some(topic) = response.topics.into_iter().next() else {
-            return Err(Error::of(ErrorCode::UnknownServerError));
+            return Err(ClientError::of(ErrorCode::UnknownServerError));
         };
-        Error::check_item(topic.error_code, topic.error_message)
+        ClientError::check_item(topic.error_code, topic.error_message)
     })?;
     match response {
-        Err(Error::Refused { code, .. })
+        Err(ClientError::Rejected { code, .. })
             if options.if_not_exists && code == ErrorCode::TopicAlreadyExists.code() => {}
         response => {
             response?;
@@ -70,7 +74,7 @@ pub fn create(client: &mut Client, options: &Options, out: &mut dyn Write) -> Re
     Ok(())
 }
 
-fn configs(given: &[String]) -> Result<Vec<CreatableTopicConfig<'static>>, Failure> {
+fn configs(given: &[String]) -> Result<Vec<CreatableTopicConfig<'static>>, ToolError> {
     let config = |text: &String| match text.split_once('=') {
         Some((key, value)) if !value.trim().is_empty() && !value.contains('=') => {
             Ok(CreatableTopicConfig {
@@ -78,7 +82,7 @@ fn configs(given: &[String]) -> Result<Vec<CreatableTopicConfig<'static>>, Failu
                 value: Some(value.trim().to_owned().into()),
             })
         }
-        _ => Err(Failure::message(
+        _ => Err(ToolError::message(
             "requirement failed: Invalid topic config: all configs to be added must be in the \
              format \"key=val\".",
         )),
@@ -88,24 +92,24 @@ fn configs(given: &[String]) -> Result<Vec<CreatableTopicConfig<'static>>, Failu
 
 /// Returns the brokers of each partition in `--replica-assignment`: `1:2,2:3` are two partitions
 /// with two replicas each.
-pub fn assignment(options: &Options) -> Result<Option<Vec<Vec<i32>>>, Failure> {
+pub fn assignment(options: &TopicCommandOptions) -> Result<Option<Vec<Vec<i32>>>, ToolError> {
     match options.replica_assignment.as_deref() {
         None | Some("") => Ok(None),
         Some(text) => parse_assignment(text).map(Some),
     }
 }
 
-fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, Failure> {
+fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, ToolError> {
     let mut partitions: Vec<Vec<i32>> = Vec::new();
     for (at, list) in text.split(',').enumerate() {
         let brokers = list.split(':').map(str::trim).map(|id| {
             id.parse::<i32>()
-                .map_err(|_| Failure::message(format!("For input string: \"{id}\"")))
+                .map_err(|_| ToolError::message(format!("For input string: \"{id}\"")))
         });
-        let brokers = brokers.collect::<Result<Vec<i32>, Failure>>()?;
+        let brokers = brokers.collect::<Result<Vec<i32>, ToolError>>()?;
         let twice = (1..brokers.len()).find(|at| brokers[..*at].contains(&brokers[*at]));
         if let Some(twice) = twice {
-            return Err(Failure::message(format!(
+            return Err(ToolError::message(format!(
                 "Partition replica lists may not contain duplicate entries: {}",
                 brokers[twice]
             )));
@@ -114,7 +118,7 @@ fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, Failure> {
             .first()
             .is_some_and(|first| first.len() != brokers.len())
         {
-            return Err(Failure::message(format!(
+            return Err(ToolError::message(format!(
                 "Partition {at} has different replication factor: {brokers:?}"
             )));
         }

@@ -13,9 +13,11 @@ use protocol::messages::list_partition_reassignments::{
 };
 use serde_json::{Value, json};
 
-use super::{Options, chosen_topics, ensure_topic_exists};
-use crate::client::{Client, Error, Partition, Topic, TopicPartition};
-use crate::failure::Failure;
+use super::{TopicCommandOptions, chosen_topics, ensure_topic_exists};
+use crate::client::{
+    ClientError, ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition, ClusterClient,
+};
+use crate::failure::ToolError;
 use crate::java_order::{java_hash, map_order};
 
 /// The resource type of topics.
@@ -24,40 +26,40 @@ const TOPIC: i8 = 2;
 const DEFAULT_CONFIG: i8 = 5;
 
 /// A setting of a topic.
-struct Setting {
+struct TopicConfigEntry {
     name: String,
     value: String,
     is_default: bool,
 }
 
-type Reassignments = BTreeMap<TopicPartition, OngoingPartitionReassignment>;
+type ReassignmentsByPartition = BTreeMap<ClientTopicPartition, OngoingPartitionReassignment>;
 
 /// The data that describe a topic.
-struct Described<'a> {
-    topic: &'a Topic,
-    settings: &'a [Setting],
-    reassignments: &'a Reassignments,
+struct TopicDescription<'a> {
+    topic: &'a ClientTopicMetadata,
+    settings: &'a [TopicConfigEntry],
+    reassignments: &'a ReassignmentsByPartition,
     live_brokers: &'a BTreeSet<i32>,
 }
 
 /// Describes the chosen topics.
 pub fn describe(
-    client: &mut Client,
-    options: &Options,
+    client: &mut ClusterClient,
+    options: &TopicCommandOptions,
     out: &mut dyn Write,
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     let mut topics = topics_to_describe(client, options)?;
     let limit = options.partition_size_limit_per_response;
     add_eligible_leaders(client, &mut topics, limit)?;
     let capacity = topics.len();
     let topics = map_order(topics, capacity, |topic| java_hash(&topic.name));
     let settings = settings_of(client, &topics)?;
-    client.retry(Client::refresh)?;
+    client.retry(ClusterClient::refresh)?;
     let live_brokers: BTreeSet<i32> = client.broker_ids().into_iter().collect();
     let reassignments = reassignments(client)?;
     let mut rows = Vec::new();
     for topic in &topics {
-        let described = Described {
+        let described = TopicDescription {
             topic,
             settings: settings.get(&topic.name).map_or(&[], Vec::as_slice),
             reassignments: &reassignments,
@@ -71,15 +73,18 @@ pub fn describe(
     if options.output.is_json() {
         writeln!(out, "{}", json!(rows))?;
     }
-    Failure::if_incomplete(client)
+    ToolError::if_incomplete(client)
 }
 
-fn topics_to_describe(client: &mut Client, options: &Options) -> Result<Vec<Topic>, Failure> {
+fn topics_to_describe(
+    client: &mut ClusterClient,
+    options: &TopicCommandOptions,
+) -> Result<Vec<ClientTopicMetadata>, ToolError> {
     let id = match &options.topic_id {
         None => Uuid::ZERO,
         Some(text) => text
             .parse()
-            .map_err(|_| Failure::message(format!("Input string `{text}` is not a topic id")))?,
+            .map_err(|_| ToolError::message(format!("Input string `{text}` is not a topic id")))?,
     };
     if id.is_zero() {
         let topics = chosen_topics(client, options)?;
@@ -89,7 +94,7 @@ fn topics_to_describe(client: &mut Client, options: &Options) -> Result<Vec<Topi
     let mut topics = client.all_topics()?;
     topics.retain(|topic| topic.id == id);
     match topics.is_empty() && !options.if_exists {
-        true => Err(Failure::message(format!(
+        true => Err(ToolError::message(format!(
             "TopicId '{id}' does not exist as expected"
         ))),
         false => Ok(topics),
@@ -98,10 +103,10 @@ fn topics_to_describe(client: &mut Client, options: &Options) -> Result<Vec<Topi
 
 /// Adds the eligible leader replicas, if the broker supports DescribeTopicPartitions.
 fn add_eligible_leaders(
-    client: &mut Client,
-    topics: &mut [Topic],
+    client: &mut ClusterClient,
+    topics: &mut [ClientTopicMetadata],
     limit: i32,
-) -> Result<(), Failure> {
+) -> Result<(), ToolError> {
     if topics.is_empty() || !client.supports::<DescribeTopicPartitionsRequest<'_>>(0)? {
         return Ok(());
     }
@@ -142,10 +147,10 @@ fn add_eligible_leaders(
 }
 
 fn settings_of(
-    client: &mut Client,
-    topics: &[Topic],
-) -> Result<BTreeMap<String, Vec<Setting>>, Failure> {
-    let resource = |topic: &Topic| DescribeConfigsResource {
+    client: &mut ClusterClient,
+    topics: &[ClientTopicMetadata],
+) -> Result<BTreeMap<String, Vec<TopicConfigEntry>>, ToolError> {
+    let resource = |topic: &ClientTopicMetadata| DescribeConfigsResource {
         resource_type: TOPIC,
         resource_name: topic.name.clone().into(),
         configuration_keys: None,
@@ -160,15 +165,15 @@ fn settings_of(
     let response = client.retry(|client| client.send_to_any(&request))?;
     let mut of_topics = BTreeMap::new();
     for result in response.results {
-        Error::check(result.error_code, result.error_message)?;
-        let settings = result.configs.into_iter().map(|config| Setting {
+        ClientError::check(result.error_code, result.error_message)?;
+        let settings = result.configs.into_iter().map(|config| TopicConfigEntry {
             name: config.name.into_owned(),
             value: config
                 .value
                 .map_or("null".to_owned(), |value| value.into_owned()),
             is_default: config.config_source == DEFAULT_CONFIG,
         });
-        let settings = map_order(settings.collect(), 16, |setting: &Setting| {
+        let settings = map_order(settings.collect(), 16, |setting: &TopicConfigEntry| {
             java_hash(&setting.name)
         });
         of_topics.insert(result.resource_name.into_owned(), settings);
@@ -178,14 +183,14 @@ fn settings_of(
 
 /// Returns the ongoing reassignments; none if the broker does not support the request, or with a
 /// warning if there is no controller.
-fn reassignments(client: &mut Client) -> Result<Reassignments, Failure> {
+fn reassignments(client: &mut ClusterClient) -> Result<ReassignmentsByPartition, ToolError> {
     let request = ListPartitionReassignmentsRequest {
         timeout_ms: client.settings().request_timeout.as_millis() as i32,
         topics: None,
     };
     let response = client.retry(|client| {
         let checked = client.send_to_controller(&request).and_then(|response| {
-            let checked = Error::check_item(response.error_code, response.error_message)?;
+            let checked = ClientError::check_item(response.error_code, response.error_message)?;
             Ok(checked.map(|()| response.topics))
         });
         match checked {
@@ -200,22 +205,22 @@ fn reassignments(client: &mut Client) -> Result<Reassignments, Failure> {
             client.warn_lacking("Reassignments are not known without the controller", &error);
             return Ok(BTreeMap::new());
         }
-        Err(Error::Unsupported { .. }) | Ok(Err(_)) => return Ok(BTreeMap::new()),
+        Err(ClientError::Unsupported { .. }) | Ok(Err(_)) => return Ok(BTreeMap::new()),
         Ok(Ok(topics)) => topics,
         Err(error) => return Err(error.into()),
     };
     let mut all = BTreeMap::new();
     for topic in topics {
         for partition in topic.partitions {
-            let at = TopicPartition::new(topic.name.as_ref(), partition.partition_index);
+            let at = ClientTopicPartition::new(topic.name.as_ref(), partition.partition_index);
             all.insert(at, partition);
         }
     }
     Ok(all)
 }
 
-impl Described<'_> {
-    fn print(&self, options: &Options, out: &mut dyn Write) -> Result<(), Failure> {
+impl TopicDescription<'_> {
+    fn print(&self, options: &TopicCommandOptions, out: &mut dyn Write) -> Result<(), ToolError> {
         if self.shows_head(options) {
             let set = self.settings.iter().filter(|setting| !setting.is_default);
             let set: Vec<String> = set
@@ -236,7 +241,11 @@ impl Described<'_> {
         Ok(())
     }
 
-    fn print_partition(&self, partition: &Partition, out: &mut dyn Write) -> Result<(), Failure> {
+    fn print_partition(
+        &self,
+        partition: &ClientPartitionMetadata,
+        out: &mut dyn Write,
+    ) -> Result<(), ToolError> {
         let or_not_known = |ids: &Option<Vec<i32>>| match ids {
             Some(ids) => joined(ids),
             None => "N/A".to_owned(),
@@ -269,7 +278,7 @@ impl Described<'_> {
         Ok(())
     }
 
-    fn json(&self, options: &Options) -> Option<Value> {
+    fn json(&self, options: &TopicCommandOptions) -> Option<Value> {
         let partitions = self.shown_partitions(options).map(|partition| {
             json!({
                 "partition": partition.index,
@@ -299,7 +308,7 @@ impl Described<'_> {
         })
     }
 
-    fn shows_head(&self, options: &Options) -> bool {
+    fn shows_head(&self, options: &TopicCommandOptions) -> bool {
         let reports_partitions = options.under_replicated_partitions
             || options.unavailable_partitions
             || options.under_min_isr_partitions
@@ -308,12 +317,15 @@ impl Described<'_> {
         !reports_partitions && (!options.topics_with_overrides || has_overrides())
     }
 
-    fn shown_partitions<'s>(&'s self, options: &'s Options) -> impl Iterator<Item = &'s Partition> {
+    fn shown_partitions<'s>(
+        &'s self,
+        options: &'s TopicCommandOptions,
+    ) -> impl Iterator<Item = &'s ClientPartitionMetadata> {
         let partitions = self.topic.partitions.iter();
         partitions.filter(|partition| self.shows(partition, options))
     }
 
-    fn shows(&self, partition: &Partition, options: &Options) -> bool {
+    fn shows(&self, partition: &ClientPartitionMetadata, options: &TopicCommandOptions) -> bool {
         if options.topics_with_overrides {
             return false;
         }
@@ -335,15 +347,18 @@ impl Described<'_> {
                 partition.in_sync.len() == self.min_in_sync(),
             ),
         ];
-        let asked = reports.iter().any(|(is_asked, _)| *is_asked);
-        !asked || reports.iter().any(|(is_asked, holds)| *is_asked && *holds)
+        let requested = reports.iter().any(|(is_selected, _)| *is_selected);
+        !requested
+            || reports
+                .iter()
+                .any(|(is_selected, holds)| *is_selected && *holds)
     }
 
-    fn is_under_replicated(&self, partition: &Partition) -> bool {
+    fn is_under_replicated(&self, partition: &ClientPartitionMetadata) -> bool {
         self.replicas_wanted(partition) > partition.in_sync.len()
     }
 
-    fn has_live_leader(&self, partition: &Partition) -> bool {
+    fn has_live_leader(&self, partition: &ClientPartitionMetadata) -> bool {
         partition
             .leader
             .is_some_and(|id| self.live_brokers.contains(&id))
@@ -363,7 +378,7 @@ impl Described<'_> {
 
     /// The number of replicas that the partition should have: during a reassignment, the number
     /// before it.
-    fn replicas_wanted(&self, partition: &Partition) -> usize {
+    fn replicas_wanted(&self, partition: &ClientPartitionMetadata) -> usize {
         let moving = self.reassignment(partition).filter(|reassignment| {
             let adding = reassignment.adding_replicas.iter();
             let mut changing = adding.chain(&reassignment.removing_replicas);
@@ -375,8 +390,11 @@ impl Described<'_> {
         }
     }
 
-    fn reassignment(&self, partition: &Partition) -> Option<&OngoingPartitionReassignment> {
-        let at = TopicPartition::new(&self.topic.name, partition.index);
+    fn reassignment(
+        &self,
+        partition: &ClientPartitionMetadata,
+    ) -> Option<&OngoingPartitionReassignment> {
+        let at = ClientTopicPartition::new(&self.topic.name, partition.index);
         self.reassignments.get(&at)
     }
 }

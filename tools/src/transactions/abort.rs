@@ -3,12 +3,12 @@
 use clap::Args;
 
 use super::failed;
-use crate::client::{Client, HangingTransaction, TopicPartition};
-use crate::failure::Failure;
+use crate::client::{ClientTopicPartition, ClusterClient, HangingTransaction};
+use crate::failure::ToolError;
 
 /// The options that identify the transaction.
 #[derive(Args)]
-pub struct Options {
+pub struct AbortTransactionOptions {
     /// The topic's name.
     #[arg(long)]
     topic: String,
@@ -29,13 +29,16 @@ pub struct Options {
     coordinator_epoch: Option<i32>,
 }
 
-pub fn abort(client: &mut Client, options: &Options) -> Result<(), Failure> {
-    let at = TopicPartition::new(&options.topic, options.partition);
+pub fn abort(
+    client: &mut ClusterClient,
+    options: &AbortTransactionOptions,
+) -> Result<(), ToolError> {
+    let at = ClientTopicPartition::new(&options.topic, options.partition);
     let transaction = match (options.start_offset, options.producer_id) {
         (Some(offset), _) => find(client, &at, offset)?,
         (None, Some(producer_id)) => {
             let missing =
-                |name: &str| Failure::message(format!("Missing required argument --{name}"));
+                |name: &str| ToolError::message(format!("Missing required argument --{name}"));
             let epoch = options
                 .producer_epoch
                 .ok_or_else(|| missing("producer-epoch"))?;
@@ -50,7 +53,7 @@ pub fn abort(client: &mut Client, options: &Options) -> Result<(), Failure> {
             }
         }
         (None, None) => {
-            return Err(Failure::message(
+            return Err(ToolError::message(
                 "The transaction to abort must be identified either with --start-offset (for \
                  brokers on 3.0 or above) or with --producer-id, --producer-epoch, and \
                  --coordinator-epoch (for older brokers)",
@@ -68,10 +71,10 @@ pub fn abort(client: &mut Client, options: &Options) -> Result<(), Failure> {
 }
 
 fn find(
-    client: &mut Client,
-    at: &TopicPartition,
+    client: &mut ClusterClient,
+    at: &ClientTopicPartition,
     offset: i64,
-) -> Result<HangingTransaction, Failure> {
+) -> Result<HangingTransaction, ToolError> {
     let what = format!("Failed to validate producer state for partition {at}");
     let described = client.describe_producers(None, std::slice::from_ref(at));
     let mut described = described.map_err(|error| failed(&what, &error))?;
@@ -85,7 +88,7 @@ fn find(
             producer_epoch: producer.producer_epoch as i16,
             coordinator_epoch: producer.coordinator_epoch.max(0),
         }),
-        None => Err(Failure::message(format!(
+        None => Err(ToolError::message(format!(
             "Could not find any open transactions starting at offset {offset} on partition {at}"
         ))),
     }

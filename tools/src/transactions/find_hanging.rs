@@ -8,16 +8,16 @@ use protocol::error::ErrorCode;
 use protocol::messages::describe_producers::ProducerState;
 
 use super::{failed, in_map_order, now_millis};
-use crate::client::{Client, Topic, TopicPartition};
-use crate::failure::Failure;
-use crate::table::Table;
+use crate::client::{ClientTopicMetadata, ClientTopicPartition, ClusterClient};
+use crate::failure::ToolError;
+use crate::table::TextTable;
 
 /// The maximum number of partitions in a request.
 const PARTITIONS_PER_REQUEST: usize = 500;
 
 /// The options that select partitions.
 #[derive(Args)]
-pub struct Options {
+pub struct FindHangingOptions {
     /// Only partitions with a replica on this broker.
     #[arg(long)]
     broker_id: Option<i32>,
@@ -33,23 +33,26 @@ pub struct Options {
 }
 
 /// An open transaction: its partition and producer.
-type OpenTransaction = (TopicPartition, ProducerState);
+type HangingTransactionCandidate = (ClientTopicPartition, ProducerState);
 
-pub fn find(client: &mut Client, options: &Options) -> Result<Table, Failure> {
+pub fn find(
+    client: &mut ClusterClient,
+    options: &FindHangingOptions,
+) -> Result<TextTable, ToolError> {
     if options.topic.is_none() && options.broker_id.is_none() {
-        return Err(Failure::message(
+        return Err(ToolError::message(
             "The `find-hanging` command requires either --topic or --broker-id to limit the scope \
              of the search",
         ));
     }
     if options.partition.is_some() && options.topic.is_none() {
-        return Err(Failure::message(
+        return Err(ToolError::message(
             "The --partition argument requires --topic to be provided",
         ));
     }
     let partitions = partitions(client, options)?;
     let open = open_for_too_long(client, options, &partitions)?;
-    let mut table = Table::new(&[
+    let mut table = TextTable::new(&[
         "Topic",
         "Partition",
         "ProducerId",
@@ -75,11 +78,14 @@ pub fn find(client: &mut Client, options: &Options) -> Result<Table, Failure> {
     Ok(table)
 }
 
-fn partitions(client: &mut Client, options: &Options) -> Result<Vec<TopicPartition>, Failure> {
+fn partitions(
+    client: &mut ClusterClient,
+    options: &FindHangingOptions,
+) -> Result<Vec<ClientTopicPartition>, ToolError> {
     if let (Some(topic), Some(partition)) = (&options.topic, options.partition) {
-        return Ok(vec![TopicPartition::new(topic, partition)]);
+        return Ok(vec![ClientTopicPartition::new(topic, partition)]);
     }
-    let topics: Vec<Topic> = match &options.topic {
+    let topics: Vec<ClientTopicMetadata> = match &options.topic {
         Some(name) => {
             let topic = client.topic(name);
             vec![topic.map_err(|error| failed("Failed to describe 1 topics", &error))?]
@@ -96,7 +102,7 @@ fn partitions(client: &mut Client, options: &Options) -> Result<Vec<TopicPartiti
         let topic = topics.iter().find(|topic| topic.name == name);
         for partition in topic.iter().flat_map(|topic| &topic.partitions) {
             if is_held(&partition.replicas) {
-                partitions.push(TopicPartition::new(&name, partition.index));
+                partitions.push(ClientTopicPartition::new(&name, partition.index));
             }
         }
     }
@@ -104,10 +110,10 @@ fn partitions(client: &mut Client, options: &Options) -> Result<Vec<TopicPartiti
 }
 
 fn open_for_too_long(
-    client: &mut Client,
-    options: &Options,
-    partitions: &[TopicPartition],
-) -> Result<Vec<OpenTransaction>, Failure> {
+    client: &mut ClusterClient,
+    options: &FindHangingOptions,
+    partitions: &[ClientTopicPartition],
+) -> Result<Vec<HangingTransactionCandidate>, ToolError> {
     let limit_millis = options.max_transaction_timeout.saturating_mul(60_000);
     let mut open = Vec::new();
     for some in partitions.chunks(PARTITIONS_PER_REQUEST) {
@@ -142,9 +148,9 @@ fn open_for_too_long(
 /// Returns the transactions without a transactional id, or whose coordinator does not list the
 /// partition.
 fn hanging(
-    client: &mut Client,
-    open: Vec<OpenTransaction>,
-) -> Result<Vec<OpenTransaction>, Failure> {
+    client: &mut ClusterClient,
+    open: Vec<HangingTransactionCandidate>,
+) -> Result<Vec<HangingTransactionCandidate>, ToolError> {
     let mut producers: Vec<i64> = open
         .iter()
         .map(|(_, producer)| producer.producer_id)
@@ -161,7 +167,7 @@ fn hanging(
         );
         failed(&what, &error)
     })?;
-    let mut expected: BTreeMap<i64, Vec<TopicPartition>> = BTreeMap::new();
+    let mut expected: BTreeMap<i64, Vec<ClientTopicPartition>> = BTreeMap::new();
     for transaction in listed.found.into_iter().flat_map(|(_, listed)| listed) {
         match client.describe_transaction(&transaction.transactional_id) {
             Ok((_, described)) => {
@@ -169,14 +175,14 @@ fn hanging(
                 for topic in described.topics {
                     let of_topic = topic.partitions.iter();
                     let topic = topic.topic.as_ref();
-                    partitions.extend(of_topic.map(|at| TopicPartition::new(topic, *at)));
+                    partitions.extend(of_topic.map(|at| ClientTopicPartition::new(topic, *at)));
                 }
             }
             Err(error) if error.code() == Some(ErrorCode::TransactionalIdNotFound) => {}
             Err(error) => return Err(failed("Failed to describe 1 transactions", &error)),
         }
     }
-    let is_hanging = |(at, producer): &OpenTransaction| {
+    let is_hanging = |(at, producer): &HangingTransactionCandidate| {
         let id = producer.producer_id;
         match (expected.get(&id), listed.lacking.first()) {
             (Some(partitions), _) => !partitions.contains(at),

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use super::Coverage;
-use crate::step::{Failure, cargo_command, timed, workspace_root};
+use crate::step::{XtaskError, cargo_command, timed, workspace_root};
 
 /// A test program that Cargo has built.
 #[derive(Debug)]
@@ -62,7 +62,7 @@ pub fn cargo_for_check(arguments: &[&str]) -> Command {
 }
 
 /// Builds the commands, and builds and returns the test programs.
-pub fn test_programs(coverage: Coverage) -> Result<Vec<TestProgram>, Failure> {
+pub fn test_programs(coverage: Coverage) -> Result<Vec<TestProgram>, XtaskError> {
     let mut arguments = vec!["build", "--workspace", "--bins", "--tests", "--locked"];
     if coverage == Coverage::Standard {
         arguments.push("--exclude=chiplog-client-tests");
@@ -72,9 +72,12 @@ pub fn test_programs(coverage: Coverage) -> Result<Vec<TestProgram>, Failure> {
             .arg("--message-format=json-render-diagnostics")
             .stderr(Stdio::inherit())
             .output()
-            .map_err(|error| Failure::new(format!("cannot start cargo: {error}")))?;
+            .map_err(|error| XtaskError::new(format!("cannot start cargo: {error}")))?;
         if !built.status.success() {
-            return Err(Failure::new(format!("cargo ended with {}", built.status)));
+            return Err(XtaskError::new(format!(
+                "cargo ended with {}",
+                built.status
+            )));
         }
         let lines = built.stdout.split(|byte| *byte == b'\n');
         let messages = lines.filter_map(|line| serde_json::from_slice(line).ok());

@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
-use crate::step::{Failure, set_test_threads, target_directory};
+use crate::step::{XtaskError, set_test_threads, target_directory};
 
 /// The number of test programs at a time: while one waits for its servers, the other one uses the
 /// cores. Each runs more tests at a time on a larger machine.
@@ -44,12 +44,12 @@ pub struct Schedule {
 }
 
 /// Runs all jobs. The failure lists those that failed.
-pub fn run(schedule: Schedule) -> Result<(), Failure> {
+pub fn run(schedule: Schedule) -> Result<(), XtaskError> {
     run_in(&target_directory().join("check"), schedule)
 }
 
-fn run_in(outputs: &Path, schedule: Schedule) -> Result<(), Failure> {
-    fs::create_dir_all(outputs).map_err(Failure::at(outputs))?;
+fn run_in(outputs: &Path, schedule: Schedule) -> Result<(), XtaskError> {
+    fs::create_dir_all(outputs).map_err(XtaskError::at(outputs))?;
     println!("==> tests and lints, with output in {}", outputs.display());
     let failures = Mutex::new(Vec::new());
     let run_job = |job| {
@@ -77,26 +77,26 @@ fn run_in(outputs: &Path, schedule: Schedule) -> Result<(), Failure> {
     if failures.is_empty() {
         return Ok(());
     }
-    Err(Failure::new(format!("failed:\n{}", failures.join("\n"))))
+    Err(XtaskError::new(format!("failed:\n{}", failures.join("\n"))))
 }
 
-fn run_and_report(mut job: Job, outputs: &Path) -> Result<(), Failure> {
+fn run_and_report(mut job: Job, outputs: &Path) -> Result<(), XtaskError> {
     let name = &job.name;
     let path = outputs.join(name.replace(['/', ':', ' '], "-") + ".log");
     let begin = Instant::now();
     let (status, cpu_seconds) = run_to_file(&mut job.command, &path)
-        .map_err(|error| Failure::new(format!("  {name} cannot be run: {error}")))?;
+        .map_err(|error| XtaskError::new(format!("  {name} cannot be run: {error}")))?;
     let seconds = begin.elapsed().as_secs_f64();
     let times = format!("{name:<44} {seconds:6.1} s, CPU {cpu_seconds:6.1} s");
     if status.success() {
         println!("    {times}");
         return Ok(());
     }
-    let output = fs::read(&path).map_err(Failure::at(&path))?;
+    let output = fs::read(&path).map_err(XtaskError::at(&path))?;
     let output = String::from_utf8_lossy(&output);
     let failure = format!("  {name}: {status}\n    repeat with: {}", job.repeat_with);
     println!("    {times}  FAILED\n{output}\n{failure}");
-    Err(Failure::new(failure))
+    Err(XtaskError::new(failure))
 }
 
 /// Returns the exit status and the CPU seconds. The output goes to a file, because a server that

@@ -5,7 +5,7 @@ use std::process::Command;
 use super::build::{TestProgram, cargo_for_check};
 use super::jobs::{Job, Schedule};
 use super::{Coverage, LINTS};
-use crate::step::{Failure, workspace_root};
+use crate::step::{XtaskError, workspace_root};
 
 /// It reads the source tree, in which tests of `ring` create and delete files.
 const TIDY: &str = "tests:tidy";
@@ -70,11 +70,11 @@ type Variable = (&'static str, &'static str);
 
 /// Returns the jobs for `programs`. Fails if one that this file names does not exist, since its
 /// additional runs would be lost.
-pub fn schedule(programs: &[TestProgram], coverage: Coverage) -> Result<Schedule, Failure> {
+pub fn schedule(programs: &[TestProgram], coverage: Coverage) -> Result<Schedule, XtaskError> {
     let named = LONG_RUNS.iter().map(|(name, ..)| *name);
     for name in named.chain([TIDY, END_TO_END, "ring"]) {
         if !programs.iter().any(|program| program.name() == name) {
-            return Err(Failure::new(format!("no test program is named {name}")));
+            return Err(XtaskError::new(format!("no test program is named {name}")));
         }
     }
     let mut programs: Vec<_> = programs.iter().collect();

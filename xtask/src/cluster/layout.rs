@@ -3,14 +3,14 @@
 use std::fmt;
 
 use super::USAGE;
-use crate::step::Failure;
+use crate::step::XtaskError;
 
 /// A mistyped number must not exhaust the machine's memory.
 const BROKERS_MAX: u16 = 32;
 
 /// The servers of a cluster. It is displayed as the options that select it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Layout {
+pub struct LocalClusterLayout {
     /// The number of brokers. Their ids begin at 1.
     pub brokers: u16,
     /// How many of them are Kafka: those with the highest ids.
@@ -21,10 +21,10 @@ pub struct Layout {
     pub zookeeper_port: u16,
 }
 
-impl Layout {
+impl LocalClusterLayout {
     /// Reads and checks the options.
-    pub fn parse(options: &[&str]) -> Result<Layout, Failure> {
-        let mut layout = Layout {
+    pub fn parse(options: &[&str]) -> Result<LocalClusterLayout, XtaskError> {
+        let mut layout = LocalClusterLayout {
             brokers: 3,
             kafka: 0,
             port: 9092,
@@ -37,29 +37,29 @@ impl Layout {
                 "--kafka" => (&mut layout.kafka, 0, BROKERS_MAX),
                 "--port" => (&mut layout.port, 1, u16::MAX - BROKERS_MAX),
                 "--zookeeper-port" => (&mut layout.zookeeper_port, 1, u16::MAX),
-                _ => return Err(Failure::new(format!("unknown option {name}\n{USAGE}"))),
+                _ => return Err(XtaskError::new(format!("unknown option {name}\n{USAGE}"))),
             };
             let value = option.get(1).and_then(|value| value.parse().ok());
             *field = value
                 .filter(|value| (min..=max).contains(value))
                 .ok_or_else(|| {
-                    Failure::new(format!("{name} needs a number from {min} to {max}"))
+                    XtaskError::new(format!("{name} needs a number from {min} to {max}"))
                 })?;
         }
         if layout.kafka > layout.brokers {
-            let Layout { kafka, brokers, .. } = layout;
-            return Err(Failure::new(format!(
+            let LocalClusterLayout { kafka, brokers, .. } = layout;
+            return Err(XtaskError::new(format!(
                 "--kafka {kafka} is more than --brokers {brokers}, which includes Kafka's"
             )));
         }
         if (layout.port..layout.port + layout.brokers).contains(&layout.zookeeper_port) {
-            return Err(Failure::new("--zookeeper-port is the port of a broker"));
+            return Err(XtaskError::new("--zookeeper-port is the port of a broker"));
         }
         Ok(layout)
     }
 }
 
-impl fmt::Display for Layout {
+impl fmt::Display for LocalClusterLayout {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -73,8 +73,8 @@ impl fmt::Display for Layout {
 mod tests {
     use super::*;
 
-    fn parse(options: &str) -> Result<Layout, Failure> {
-        Layout::parse(&options.split(' ').collect::<Vec<_>>())
+    fn parse(options: &str) -> Result<LocalClusterLayout, XtaskError> {
+        LocalClusterLayout::parse(&options.split(' ').collect::<Vec<_>>())
     }
 
     #[test]

@@ -4,16 +4,16 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Metadata, version 1: length, key, version, correlation id, an empty client id, no topics.
 const METADATA_REQUEST: [u8; 18] = [0, 0, 0, 14, 0, 3, 0, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0];
 
 /// The paths of the ephemeral znodes, if ZooKeeper serves requests.
 pub fn ephemeral_znodes(port: u16) -> Option<Vec<String>> {
-    let mut answer = String::new();
-    send(port, b"dump")?.read_to_string(&mut answer).ok()?;
-    let (_, sessions) = answer.split_once("Ephemerals")?;
+    let mut response = String::new();
+    send(port, b"dump")?.read_to_string(&mut response).ok()?;
+    let (_, sessions) = response.split_once("Ephemerals")?;
     let paths = sessions.lines().map(str::trim);
     Some(
         paths
@@ -25,24 +25,24 @@ pub fn ephemeral_znodes(port: u16) -> Option<Vec<String>> {
 
 /// The ports of the brokers that a broker knows, if it responds and knows a controller.
 pub fn broker_ports(port: u16) -> Option<Vec<u16>> {
-    let answer = &mut send(port, &METADATA_REQUEST)?;
-    read_i32(answer)?; // length
-    read_i32(answer)?; // correlation id
+    let response = &mut send(port, &METADATA_REQUEST)?;
+    read_i32(response)?; // length
+    read_i32(response)?; // correlation id
     let mut ports = Vec::new();
-    for _ in 0..read_i32(answer)? {
-        read_i32(answer)?; // id
-        skip_string(answer)?; // host
-        ports.push(u16::try_from(read_i32(answer)?).ok()?);
-        skip_string(answer)?; // rack
+    for _ in 0..read_i32(response)? {
+        read_i32(response)?; // id
+        skip_string(response)?; // host
+        ports.push(u16::try_from(read_i32(response)?).ok()?);
+        skip_string(response)?; // rack
     }
-    let controller = read_i32(answer)?;
-    read_i32(answer)?; // number of topics
+    let controller = read_i32(response)?;
+    read_i32(response)?; // number of topics
     (controller >= 0).then_some(ports)
 }
 
 fn send(port: u16, request: &[u8]) -> Option<TcpStream> {
     let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok()?;
-    stream.set_read_timeout(Some(ANSWER_TIMEOUT)).ok()?;
+    stream.set_read_timeout(Some(RESPONSE_TIMEOUT)).ok()?;
     stream.write_all(request).ok()?;
     Some(stream)
 }

@@ -8,28 +8,28 @@ use std::path::Path;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::step::Failure;
+use crate::step::XtaskError;
 
 /// Positions in `/proc/PID/stat`, counted from the field after the program's name.
 const STATE_FIELD: usize = 0;
 const START_TIME_FIELD: usize = 19;
 
 /// A process that was alive when it was looked up.
-pub struct Process {
+pub struct DetachedProcess {
     pub id: u32,
     /// Whether it was stopped by a signal.
     pub is_paused: bool,
     identity: String,
 }
 
-impl Process {
+impl DetachedProcess {
     /// The process with this id, unless it has ended.
-    pub fn with_id(id: u32) -> Option<Process> {
+    pub fn with_id(id: u32) -> Option<DetachedProcess> {
         let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
         let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
         let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
         let (state, start_time) = (*fields.get(STATE_FIELD)?, fields.get(START_TIME_FIELD)?);
-        (!matches!(state, "Z" | "X")).then(|| Process {
+        (!matches!(state, "Z" | "X")).then(|| DetachedProcess {
             id,
             is_paused: state == "T",
             identity: format!("{id} {start_time} {boot}"),
@@ -37,21 +37,21 @@ impl Process {
     }
 
     /// The process that was saved in `file`, unless it has ended.
-    pub fn load(file: &Path) -> Option<Process> {
+    pub fn load(file: &Path) -> Option<DetachedProcess> {
         let identity = fs::read_to_string(file).ok()?;
         let id = identity.split(' ').next()?.parse().ok()?;
-        Process::with_id(id).filter(|process| process.identity == identity)
+        DetachedProcess::with_id(id).filter(|process| process.identity == identity)
     }
 
-    /// Writes the file for [`Process::load`].
-    pub fn save(&self, file: &Path) -> Result<(), Failure> {
-        fs::write(file, &self.identity).map_err(Failure::at(file))
+    /// Writes the file for [`DetachedProcess::load`].
+    pub fn save(&self, file: &Path) -> Result<(), XtaskError> {
+        fs::write(file, &self.identity).map_err(XtaskError::at(file))
     }
 
-    pub fn signal(&self, signal: Signal) -> Result<(), Failure> {
+    pub fn signal(&self, signal: Signal) -> Result<(), XtaskError> {
         let id = Pid::from_raw(self.id.cast_signed()).expect("process ids are positive");
         kill_process(id, signal)
-            .map_err(|error| Failure::new(format!("cannot signal process {}: {error}", self.id)))
+            .map_err(|error| XtaskError::new(format!("cannot signal process {}: {error}", self.id)))
     }
 }
 
@@ -62,14 +62,14 @@ mod tests {
     #[test]
     fn reused_process_ids_are_not_found() {
         let file = tempfile::NamedTempFile::new().expect("a temporary file can be created");
-        let own = Process::with_id(std::process::id()).expect("this process is alive");
+        let own = DetachedProcess::with_id(std::process::id()).expect("this process is alive");
         own.save(file.path()).expect("writable");
-        assert!(Process::load(file.path()).is_some());
+        assert!(DetachedProcess::load(file.path()).is_some());
         for start_time_or_boot in [1, 2] {
             let mut fields: Vec<_> = own.identity.split(' ').collect();
             fields[start_time_or_boot] = "0";
             fs::write(file.path(), fields.join(" ")).expect("writable");
-            assert!(Process::load(file.path()).is_none());
+            assert!(DetachedProcess::load(file.path()).is_none());
         }
     }
 }

@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use super::layout::Layout;
-use super::process::Process;
+use super::layout::LocalClusterLayout;
+use super::process::DetachedProcess;
 use crate::peers;
-use crate::step::{Failure, target_directory, workspace_root};
+use crate::step::{XtaskError, target_directory, workspace_root};
 
 /// The files in a server's directory, which is the working directory of its process.
 const CONFIGURATION: &str = "server.properties";
@@ -30,24 +30,29 @@ const SHOWN_LINES: usize = 15;
 
 /// What a server runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Program {
+pub enum LocalServerProgram {
     ZooKeeper,
     Chiplog,
     Kafka,
 }
 
 /// A server, which may have ended.
-pub struct Server {
+pub struct LocalClusterServer {
     name: String,
-    program: Program,
+    program: LocalServerProgram,
     port: u16,
     directory: PathBuf,
 }
 
-impl Server {
+impl LocalClusterServer {
     /// Describes a server whose directory is in `cluster`. The name of a broker is its id.
-    pub fn new(cluster: &Path, name: &str, program: Program, port: u16) -> Server {
-        Server {
+    pub fn new(
+        cluster: &Path,
+        name: &str,
+        program: LocalServerProgram,
+        port: u16,
+    ) -> LocalClusterServer {
+        LocalClusterServer {
             name: name.to_owned(),
             program,
             port,
@@ -71,17 +76,21 @@ impl Server {
     }
 
     /// Creates the directory with the configuration.
-    pub fn configure(&self, layout: Layout, chiplog: Option<&Path>) -> Result<(), Failure> {
-        let failed = || Failure::at(&self.directory);
+    pub fn configure(
+        &self,
+        layout: LocalClusterLayout,
+        chiplog: Option<&Path>,
+    ) -> Result<(), XtaskError> {
+        let failed = || XtaskError::at(&self.directory);
         fs::create_dir(&self.directory).map_err(failed())?;
-        if let (Program::Chiplog, Some(command)) = (self.program, chiplog) {
+        if let (LocalServerProgram::Chiplog, Some(command)) = (self.program, chiplog) {
             symlink(command, self.directory.join(CHIPLOG)).map_err(failed())?;
         }
-        let Server { name, port, .. } = self;
+        let LocalClusterServer { name, port, .. } = self;
         let replicas = layout.brokers.min(3);
         let in_sync = (replicas - 1).max(1);
         let text = match self.program {
-            Program::ZooKeeper => format!(
+            LocalServerProgram::ZooKeeper => format!(
                 "clientPortAddress=127.0.0.1\n\
                  clientPort={port}\n\
                  dataDir=./data\n\
@@ -89,7 +98,7 @@ impl Server {
                  admin.enableServer=false\n\
                  4lw.commands.whitelist=dump\n"
             ),
-            Program::Chiplog | Program::Kafka => format!(
+            LocalServerProgram::Chiplog | LocalServerProgram::Kafka => format!(
                 "broker.id={name}\n\
                  listeners=PLAINTEXT://127.0.0.1:{port}\n\
                  log.dirs=data\n\
@@ -110,12 +119,14 @@ impl Server {
     }
 
     /// Starts the process in a process group of its own, which the terminal's signals do not reach.
-    pub fn spawn(&self) -> Result<(), Failure> {
+    pub fn spawn(&self) -> Result<(), XtaskError> {
         self.require_free_port()?;
         let mut command = match self.program {
-            Program::ZooKeeper => java("org.apache.zookeeper.server.ZooKeeperServerMain")?,
-            Program::Kafka => java("kafka.Kafka")?,
-            Program::Chiplog => {
+            LocalServerProgram::ZooKeeper => {
+                java("org.apache.zookeeper.server.ZooKeeperServerMain")?
+            }
+            LocalServerProgram::Kafka => java("kafka.Kafka")?,
+            LocalServerProgram::Chiplog => {
                 let mut command = Command::new(self.directory.join(CHIPLOG));
                 command.args(["serve", "--config"]);
                 command
@@ -127,19 +138,20 @@ impl Server {
             .arg(self.directory.join(CONFIGURATION))
             .current_dir(&self.directory)
             .stdin(Stdio::null())
-            .stdout(output().map_err(Failure::at(&path))?)
-            .stderr(output().map_err(Failure::at(&path))?)
+            .stdout(output().map_err(XtaskError::at(&path))?)
+            .stderr(output().map_err(XtaskError::at(&path))?)
             .process_group(0)
             .spawn();
-        let mut child = child.map_err(Failure::at(Path::new(command.get_program())))?;
-        let process = Process::with_id(child.id()).ok_or_else(|| self.failure("has ended"))?;
+        let mut child = child.map_err(XtaskError::at(Path::new(command.get_program())))?;
+        let process =
+            DetachedProcess::with_id(child.id()).ok_or_else(|| self.failure("has ended"))?;
         // No later command could end a process without its file.
         let saved = process.save(&self.directory.join(PROCESS));
         saved.inspect_err(|_| drop(child.kill()))
     }
 
     /// Sends a signal that ends the process, and waits until the port is free.
-    pub fn end(&self, signal: Signal) -> Result<(), Failure> {
+    pub fn end(&self, signal: Signal) -> Result<(), XtaskError> {
         let process = self.require_alive()?;
         if process.is_paused && signal != Signal::KILL {
             process.signal(Signal::CONT)?;
@@ -150,32 +162,32 @@ impl Server {
         })
     }
 
-    pub fn pause(&self) -> Result<(), Failure> {
+    pub fn pause(&self) -> Result<(), XtaskError> {
         self.require_running()?.signal(Signal::STOP)?;
         self.wait_until("pause", || self.require_running().is_err())
     }
 
     /// Lets a paused process continue.
-    pub fn resume(&self) -> Result<(), Failure> {
+    pub fn resume(&self) -> Result<(), XtaskError> {
         match self.require_alive()? {
             process if process.is_paused => process.signal(Signal::CONT),
-            _ => Err(Failure::new(format!("{self} is not paused"))),
+            _ => Err(XtaskError::new(format!("{self} is not paused"))),
         }
     }
 
     /// Kills the process and deletes the directory, as far as they exist.
-    pub fn remove(&self) -> Result<(), Failure> {
+    pub fn remove(&self) -> Result<(), XtaskError> {
         if self.is_alive() {
             self.end(Signal::KILL)?;
         }
         if self.directory.exists() {
-            fs::remove_dir_all(&self.directory).map_err(Failure::at(&self.directory))?;
+            fs::remove_dir_all(&self.directory).map_err(XtaskError::at(&self.directory))?;
         }
         Ok(())
     }
 
     /// Waits until the server has done what `verb` says. Fails if its process ends.
-    pub fn wait_until(&self, verb: &str, is_done: impl Fn() -> bool) -> Result<(), Failure> {
+    pub fn wait_until(&self, verb: &str, is_done: impl Fn() -> bool) -> Result<(), XtaskError> {
         self.poll(verb, || !self.is_alive() || is_done())?;
         self.process()
             .map(drop)
@@ -183,20 +195,20 @@ impl Server {
     }
 
     /// Fails if the server could not listen on its port.
-    pub fn require_free_port(&self) -> Result<(), Failure> {
+    pub fn require_free_port(&self) -> Result<(), XtaskError> {
         let port = self.port;
         let bound = TcpListener::bind((Ipv4Addr::LOCALHOST, port));
         bound.map(drop).map_err(|error| {
-            Failure::new(format!(
+            XtaskError::new(format!(
                 "{self} cannot listen on port {port}: {error}. End the program that uses it"
             ))
         })
     }
 
     /// Returns the process, unless it has ended or is paused.
-    pub fn require_running(&self) -> Result<Process, Failure> {
+    pub fn require_running(&self) -> Result<DetachedProcess, XtaskError> {
         match self.require_alive()? {
-            process if process.is_paused => Err(Failure::new(format!(
+            process if process.is_paused => Err(XtaskError::new(format!(
                 "{self} is paused: `cargo xtask cluster resume {}` continues it",
                 self.name
             ))),
@@ -218,20 +230,20 @@ impl Server {
         println!("{title:19} localhost:{port:<5} {state:20} {log}");
     }
 
-    fn require_alive(&self) -> Result<Process, Failure> {
+    fn require_alive(&self) -> Result<DetachedProcess, XtaskError> {
         self.process().ok_or_else(|| {
-            Failure::new(format!(
+            XtaskError::new(format!(
                 "{self} is not running: `cargo xtask cluster start {}` starts it",
                 self.name
             ))
         })
     }
 
-    fn process(&self) -> Option<Process> {
-        Process::load(&self.directory.join(PROCESS))
+    fn process(&self) -> Option<DetachedProcess> {
+        DetachedProcess::load(&self.directory.join(PROCESS))
     }
 
-    fn poll(&self, verb: &str, is_done: impl Fn() -> bool) -> Result<(), Failure> {
+    fn poll(&self, verb: &str, is_done: impl Fn() -> bool) -> Result<(), XtaskError> {
         let begin = Instant::now();
         while !is_done() {
             if begin.elapsed() > TIMEOUT {
@@ -242,26 +254,26 @@ impl Server {
         Ok(())
     }
 
-    fn failure(&self, what: &str) -> Failure {
+    fn failure(&self, what: &str) -> XtaskError {
         let output = fs::read(self.directory.join(OUTPUT)).unwrap_or_default();
         let output = String::from_utf8_lossy(&output);
         let lines: Vec<&str> = output.lines().collect();
         let end = lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n");
-        Failure::new(format!("{self} {what}. The end of its log:\n{end}"))
+        XtaskError::new(format!("{self} {what}. The end of its log:\n{end}"))
     }
 }
 
-impl fmt::Display for Server {
+impl fmt::Display for LocalClusterServer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.program {
-            Program::ZooKeeper => write!(f, "ZooKeeper"),
-            Program::Chiplog => write!(f, "broker {} (chiplog)", self.name),
-            Program::Kafka => write!(f, "broker {} (Kafka)", self.name),
+            LocalServerProgram::ZooKeeper => write!(f, "ZooKeeper"),
+            LocalServerProgram::Chiplog => write!(f, "broker {} (chiplog)", self.name),
+            LocalServerProgram::Kafka => write!(f, "broker {} (Kafka)", self.name),
         }
     }
 }
 
-fn java(class: &str) -> Result<Command, Failure> {
+fn java(class: &str) -> Result<Command, XtaskError> {
     peers::run()?;
     let logging = workspace_root().join("tests/java/log4j.properties");
     let mut command = Command::new("java");

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use crate::step::Failure;
+use crate::step::XtaskError;
 
 /// The jars with schemas, and the directories in which they are.
 const JARS: [(&str, &str); 5] = [
@@ -16,11 +16,12 @@ const JARS: [(&str, &str); 5] = [
 ];
 
 /// The path and text of all schemas in the jars of this version in `directory`, sorted by path.
-pub fn schemas(directory: &Path, version: &str) -> Result<Vec<(String, String)>, Failure> {
+pub fn schemas(directory: &Path, version: &str) -> Result<Vec<(String, String)>, XtaskError> {
     let mut schemas = Vec::new();
     for (jar, folder) in JARS {
         let path = directory.join(format!("{jar}-{version}.jar"));
-        let failed = |e: &dyn std::fmt::Display| Failure::new(format!("{}: {e}", path.display()));
+        let failed =
+            |e: &dyn std::fmt::Display| XtaskError::new(format!("{}: {e}", path.display()));
         let file = File::open(&path).map_err(|e| failed(&e))?;
         let mut archive = zip::ZipArchive::new(file).map_err(|e| failed(&e))?;
         for index in 0..archive.len() {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::schema::{Kind, Message};
+use super::schema::{MessageSchema, SchemaMessageKind};
 
 /// Converts to snake case: `LeaderAndIsr` becomes `leader_and_isr`, `DoorIDs` becomes `door_ids`.
 pub fn snake(name: &str) -> String {
@@ -35,7 +35,7 @@ pub fn field(name: &str) -> String {
 }
 
 /// Adds a prefix to structs that have the same name in two messages of a file.
-pub fn rename_duplicates(messages: &mut [Message]) {
+pub fn rename_duplicates(messages: &mut [MessageSchema]) {
     let mut uses: BTreeMap<String, usize> = BTreeMap::new();
     for name in messages
         .iter()
@@ -46,8 +46,8 @@ pub fn rename_duplicates(messages: &mut [Message]) {
     }
     for message in messages {
         let prefix = match message.kind {
-            Kind::Request => "Request".to_owned(),
-            Kind::Response => "Response".to_owned(),
+            SchemaMessageKind::Request => "Request".to_owned(),
+            SchemaMessageKind::Response => "Response".to_owned(),
             _ => message.name.clone(),
         };
         let shared: Vec<String> = message.structs[1..]

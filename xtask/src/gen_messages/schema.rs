@@ -9,7 +9,7 @@ use super::names;
 
 /// The type of a message.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kind {
+pub enum SchemaMessageKind {
     Request,
     Response,
     /// The header of requests or responses.
@@ -22,25 +22,25 @@ pub enum Kind {
 
 /// A range of versions; empty if `low > high`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Versions {
+pub struct SchemaVersionRange {
     pub low: i16,
     pub high: i16,
 }
 
-impl Versions {
-    pub const NONE: Versions = Versions { low: 0, high: -1 };
+impl SchemaVersionRange {
+    pub const NONE: SchemaVersionRange = SchemaVersionRange { low: 0, high: -1 };
 
     pub fn is_empty(self) -> bool {
         self.low > self.high
     }
 
-    pub fn and(self, other: Versions) -> Versions {
-        let both = Versions {
+    pub fn and(self, other: SchemaVersionRange) -> SchemaVersionRange {
+        let both = SchemaVersionRange {
             low: self.low.max(other.low),
             high: self.high.min(other.high),
         };
         if both.is_empty() {
-            Versions::NONE
+            SchemaVersionRange::NONE
         } else {
             both
         }
@@ -51,35 +51,35 @@ impl Versions {
     }
 
     /// The versions before `other`, which must end with `self`.
-    fn before(self, other: Versions) -> Versions {
+    fn before(self, other: SchemaVersionRange) -> SchemaVersionRange {
         if other.is_empty() {
             return self;
         }
-        self.and(Versions {
+        self.and(SchemaVersionRange {
             low: i16::MIN,
             high: other.low - 1,
         })
     }
 
-    fn parse(text: &str) -> Result<Versions, String> {
+    fn parse(text: &str) -> Result<SchemaVersionRange, String> {
         let number = |text: &str| {
             text.parse::<i16>()
                 .map_err(|e| format!("version {text}: {e}"))
         };
         if text == "none" {
-            Ok(Versions::NONE)
+            Ok(SchemaVersionRange::NONE)
         } else if let Some(low) = text.strip_suffix('+') {
-            Ok(Versions {
+            Ok(SchemaVersionRange {
                 low: number(low)?,
                 high: i16::MAX,
             })
         } else if let Some((low, high)) = text.split_once('-') {
-            Ok(Versions {
+            Ok(SchemaVersionRange {
                 low: number(low)?,
                 high: number(high)?,
             })
         } else {
-            number(text).map(|version| Versions {
+            number(text).map(|version| SchemaVersionRange {
                 low: version,
                 high: version,
             })
@@ -89,7 +89,7 @@ impl Versions {
 
 /// The type of a field.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Type {
+pub enum SchemaFieldType {
     Bool,
     I8,
     I16,
@@ -104,27 +104,27 @@ pub enum Type {
     Records,
     /// A struct, by its Rust name.
     Struct(String),
-    Array(Box<Type>),
+    Array(Box<SchemaFieldType>),
 }
 
-impl Type {
-    fn parse(text: &str) -> Type {
+impl SchemaFieldType {
+    fn parse(text: &str) -> SchemaFieldType {
         match text {
-            "bool" => Type::Bool,
-            "int8" => Type::I8,
-            "int16" => Type::I16,
-            "uint16" => Type::U16,
-            "int32" => Type::I32,
-            "uint32" => Type::U32,
-            "int64" => Type::I64,
-            "float64" => Type::F64,
-            "uuid" => Type::Uuid,
-            "string" => Type::String,
-            "bytes" => Type::Bytes,
-            "records" => Type::Records,
+            "bool" => SchemaFieldType::Bool,
+            "int8" => SchemaFieldType::I8,
+            "int16" => SchemaFieldType::I16,
+            "uint16" => SchemaFieldType::U16,
+            "int32" => SchemaFieldType::I32,
+            "uint32" => SchemaFieldType::U32,
+            "int64" => SchemaFieldType::I64,
+            "float64" => SchemaFieldType::F64,
+            "uuid" => SchemaFieldType::Uuid,
+            "string" => SchemaFieldType::String,
+            "bytes" => SchemaFieldType::Bytes,
+            "records" => SchemaFieldType::Records,
             _ => match text.strip_prefix("[]") {
-                Some(element) => Type::Array(Box::new(Type::parse(element))),
-                None => Type::Struct(text.to_owned()),
+                Some(element) => SchemaFieldType::Array(Box::new(SchemaFieldType::parse(element))),
+                None => SchemaFieldType::Struct(text.to_owned()),
             },
         }
     }
@@ -132,16 +132,16 @@ impl Type {
     /// The name of the struct, or of the array's elements if they are structs.
     pub fn struct_name(&self) -> Option<&str> {
         match self {
-            Type::Struct(name) => Some(name),
-            Type::Array(element) => element.struct_name(),
+            SchemaFieldType::Struct(name) => Some(name),
+            SchemaFieldType::Array(element) => element.struct_name(),
             _ => None,
         }
     }
 
     pub fn rename_struct(&mut self, from: &str, to: &str) {
         match self {
-            Type::Struct(name) if name == from => to.clone_into(name),
-            Type::Array(element) => element.rename_struct(from, to),
+            SchemaFieldType::Struct(name) if name == from => to.clone_into(name),
+            SchemaFieldType::Array(element) => element.rename_struct(from, to),
             _ => {}
         }
     }
@@ -149,17 +149,17 @@ impl Type {
 
 /// One field of a struct.
 #[derive(Clone, Debug)]
-pub struct Field {
+pub struct SchemaField {
     /// The Rust name.
     pub name: String,
-    pub ty: Type,
+    pub ty: SchemaFieldType,
     /// The versions in which it is an ordinary field.
-    pub plain: Versions,
+    pub plain: SchemaVersionRange,
     /// The versions in which it is a tagged field.
-    pub tagged: Versions,
+    pub tagged: SchemaVersionRange,
     pub tag: u32,
     /// The versions in which it can be null.
-    pub nullable: Versions,
+    pub nullable: SchemaVersionRange,
     pub ignorable: bool,
     /// The schema's default; empty for the default of the type.
     pub default: String,
@@ -167,44 +167,44 @@ pub struct Field {
     pub never_flexible: bool,
 }
 
-impl Field {
+impl SchemaField {
     /// Whether its Rust type is an `Option`.
     pub fn is_option(&self) -> bool {
-        !self.nullable.is_empty() || self.ty == Type::Records
+        !self.nullable.is_empty() || self.ty == SchemaFieldType::Records
     }
 
     pub fn defaults_to_null(&self) -> bool {
-        self.default == "null" || self.ty == Type::Records
+        self.default == "null" || self.ty == SchemaFieldType::Records
     }
 }
 
 /// A struct, or a message as a whole.
 #[derive(Clone, Debug)]
-pub struct Struct {
+pub struct SchemaStruct {
     /// The Rust name.
     pub name: String,
     /// The versions of the message that can contain it.
-    pub versions: Versions,
-    pub fields: Vec<Field>,
+    pub versions: SchemaVersionRange,
+    pub fields: Vec<SchemaField>,
 }
 
 /// A message and its structs.
 #[derive(Clone, Debug)]
-pub struct Message {
-    pub kind: Kind,
+pub struct MessageSchema {
+    pub kind: SchemaMessageKind,
     /// The API key or the type of the metadata record.
     pub key: Option<i16>,
     /// The name in the schema, such as `ProduceRequest`.
     pub name: String,
-    pub versions: Versions,
-    pub flexible: Versions,
+    pub versions: SchemaVersionRange,
+    pub flexible: SchemaVersionRange,
     /// Whether brokers with ZooKeeper serve the API.
     pub on_zookeeper_broker: bool,
     /// All structs; the first one is the message itself.
-    pub structs: Vec<Struct>,
+    pub structs: Vec<SchemaStruct>,
 }
 
-impl Message {
+impl MessageSchema {
     /// The name without `Request` or `Response`.
     pub fn api_name(&self) -> &str {
         let name = self.name.as_str();
@@ -213,7 +213,7 @@ impl Message {
             .unwrap_or(name)
     }
 
-    pub fn find(&self, name: &str) -> &Struct {
+    pub fn find(&self, name: &str) -> &SchemaStruct {
         self.structs
             .iter()
             .find(|s| s.name == name)
@@ -230,25 +230,25 @@ impl Message {
     }
 }
 
-pub fn parse(text: &str) -> Result<Message, String> {
+pub fn parse(text: &str) -> Result<MessageSchema, String> {
     let json: Value =
         serde_json::from_str(&without_comments(text)).map_err(|error| error.to_string())?;
     let kind = match string(&json, "type")? {
-        "request" => Kind::Request,
-        "response" => Kind::Response,
-        "header" => Kind::Header,
-        "metadata" => Kind::Metadata,
-        "data" => Kind::Data,
+        "request" => SchemaMessageKind::Request,
+        "response" => SchemaMessageKind::Response,
+        "header" => SchemaMessageKind::Header,
+        "metadata" => SchemaMessageKind::Metadata,
+        "data" => SchemaMessageKind::Data,
         other => return Err(format!("unknown type of message {other}")),
     };
-    let mut message = Message {
+    let mut message = MessageSchema {
         kind,
         key: json["apiKey"]
             .as_i64()
             .and_then(|key| i16::try_from(key).ok()),
         name: string(&json, "name")?.to_owned(),
-        versions: Versions::parse(string(&json, "validVersions")?)?,
-        flexible: Versions::parse(string(&json, "flexibleVersions")?)?,
+        versions: SchemaVersionRange::parse(string(&json, "validVersions")?)?,
+        flexible: SchemaVersionRange::parse(string(&json, "flexibleVersions")?)?,
         on_zookeeper_broker: list(&json, "listeners").iter().any(|l| l == "zkBroker"),
         structs: Vec::new(),
     };
@@ -256,20 +256,20 @@ pub fn parse(text: &str) -> Result<Message, String> {
     add_struct(&mut message, &name, versions, list(&json, "fields"))?;
     for common in list(&json, "commonStructs") {
         let name = string(common, "name")?.to_owned();
-        let common_versions = versions.and(Versions::parse(string(common, "versions")?)?);
+        let common_versions = versions.and(SchemaVersionRange::parse(string(common, "versions")?)?);
         add_struct(&mut message, &name, common_versions, list(common, "fields"))?;
     }
     Ok(message)
 }
 
 fn add_struct(
-    message: &mut Message,
+    message: &mut MessageSchema,
     name: &str,
-    versions: Versions,
+    versions: SchemaVersionRange,
     fields: &[Value],
 ) -> Result<(), String> {
     let at = message.structs.len();
-    message.structs.push(Struct {
+    message.structs.push(SchemaStruct {
         name: name.to_owned(),
         versions,
         fields: Vec::new(),
@@ -278,7 +278,7 @@ fn add_struct(
         let field = field(json, versions, message.flexible)?;
         let inner = list(json, "fields");
         if let (Some(struct_name), false) = (field.ty.struct_name(), inner.is_empty()) {
-            let present = versions.and(Versions::parse(versions_text(json)?)?);
+            let present = versions.and(SchemaVersionRange::parse(versions_text(json)?)?);
             add_struct(message, struct_name, present, inner)?;
         }
         message.structs[at].fields.push(field);
@@ -290,13 +290,17 @@ fn versions_text(json: &Value) -> Result<&str, String> {
     string(json, "versions").or_else(|_| string(json, "taggedVersions"))
 }
 
-fn field(json: &Value, possible: Versions, flexible: Versions) -> Result<Field, String> {
+fn field(
+    json: &Value,
+    possible: SchemaVersionRange,
+    flexible: SchemaVersionRange,
+) -> Result<SchemaField, String> {
     let name = string(json, "name")?;
-    let present = possible.and(Versions::parse(versions_text(json)?)?);
+    let present = possible.and(SchemaVersionRange::parse(versions_text(json)?)?);
     let optional = |key: &str| {
         json[key]
             .as_str()
-            .map_or(Ok(Versions::NONE), Versions::parse)
+            .map_or(Ok(SchemaVersionRange::NONE), SchemaVersionRange::parse)
     };
     let tagged = present.and(optional("taggedVersions")?).and(flexible);
     let never_flexible = match json["flexibleVersions"].as_str() {
@@ -304,9 +308,9 @@ fn field(json: &Value, possible: Versions, flexible: Versions) -> Result<Field, 
         Some("none") => true,
         Some(other) => return Err(format!("{name}: flexibleVersions {other} is not handled")),
     };
-    let field = Field {
+    let field = SchemaField {
         name: names::field(name),
-        ty: Type::parse(string(json, "type")?),
+        ty: SchemaFieldType::parse(string(json, "type")?),
         plain: present.before(tagged),
         tagged,
         tag: tag(&json["tag"]).ok_or_else(|| format!("{name}: the tag is not a number"))?,
@@ -320,7 +324,7 @@ fn field(json: &Value, possible: Versions, flexible: Versions) -> Result<Field, 
         never_flexible,
     };
     let both = !field.tagged.is_empty() && !field.plain.is_empty();
-    if both && matches!(field.ty, Type::Struct(_)) && field.is_option() {
+    if both && matches!(field.ty, SchemaFieldType::Struct(_)) && field.is_option() {
         return Err(format!(
             "{name}: a struct that may be null and is tagged later"
         ));
@@ -391,8 +395,8 @@ mod tests {
         assert!(message.on_zookeeper_broker);
         assert_eq!(message.flexible_from(), 3);
         let hard = &message.structs[0].fields[1];
-        assert_eq!(hard.plain, Versions { low: 2, high: 3 });
-        assert_eq!(hard.tagged, Versions { low: 4, high: 4 });
+        assert_eq!(hard.plain, SchemaVersionRange { low: 2, high: 3 });
+        assert_eq!(hard.tagged, SchemaVersionRange { low: 4, high: 4 });
         let door = message.find("Door");
         assert_eq!(door.versions, message.versions);
         assert_eq!(door.fields[0].default, "http://x");

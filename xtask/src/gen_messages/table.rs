@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-use super::Module;
+use super::GeneratedModule;
 use super::emit::MARK;
-use super::schema::{Kind, Message};
+use super::schema::{MessageSchema, SchemaMessageKind};
 
 /// Adds the generated files to `files`, by path.
-pub fn files(modules: &[Module], source: &Path, files: &mut BTreeMap<PathBuf, String>) {
+pub fn files(modules: &[GeneratedModule], source: &Path, files: &mut BTreeMap<PathBuf, String>) {
     for parent in ["messages", "records"] {
         files.insert(
             source.join(format!("{parent}.rs")),
@@ -23,18 +23,18 @@ pub fn files(modules: &[Module], source: &Path, files: &mut BTreeMap<PathBuf, St
     files.insert(source.join("records/any.rs"), any_record(modules));
 }
 
-struct Api<'m> {
+struct ApiSchemas<'m> {
     name: &'m str,
     module: &'m str,
-    request: &'m Message,
-    response: &'m Message,
+    request: &'m MessageSchema,
+    response: &'m MessageSchema,
 }
 
-fn apis(modules: &[Module]) -> Vec<Api<'_>> {
-    let mut apis: Vec<Api<'_>> = modules
+fn apis(modules: &[GeneratedModule]) -> Vec<ApiSchemas<'_>> {
+    let mut apis: Vec<ApiSchemas<'_>> = modules
         .iter()
         .filter_map(|module| match module.messages.as_slice() {
-            [request, response] if request.kind == Kind::Request => {
+            [request, response] if request.kind == SchemaMessageKind::Request => {
                 assert_eq!(request.key, response.key, "{} differ in key", module.name);
                 assert_eq!(
                     request.versions, response.versions,
@@ -47,7 +47,7 @@ fn apis(modules: &[Module]) -> Vec<Api<'_>> {
                     "{}",
                     module.name
                 );
-                Some(Api {
+                Some(ApiSchemas {
                     name: request.api_name(),
                     module: &module.name,
                     request,
@@ -68,7 +68,7 @@ fn apis(modules: &[Module]) -> Vec<Api<'_>> {
     apis
 }
 
-fn module_list(modules: &[Module], parent: &str) -> String {
+fn module_list(modules: &[GeneratedModule], parent: &str) -> String {
     let (what, example) = match parent {
         "messages" => (
             "The requests and responses of all APIs, and their headers: a module an API",
@@ -93,7 +93,7 @@ pub mod any;\n"
     out
 }
 
-fn table(apis: &[Api<'_>]) -> String {
+fn table(apis: &[ApiSchemas<'_>]) -> String {
     let mut out = format!(
         "{MARK}//! The APIs of Kafka, one row each.
 
@@ -129,7 +129,7 @@ flexible_from: {3}, on_zookeeper_broker: {4} }},\n",
     out
 }
 
-fn any_messages(apis: &[Api<'_>]) -> String {
+fn any_messages(apis: &[ApiSchemas<'_>]) -> String {
     let mut out = format!(
         "{MARK}//! A request or response of whatever API: for tools, tests and fuzzing. A server
 //! matches on the key and decodes the one message it expects.
@@ -151,9 +151,9 @@ use crate::wire::{{DecodeError, Decoder, EncodeError, Encoder}};
             apis.iter().map(|a| (a, a.response)).collect(),
         ),
     ] {
-        let variants: Vec<Variant> = messages
+        let variants: Vec<GeneratedEnumVariant> = messages
             .iter()
-            .map(|(api, message)| Variant {
+            .map(|(api, message)| GeneratedEnumVariant {
                 name: api.name.to_owned(),
                 ty: format!("{}::{}", api.module, message.name),
                 borrows: super::emit::message_borrows(message),
@@ -171,13 +171,13 @@ use crate::wire::{{DecodeError, Decoder, EncodeError, Encoder}};
     out
 }
 
-fn any_record(modules: &[Module]) -> String {
+fn any_record(modules: &[GeneratedModule]) -> String {
     let records = modules
         .iter()
         .flat_map(|module| &module.messages)
-        .filter(|message| message.kind == Kind::Metadata);
-    let variants: Vec<Variant> = records
-        .map(|message| Variant {
+        .filter(|message| message.kind == SchemaMessageKind::Metadata);
+    let variants: Vec<GeneratedEnumVariant> = records
+        .map(|message| GeneratedEnumVariant {
             name: message.name.clone(),
             ty: format!("metadata::{}", message.name),
             borrows: super::emit::message_borrows(message),
@@ -204,15 +204,23 @@ use crate::wire::{{DecodeError, Decoder, EncodeError, Encoder}};
     out
 }
 
-struct Variant {
+struct GeneratedEnumVariant {
     name: String,
     ty: String,
     borrows: bool,
     key: String,
 }
 
-fn any_enum(out: &mut String, any: &str, about: &str, key_type: &str, variants: &[Variant]) {
-    let arms = |arm: &dyn Fn(&Variant) -> String| variants.iter().map(arm).collect::<String>();
+fn any_enum(
+    out: &mut String,
+    any: &str,
+    about: &str,
+    key_type: &str,
+    variants: &[GeneratedEnumVariant],
+) {
+    let arms = |arm: &dyn Fn(&GeneratedEnumVariant) -> String| {
+        variants.iter().map(arm).collect::<String>()
+    };
     let list = arms(&|v| {
         let lifetime = if v.borrows { "<'a>" } else { "" };
         format!("/// `{}`.\n{}({}{lifetime}),\n", v.name, v.name, v.ty)

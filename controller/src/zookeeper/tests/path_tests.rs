@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn paths_are_written_and_parsed() {
     use ConfigEntity as E;
-    use EntityGroup as G;
+    use ConfigEntityGroup as G;
     let name = |name: &str| Some(name.to_owned());
     let topic = || "t.1".to_owned();
     let config = Znode::Config;
@@ -55,19 +55,19 @@ fn paths_are_written_and_parsed() {
         ),
         (config(E::Ip(name("::1"))), "/config/ips/%3A%3A1"),
         (
-            Znode::Notifications(Notifications::ConfigChanges),
+            Znode::Notifications(NotificationKind::ConfigChanges),
             "/config/changes",
         ),
         (
-            Znode::Notification(Notifications::ConfigChanges, 12),
+            Znode::Notification(NotificationKind::ConfigChanges, 12),
             "/config/changes/config_change_0000000012",
         ),
         (
-            Znode::Notification(Notifications::IsrChanges, 0),
+            Znode::Notification(NotificationKind::IsrChanges, 0),
             "/isr_change_notification/isr_change_0000000000",
         ),
         (
-            Znode::Notification(Notifications::LogDirFailures, -1),
+            Znode::Notification(NotificationKind::LogDirFailures, -1),
             "/log_dir_event_notification/log_dir_event_-000000001",
         ),
         (Znode::DeletedTopics, "/admin/delete_topics"),

@@ -7,8 +7,8 @@ use protocol::messages::offset_commit::{
 };
 
 use super::{Harness, STEPS_MAX};
-use crate::group::request::{CommitOffsets, Reply, Request};
-use crate::machine::{Machine, Token};
+use crate::group::request::{GroupRequest, GroupResponse, OffsetCommitInput};
+use crate::state_machine::{CoordinatorRequestId, CoordinatorStateMachine};
 
 #[test]
 fn only_current_members_or_empty_groups_may_commit() {
@@ -52,7 +52,7 @@ fn the_last_offset_for_a_partition_is_used() {
         }],
         ..Default::default()
     };
-    harness.ask(Request::Commit(Box::new(CommitOffsets {
+    harness.ask(GroupRequest::Commit(Box::new(OffsetCommitInput {
         request,
         batch_bytes_max: None,
     })));
@@ -68,7 +68,7 @@ fn the_last_offset_for_a_partition_is_used() {
 #[test]
 fn large_commits_take_several_turns() {
     const PARTITIONS: i32 = 1050;
-    let turns_of = |harness: &mut Harness, token: Token| {
+    let turns_of = |harness: &mut Harness, token: CoordinatorRequestId| {
         let mut turns = 1;
         while harness.codes(token).is_none() {
             let before = harness.end;
@@ -94,11 +94,11 @@ fn large_commits_take_several_turns() {
     let token = harness.begin_commit("", -1, ("t", PARTITIONS), Some(10_000));
     assert_eq!(turns_of(&mut harness, token), 11);
     let code = ErrorCode::InvalidCommitOffsetSize.code();
-    let refused: Vec<_> = all
+    let rejected: Vec<_> = all
         .iter()
         .map(|(partition, _)| (*partition, code))
         .collect();
-    assert_eq!(harness.codes(token), Some(refused));
+    assert_eq!(harness.codes(token), Some(rejected));
     assert_eq!(harness.end, end);
 }
 
@@ -135,8 +135,11 @@ fn large_groups_are_deleted_in_several_turns() {
     let mut harness = Harness::new();
     harness.begin_commit("", -1, ("t", PARTITIONS), Some(100_000));
     harness.appends.clear();
-    let token = harness.ask(Request::Delete("g".into()));
-    assert_eq!(harness.answers[&token], Reply::Delete(ErrorCode::None));
+    let token = harness.ask(GroupRequest::Delete("g".into()));
+    assert_eq!(
+        harness.responses[&token],
+        GroupResponse::Delete(ErrorCode::None)
+    );
     // One tombstone for each offset; a group without members has no other records.
     assert_eq!(harness.appends.iter().sum::<usize>(), PARTITIONS as usize);
     assert_eq!(harness.appends.len(), 11);

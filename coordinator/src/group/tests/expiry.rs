@@ -10,8 +10,8 @@ use protocol::wire::Encoder;
 
 use super::{Harness, STEPS_MAX};
 use crate::group::record::{decode_offset, group_key};
-use crate::group::request::{CommitInTransaction, Request};
-use crate::machine::{Machine, Producer};
+use crate::group::request::{GroupRequest, TxnOffsetCommitInput};
+use crate::state_machine::{CoordinatorStateMachine, TxnBatchProducer};
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -98,7 +98,7 @@ fn a_transaction_replaces_an_extended_offset() {
         harness.commit("", -1, "t");
     });
     let mut harness = Harness::with_log(&log);
-    let producer = Producer {
+    let producer = TxnBatchProducer {
         id: ProducerId(7),
         epoch: ProducerEpoch(0),
     };
@@ -116,7 +116,7 @@ fn a_transaction_replaces_an_extended_offset() {
         }],
         ..Default::default()
     };
-    harness.ask(Request::TxnCommit(Box::new(CommitInTransaction {
+    harness.ask(GroupRequest::TxnCommit(Box::new(TxnOffsetCommitInput {
         request,
         batch_bytes_max: None,
     })));

@@ -8,14 +8,14 @@ use protocol::messages::offset_delete::{
 };
 
 use super::{Harness, of_consumer};
-use crate::group::request::{Reply, Request};
-use crate::machine::Machine;
+use crate::group::request::{GroupRequest, GroupResponse};
+use crate::state_machine::CoordinatorStateMachine;
 
 #[test]
 fn new_members_must_rejoin_with_their_id_since_version_4() {
     let mut harness = Harness::new();
     let first = harness.join(of_consumer(&[("range", "t")]), 4);
-    assert_eq!(harness.refusal(first), ErrorCode::MemberIdRequired);
+    assert_eq!(harness.rejection(first), ErrorCode::MemberIdRequired);
     let id = harness.joined(first).expect("answered").member_id.clone();
     assert!(id.starts_with("client-"), "{id}");
     let again = harness.join(
@@ -43,7 +43,7 @@ fn new_members_must_rejoin_with_their_id_since_version_4() {
         ..of_consumer(&[("range", "t")])
     };
     let late = harness.join(late, 4);
-    assert_eq!(harness.refusal(late), ErrorCode::UnknownMemberId);
+    assert_eq!(harness.rejection(late), ErrorCode::UnknownMemberId);
 }
 
 #[test]
@@ -57,7 +57,7 @@ fn members_vote_for_a_common_protocol() {
     let tokens = preferences.map(|protocols| harness.join(of_consumer(protocols), 3));
     let stranger = harness.join(of_consumer(&[("a", "t")]), 3);
     assert_eq!(
-        harness.refusal(stranger),
+        harness.rejection(stranger),
         ErrorCode::InconsistentGroupProtocol
     );
     let connect = JoinGroupRequest {
@@ -66,7 +66,7 @@ fn members_vote_for_a_common_protocol() {
     };
     let connect = harness.join(connect, 3);
     assert_eq!(
-        harness.refusal(connect),
+        harness.rejection(connect),
         ErrorCode::InconsistentGroupProtocol
     );
     harness.pass(10_000);
@@ -85,7 +85,7 @@ fn session_timeouts_have_limits() {
             ..of_consumer(&[("range", "t")])
         };
         let token = harness.join(request, 3);
-        assert_eq!(harness.refusal(token), ErrorCode::InvalidSessionTimeout);
+        assert_eq!(harness.rejection(token), ErrorCode::InvalidSessionTimeout);
     }
 }
 
@@ -101,17 +101,17 @@ fn subscriptions_with_missing_fields_are_parsed() {
     *metadata = bytes.into();
     let token = harness.join(request, 3);
     harness.pass(3000);
-    assert_eq!(harness.refusal(token), ErrorCode::None);
+    assert_eq!(harness.rejection(token), ErrorCode::None);
     let mut delete = |topic: &'static str| {
-        let token = harness.ask(Request::DeleteOffsets(Box::new(OffsetDeleteRequest {
+        let token = harness.ask(GroupRequest::DeleteOffsets(Box::new(OffsetDeleteRequest {
             group_id: "g".into(),
             topics: vec![OffsetDeleteRequestTopic {
                 name: topic.into(),
                 partitions: vec![OffsetDeleteRequestPartition { partition_index: 0 }],
             }],
         })));
-        match &harness.answers[&token] {
-            Reply::DeleteOffsets(response_topics) => {
+        match &harness.responses[&token] {
+            GroupResponse::DeleteOffsets(response_topics) => {
                 response_topics.topics[0].partitions[0].error_code
             }
             other => panic!("{other:?}"),
@@ -126,7 +126,7 @@ fn removed_members_have_no_deadlines() {
     let mut harness = Harness::new();
     let deadlines = |harness: &Harness| harness.groups.alarms.len();
     let leave = |harness: &mut Harness, id: &str| {
-        harness.ask(Request::Leave(Box::new(LeaveGroupRequest {
+        harness.ask(GroupRequest::Leave(Box::new(LeaveGroupRequest {
             group_id: "g".into(),
             members: vec![MemberIdentity {
                 member_id: id.to_owned().into(),
@@ -176,7 +176,7 @@ fn a_static_member_without_a_recorded_id_expires() {
         .groups
         .on_appended(harness.now, held[0], error, &mut out);
     harness.carry_out(out);
-    assert_eq!(harness.refusal(back), ErrorCode::NotCoordinator);
+    assert_eq!(harness.rejection(back), ErrorCode::NotCoordinator);
     harness.pass(200_000);
     let group = harness.groups.groups.get("g");
     assert!(group.is_none_or(|group| group.len() == 0));

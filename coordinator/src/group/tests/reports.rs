@@ -4,8 +4,8 @@ use protocol::messages::join_group::JoinGroupRequest;
 use protocol::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 
 use super::{Harness, of_consumer};
-use crate::group::report::{CauseKind, GroupEvent};
-use crate::group::request::Request;
+use crate::group::log_events::{RebalanceCauseKind, RebalanceEvent};
+use crate::group::request::GroupRequest;
 
 /// A stable group of one member, whose id is returned.
 fn stable() -> (Harness, String) {
@@ -14,16 +14,17 @@ fn stable() -> (Harness, String) {
         reason: Some("first".into()),
         ..of_consumer(&[("range", "t")])
     });
-    let joined = GroupEvent::Rebalance(CauseKind::Joined.explained_by(&id, Some("first")));
+    let joined =
+        RebalanceEvent::Rebalance(RebalanceCauseKind::Joined.explained_by(&id, Some("first")));
     let reports = std::mem::take(&mut harness.reports);
-    assert_eq!(reports, [joined, GroupEvent::Stable { members: 1 }]);
+    assert_eq!(reports, [joined, RebalanceEvent::Stable { members: 1 }]);
     (harness, id)
 }
 
 #[test]
 fn members_that_leave_or_expire_are_reported() {
     let (mut harness, id) = stable();
-    harness.ask(Request::Leave(Box::new(LeaveGroupRequest {
+    harness.ask(GroupRequest::Leave(Box::new(LeaveGroupRequest {
         group_id: "g".into(),
         members: vec![MemberIdentity {
             member_id: id.clone().into(),
@@ -32,20 +33,21 @@ fn members_that_leave_or_expire_are_reported() {
         }],
         ..Default::default()
     })));
-    let left = GroupEvent::Rebalance(CauseKind::Left.explained_by(&id, Some("closed")));
-    assert_eq!(harness.reports, [left, GroupEvent::Empty]);
+    let left =
+        RebalanceEvent::Rebalance(RebalanceCauseKind::Left.explained_by(&id, Some("closed")));
+    assert_eq!(harness.reports, [left, RebalanceEvent::Empty]);
 
     let (mut harness, id) = stable();
     harness.pass(60_000);
-    let expired = GroupEvent::Rebalance(CauseKind::SessionExpired.by(&id));
-    assert_eq!(harness.reports, [expired, GroupEvent::Empty]);
+    let expired = RebalanceEvent::Rebalance(RebalanceCauseKind::SessionExpired.by(&id));
+    assert_eq!(harness.reports, [expired, RebalanceEvent::Empty]);
 }
 
 #[test]
 fn members_that_join_again_or_are_late_are_reported() {
     for (topic, kind) in [
-        ("t", CauseKind::LeaderRejoined),
-        ("u", CauseKind::MetadataChanged),
+        ("t", RebalanceCauseKind::LeaderRejoined),
+        ("u", RebalanceCauseKind::MetadataChanged),
     ] {
         let (mut harness, id) = stable();
         let again = JoinGroupRequest {
@@ -54,7 +56,8 @@ fn members_that_join_again_or_are_late_are_reported() {
         };
         harness.join(again, 3);
         harness.pass(20_000);
-        let causes = [kind, CauseKind::SyncMissed].map(|it| GroupEvent::Rebalance(it.by(&id)));
+        let causes =
+            [kind, RebalanceCauseKind::SyncMissed].map(|it| RebalanceEvent::Rebalance(it.by(&id)));
         assert_eq!(harness.reports[..2], causes);
     }
     let (mut harness, id) = stable();
@@ -62,6 +65,8 @@ fn members_that_join_again_or_are_late_are_reported() {
     harness.pass(20_000);
     assert_eq!(
         harness.reports[1..],
-        [GroupEvent::Removed(CauseKind::JoinMissed.by(&id))]
+        [RebalanceEvent::Removed(
+            RebalanceCauseKind::JoinMissed.by(&id)
+        )]
     );
 }

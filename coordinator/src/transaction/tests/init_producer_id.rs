@@ -20,32 +20,32 @@ fn each_initialisation_gets_a_new_epoch() {
 fn invalid_timeouts_are_refused() {
     let mut harness = Harness::new();
     for timeout_ms in [0, -1, 900_001, i32::MAX] {
-        let reply = harness.done(init_with(None, timeout_ms));
-        assert_eq!(reply, refused(ErrorCode::InvalidTransactionTimeout));
+        let response = harness.done(init_with(None, timeout_ms));
+        assert_eq!(response, rejected(ErrorCode::InvalidTransactionTimeout));
     }
     assert!(matches!(
         harness.done(init_with(None, 900_000)),
-        Reply::Producer(_)
+        TxnResponse::Producer(_)
     ));
-    let empty = Request::InitProducerId {
+    let empty = TxnRequest::InitProducerId {
         transactional_id: "".into(),
         timeout_ms: 1,
         expected: None,
     };
-    assert_eq!(harness.done(empty), refused(ErrorCode::InvalidRequest));
+    assert_eq!(harness.done(empty), rejected(ErrorCode::InvalidRequest));
 }
 
 #[test]
 fn changes_take_effect_once_recorded() {
     let mut harness = Harness::new();
     let first = harness.ask(init(None));
-    assert_eq!(harness.answer_to(first), None);
+    assert_eq!(harness.response_to(first), None);
     let other = harness.ask(init(None));
-    let reply = harness.answer_to(other);
-    assert_eq!(reply, Some(refused(ErrorCode::ConcurrentTransactions)));
+    let response = harness.response_to(other);
+    assert_eq!(response, Some(rejected(ErrorCode::ConcurrentTransactions)));
     harness.appended(Err(ErrorCode::NotEnoughReplicas));
-    let reply = harness.answer_to(first);
-    assert_eq!(reply, Some(refused(ErrorCode::CoordinatorNotAvailable)));
+    let response = harness.response_to(first);
+    assert_eq!(response, Some(rejected(ErrorCode::CoordinatorNotAvailable)));
     assert_eq!(
         harness.producer().epoch,
         ProducerEpoch(0),
@@ -58,13 +58,13 @@ fn a_producer_can_continue_after_an_error() {
     let mut harness = Harness::new();
     let first = harness.producer();
     let second = harness.init(Some(first));
-    assert_eq!(second, Reply::Producer(with_epoch(first, 1)));
+    assert_eq!(second, TxnResponse::Producer(with_epoch(first, 1)));
     let again = harness.init(Some(first));
     assert_eq!(again, second, "a repeated request gets the same epoch");
     let third = harness.init(Some(with_epoch(first, 1)));
-    assert_eq!(third, Reply::Producer(with_epoch(first, 2)));
+    assert_eq!(third, TxnResponse::Producer(with_epoch(first, 2)));
     let late = harness.init(Some(first));
-    assert_eq!(late, refused(ErrorCode::ProducerFenced));
+    assert_eq!(late, rejected(ErrorCode::ProducerFenced));
 }
 
 #[test]
@@ -72,29 +72,29 @@ fn a_fenced_producer_cannot_continue() {
     let mut harness = Harness::new();
     let first = harness.producer();
     harness.producer();
-    let reply = harness.init(Some(first));
-    assert_eq!(reply, refused(ErrorCode::ProducerFenced));
-    let stranger = Producer {
+    let response = harness.init(Some(first));
+    assert_eq!(response, rejected(ErrorCode::ProducerFenced));
+    let stranger = TxnBatchProducer {
         id: ProducerId(7),
         epoch: ProducerEpoch(1),
     };
-    let reply = harness.init(Some(stranger));
-    assert_eq!(reply, refused(ErrorCode::ProducerFenced));
+    let response = harness.init(Some(stranger));
+    assert_eq!(response, rejected(ErrorCode::ProducerFenced));
 }
 
 #[test]
 fn expired_ids_accept_any_producer() {
     let mut harness = Harness::new();
-    let stranger = Producer {
+    let stranger = TxnBatchProducer {
         id: ProducerId(7),
         epoch: ProducerEpoch(31),
     };
     let given = harness.init(Some(stranger));
-    let expected = Producer {
+    let expected = TxnBatchProducer {
         id: ProducerId(1_000),
         epoch: ProducerEpoch(0),
     };
-    assert_eq!(given, Reply::Producer(expected));
+    assert_eq!(given, TxnResponse::Producer(expected));
 }
 
 #[test]
@@ -103,21 +103,21 @@ fn the_previous_producers_transaction_is_aborted() {
     let zombie = harness.ongoing();
     let token = harness.ask(init(None));
     let late = harness.ask(end(zombie, Commit));
-    let reply = harness.answer_to(late);
-    assert_eq!(reply, Some(refused(ErrorCode::ProducerFenced)));
+    let response = harness.response_to(late);
+    assert_eq!(response, Some(rejected(ErrorCode::ProducerFenced)));
     harness.appended(Ok(()));
-    let reply = harness.answer_to(token);
-    assert_eq!(reply, Some(refused(ErrorCode::ConcurrentTransactions)));
+    let response = harness.response_to(token);
+    assert_eq!(response, Some(rejected(ErrorCode::ConcurrentTransactions)));
     let markers = harness.marked(ErrorCode::None);
     assert_eq!(markers.producer, with_epoch(zombie, 1));
     assert_eq!(markers.result, Abort);
     let waits = harness.ask(init(None));
-    let reply = harness.answer_to(waits);
-    assert_eq!(reply, Some(refused(ErrorCode::ConcurrentTransactions)));
+    let response = harness.response_to(waits);
+    assert_eq!(response, Some(rejected(ErrorCode::ConcurrentTransactions)));
     harness.settle();
     assert_eq!(harness.producer(), with_epoch(zombie, 2));
     for request in [add(zombie, &[0]), end(zombie, Commit), verify(zombie, &[0])] {
-        assert_eq!(harness.done(request), refused(ErrorCode::ProducerFenced));
+        assert_eq!(harness.done(request), rejected(ErrorCode::ProducerFenced));
     }
 }
 
@@ -128,11 +128,11 @@ fn failed_fencing_uses_no_further_epoch() {
     for _ in 0..3 {
         let token = harness.ask(init(None));
         harness.appended(Err(ErrorCode::NotEnoughReplicas));
-        let reply = harness.answer_to(token);
-        assert_eq!(reply, Some(refused(ErrorCode::CoordinatorNotAvailable)));
+        let response = harness.response_to(token);
+        assert_eq!(response, Some(rejected(ErrorCode::CoordinatorNotAvailable)));
     }
     let late = harness.done(add(zombie, &[1]));
-    assert_eq!(late, refused(ErrorCode::ProducerFenced));
+    assert_eq!(late, rejected(ErrorCode::ProducerFenced));
     harness.ask(init(None));
     harness.appended(Ok(()));
     let markers = harness.marked(ErrorCode::None);
@@ -151,28 +151,28 @@ fn exhausted_epochs_get_a_new_producer_id() {
     let mut harness = Harness::new();
     let last = harness.exhausted();
     assert_eq!(last.epoch, ProducerEpoch(i16::MAX - 1));
-    let next = Producer {
+    let next = TxnBatchProducer {
         id: ProducerId(1_001),
         epoch: ProducerEpoch(0),
     };
-    assert_eq!(harness.init(Some(last)), Reply::Producer(next));
+    assert_eq!(harness.init(Some(last)), TxnResponse::Producer(next));
     let again = harness.init(Some(last));
     assert_eq!(
         again,
-        Reply::Producer(next),
+        TxnResponse::Producer(next),
         "a repeated request gets the same id"
     );
-    let reply = harness.done(add(last, &[0]));
-    assert_eq!(reply, refused(ErrorCode::InvalidProducerIdMapping));
+    let response = harness.done(add(last, &[0]));
+    assert_eq!(response, rejected(ErrorCode::InvalidProducerIdMapping));
 }
 
 #[test]
 fn the_last_epoch_can_be_fenced() {
     let mut harness = Harness::new();
     let last = harness.exhausted();
-    assert_eq!(harness.done(add(last, &[0])), Reply::Done);
-    let reply = harness.init(None);
-    assert_eq!(reply, refused(ErrorCode::ConcurrentTransactions));
+    assert_eq!(harness.done(add(last, &[0])), TxnResponse::Done);
+    let response = harness.init(None);
+    assert_eq!(response, rejected(ErrorCode::ConcurrentTransactions));
     let next = harness.producer();
     assert_ne!(next.id, last.id);
     assert_eq!(next.epoch, ProducerEpoch(0));
@@ -182,33 +182,33 @@ fn the_last_epoch_can_be_fenced() {
 fn an_unassigned_epoch_can_be_fenced() {
     let mut harness = Harness::new();
     let last = harness.exhausted();
-    assert_eq!(harness.done(add(last, &[0])), Reply::Done);
-    let reply = harness.init(None);
-    assert_eq!(reply, refused(ErrorCode::ConcurrentTransactions));
-    let guessed = Producer {
+    assert_eq!(harness.done(add(last, &[0])), TxnResponse::Done);
+    let response = harness.init(None);
+    assert_eq!(response, rejected(ErrorCode::ConcurrentTransactions));
+    let guessed = TxnBatchProducer {
         epoch: ProducerEpoch(i16::MAX),
         ..last
     };
-    assert_eq!(harness.done(add(guessed, &[0])), Reply::Done);
-    let reply = harness.init(None);
-    assert_eq!(reply, refused(ErrorCode::ConcurrentTransactions));
+    assert_eq!(harness.done(add(guessed, &[0])), TxnResponse::Done);
+    let response = harness.init(None);
+    assert_eq!(response, rejected(ErrorCode::ConcurrentTransactions));
     let next = harness.producer();
     assert_ne!(next.id, last.id);
     assert_eq!(
         harness.done(add(guessed, &[0])),
-        refused(ErrorCode::InvalidProducerIdMapping)
+        rejected(ErrorCode::InvalidProducerIdMapping)
     );
 }
 
 #[test]
 fn a_missing_producer_id_fails_the_request() {
     let mut harness = Harness::new();
-    let (now, token) = (harness.now, Token(99));
+    let (now, token) = (harness.now, CoordinatorRequestId(99));
     let mut out = Vec::new();
     harness.machine.on_request(now, token, init(None), &mut out);
     assert!(matches!(
         out.pop(),
-        Some(Action::Effect(Effect::ProducerId(of))) if of == token
+        Some(CoordinatorAction::Effect(TxnCoordinatorEffect::ProducerId(of))) if of == token
     ));
     let error = ErrorCode::CoordinatorLoadInProgress;
     harness
@@ -216,7 +216,7 @@ fn a_missing_producer_id_fails_the_request() {
         .on_producer_id(now, token, Err(error), &mut out);
     assert!(matches!(
         out.pop(),
-        Some(Action::Reply(of, Reply::Refused(expected))) if of == token && expected == error
+        Some(CoordinatorAction::Response(of, TxnResponse::Rejected(expected))) if of == token && expected == error
     ));
     assert_eq!(harness.producer().epoch, ProducerEpoch(0));
 }

@@ -24,12 +24,17 @@ impl World {
         }
     }
 
-    pub(super) fn new_token(&mut self) -> Token {
+    pub(super) fn new_token(&mut self) -> CoordinatorRequestId {
         self.next_token += 1;
-        Token(self.next_token)
+        CoordinatorRequestId(self.next_token)
     }
 
-    pub(super) fn submit(&mut self, token: Token, (client, ask): (usize, Ask), request: Request) {
+    pub(super) fn submit(
+        &mut self,
+        token: CoordinatorRequestId,
+        (client, ask): (usize, Ask),
+        request: TxnRequest,
+    ) {
         let tag = (client, self.clients[client].transactions);
         self.asked.insert(token, (client, ask, tag));
         let now = self.clock();
@@ -50,16 +55,21 @@ impl World {
     }
 
     /// The request for the coordinator; `None` if a partition already knows the transaction.
-    pub(super) fn request_of(&mut self, client: usize, token: Token, ask: &Ask) -> Option<Request> {
+    pub(super) fn request_of(
+        &mut self,
+        client: usize,
+        token: CoordinatorRequestId,
+        ask: &Ask,
+    ) -> Option<TxnRequest> {
         let tag = (client, self.clients[client].transactions);
         let transactional_id = name(id_of(client));
         Some(match ask {
-            Ask::Init(expected) => Request::InitProducerId {
+            Ask::Init(expected) => TxnRequest::InitProducerId {
                 transactional_id,
                 timeout_ms: TIMEOUT_MS,
                 expected: *expected,
             },
-            Ask::Add(producer, indexes) => Request::AddPartitions {
+            Ask::Add(producer, indexes) => TxnRequest::AddPartitions {
                 transactional_id,
                 producer: *producer,
                 partitions: indexes.iter().copied().map(topic_partition).collect(),
@@ -84,14 +94,14 @@ impl World {
                     return None;
                 }
                 self.verifications.insert(token, verification);
-                Request::VerifyPartitions {
+                TxnRequest::VerifyPartitions {
                     transactional_id,
                     producer: *producer,
                     partitions: [topic_partition(*index)].into(),
                 }
             }
             Ask::End(producer, result) | Ask::EndOtherwise(producer, result) => {
-                Request::EndTransaction {
+                TxnRequest::EndTransaction {
                     transactional_id,
                     producer: *producer,
                     result: *result,
@@ -105,24 +115,24 @@ impl World {
         self.clients[client].waits_for = None;
     }
 
-    pub(super) fn replied(&mut self, token: Token, reply: Reply) {
+    pub(super) fn responded(&mut self, token: CoordinatorRequestId, response: TxnResponse) {
         let (client, ask, tag) = self.asked.remove(&token).expect("answered once");
         let id = id_of(client);
         let verification = self.verifications.remove(&token);
         let waits = self.clients[client]
             .waits_for
             .take_if(|(of, _)| *of == token);
-        match reply {
-            Reply::Refused(error) => {
+        match response {
+            TxnResponse::Rejected(error) => {
                 if error == ErrorCode::ProducerFenced {
                     self.note(Event::Fenced);
                 }
                 if waits.is_some() {
-                    self.clients[client].refused(&ask, error);
+                    self.clients[client].rejected(&ask, error);
                 }
                 return;
             }
-            Reply::Producer(given) => {
+            TxnResponse::Producer(given) => {
                 self.require_a_newer_producer(id, &ask, given);
                 if waits.is_some() {
                     self.clients[client].begin_another();
@@ -130,12 +140,12 @@ impl World {
                 }
                 return;
             }
-            Reply::Done | Reply::Verified(_) => {}
-            Reply::Described(_) | Reply::Listed(_) => unreachable!("never requested"),
+            TxnResponse::Done | TxnResponse::Verified(_) => {}
+            TxnResponse::Described(_) | TxnResponse::Listed(_) => unreachable!("never requested"),
         }
         self.require_the_newest_producer(id, &ask);
-        match (ask, reply) {
-            (Ask::End(_, result), Reply::Done) => {
+        match (ask, response) {
+            (Ask::End(_, result), TxnResponse::Done) => {
                 self.note(match result {
                     TransactionResult::Commit => Event::Committed,
                     TransactionResult::Abort => Event::Aborted,
@@ -150,13 +160,15 @@ impl World {
                     self.clients[client].ended = Some(result);
                 }
             }
-            (Ask::EndOtherwise(..), Reply::Done) => panic!("both results were reported: {tag:?}"),
-            (Ask::Add(_, added), Reply::Done) => {
+            (Ask::EndOtherwise(..), TxnResponse::Done) => {
+                panic!("both results were reported: {tag:?}")
+            }
+            (Ask::Add(_, added), TxnResponse::Done) => {
                 if waits.is_some() {
                     self.clients[client].added.extend(added);
                 }
             }
-            (Ask::Verify(..), Reply::Verified(of)) => {
+            (Ask::Verify(..), TxnResponse::Verified(of)) => {
                 let verification = verification.expect("a started verification");
                 if of[0].1 == ErrorCode::None {
                     self.verified.push(verification);
@@ -166,7 +178,7 @@ impl World {
                     assert!(!known || waits.is_none(), "what was added is part of it");
                 }
             }
-            (ask, reply) => panic!("{ask:?} was answered {reply:?}"),
+            (ask, response) => panic!("{ask:?} was answered {response:?}"),
         }
     }
 
@@ -182,7 +194,7 @@ impl World {
             return;
         }
         if !partition.write(write.producer, write.guard, write.tag) {
-            return self.note(Event::WriteRefused);
+            return self.note(Event::WriteRejected);
         }
         self.note(Event::Written);
         let newest = self.newest.get(&id);

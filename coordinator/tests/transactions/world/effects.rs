@@ -10,7 +10,7 @@ impl World {
         let offset = Offset(self.log.len() as i64);
         let result = match self.rng.below(10) {
             0 if self.faults => {
-                self.note(Event::AppendRefused);
+                self.note(Event::AppendRejected);
                 let errors = [
                     ErrorCode::NotEnoughReplicas,
                     ErrorCode::KafkaStorageError,
@@ -34,7 +34,7 @@ impl World {
         self.call(|machine, out| machine.on_appended(now, append.write, result, out));
     }
 
-    pub(super) fn store(&mut self, records: Vec<Record>) {
+    pub(super) fn store(&mut self, records: Vec<CoordinatorRecord>) {
         for record in records {
             self.learn(&record);
             self.log.push(record);
@@ -55,7 +55,7 @@ impl World {
         self.call(|machine, out| machine.on_producer_id(now, token, given, out));
     }
 
-    pub(super) fn answer_markers(&mut self) {
+    pub(super) fn complete_markers(&mut self) {
         if self.markers.is_empty() {
             return;
         }
@@ -81,7 +81,7 @@ impl World {
         self.call(|machine, out| machine.on_markers(now, markers.id, results, out));
     }
 
-    pub(super) fn mark(&mut self, markers: &Markers, to: &TopicPartition) -> ErrorCode {
+    pub(super) fn mark(&mut self, markers: &TxnMarkers, to: &TxnTopicPartition) -> ErrorCode {
         let partition = &mut self.partitions[to.partition.0 as usize];
         let error = partition.mark(markers.producer, markers.result, markers.coordinator_epoch);
         let of_its_own = markers.coordinator_epoch.0 == self.coordinator_epoch;
@@ -110,7 +110,8 @@ impl World {
         let markers = self.stray_markers.swap_remove(at);
         let to = &markers.partitions[to_at];
         let mut ongoing = self.recorded.values();
-        let is_ongoing = ongoing.any(|of| of.producer == producer && of.state == State::Ongoing);
+        let is_ongoing =
+            ongoing.any(|of| of.producer == producer && of.state == TransactionState::Ongoing);
         let error = self.mark(&markers, to);
         assert!(
             error != ErrorCode::None || !is_open || !is_ongoing,

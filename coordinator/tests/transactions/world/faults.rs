@@ -57,7 +57,7 @@ impl World {
         self.load();
     }
 
-    pub(super) fn forget(&mut self, token: Token) {
+    pub(super) fn forget(&mut self, token: CoordinatorRequestId) {
         self.asked.remove(&token);
         self.verifications.remove(&token);
         for client in &mut self.clients {
@@ -95,7 +95,7 @@ impl World {
         let value = TransactionLogValue {
             producer_id: of.producer.id.0,
             producer_epoch: i16::MAX - 2,
-            transaction_status: State::Empty.id(),
+            transaction_status: TransactionState::Empty.id(),
             transaction_partitions: None,
             transaction_last_update_timestamp_ms: self.clock().wall.0,
             transaction_start_timestamp_ms: -1,
@@ -108,9 +108,9 @@ impl World {
         let mut keys = keys.filter(|bytes| key(bytes) == name(id));
         let key = keys.next_back().expect("a recorded id").clone();
         let value = Some(encoder.finish().bytes);
-        self.log.push(Record { key, value });
+        self.log.push(CoordinatorRecord { key, value });
         // The client with the first epoch may still be active.
-        let first = Producer {
+        let first = TxnBatchProducer {
             epoch: ProducerEpoch(0),
             ..of.producer
         };

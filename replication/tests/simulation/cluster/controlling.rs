@@ -1,11 +1,11 @@
 //! What passes between the brokers and their controller.
 
-use controller::cluster_control::{self, LogEnd};
+use controller::zk_controller::{self, ReplicaLogEnd};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId};
 
 use super::{Cluster, Event};
-use crate::control::{Answering, Kind, Start, State, Work};
+use crate::control::{Kind, Responding, Start, State, Work};
 use crate::leading::Proposal;
 use crate::network::Message;
 use crate::office::{Command, Request};
@@ -16,11 +16,11 @@ impl Cluster {
     pub fn work(&mut self, work: Work) -> Vec<Message> {
         let real = self.controller.real().expect("the model has no steps");
         let before = matches!(work, Work::Operate(_)).then(|| real.zookeeper.state.clone());
-        let answers = real.present.work(work, &mut real.zookeeper);
+        let responses = real.present.work(work, &mut real.zookeeper);
         if let Some(before) = before {
             self.note_change(&before);
         }
-        answers
+        responses
     }
 
     /// The earlier real controller does one step. Returns its responses, and its request to `broker`.
@@ -81,12 +81,14 @@ impl Cluster {
             return None;
         }
         process.last_request = Some(request.order);
-        let answer = match &request.command {
-            Command::TakeRole(_) if is_offline => Some(cluster_control::Event::RolesAnswered {
-                broker: request.to,
-                broker_epoch: request.registration,
-                results: vec![(partition(), ErrorCode::KafkaStorageError)],
-            }),
+        let response = match &request.command {
+            Command::TakeRole(_) if is_offline => {
+                Some(zk_controller::ControllerEvent::LeaderAndIsrResponse {
+                    broker: request.to,
+                    broker_epoch: request.registration,
+                    results: vec![(partition(), ErrorCode::KafkaStorageError)],
+                })
+            }
             Command::TakeRole(state) => {
                 (broker.is_unclean, broker.is_incomplete) = (false, false);
                 broker.on_state(state, min_insync_replicas, now);
@@ -108,14 +110,14 @@ impl Cluster {
                     false if is_offline => ErrorCode::KafkaStorageError,
                     false => ErrorCode::FencedLeaderEpoch,
                 };
-                Some(cluster_control::Event::ReplicasDeleted {
+                Some(zk_controller::ControllerEvent::ReplicasDeleted {
                     broker: request.to,
                     broker_epoch: request.registration,
                     results: vec![(partition(), code)],
                 })
             }
             Command::ReportLogEnd(query) => {
-                let end = LogEnd {
+                let end = ReplicaLogEnd {
                     offset: broker.log.end(),
                     epoch: broker.log.epoch_of_last_record(),
                 };
@@ -129,29 +131,29 @@ impl Cluster {
                 {
                     self.note(Event::OtherLogCompared);
                 }
-                Some(cluster_control::Event::LogEnds(query.clone(), ends))
+                Some(zk_controller::ControllerEvent::LogEnds(query.clone(), ends))
             }
         };
-        Some(Message::Answered(request, answer))
+        Some(Message::Responded(request, response))
     }
 
-    pub(super) fn answer_proposal(
+    pub(super) fn respond_to_proposal(
         &mut self,
         proposal: Proposal,
-        answering: Answering,
+        responding: Responding,
     ) -> Option<Message> {
         if proposal.sent.needs_notification {
             self.note(Event::Notified);
         }
         let before = self.controller.stored().clone();
-        let answer = self.controller.alter(proposal, answering);
+        let response = self.controller.alter(proposal, responding);
         self.note_change(&before);
-        answer
+        response
     }
 
-    pub(super) fn note_refusal(&mut self, code: Option<&ErrorCode>) {
+    pub(super) fn note_rejection(&mut self, code: Option<&ErrorCode>) {
         match code {
-            Some(ErrorCode::IneligibleReplica) => self.note(Event::Refused),
+            Some(ErrorCode::IneligibleReplica) => self.note(Event::Rejected),
             Some(ErrorCode::InvalidUpdateVersion | ErrorCode::FencedLeaderEpoch) => {
                 self.note(Event::Outdated)
             }

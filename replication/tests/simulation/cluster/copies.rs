@@ -1,10 +1,10 @@
 //! The fault "a broker returns with an older copy of its logs", with chiplog's controller. The broker judges what
-//! it finds by the server's rules (`controller::member::FoundLog`).
+//! it finds by the server's rules (`controller::zk_broker::LogAtStartup`).
 //!
 //! Any number of brokers may do so at the same time. No committed record may be lost while a complete replica
 //! exists, and a schedule ends early when none does.
 
-use controller::member::{FoundLog, is_older_copy};
+use controller::zk_broker::{LogAtStartup, is_older_copy};
 use controller::zookeeper::LogCondition;
 use protocol::ids::{BrokerId, Offset};
 
@@ -96,7 +96,7 @@ impl Cluster {
     pub(super) fn judge_log(&mut self, id: BrokerId) {
         let registered = *self.change_count(id);
         let broker = self.broker(id);
-        let found = FoundLog {
+        let found = LogAtStartup {
             end: broker.log.end(),
             high_watermark: Some(broker.checkpoint),
             recovery_point: Some(broker.flushed),

@@ -1,13 +1,13 @@
 //! The fault "ZooKeeper goes back in time", with chiplog's controller. Brokers check the restored ZooKeeper by the
-//! server's rule (`controller::member::LastSeen`). If all accept it, the cluster goes on with it. Otherwise leaders and
+//! server's rule (`controller::zk_broker::LastSeenZkState`). If all accept it, the cluster goes on with it. Otherwise leaders and
 //! followers work without ZooKeeper, until the right one is back or an operator recovers the restored one from the logs
 //! (`controller::zookeeper::recovery`).
 //!
 //! A known limit is left out (docs/cluster_protocol.md): some brokers use the restored ZooKeeper, and
 //! others reject it.
 
-use controller::member::LastSeen;
-use controller::zookeeper::{ChangeCount, ReportedLog};
+use controller::zk_broker::LastSeenZkState;
+use controller::zookeeper::{MetadataChangeCount, ReportedLog};
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::{Cluster, Event};
@@ -23,7 +23,7 @@ const CLUSTER_ID: &str = "cluster";
 pub struct ZooKeeperCopies {
     backup: Option<ZooKeeper>,
     /// The one that runs in place of the right one, and that brokers reject.
-    refused: Option<ZooKeeper>,
+    rejected: Option<ZooKeeper>,
 }
 
 impl Cluster {
@@ -58,23 +58,23 @@ impl Cluster {
             self.stop_all();
             self.go_on_with(copy);
         } else {
-            self.note(Event::OlderZooKeeperRefused);
-            self.zookeeper_copies.refused = Some(copy);
+            self.note(Event::OlderZooKeeperRejected);
+            self.zookeeper_copies.rejected = Some(copy);
         }
     }
 
     /// Whether brokers only reach a ZooKeeper that they reject.
     pub fn is_without_zookeeper(&self) -> bool {
-        self.zookeeper_copies.refused.is_some()
+        self.zookeeper_copies.rejected.is_some()
     }
 
     pub fn bring_zookeeper_back(&mut self) {
-        self.zookeeper_copies.refused = None;
+        self.zookeeper_copies.rejected = None;
     }
 
     /// An operator stops all brokers, and runs `chiplog recover-zookeeper` for each.
     pub fn recover_zookeeper(&mut self) {
-        let Some(mut copy) = self.zookeeper_copies.refused.take() else {
+        let Some(mut copy) = self.zookeeper_copies.rejected.take() else {
             return;
         };
         self.stop_all();
@@ -132,12 +132,12 @@ impl Cluster {
 }
 
 fn accepts(broker: &Broker, zookeeper: &ZooKeeper) -> bool {
-    let seen = LastSeen {
+    let seen = LastSeenZkState {
         cluster_id: CLUSTER_ID.to_owned(),
         broker: broker.me,
-        count: ChangeCount(broker.change_count),
+        count: MetadataChangeCount(broker.change_count),
     };
-    let count = ChangeCount(zookeeper.change_counts[broker.me.0 as usize]);
+    let count = MetadataChangeCount(zookeeper.change_counts[broker.me.0 as usize]);
     broker.lacks(Fault::TrustsOlderZooKeeper) || seen.check(Some(CLUSTER_ID), count).is_ok()
 }
 

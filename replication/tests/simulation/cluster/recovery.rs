@@ -6,7 +6,7 @@ use protocol::ids::{BrokerId, Offset};
 
 use super::Cluster;
 use crate::broker::Broker;
-use crate::control::Answering;
+use crate::control::Responding;
 use crate::disk::Disk;
 
 impl Cluster {
@@ -28,7 +28,7 @@ impl Cluster {
                 self.register_again(broker);
                 self.learn_registrations(broker);
                 self.check_lag(broker);
-                let proposal = self.propose(broker, Answering::Present);
+                let proposal = self.propose(broker, Responding::Present);
                 let sent = [self.publish(broker), self.fetch(broker), proposal];
                 sent.into_iter()
                     .flatten()
@@ -43,8 +43,8 @@ impl Cluster {
                 }
                 self.check();
             }
-            for answer in self.controller.settle() {
-                self.deliver(answer);
+            for response in self.controller.settle() {
+                self.deliver(response);
             }
             self.check();
             if self.has_ended {
@@ -56,7 +56,7 @@ impl Cluster {
             let epoch = self.broker(leader).leader().map(|leader| leader.epoch());
             if written_in != epoch {
                 written_in = epoch.filter(|_| self.write(leader, true).is_ok());
-            } else if self.answer_writes(leader) > 0 {
+            } else if self.complete_writes(leader) > 0 {
                 return;
             }
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use protocol::ids::BrokerId;
 
 use super::Cluster;
-use crate::control::Answering;
+use crate::control::Responding;
 use crate::network::Message;
 
 impl Cluster {
@@ -46,14 +46,14 @@ impl Cluster {
     /// A follower's fetch reaches the leader. The response is on its way.
     pub fn ask(&mut self, broker: BrokerId) -> Option<Message> {
         let message = self.fetch(broker)?;
-        let answer = self.deliver(message);
+        let response = self.deliver(message);
         self.check();
-        answer
+        response
     }
 
     /// A leader's proposal is sent and gets its response.
     pub fn change_isr(&mut self, leader: BrokerId) {
-        let message = self.propose(leader, Answering::Present);
+        let message = self.propose(leader, Responding::Present);
         self.finish(message);
     }
 

@@ -5,11 +5,11 @@
 //! and returned together. The memory of a call stays in its operation's slot until the result was
 //! taken, even if the future was dropped.
 
-use super::socket::answer_of;
-use crate::descriptor::{Descriptor, owned_or_errno};
-use crate::disk::{Disk, Work};
-use crate::driver::call::Call;
-use crate::in_flight::Key;
+use super::socket::result_or_errno;
+use crate::descriptor::{SharedFd, owned_or_errno};
+use crate::disk::{Disk, DiskCallKind};
+use crate::driver::syscall::Syscall;
+use crate::in_flight::OperationKey;
 use std::collections::VecDeque;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
@@ -20,54 +20,54 @@ use std::sync::{Arc, Mutex};
 const WRITES_PER_JOB_MAX: usize = 128;
 
 /// The calls on files of one runtime.
-pub(super) struct FileCalls {
+pub(super) struct FileCallDispatcher {
     /// The writes of this turn.
-    writes: Vec<(Disk, Vec<FileCall>)>,
-    results: Arc<Results>,
+    writes: Vec<(Disk, Vec<BlockingFileCall>)>,
+    results: Arc<FileCallResults>,
 }
 
 /// The results of helper threads for one runtime.
-struct Results {
-    answers: Mutex<Vec<(Key, i32)>>,
+struct FileCallResults {
+    completions: Mutex<Vec<(OperationKey, i32)>>,
     /// Whether the eventfd was written since the results were taken.
     has_signalled: AtomicBool,
     eventfd: OwnedFd,
 }
 
 /// A call for a helper thread.
-struct FileCall {
-    key: Key,
+struct BlockingFileCall {
+    key: OperationKey,
     descriptor: RawFd,
-    call: Call,
+    call: Syscall,
 }
 
 // SAFETY: the pointers lead into the operation's slot, which nothing else reads, writes or frees until
 // the call completes.
-unsafe impl Send for FileCall {}
+unsafe impl Send for BlockingFileCall {}
 
-impl FileCalls {
+impl FileCallDispatcher {
     pub(super) fn new() -> io::Result<Self> {
         // SAFETY: eventfd takes no pointers.
-        let made = unsafe { libc::eventfd(0, libc::EFD_CLOEXEC | libc::EFD_NONBLOCK) };
+        let fd = unsafe { libc::eventfd(0, libc::EFD_CLOEXEC | libc::EFD_NONBLOCK) };
         Ok(Self {
             writes: Vec::new(),
-            results: Arc::new(Results {
-                answers: Mutex::default(),
+            results: Arc::new(FileCallResults {
+                completions: Mutex::default(),
                 has_signalled: AtomicBool::new(false),
-                eventfd: owned_or_errno(made)?,
+                eventfd: owned_or_errno(fd)?,
             }),
         })
     }
 
-    /// Starts a call on a helper thread; a write only with [`FileCalls::start_writes`].
-    pub(super) fn add(&mut self, key: Key, descriptor: &Descriptor, call: Call) {
-        let file_call = FileCall {
+    /// Starts a call on a helper thread; a write only with [`FileCallDispatcher::start_writes`].
+    pub(super) fn add(&mut self, key: OperationKey, descriptor: &SharedFd, call: Syscall) {
+        let file_call = BlockingFileCall {
             key,
             descriptor: descriptor.raw(),
             call,
         };
         let disk = descriptor.disk().unwrap_or_else(|| Disk::of_device(0));
-        if call.work() != Work::Write {
+        if call.work() != DiskCallKind::Write {
             return self.results.collect(disk, call.work(), vec![file_call]);
         }
         let mut jobs = self.writes.iter_mut().rev();
@@ -80,7 +80,7 @@ impl FileCalls {
     /// Starts the writes that were added.
     pub(super) fn start_writes(&mut self) {
         for (disk, calls) in self.writes.drain(..) {
-            self.results.collect(disk, Work::Write, calls);
+            self.results.collect(disk, DiskCallKind::Write, calls);
         }
     }
 
@@ -90,26 +90,29 @@ impl FileCalls {
     }
 
     /// Moves the results to `out`.
-    pub(super) fn take_answers(&self, out: &mut VecDeque<(Key, i32)>) {
+    pub(super) fn take_completions(&self, out: &mut VecDeque<(OperationKey, i32)>) {
         // Cleared before the list is taken: a result after this signals again.
         self.results.has_signalled.store(false, Ordering::SeqCst);
-        let mut answers = self.results.answers.lock().expect("lock poisoned");
-        out.extend(answers.drain(..));
+        let mut completions = self.results.completions.lock().expect("lock poisoned");
+        out.extend(completions.drain(..));
     }
 }
 
-impl Results {
+impl FileCallResults {
     /// Makes the calls on one helper thread, and adds their results.
-    fn collect(self: &Arc<Self>, disk: Disk, work: Work, calls: Vec<FileCall>) {
+    fn collect(self: &Arc<Self>, disk: Disk, work: DiskCallKind, calls: Vec<BlockingFileCall>) {
         let results = self.clone();
         disk.start(work, move || {
-            let make_one = |it: FileCall| (it.key, make(it.descriptor, it.call));
-            results.add(calls.into_iter().map(make_one).collect());
+            let execute_one = |it: BlockingFileCall| (it.key, execute(it.descriptor, it.call));
+            results.add(calls.into_iter().map(execute_one).collect());
         });
     }
 
-    fn add(&self, answers: Vec<(Key, i32)>) {
-        self.answers.lock().expect("lock poisoned").extend(answers);
+    fn add(&self, completions: Vec<(OperationKey, i32)>) {
+        self.completions
+            .lock()
+            .expect("lock poisoned")
+            .extend(completions);
         if !self.has_signalled.swap(true, Ordering::SeqCst) {
             let one = 1u64.to_ne_bytes();
             // SAFETY: `one` is valid for its length.
@@ -119,42 +122,42 @@ impl Results {
 }
 
 /// Makes the call and waits until it is finished.
-fn make(descriptor: RawFd, call: Call) -> i32 {
+fn execute(descriptor: RawFd, call: Syscall) -> i32 {
     loop {
         // SAFETY: all pointers lead into the operation's slot, which holds what they point to, and
         // the descriptor, until the result has been taken.
         let returned = unsafe {
             match call {
-                Call::Allocate { mode, offset, len } => {
+                Syscall::Allocate { mode, offset, len } => {
                     libc::fallocate(descriptor, mode, offset as i64, len as i64) as isize
                 }
-                Call::Read {
+                Syscall::Read {
                     into,
                     len,
                     position,
                 } => libc::pread(descriptor, into.cast(), len as usize, position as i64),
-                Call::Sync => libc::fsync(descriptor) as isize,
-                Call::SyncData => libc::fdatasync(descriptor) as isize,
-                Call::Write {
+                Syscall::Sync => libc::fsync(descriptor) as isize,
+                Syscall::SyncData => libc::fdatasync(descriptor) as isize,
+                Syscall::Write {
                     vectors,
                     count,
                     position,
                 } => libc::pwritev(descriptor, vectors, count as i32, position as i64),
-                Call::WriteBack { offset, len } => libc::sync_file_range(
+                Syscall::WriteBack { offset, len } => libc::sync_file_range(
                     descriptor,
                     offset as i64,
                     len.into(),
                     libc::SYNC_FILE_RANGE_WRITE,
                 ) as isize,
-                Call::Accept { .. }
-                | Call::Connect { .. }
-                | Call::Receive { .. }
-                | Call::WaitReady { .. } => unreachable!("{call:?} is for a socket"),
+                Syscall::Accept { .. }
+                | Syscall::Connect { .. }
+                | Syscall::Receive { .. }
+                | Syscall::WaitReady { .. } => unreachable!("{call:?} is for a socket"),
             }
         };
-        let answer = answer_of(returned);
-        if answer != -libc::EINTR {
-            return answer;
+        let outcome = result_or_errno(returned);
+        if outcome != -libc::EINTR {
+            return outcome;
         }
     }
 }

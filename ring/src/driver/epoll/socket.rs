@@ -4,29 +4,29 @@
 //! not. An edge in between is reported again, so none is missed; a wrong one only costs a call that
 //! would block.
 
-use crate::descriptor::{Descriptor, Owner};
-use crate::driver::call::Call;
-use crate::in_flight::Key;
+use crate::descriptor::{FdOwner, SharedFd};
+use crate::driver::syscall::Syscall;
+use crate::in_flight::OperationKey;
 use std::collections::VecDeque;
 use std::io;
 use std::os::fd::RawFd;
 use std::sync::Weak;
 
-pub(super) struct Socket {
+pub(super) struct EpollSocket {
     /// The descriptor, since the number of a closed one is reused.
-    owner: Weak<Owner>,
+    owner: Weak<FdOwner>,
     number: RawFd,
     is_readable: bool,
     is_writable: bool,
     /// The peer has closed its side, or the socket has failed. It then stays readable.
     has_ended: bool,
     /// Waiting calls, in order.
-    parked: Vec<(Key, Call)>,
+    parked: Vec<(OperationKey, Syscall)>,
 }
 
-impl Socket {
+impl EpollSocket {
     /// A socket without reported events.
-    pub(super) fn new(descriptor: &Descriptor) -> Self {
+    pub(super) fn new(descriptor: &SharedFd) -> Self {
         Self {
             owner: descriptor.downgrade(),
             number: descriptor.raw(),
@@ -38,48 +38,52 @@ impl Socket {
     }
 
     /// Whether this is the state of `descriptor`.
-    pub(super) fn is(&self, descriptor: &Descriptor) -> bool {
+    pub(super) fn is(&self, descriptor: &SharedFd) -> bool {
         descriptor.is(&self.owner)
     }
 
     /// Returns the result of the call, or stores the call until the socket is ready.
-    pub(super) fn try_or_park(&mut self, key: Key, call: Call) -> Option<i32> {
-        let answer = self.attempt(call);
-        if answer.is_none() {
+    pub(super) fn try_or_park(&mut self, key: OperationKey, call: Syscall) -> Option<i32> {
+        let outcome = self.attempt(call);
+        if outcome.is_none() {
             self.parked.push((key, call));
         }
-        answer
+        outcome
     }
 
     /// Removes a waiting call. Returns whether it existed.
-    pub(super) fn unpark(&mut self, key: Key) -> bool {
+    pub(super) fn unpark(&mut self, key: OperationKey) -> bool {
         let before = self.parked.len();
         self.parked.retain(|(parked, _)| *parked != key);
         self.parked.len() < before
     }
 
     /// Processes reported events and tries the waiting calls.
-    pub(super) fn on_events(&mut self, events: u32, answers: &mut VecDeque<(Key, i32)>) {
+    pub(super) fn on_events(
+        &mut self,
+        events: u32,
+        completions: &mut VecDeque<(OperationKey, i32)>,
+    ) {
         let has = |flags: i32| events & flags as u32 != 0;
         self.has_ended |= has(libc::EPOLLRDHUP | libc::EPOLLHUP | libc::EPOLLERR);
         self.is_readable |= self.has_ended || has(libc::EPOLLIN);
         self.is_writable |= has(libc::EPOLLOUT | libc::EPOLLHUP | libc::EPOLLERR);
         let mut parked = std::mem::take(&mut self.parked);
         parked.retain(|(key, call)| {
-            let answer = self.attempt(*call);
-            answers.extend(answer.map(|result| (*key, result)));
-            answer.is_none()
+            let outcome = self.attempt(*call);
+            completions.extend(outcome.map(|result| (*key, result)));
+            outcome.is_none()
         });
         self.parked = parked;
     }
 
     /// Makes the call if the socket may be ready. `None` if it is not.
-    fn attempt(&mut self, call: Call) -> Option<i32> {
+    fn attempt(&mut self, call: Syscall) -> Option<i32> {
         match call {
-            Call::Receive { into, len } => self.receive(into, len),
-            Call::Accept { name, len } => self.accept(name, len),
-            Call::Connect { .. } => self.is_writable.then(|| self.connected()),
-            Call::WaitReady { events } => self.poll(events),
+            Syscall::Receive { into, len } => self.receive(into, len),
+            Syscall::Accept { name, len } => self.accept(name, len),
+            Syscall::Connect { .. } => self.is_writable.then(|| self.connected()),
+            Syscall::WaitReady { events } => self.poll(events),
             _ => unreachable!("{call:?} is not for a socket"),
         }
     }
@@ -91,13 +95,13 @@ impl Socket {
         let flags = libc::MSG_DONTWAIT;
         // SAFETY: the slot of the operation holds the memory until it completes.
         let got = unsafe { libc::recv(self.number, into.cast(), len as usize, flags) };
-        let answer = answer_of(got);
+        let outcome = result_or_errno(got);
         // A short read empties the socket, and epoll reports the next data.
-        let emptied = (0..len as i32).contains(&answer) && !self.has_ended;
-        if emptied || answer == -libc::EAGAIN {
+        let emptied = (0..len as i32).contains(&outcome) && !self.has_ended;
+        if emptied || outcome == -libc::EAGAIN {
             self.is_readable = false;
         }
-        (answer != -libc::EAGAIN).then_some(answer)
+        (outcome != -libc::EAGAIN).then_some(outcome)
     }
 
     fn accept(&mut self, name: *mut libc::sockaddr, len: *mut libc::socklen_t) -> Option<i32> {
@@ -106,12 +110,13 @@ impl Socket {
         }
         let flags = libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK;
         // SAFETY: the slot of the operation holds the address until it completes.
-        let answer = answer_of(unsafe { libc::accept4(self.number, name, len, flags) } as isize);
-        if answer == -libc::EAGAIN {
+        let outcome =
+            result_or_errno(unsafe { libc::accept4(self.number, name, len, flags) } as isize);
+        if outcome == -libc::EAGAIN {
             self.is_readable = false;
             return None;
         }
-        Some(answer)
+        Some(outcome)
     }
 
     /// The result of a connect that made the socket writable.
@@ -128,7 +133,7 @@ impl Socket {
                 &mut len,
             )
         };
-        match answer_of(rc as isize) {
+        match result_or_errno(rc as isize) {
             0 => -error,
             failed => failed,
         }
@@ -143,7 +148,7 @@ impl Socket {
             revents: 0,
         };
         // SAFETY: one structure, which lives through the call.
-        match answer_of(unsafe { libc::poll(&mut wanted, 1, 0) } as isize) {
+        match result_or_errno(unsafe { libc::poll(&mut wanted, 1, 0) } as isize) {
             0 => None,
             failed @ ..0 => Some(failed),
             _ => Some(wanted.revents.into()),
@@ -152,22 +157,22 @@ impl Socket {
 }
 
 /// Starts to connect. `None`: the socket becomes writable when the connect has finished.
-pub(super) fn begin_connect(descriptor: &Descriptor, call: Call) -> Option<i32> {
-    let Call::Connect { name, len } = call else {
+pub(super) fn begin_connect(descriptor: &SharedFd, call: Syscall) -> Option<i32> {
+    let Syscall::Connect { name, len } = call else {
         unreachable!("{call:?} is not a connect")
     };
     if let Err(error) = set_nonblocking(descriptor) {
         return Some(error_of(&error));
     }
     // SAFETY: the slot of the operation holds the name until it completes.
-    match answer_of(unsafe { libc::connect(descriptor.raw(), name, len) } as isize) {
+    match result_or_errno(unsafe { libc::connect(descriptor.raw(), name, len) } as isize) {
         failed if failed == -libc::EINPROGRESS => None,
-        answer => Some(answer),
+        outcome => Some(outcome),
     }
 }
 
 /// Puts a socket into non-blocking mode.
-pub(super) fn set_nonblocking(descriptor: &Descriptor) -> io::Result<()> {
+pub(super) fn set_nonblocking(descriptor: &SharedFd) -> io::Result<()> {
     let mut on: libc::c_int = 1;
     // SAFETY: FIONBIO reads an int through the pointer during the call.
     match unsafe { libc::ioctl(descriptor.raw(), libc::FIONBIO, &mut on) } {
@@ -177,7 +182,7 @@ pub(super) fn set_nonblocking(descriptor: &Descriptor) -> io::Result<()> {
 }
 
 /// Converts a return value to the format of a ring: the result, or the negative errno.
-pub(super) fn answer_of(returned: isize) -> i32 {
+pub(super) fn result_or_errno(returned: isize) -> i32 {
     if returned < 0 {
         error_of(&io::Error::last_os_error())
     } else {

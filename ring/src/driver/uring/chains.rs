@@ -7,8 +7,8 @@
 //! (Linux 5.17 and newer, and not on a ring with `IORING_SETUP_DEFER_TASKRUN`). The submitting
 //! thread then makes no attempt of its own, and all writes of a turn cost one wake-up of a worker.
 
-use crate::disk::{Disk, Work};
-use crate::in_flight::Key;
+use crate::disk::{Disk, DiskCallKind};
+use crate::in_flight::OperationKey;
 use io_uring::{opcode, squeue};
 use std::collections::VecDeque;
 
@@ -21,23 +21,29 @@ const OTHER_CHAINS_MAX: usize = 16;
 
 /// The operations of one runtime, by disk and kind.
 #[derive(Default)]
-pub(super) struct Chains {
-    queues: Vec<Queue>,
+pub(super) struct DiskOperationChains {
+    queues: Vec<DiskOperationQueue>,
 }
 
-struct Queue {
+struct DiskOperationQueue {
     disk: Disk,
-    work: Work,
-    waiting: VecDeque<(Key, squeue::Entry)>,
+    work: DiskCallKind,
+    waiting: VecDeque<(OperationKey, squeue::Entry)>,
     /// The last operation of each chain in the kernel.
-    ends: Vec<Key>,
+    ends: Vec<OperationKey>,
 }
 
-impl Chains {
-    pub(super) fn add(&mut self, disk: Disk, work: Work, key: Key, entry: squeue::Entry) {
-        let is_it = |queue: &Queue| queue.disk == disk && queue.work == work;
+impl DiskOperationChains {
+    pub(super) fn add(
+        &mut self,
+        disk: Disk,
+        work: DiskCallKind,
+        key: OperationKey,
+        entry: squeue::Entry,
+    ) {
+        let is_it = |queue: &DiskOperationQueue| queue.disk == disk && queue.work == work;
         let at = self.queues.iter().position(is_it).unwrap_or_else(|| {
-            self.queues.push(Queue {
+            self.queues.push(DiskOperationQueue {
                 disk,
                 work,
                 waiting: VecDeque::new(),
@@ -49,7 +55,7 @@ impl Chains {
     }
 
     /// Removes an operation that is not submitted yet. Returns whether it was found.
-    pub(super) fn remove(&mut self, key: Key) -> bool {
+    pub(super) fn remove(&mut self, key: OperationKey) -> bool {
         self.queues.iter_mut().any(|queue| {
             let at = queue.waiting.iter().position(|(known, _)| *known == key);
             at.and_then(|at| queue.waiting.remove(at)).is_some()
@@ -58,7 +64,7 @@ impl Chains {
 
     /// Whether a chain may be submitted.
     pub(super) fn has_next(&self) -> bool {
-        self.queues.iter().any(Queue::has_next)
+        self.queues.iter().any(DiskOperationQueue::has_next)
     }
 
     /// Passes the entries of the next chain to `push`: at least two, and up to `room`. The head gets
@@ -73,7 +79,7 @@ impl Chains {
             return;
         };
         let len = match queue.work {
-            Work::Write => queue.waiting.len().min(WRITES_PER_CHAIN_MAX).min(room - 1),
+            DiskCallKind::Write => queue.waiting.len().min(WRITES_PER_CHAIN_MAX).min(room - 1),
             _ => 1,
         };
         // Hard links, since an operation that fails must not cancel those of other files.
@@ -91,17 +97,17 @@ impl Chains {
     }
 
     /// Any operation of the ring has ended.
-    pub(super) fn on_completion(&mut self, key: Key) {
+    pub(super) fn on_completion(&mut self, key: OperationKey) {
         for queue in &mut self.queues {
             queue.ends.retain(|end| *end != key);
         }
     }
 }
 
-impl Queue {
+impl DiskOperationQueue {
     fn has_next(&self) -> bool {
         let chains_max = match self.work {
-            Work::Write => WRITE_CHAINS_MAX,
+            DiskCallKind::Write => WRITE_CHAINS_MAX,
             _ => OTHER_CHAINS_MAX,
         };
         !self.waiting.is_empty() && self.ends.len() < chains_max
@@ -114,13 +120,13 @@ mod tests {
 
     const HEAD: u64 = u64::MAX;
 
-    fn add_write(chains: &mut Chains, device: u64, number: u64) {
+    fn add_write(chains: &mut DiskOperationChains, device: u64, number: u64) {
         let entry = opcode::Nop::new().build().user_data(number);
-        let key = Key::from_user_data(number);
-        chains.add(Disk::of_device(device), Work::Write, key, entry);
+        let key = OperationKey::from_user_data(number);
+        chains.add(Disk::of_device(device), DiskCallKind::Write, key, entry);
     }
 
-    fn next(chains: &mut Chains, room: usize) -> Vec<u64> {
+    fn next(chains: &mut DiskOperationChains, room: usize) -> Vec<u64> {
         let mut chain = Vec::new();
         chains.take_next(room, HEAD, |entry| chain.push(entry.get_user_data()));
         chain
@@ -128,11 +134,11 @@ mod tests {
 
     #[test]
     fn the_writes_of_a_turn_form_one_chain_for_each_disk() {
-        let mut chains = Chains::default();
+        let mut chains = DiskOperationChains::default();
         for number in 0..7 {
             add_write(&mut chains, number % 2, number);
         }
-        assert!(chains.remove(Key::from_user_data(3)));
+        assert!(chains.remove(OperationKey::from_user_data(3)));
         assert_eq!(next(&mut chains, 4), [HEAD, 0, 2, 4]);
         assert_eq!(next(&mut chains, 4), [HEAD, 6]);
         assert_eq!(next(&mut chains, 4), [HEAD, 1, 5]);
@@ -141,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_stalled_disk_takes_few_workers() {
-        let mut chains = Chains::default();
+        let mut chains = DiskOperationChains::default();
         for number in 0..WRITE_CHAINS_MAX as u64 {
             add_write(&mut chains, 0, number);
             assert_eq!(next(&mut chains, 256), [HEAD, number]);
@@ -150,7 +156,7 @@ mod tests {
         add_write(&mut chains, 1, 101);
         assert_eq!(next(&mut chains, 256), [HEAD, 101]);
         assert!(!chains.has_next());
-        chains.on_completion(Key::from_user_data(0));
+        chains.on_completion(OperationKey::from_user_data(0));
         assert_eq!(next(&mut chains, 256), [HEAD, 100]);
     }
 }

@@ -1,10 +1,10 @@
 //! Broker keys for logs and the defaults of topics.
 
-use controller::config_key::Check::{
-    Any, AtLeast, Between, BetweenOr, ListOf, MetadataVersion, OneOf,
-};
 use controller::config_key::ConfigKey;
 use controller::config_key::ConfigType::{Boolean, Class, Double, Int, List, Long, String as Text};
+use controller::config_key::ConfigValidator::{
+    Any, AtLeast, Between, BetweenOr, ListOf, MetadataVersion, OneOf,
+};
 
 use super::{CLUSTER_WIDE, READ_ONLY, row};
 

@@ -1,10 +1,10 @@
 //! Broker keys for quotas, metrics, tokens and plug-ins.
 
-use controller::config_key::Check::{Any, AtLeast, ClassOf};
 use controller::config_key::ConfigKey;
 use controller::config_key::ConfigType::{
     Boolean, Class, Int, List, Long, Password, String as Text,
 };
+use controller::config_key::ConfigValidator::{Any, AtLeast, ClassOf};
 
 use super::{CLUSTER_WIDE, PER_BROKER, READ_ONLY, row};
 

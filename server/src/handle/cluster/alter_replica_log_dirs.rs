@@ -14,25 +14,25 @@ use protocol::messages::alter_replica_log_dirs::{
     AlterReplicaLogDirsResponse,
 };
 
-use crate::directories::PathState;
-use crate::moving::{MoveQuestion, RequestedMove};
+use crate::directories::LogDirStatus;
+use crate::log_dir_moves::{RequestedLogDir, StartLogDirMoves};
 use crate::partition::PartitionKey;
-use crate::request::Outcome;
-use crate::request::Request;
-use crate::routing::scatter::Scatter;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
+use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 
 /// The longest file name; `-<partition>.<32 hex>-future` is appended to the topic.
 const FUTURE_NAME_BYTES_MAX: usize = 255;
 const FUTURE_SUFFIX_BYTES: usize = ".".len() + 32 + "-future".len();
 
-pub async fn alter_replica_log_dirs(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn alter_replica_log_dirs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(AlterReplicaLogDirsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let image = shard.image();
-    let mut scatter = Scatter::new(shard.count());
+    let mut scatter = PartitionsByShard::new(shard.count());
     for dir in &body.dirs {
         let (directories, path) = (&shard.node.directories, Path::new(&*dir.path));
         let state = directories.path_state(&shard.config.log_dirs, path);
@@ -45,37 +45,39 @@ pub async fn alter_replica_log_dirs(shard: Rc<Shard>, request: Request) -> Outco
                     _ if name_bytes > FUTURE_NAME_BYTES_MAX => {
                         Err(ErrorCode::InvalidTopicException)
                     }
-                    (PathState::Unknown, _) => Err(ErrorCode::LogDirNotFound),
-                    (PathState::Failed, _) => Err(ErrorCode::KafkaStorageError),
-                    (PathState::Usable(to), None) => {
+                    (LogDirStatus::Unknown, _) => Err(ErrorCode::LogDirNotFound),
+                    (LogDirStatus::Failed, _) => Err(ErrorCode::KafkaStorageError),
+                    (LogDirStatus::Usable(to), None) => {
                         directories.request_directory(TopicPartition::new(&topic.name, index), to);
                         Err(ErrorCode::UnknownTopicOrPartition)
                     }
-                    (PathState::Usable(to), Some(known)) => {
+                    (LogDirStatus::Usable(to), Some(known)) => {
                         let topic_id = known.id;
                         let partition = index;
                         let key = PartitionKey {
                             topic_id,
                             partition,
                         };
-                        Ok(RequestedMove { key, to })
+                        Ok(RequestedLogDir { key, to })
                     }
                 };
                 match planned {
-                    Err(error) => scatter.answered(error),
-                    Ok(requested) => scatter.ask(shard.owner(&requested.key), requested),
+                    Err(error) => scatter.add_result(error),
+                    Ok(requested) => scatter.add(shard.owner(&requested.key), requested),
                 }
             }
         }
     }
-    let answers = scatter.gather(&shard, |moves| MoveQuestion { moves }).await;
-    let mut answers = answers.into_iter();
+    let move_results = scatter
+        .gather(&shard, |moves| StartLogDirMoves { moves })
+        .await;
+    let mut move_results = move_results.into_iter();
     let topics = body.dirs.iter().flat_map(|dir| &dir.topics);
     let results = topics.map(|topic| {
         let partitions = topic.partitions.iter();
         let partitions = partitions.map(|index| AlterReplicaLogDirPartitionResult {
             partition_index: *index,
-            error_code: answers
+            error_code: move_results
                 .next()
                 .expect("one answer for each partition")
                 .code(),
@@ -89,5 +91,5 @@ pub async fn alter_replica_log_dirs(shard: Rc<Shard>, request: Request) -> Outco
         results: results.collect(),
         ..Default::default()
     };
-    request.reply(&response, AlterReplicaLogDirsResponse::encode)
+    request.respond(&response, AlterReplicaLogDirsResponse::encode)
 }

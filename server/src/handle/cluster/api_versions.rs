@@ -13,15 +13,15 @@ use protocol::messages::api_versions::{
 
 use crate::handle;
 use crate::node::Node;
-use crate::node::membership::Membership;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::node::metadata_mode::MetadataMode;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
 /// The first version with the name of the client's software, which is validated (KIP-511).
 const SOFTWARE_SINCE: i16 = 3;
 
-pub async fn api_versions(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn api_versions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(ApiVersionsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -35,7 +35,7 @@ pub async fn api_versions(shard: Rc<Shard>, request: Request) -> Outcome {
             error_code,
             ..Default::default()
         };
-        return request.reply(&response, ApiVersionsResponse::encode);
+        return request.respond(&response, ApiVersionsResponse::encode);
     }
     let image = shard.image();
     let finalized = image.features().map(|(name, level)| FinalizedFeatureKey {
@@ -45,28 +45,28 @@ pub async fn api_versions(shard: Rc<Shard>, request: Request) -> Outcome {
     });
     let response = ApiVersionsResponse {
         api_keys: enabled(&shard.node),
-        supported_features: match shard.node.membership {
-            Membership::Standalone => supported(request.version()),
+        supported_features: match shard.node.metadata_mode {
+            MetadataMode::Standalone => supported(request.version()),
             // Brokers with ZooKeeper support no features.
-            Membership::Member(_) => Vec::new(),
+            MetadataMode::ZooKeeper(_) => Vec::new(),
         },
         finalized_features_epoch: shard.metadata_offset.get().0,
         finalized_features: finalized.collect(),
         ..Default::default()
     };
-    request.reply(&response, ApiVersionsResponse::encode)
+    request.respond(&response, ApiVersionsResponse::encode)
 }
 
 /// Handles an ApiVersions request of an unknown version. The response has version 0 and the
 /// supported range, so that the client can retry.
-pub fn unsupported(mut request: Request) -> Outcome {
+pub fn unsupported(mut request: ApiRequest) -> RequestOutcome {
     request.api_version = 0;
     let response = ApiVersionsResponse {
         error_code: ErrorCode::UnsupportedVersion.code(),
         api_keys: vec![versions(ApiKey::ApiVersions.spec())],
         ..Default::default()
     };
-    request.reply(&response, ApiVersionsResponse::encode)
+    request.respond(&response, ApiVersionsResponse::encode)
 }
 
 /// Older clients do not support features that can be disabled.

@@ -9,14 +9,14 @@ use protocol::messages::describe_cluster::{
 };
 
 use crate::handle::authorized_operations;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
 /// The endpoint type of brokers, as opposed to controllers (KIP-919).
 const BROKERS: i8 = 1;
 
-pub async fn describe_cluster(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn describe_cluster(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(DescribeClusterRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -32,7 +32,7 @@ pub async fn describe_cluster(shard: Rc<Shard>, request: Request) -> Outcome {
             )),
             ..Default::default()
         };
-        return request.reply(&response, DescribeClusterResponse::encode);
+        return request.respond(&response, DescribeClusterResponse::encode);
     }
     let image = shard.image();
     let brokers = shard.node.brokers_for(&image, request.listener);
@@ -51,9 +51,9 @@ pub async fn describe_cluster(shard: Rc<Shard>, request: Request) -> Outcome {
             .collect(),
         cluster_authorized_operations: match body.include_cluster_authorized_operations {
             true => authorized_operations::CLUSTER,
-            false => authorized_operations::NOT_ASKED,
+            false => authorized_operations::NOT_REQUESTED,
         },
         ..Default::default()
     };
-    request.reply(&response, DescribeClusterResponse::encode)
+    request.respond(&response, DescribeClusterResponse::encode)
 }

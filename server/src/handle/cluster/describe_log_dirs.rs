@@ -13,23 +13,23 @@ use protocol::messages::describe_log_dirs::{
     DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 
-use crate::directories::DirectoryState;
-use crate::moving::Moves;
+use crate::directories::LogDirDescription;
+use crate::log_dir_moves::LogDirMoves;
 use crate::partition::PartitionKey;
-use crate::request::{Outcome, Request};
-use crate::shard::mail::{AnswerSender, Question};
+use crate::request::{ApiRequest, RequestOutcome};
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{Shard, ShardId};
 
 /// The requested replicas; `None` is all.
 type RequestedReplicas = Option<Arc<HashSet<PartitionKey>>>;
 
 /// Requests from a shard the sizes of its replicas.
-struct SizesQuestion {
+struct ReplicaSizesShardRequest {
     requested: RequestedReplicas,
 }
 
 /// The size of one replica.
-struct Size {
+struct ReplicaSize {
     directory: Uuid,
     topic: Arc<str>,
     partition: PartitionIndex,
@@ -40,10 +40,10 @@ struct Size {
     is_future: bool,
 }
 
-impl Question for SizesQuestion {
-    type Answer = Vec<Size>;
+impl ShardRequest for ReplicaSizesShardRequest {
+    type Response = Vec<ReplicaSize>;
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Vec<Size>>) {
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ReplicaSize>>) {
         let mut sizes = Vec::new();
         for partition in shard.partitions() {
             let is_requested = |requested: &Arc<HashSet<_>>| requested.contains(&partition.key);
@@ -54,7 +54,7 @@ impl Question for SizesQuestion {
                 continue;
             }
             let high_watermark = partition.high_watermark();
-            sizes.push(Size {
+            sizes.push(ReplicaSize {
                 directory: shard.node.directories.id_of(&log),
                 topic: partition.topic.clone(),
                 partition: partition.key.partition,
@@ -63,13 +63,13 @@ impl Question for SizesQuestion {
                 is_future: false,
             });
         }
-        for (partition, copy) in Moves::of(shard).seen() {
+        for (partition, copy) in LogDirMoves::of(shard).seen() {
             let is_requested = |requested: &Arc<HashSet<_>>| requested.contains(&partition.key);
             if !self.requested.as_ref().is_none_or(is_requested) {
                 continue;
             }
             let log_end = partition.log().map(|log| log.log_end_offset());
-            sizes.push(Size {
+            sizes.push(ReplicaSize {
                 directory: copy.checkpoint.directory,
                 topic: partition.topic.clone(),
                 partition: partition.key.partition,
@@ -82,7 +82,7 @@ impl Question for SizesQuestion {
     }
 }
 
-pub async fn describe_log_dirs(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn describe_log_dirs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(DescribeLogDirsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -91,12 +91,12 @@ pub async fn describe_log_dirs(shard: Rc<Shard>, request: Request) -> Outcome {
     let asked: Vec<_> = (0..shard.count())
         .map(|to| {
             let requested = requested.clone();
-            shard.ask(ShardId(to), SizesQuestion { requested })
+            shard.send_request(ShardId(to), ReplicaSizesShardRequest { requested })
         })
         .collect();
-    let mut by_place: BTreeMap<(Uuid, Arc<str>), Vec<Size>> = BTreeMap::new();
-    for answer in asked {
-        for size in answer.await {
+    let mut by_place: BTreeMap<(Uuid, Arc<str>), Vec<ReplicaSize>> = BTreeMap::new();
+    for shard_response in asked {
+        for size in shard_response.await {
             let place = (size.directory, size.topic.clone());
             by_place.entry(place).or_default().push(size);
         }
@@ -108,7 +108,7 @@ pub async fn describe_log_dirs(shard: Rc<Shard>, request: Request) -> Outcome {
         results: results.collect(),
         ..Default::default()
     };
-    request.reply(&response, DescribeLogDirsResponse::encode)
+    request.respond(&response, DescribeLogDirsResponse::encode)
 }
 
 fn requested(shard: &Shard, body: &DescribeLogDirsRequest<'_>) -> RequestedReplicas {
@@ -130,8 +130,8 @@ fn requested(shard: &Shard, body: &DescribeLogDirsRequest<'_>) -> RequestedRepli
 }
 
 fn described(
-    state: DirectoryState,
-    by_place: &BTreeMap<(Uuid, Arc<str>), Vec<Size>>,
+    state: LogDirDescription,
+    by_place: &BTreeMap<(Uuid, Arc<str>), Vec<ReplicaSize>>,
 ) -> DescribeLogDirsResult<'_> {
     let log_dir = Cow::Owned(state.path.display().to_string());
     let Some((id, space)) = state.usable else {
@@ -142,9 +142,9 @@ fn described(
         };
     };
     let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-    let here = by_place.range((id, Arc::from(""))..);
-    let here = here.take_while(|((directory, _), _)| *directory == id);
-    let topics = here.map(|((_, topic), sizes)| DescribeLogDirsTopic {
+    let in_directory = by_place.range((id, Arc::from(""))..);
+    let in_directory = in_directory.take_while(|((directory, _), _)| *directory == id);
+    let topics = in_directory.map(|((_, topic), sizes)| DescribeLogDirsTopic {
         name: Cow::Borrowed(topic),
         partitions: sizes
             .iter()

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use controller::image::Broker;
+use controller::image::RegisteredBroker;
 use controller::topic_name;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
@@ -14,27 +14,27 @@ use protocol::messages::describe_quorum::{
 };
 
 use crate::clock;
-use crate::metadata::change::ChangeQueue;
-use crate::request::{Outcome, Request};
-use crate::shard::mail::{AnswerSender, Question};
+use crate::metadata::change::MetadataChangeQueue;
+use crate::request::{ApiRequest, RequestOutcome};
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// The first version with the addresses of the voters (KIP-853).
 const NODES_SINCE: i16 = 2;
 
 /// Requests the leader epoch and the end offset of the metadata log.
-struct MetadataEnd;
+struct MetadataEndShardRequest;
 
-impl Question for MetadataEnd {
-    type Answer = Option<(LeaderEpoch, Offset)>;
+impl ShardRequest for MetadataEndShardRequest {
+    type Response = Option<(LeaderEpoch, Offset)>;
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Self::Answer>) {
-        let changes = ChangeQueue::of(shard);
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+        let changes = MetadataChangeQueue::of(shard);
         done.put(changes.and_then(|changes| changes.quorum_end()));
     }
 }
 
-pub async fn describe_quorum(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn describe_quorum(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(DescribeQuorumRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -59,9 +59,11 @@ pub async fn describe_quorum(shard: Rc<Shard>, request: Request) -> Outcome {
             topics: topics.collect(),
             ..Default::default()
         };
-        return request.reply(&response, DescribeQuorumResponse::encode);
+        return request.respond(&response, DescribeQuorumResponse::encode);
     }
-    let end = shard.ask(METADATA_SHARD, MetadataEnd).await;
+    let end = shard
+        .send_request(METADATA_SHARD, MetadataEndShardRequest)
+        .await;
     let image = shard.image();
     let me = image.broker(shard.node.broker_id);
     let me = me.filter(|_| request.version() >= NODES_SINCE);
@@ -73,7 +75,7 @@ pub async fn describe_quorum(shard: Rc<Shard>, request: Request) -> Outcome {
         nodes: me.map(|broker| node(broker)).into_iter().collect(),
         ..Default::default()
     };
-    request.reply(&response, DescribeQuorumResponse::encode)
+    request.respond(&response, DescribeQuorumResponse::encode)
 }
 
 fn partition(
@@ -105,7 +107,7 @@ fn partition(
     }
 }
 
-fn node(broker: &Broker) -> Node<'_> {
+fn node(broker: &RegisteredBroker) -> Node<'_> {
     let listeners = broker.endpoints.iter().map(|endpoint| Listener {
         name: Cow::Borrowed(&endpoint.name),
         host: Cow::Borrowed(&endpoint.host),

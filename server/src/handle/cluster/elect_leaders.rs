@@ -3,63 +3,64 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use controller::elections::{Asked, Election, elect};
-use controller::{Messages, Refusal};
+use controller::standalone_elect_leaders::{ElectLeadersType, PartitionsToElect, elect};
+use controller::{ApiError, ErrorMessageBudget};
 use protocol::error::ErrorCode;
 use protocol::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
 };
 
-use crate::cluster::controller::administration;
-use crate::handle::refusal::{code_of, message_of};
-use crate::metadata::change::Change;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::handle::error_fields::{code_of, message_of};
+use crate::metadata::change::ChangeMetadata;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::{METADATA_SHARD, Shard};
+use crate::zk::controller::admin_operations;
 
-pub async fn elect_leaders(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn elect_leaders(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(ElectLeadersRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    let asked = named(&body);
+    let requested = named(&body);
     let election = match body.election_type {
-        0 => Ok(Election::Preferred),
-        1 => Ok(Election::Unclean),
+        0 => Ok(ElectLeadersType::Preferred),
+        1 => Ok(ElectLeadersType::Unclean),
         other => {
             let text = format!("Unknown election type {other}");
-            Err(Refusal::new(ErrorCode::InvalidRequest, text))
+            Err(ApiError::new(ErrorCode::InvalidRequest, text))
         }
     };
     let elected = match election {
-        Ok(election) if shard.node.member().is_some() => {
-            administration::elect(&shard, election, asked).await
+        Ok(election) if shard.node.zk_broker().is_some() => {
+            admin_operations::elect(&shard, election, requested).await
         }
         Ok(election) => {
-            let change = Change::new(move |image| elect(image, election, &asked));
-            shard.ask(METADATA_SHARD, change).await
+            let change = ChangeMetadata::new(move |image| elect(image, election, &requested));
+            shard.send_request(METADATA_SHARD, change).await
         }
-        Err(refusal) => Err(refusal),
+        Err(rejection) => Err(rejection),
     };
     let error_code = match code_of(&elected) {
         // Only the partitions have this error, as in Kafka.
         code if code == ErrorCode::NotController.code() => ErrorCode::None.code(),
         code => code,
     };
-    let results = elected.unwrap_or_else(|refusal| {
-        let mut messages = Messages::default();
+    let results = elected.unwrap_or_else(|rejection| {
+        let mut messages = ErrorMessageBudget::default();
         let topics = match named(&body) {
             Some(topics) => topics,
             // A response without any error would mean that no election was needed.
             None if request.version() == 0 || error_code == 0 => all_partitions(&shard),
             None => Vec::new(),
         };
-        let refused = topics.into_iter().map(|(topic, indexes)| {
+        let rejected = topics.into_iter().map(|(topic, indexes)| {
             let partitions = indexes.into_iter();
-            let partitions = partitions.map(|index| (index, messages.admit(Err(refusal.clone()))));
+            let partitions =
+                partitions.map(|index| (index, messages.admit(Err(rejection.clone()))));
             (topic, partitions.collect())
         });
-        refused.collect()
+        rejected.collect()
     });
     let described = results
         .into_iter()
@@ -79,10 +80,10 @@ pub async fn elect_leaders(shard: Rc<Shard>, request: Request) -> Outcome {
         replica_election_results: described.collect(),
         ..Default::default()
     };
-    request.reply(&response, ElectLeadersResponse::encode)
+    request.respond(&response, ElectLeadersResponse::encode)
 }
 
-fn named(body: &ElectLeadersRequest<'_>) -> Asked {
+fn named(body: &ElectLeadersRequest<'_>) -> PartitionsToElect {
     let topics = body.topic_partitions.as_ref()?.iter();
     let topics = topics.map(|topic| (topic.topic.to_string(), topic.partitions.clone()));
     Some(topics.collect())

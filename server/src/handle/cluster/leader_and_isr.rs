@@ -4,54 +4,54 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::member::{AssignedTopic, RequestEpochs, assigned_topics};
+use controller::zk_broker::{AssignedTopic, ControlRequestEpochs, assigned_topics};
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use protocol::messages::leader_and_isr::{
     LeaderAndIsrPartitionError, LeaderAndIsrRequest, LeaderAndIsrResponse, LeaderAndIsrTopicError,
 };
 
-use crate::cluster::control::AssignRoles;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::{METADATA_SHARD, Shard};
+use crate::zk::control_requests::LeaderAndIsrShardRequest;
 
 /// The first version whose response names topics by id.
 const BY_ID_SINCE: i16 = 5;
 
-pub async fn leader_and_isr(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn leader_and_isr(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let decoded = request.body_from_peer(|decoder, version| {
         let body = LeaderAndIsrRequest::decode(decoder, version)?;
-        Ok((RequestEpochs::from(&body), assigned_topics(&body)))
+        Ok((ControlRequestEpochs::from(&body), assigned_topics(&body)))
     });
     let (epochs, topics) = match decoded.await {
         Ok(decoded) => decoded,
         Err(outcome) => return outcome,
     };
     let topics: Arc<[AssignedTopic]> = topics.into();
-    let assignment = AssignRoles {
+    let assignment = LeaderAndIsrShardRequest {
         epochs,
         topics: topics.clone(),
     };
-    let answers = shard.ask(METADATA_SHARD, assignment).await;
-    let response = response(&topics, &answers, request.version());
-    request.reply(&response, LeaderAndIsrResponse::encode)
+    let results = shard.send_request(METADATA_SHARD, assignment).await;
+    let response = response(&topics, &results, request.version());
+    request.respond(&response, LeaderAndIsrResponse::encode)
 }
 
 /// If the whole request is rejected, each partition has the error too.
 fn response<'a>(
     topics: &'a [AssignedTopic],
-    answers: &Result<Vec<ErrorCode>, ErrorCode>,
+    results: &Result<Vec<ErrorCode>, ErrorCode>,
     version: i16,
 ) -> LeaderAndIsrResponse<'a> {
     let mut response = LeaderAndIsrResponse {
-        error_code: answers.as_ref().err().unwrap_or(&ErrorCode::None).code(),
+        error_code: results.as_ref().err().unwrap_or(&ErrorCode::None).code(),
         ..Default::default()
     };
-    let mut each = answers.iter().flatten();
+    let mut each = results.iter().flatten();
     for topic in topics {
         let errors = topic.partitions.iter().map(|partition| {
-            let error = match answers {
+            let error = match results {
                 Ok(_) => each.next().expect("one answer for each partition"),
                 Err(error) => error,
             };
@@ -116,8 +116,8 @@ mod tests {
     fn errors_are_grouped_by_topic_id_since_version_5() {
         let topics = topics();
         let codes = [0, 11, 56, 3].map(|code| ErrorCode::from_code(code).unwrap());
-        let answers = Ok(codes.to_vec());
-        let old = response(&topics, &answers, 4);
+        let results = Ok(codes.to_vec());
+        let old = response(&topics, &results, 4);
         let errors: Vec<_> = old
             .partition_errors
             .iter()
@@ -127,7 +127,7 @@ mod tests {
             errors,
             [("a", 0, 0), ("a", 1, 11), ("b", 2, 56), ("c", 3, 3)]
         );
-        let new = response(&topics, &answers, 5);
+        let new = response(&topics, &results, 5);
         let errors = |topic: &LeaderAndIsrTopicError<'_>| -> Vec<_> {
             let errors = topic.partition_errors.iter();
             errors
@@ -147,9 +147,9 @@ mod tests {
 
     #[test]
     fn each_partition_has_the_error_of_the_request() {
-        let refused = Err(ErrorCode::StaleBrokerEpoch);
+        let rejected = Err(ErrorCode::StaleBrokerEpoch);
         let topics = topics();
-        let response = response(&topics, &refused, 7);
+        let response = response(&topics, &rejected, 7);
         assert_eq!(response.error_code, 77);
         let mut errors = response.topics.iter().flat_map(|it| &it.partition_errors);
         assert!(errors.all(|error| error.error_code == 77));

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use controller::reassignments::{RequestedReplicas, in_progress, reassign};
+use controller::standalone_reassignments::{RequestedReplicas, in_progress, reassign};
 use controller::zookeeper::ReplicaAssignment;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
@@ -16,14 +16,17 @@ use protocol::messages::list_partition_reassignments::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 
-use crate::cluster::controller::administration::{self, ByTopic};
-use crate::handle::refusal::{code_of, message_of};
-use crate::metadata::change::Change;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::handle::error_fields::{code_of, message_of};
+use crate::metadata::change::ChangeMetadata;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::{METADATA_SHARD, Shard};
+use crate::zk::controller::admin_operations::{self, PartitionValuesByTopic};
 
-pub async fn alter_partition_reassignments(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn alter_partition_reassignments(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+) -> RequestOutcome {
     let body = match request.body(AlterPartitionReassignmentsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -40,17 +43,17 @@ pub async fn alter_partition_reassignments(shard: Rc<Shard>, request: Request) -
             (topic.name.to_string(), requests.collect())
         })
         .collect();
-    let results = match shard.node.member() {
-        Some(_) => administration::reassign(&shard, requests).await,
+    let results = match shard.node.zk_broker() {
+        Some(_) => admin_operations::reassign(&shard, requests).await,
         None => {
-            let change = Change::new(move |image| reassign(image, &requests));
-            shard.ask(METADATA_SHARD, change).await
+            let change = ChangeMetadata::new(move |image| reassign(image, &requests));
+            shard.send_request(METADATA_SHARD, change).await
         }
     };
     let response = match results {
-        Err(refusal) => AlterPartitionReassignmentsResponse {
-            error_code: refusal.code.code(),
-            error_message: refusal.message.map(Cow::Owned),
+        Err(rejection) => AlterPartitionReassignmentsResponse {
+            error_code: rejection.code.code(),
+            error_message: rejection.message.map(Cow::Owned),
             ..Default::default()
         },
         Ok(results) => AlterPartitionReassignmentsResponse {
@@ -72,23 +75,23 @@ pub async fn alter_partition_reassignments(shard: Rc<Shard>, request: Request) -
             ..Default::default()
         },
     };
-    request.reply(&response, AlterPartitionReassignmentsResponse::encode)
+    request.respond(&response, AlterPartitionReassignmentsResponse::encode)
 }
 
-pub async fn list_partition_reassignments(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn list_partition_reassignments(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(ListPartitionReassignmentsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    let asked: Option<Vec<(String, Vec<i32>)>> = body.topics.as_ref().map(|topics| {
+    let requested: Option<Vec<(String, Vec<i32>)>> = body.topics.as_ref().map(|topics| {
         let topics = topics.iter();
         topics
             .map(|topic| (topic.name.to_string(), topic.partition_indexes.clone()))
             .collect()
     });
-    let found = match shard.node.member() {
-        Some(_) => administration::reassignments(&shard, asked).await,
-        None => Ok(of_standalone_node(&shard, asked.as_deref())),
+    let found = match shard.node.zk_broker() {
+        Some(_) => admin_operations::reassignments(&shard, requested).await,
+        None => Ok(of_standalone_node(&shard, requested.as_deref())),
     };
     let error_code = found.as_ref().err().unwrap_or(&ErrorCode::None).code();
     let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
@@ -114,15 +117,15 @@ pub async fn list_partition_reassignments(shard: Rc<Shard>, request: Request) ->
         topics: topics.collect(),
         ..Default::default()
     };
-    request.reply(&response, ListPartitionReassignmentsResponse::encode)
+    request.respond(&response, ListPartitionReassignmentsResponse::encode)
 }
 
 fn of_standalone_node(
     shard: &Shard,
-    asked: Option<&[(String, Vec<i32>)]>,
-) -> ByTopic<ReplicaAssignment> {
+    requested: Option<&[(String, Vec<i32>)]>,
+) -> PartitionValuesByTopic<ReplicaAssignment> {
     let image = shard.image();
-    let topics = in_progress(&image, asked)
+    let topics = in_progress(&image, requested)
         .into_iter()
         .map(|(name, partitions)| {
             let partitions = partitions.into_iter().map(|(index, partition)| {

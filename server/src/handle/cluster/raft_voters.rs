@@ -11,16 +11,16 @@ use protocol::ids::Uuid;
 use protocol::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse, Listener};
 use protocol::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
-pub async fn add_raft_voter(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn add_raft_voter(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(AddRaftVoterRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    let change = Change {
+    let change = RaftVoterChange {
         name: "Add",
         verb: "adding",
         cluster_id: body.cluster_id.as_deref(),
@@ -28,21 +28,21 @@ pub async fn add_raft_voter(shard: Rc<Shard>, request: Request) -> Outcome {
         directory_id: body.voter_directory_id,
         listeners: Some(&body.listeners),
     };
-    let (error_code, text) = change.refusal(&shard);
+    let (error_code, text) = change.rejection(&shard);
     let response = AddRaftVoterResponse {
         error_code,
         error_message: Some(Cow::Owned(text)),
         ..Default::default()
     };
-    request.reply(&response, AddRaftVoterResponse::encode)
+    request.respond(&response, AddRaftVoterResponse::encode)
 }
 
-pub async fn remove_raft_voter(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn remove_raft_voter(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(RemoveRaftVoterRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    let change = Change {
+    let change = RaftVoterChange {
         name: "Remove",
         verb: "removing",
         cluster_id: body.cluster_id.as_deref(),
@@ -50,17 +50,17 @@ pub async fn remove_raft_voter(shard: Rc<Shard>, request: Request) -> Outcome {
         directory_id: body.voter_directory_id,
         listeners: None,
     };
-    let (error_code, text) = change.refusal(&shard);
+    let (error_code, text) = change.rejection(&shard);
     let response = RemoveRaftVoterResponse {
         error_code,
         error_message: Some(Cow::Owned(text)),
         ..Default::default()
     };
-    request.reply(&response, RemoveRaftVoterResponse::encode)
+    request.respond(&response, RemoveRaftVoterResponse::encode)
 }
 
 /// The voter that a request adds or removes.
-struct Change<'a> {
+struct RaftVoterChange<'a> {
     name: &'static str,
     verb: &'static str,
     cluster_id: Option<&'a str>,
@@ -70,8 +70,8 @@ struct Change<'a> {
     listeners: Option<&'a [Listener<'a>]>,
 }
 
-impl Change<'_> {
-    fn refusal(&self, shard: &Shard) -> (i16, String) {
+impl RaftVoterChange<'_> {
+    fn rejection(&self, shard: &Shard) -> (i16, String) {
         let image = shard.image();
         let ours = image.cluster_id();
         if let Some(given) = self.cluster_id.filter(|given| *given != ours) {

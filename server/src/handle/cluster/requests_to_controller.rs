@@ -3,9 +3,12 @@
 use std::ops::Range;
 use std::rc::Rc;
 
-use controller::cluster_control::{Action, AlterPartition, Event, Proposal, Stored, TopicKey};
-use controller::image::RecoveryState;
+use controller::image::LeaderRecoveryState;
 use controller::producer_ids::next_block;
+use controller::zk_controller::{
+    ControllerAction, ControllerEvent, IsrProposalRequest, LeaderIsrProposal, TopicNameOrId,
+    VersionedPartitionState,
+};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch, PartitionIndex};
 use protocol::messages::allocate_producer_ids::{
@@ -19,17 +22,17 @@ use protocol::messages::controlled_shutdown::{
     ControlledShutdownRequest, ControlledShutdownResponse, RemainingPartition,
 };
 
-use crate::cluster::controller::requests::{decide, inspect};
-use crate::metadata::change::Change;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::metadata::change::ChangeMetadata;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::{METADATA_SHARD, Shard};
+use crate::zk::controller::handler_requests::{decide, inspect};
 
 /// The first version of AlterPartition that identifies topics by id.
 const BY_ID_SINCE: i16 = 2;
 
 /// Handles an AlterPartition request (KIP-497).
-pub async fn alter_partition(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn alter_partition(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let decoded = request.body_from_peer(|decoder, version| {
         Ok(AlterPartitionRequest::decode(decoder, version)?.into_owned())
     });
@@ -54,19 +57,19 @@ pub async fn alter_partition(shard: Rc<Shard>, request: Request) -> Outcome {
             }
         }
     }
-    request.reply(&response, AlterPartitionResponse::encode)
+    request.respond(&response, AlterPartitionResponse::encode)
 }
 
 async fn altered(
     shard: &Rc<Shard>,
     body: &AlterPartitionRequest<'_>,
     version: i16,
-) -> Result<Vec<Result<Stored, ErrorCode>>, ErrorCode> {
+) -> Result<Vec<Result<VersionedPartitionState, ErrorCode>>, ErrorCode> {
     let mut partitions = Vec::new();
     for topic in &body.topics {
         let key = match version {
-            ..BY_ID_SINCE => TopicKey::Name((*topic.topic_name).into()),
-            _ => TopicKey::Id(topic.topic_id),
+            ..BY_ID_SINCE => TopicNameOrId::Name((*topic.topic_name).into()),
+            _ => TopicNameOrId::Id(topic.topic_id),
         };
         for partition in &topic.partitions {
             partitions.push((
@@ -78,7 +81,7 @@ async fn altered(
     }
     let (broker, broker_epoch) = (BrokerId(body.broker_id), BrokerEpoch(body.broker_epoch));
     let event = move |request| {
-        Event::AlterPartition(AlterPartition {
+        ControllerEvent::AlterPartition(IsrProposalRequest {
             request,
             broker,
             broker_epoch,
@@ -86,12 +89,12 @@ async fn altered(
         })
     };
     match decide(shard, event).await? {
-        Action::AnswerAlterPartition(_, results) => results,
+        ControllerAction::AlterPartitionResponse(_, results) => results,
         other => unreachable!("{other:?} does not answer AlterPartition"),
     }
 }
 
-fn proposal(partition: &RequestPartitionData) -> Result<Proposal, ErrorCode> {
+fn proposal(partition: &RequestPartitionData) -> Result<LeaderIsrProposal, ErrorCode> {
     // A version has one of the two lists.
     let without_epochs = partition
         .new_isr
@@ -99,18 +102,21 @@ fn proposal(partition: &RequestPartitionData) -> Result<Proposal, ErrorCode> {
         .map(|id| (BrokerId(*id), BrokerEpoch::NONE));
     let with_epochs = partition.new_isr_with_epochs.iter();
     let with_epochs = with_epochs.map(|it| (BrokerId(it.broker_id), BrokerEpoch(it.broker_epoch)));
-    Ok(Proposal {
+    Ok(LeaderIsrProposal {
         leader_epoch: LeaderEpoch(partition.leader_epoch),
         partition_epoch: PartitionEpoch(partition.partition_epoch),
         isr: without_epochs.chain(with_epochs).collect(),
-        recovery: RecoveryState::from_wire(partition.leader_recovery_state)
+        recovery: LeaderRecoveryState::from_wire(partition.leader_recovery_state)
             .ok_or(ErrorCode::InvalidRequest)?,
     })
 }
 
-fn described(partition_index: i32, result: Result<Stored, ErrorCode>) -> ResponsePartitionData {
+fn described(
+    partition_index: i32,
+    result: Result<VersionedPartitionState, ErrorCode>,
+) -> ResponsePartitionData {
     match result {
-        Ok(Stored { state, epoch }) => ResponsePartitionData {
+        Ok(VersionedPartitionState { state, epoch }) => ResponsePartitionData {
             partition_index,
             error_code: ErrorCode::None.code(),
             leader_id: state.leader.unwrap_or(BrokerId::NONE).0,
@@ -128,7 +134,7 @@ fn described(partition_index: i32, result: Result<Stored, ErrorCode>) -> Respons
 }
 
 /// Handles an AllocateProducerIds request (KIP-730).
-pub async fn allocate_producer_ids(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn allocate_producer_ids(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(AllocateProducerIdsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -147,7 +153,7 @@ pub async fn allocate_producer_ids(shard: Rc<Shard>, request: Request) -> Outcom
         }
         Err(error) => response.error_code = error.code(),
     }
-    request.reply(&response, AllocateProducerIdsResponse::encode)
+    request.respond(&response, AllocateProducerIdsResponse::encode)
 }
 
 async fn allocated(
@@ -159,23 +165,23 @@ async fn allocated(
     if registered.ok_or(ErrorCode::BrokerIdNotRegistered)? != epoch {
         return Err(ErrorCode::StaleBrokerEpoch);
     }
-    let change = Change::new(move |image| next_block(image, broker, epoch));
-    let block = shard.ask(METADATA_SHARD, change).await;
-    block.map_err(|refusal| refusal.code)
+    let change = ChangeMetadata::new(move |image| next_block(image, broker, epoch));
+    let block = shard.send_request(METADATA_SHARD, change).await;
+    block.map_err(|rejection| rejection.code)
 }
 
-pub async fn controlled_shutdown(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn controlled_shutdown(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(ControlledShutdownRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    let event = move |request| Event::ControlledShutdown {
+    let event = move |request| ControllerEvent::ControlledShutdown {
         request,
         broker: BrokerId(body.broker_id),
         broker_epoch: BrokerEpoch(body.broker_epoch),
     };
     let still_led = match decide(&shard, event).await {
-        Ok(Action::AnswerShutdown(_, still_led)) => still_led,
+        Ok(ControllerAction::ControlledShutdownResponse(_, still_led)) => still_led,
         Ok(other) => unreachable!("{other:?} does not answer ControlledShutdown"),
         // As in Kafka.
         Err(ErrorCode::NotController) => Err(ErrorCode::StaleControllerEpoch),
@@ -192,5 +198,5 @@ pub async fn controlled_shutdown(shard: Rc<Shard>, request: Request) -> Outcome 
         error_code: still_led.as_ref().err().unwrap_or(&ErrorCode::None).code(),
         remaining_partitions: remaining.collect(),
     };
-    request.reply(&response, ControlledShutdownResponse::encode)
+    request.respond(&response, ControlledShutdownResponse::encode)
 }

@@ -4,42 +4,42 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::member::{RequestEpochs, StoppedPartition, stopped_partitions};
+use controller::zk_broker::{ControlRequestEpochs, StoppedPartition, stopped_partitions};
 use protocol::error::ErrorCode;
 use protocol::messages::stop_replica::{
     StopReplicaPartitionError, StopReplicaRequest, StopReplicaResponse,
 };
 
-use crate::cluster::control::StopReplicas;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::{METADATA_SHARD, Shard};
+use crate::zk::control_requests::StopReplicaShardRequest;
 
 /// Handles a StopReplica request. If the whole request is rejected, no partition is named.
-pub async fn stop_replica(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn stop_replica(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let decoded = request.body_from_peer(|decoder, version| {
         let body = StopReplicaRequest::decode(decoder, version)?;
-        Ok((RequestEpochs::from(&body), stopped_partitions(&body)))
+        Ok((ControlRequestEpochs::from(&body), stopped_partitions(&body)))
     });
     let (epochs, partitions) = match decoded.await {
         Ok(decoded) => decoded,
         Err(outcome) => return outcome,
     };
     let partitions: Arc<[StoppedPartition]> = partitions.into();
-    let stop = StopReplicas {
+    let stop = StopReplicaShardRequest {
         epochs,
         partitions: partitions.clone(),
     };
-    let answers = shard.ask(METADATA_SHARD, stop).await;
-    let errors = partitions.iter().zip(answers.iter().flatten());
+    let results = shard.send_request(METADATA_SHARD, stop).await;
+    let errors = partitions.iter().zip(results.iter().flatten());
     let errors = errors.map(|(partition, error)| StopReplicaPartitionError {
         topic_name: Cow::Borrowed(&partition.topic),
         partition_index: partition.index.0,
         error_code: error.code(),
     });
     let response = StopReplicaResponse {
-        error_code: answers.as_ref().err().unwrap_or(&ErrorCode::None).code(),
+        error_code: results.as_ref().err().unwrap_or(&ErrorCode::None).code(),
         partition_errors: errors.collect(),
     };
-    request.reply(&response, StopReplicaResponse::encode)
+    request.respond(&response, StopReplicaResponse::encode)
 }

@@ -3,19 +3,19 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use controller::Refusal;
-use controller::brokers::unregister;
+use controller::ApiError;
+use controller::standalone_unregister_broker::unregister;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
-use crate::metadata::change::Change;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::metadata::change::ChangeMetadata;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// Handles an UnregisterBroker request. This node cannot be removed.
-pub async fn unregister_broker(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn unregister_broker(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(UnregisterBrokerRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -24,21 +24,23 @@ pub async fn unregister_broker(shard: Rc<Shard>, request: Request) -> Outcome {
     let result = match broker == shard.node.broker_id {
         true => {
             let text = "The only node of a cluster cannot be unregistered.";
-            Err(Refusal::new(ErrorCode::InvalidRequest, text))
+            Err(ApiError::new(ErrorCode::InvalidRequest, text))
         }
         false => {
-            let change = Change::new(move |image| unregister(image, broker));
-            shard.ask(METADATA_SHARD, change).await
+            let change = ChangeMetadata::new(move |image| unregister(image, broker));
+            shard.send_request(METADATA_SHARD, change).await
         }
     };
-    let refusal = result.err();
+    let rejection = result.err();
     let response = UnregisterBrokerResponse {
-        error_code: refusal
+        error_code: rejection
             .as_ref()
-            .map_or(ErrorCode::None, |refusal| refusal.code)
+            .map_or(ErrorCode::None, |rejection| rejection.code)
             .code(),
-        error_message: refusal.and_then(|refusal| refusal.message).map(Cow::Owned),
+        error_message: rejection
+            .and_then(|rejection| rejection.message)
+            .map(Cow::Owned),
         ..Default::default()
     };
-    request.reply(&response, UnregisterBrokerResponse::encode)
+    request.respond(&response, UnregisterBrokerResponse::encode)
 }

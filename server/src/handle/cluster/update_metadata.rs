@@ -5,12 +5,12 @@ use std::rc::Rc;
 use protocol::error::ErrorCode;
 use protocol::messages::update_metadata::{UpdateMetadataRequest, UpdateMetadataResponse};
 
-use crate::cluster::control::UpdateImage;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::{METADATA_SHARD, Shard};
+use crate::zk::control_requests::UpdateMetadataShardRequest;
 
-pub async fn update_metadata(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn update_metadata(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let decoded = request.body_from_peer(|decoder, version| {
         let body = UpdateMetadataRequest::decode(decoder, version)?;
         Ok(body.into_owned())
@@ -19,9 +19,11 @@ pub async fn update_metadata(shard: Rc<Shard>, request: Request) -> Outcome {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    let updated = shard.ask(METADATA_SHARD, UpdateImage(body)).await;
+    let updated = shard
+        .send_request(METADATA_SHARD, UpdateMetadataShardRequest(body))
+        .await;
     let response = UpdateMetadataResponse {
         error_code: updated.err().unwrap_or(ErrorCode::None).code(),
     };
-    request.reply(&response, UpdateMetadataResponse::encode)
+    request.respond(&response, UpdateMetadataResponse::encode)
 }

@@ -8,11 +8,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use controller::alter_configs::{
-    BrokerRules, Change as KeyChange, alter_broker, alter_client_metrics, alter_topic,
+    AlterConfigOp as KeyChange, BrokerConfigRules, alter_broker, alter_client_metrics, alter_topic,
 };
-use controller::image::ResourceType;
+use controller::image::ConfigResourceType;
 use controller::zookeeper::ConfigEntity;
-use controller::{Decision, Image, Record, Refusal};
+use controller::{ApiError, MetadataDecision, MetadataImage, MetadataRecord};
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::alter_configs::{self as whole, AlterConfigsResponse};
@@ -21,16 +21,16 @@ use protocol::messages::incremental_alter_configs::{
 };
 use protocol::wire::{Elements, Encoder};
 
-use crate::handle::chunks::ChangeChunks;
-use crate::handle::refusal::{code_of, message_of};
+use crate::handle::change_chunks::MetadataChangeChunks;
+use crate::handle::error_fields::{code_of, message_of};
 
-use crate::config::describe::BrokerConfig;
-use crate::config::dynamic::{self, Level};
+use crate::config::describe::BrokerConfigDescriber;
+use crate::config::dynamic::{self, DynamicConfigScope};
 use crate::logging::levels;
-use crate::metadata::change::Change;
+use crate::metadata::change::ChangeMetadata;
 use crate::node::Node;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// The resource type of this process's loggers, which have no metadata.
@@ -43,13 +43,13 @@ const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
 /// The requested changes of one resource.
-struct RequestedChanges {
+struct ResourceConfigChanges {
     kind: i8,
     name: String,
-    changes: Changes,
+    changes: ConfigAlterations,
 }
 
-enum Changes {
+enum ConfigAlterations {
     /// Replaces all overrides.
     Whole(Vec<(String, Option<String>)>),
     /// Changes single overrides: key, operation, value.
@@ -61,65 +61,65 @@ enum Changes {
 const CONFIGS_MAX: usize = 1000;
 
 /// A resource in a request of either API.
-trait Resource<'a>: Clone {
+trait AlterableConfigResource<'a>: Clone {
     /// The type and name.
     fn key(self) -> (i8, Cow<'a, str>);
     /// The number of settings.
     fn configs_len(&self) -> usize;
     /// The changes, up to [`CONFIGS_MAX`].
-    fn changes(&self) -> Changes;
-    fn write_result(self, result: ResourceResult, encoder: &mut Encoder, version: i16);
+    fn changes(&self) -> ConfigAlterations;
+    fn write_result(self, result: ConfigResourceResult, encoder: &mut Encoder, version: i16);
 }
 
 /// The result for a resource. The message is omitted if the response is too long.
-struct ResourceResult {
+struct ConfigResourceResult {
     error_code: i16,
     error_message: Option<Cow<'static, str>>,
 }
 
-pub async fn incremental_alter_configs(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn incremental_alter_configs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(single::in_frame::IncrementalAlterConfigsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    let mut encoder = request.begin_reply();
+    let mut encoder = request.begin_response();
     let response = IncrementalAlterConfigsResponse::default();
     response.begin(&mut encoder, request.version(), body.resources.len());
     let (resources, validate_only) = (&body.resources, body.validate_only);
     alter_each(&shard, &request, resources, validate_only, &mut encoder).await;
     response.end_responses(&mut encoder, request.version());
-    request.finish_reply(encoder)
+    request.finish_response(encoder)
 }
 
-pub async fn alter_configs(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn alter_configs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(whole::in_frame::AlterConfigsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    let mut encoder = request.begin_reply();
+    let mut encoder = request.begin_response();
     let response = AlterConfigsResponse::default();
     response.begin(&mut encoder, request.version(), body.resources.len());
     let (resources, validate_only) = (&body.resources, body.validate_only);
     alter_each(&shard, &request, resources, validate_only, &mut encoder).await;
     response.end_responses(&mut encoder, request.version());
-    request.finish_reply(encoder)
+    request.finish_response(encoder)
 }
 
 /// Alters the resources of a request in chunks, and writes a result for each.
-async fn alter_each<'a, R: Resource<'a>>(
+async fn alter_each<'a, R: AlterableConfigResource<'a>>(
     shard: &Rc<Shard>,
-    request: &Request,
+    request: &ApiRequest,
     resources: &Elements<'a, R>,
     validate_only: bool,
     encoder: &mut Encoder,
 ) {
-    let (begins_at, mut answered) = (encoder.len(), 0);
+    let (begins_at, mut responded) = (encoder.len(), 0);
     let cost = |resource: &R| 1 + resource.configs_len().min(CONFIGS_MAX);
-    let mut chunks = ChangeChunks::new(resources, R::key, cost).await;
+    let mut chunks = MetadataChangeChunks::new(resources, R::key, cost).await;
     while let Some(chunk) = chunks.next().await {
         let requested = chunk.iter().map(|resource| {
             let (kind, name) = resource.clone().key();
-            RequestedChanges {
+            ResourceConfigChanges {
                 kind,
                 name: name.into_owned(),
                 changes: resource.changes(),
@@ -127,18 +127,18 @@ async fn alter_each<'a, R: Resource<'a>>(
         });
         let results = alter(shard, requested.collect(), validate_only).await;
         for (resource, result) in chunk.into_iter().zip(results) {
-            let result = ResourceResult {
+            let result = ConfigResourceResult {
                 error_code: code_of(&result),
                 error_message: message_of(result).filter(|_| request.has_room_for_texts(encoder)),
             };
             resource.write_result(result, encoder, request.version());
-            answered += 1;
+            responded += 1;
         }
     }
-    encoder.recount(begins_at, resources.len(), answered);
+    encoder.recount(begins_at, resources.len(), responded);
 }
 
-impl<'a> Resource<'a> for single::in_frame::AlterConfigsResource<'a> {
+impl<'a> AlterableConfigResource<'a> for single::in_frame::AlterConfigsResource<'a> {
     fn key(self) -> (i8, Cow<'a, str>) {
         (self.resource_type, self.resource_name)
     }
@@ -147,16 +147,16 @@ impl<'a> Resource<'a> for single::in_frame::AlterConfigsResource<'a> {
         self.configs.len()
     }
 
-    fn changes(&self) -> Changes {
+    fn changes(&self) -> ConfigAlterations {
         let configs = self.configs.iter().take(CONFIGS_MAX);
         let changes = configs.map(|config| {
             let value = config.value.map(Cow::into_owned);
             (config.name.into_owned(), config.config_operation, value)
         });
-        Changes::Single(changes.collect())
+        ConfigAlterations::Single(changes.collect())
     }
 
-    fn write_result(self, result: ResourceResult, encoder: &mut Encoder, version: i16) {
+    fn write_result(self, result: ConfigResourceResult, encoder: &mut Encoder, version: i16) {
         let result = single::AlterConfigsResourceResponse {
             error_code: result.error_code,
             error_message: result.error_message,
@@ -167,7 +167,7 @@ impl<'a> Resource<'a> for single::in_frame::AlterConfigsResource<'a> {
     }
 }
 
-impl<'a> Resource<'a> for whole::in_frame::AlterConfigsResource<'a> {
+impl<'a> AlterableConfigResource<'a> for whole::in_frame::AlterConfigsResource<'a> {
     fn key(self) -> (i8, Cow<'a, str>) {
         (self.resource_type, self.resource_name)
     }
@@ -176,16 +176,16 @@ impl<'a> Resource<'a> for whole::in_frame::AlterConfigsResource<'a> {
         self.configs.len()
     }
 
-    fn changes(&self) -> Changes {
+    fn changes(&self) -> ConfigAlterations {
         let configs = self.configs.iter().take(CONFIGS_MAX);
         let changes = configs.map(|config| {
             let value = config.value.map(Cow::into_owned);
             (config.name.into_owned(), value)
         });
-        Changes::Whole(changes.collect())
+        ConfigAlterations::Whole(changes.collect())
     }
 
-    fn write_result(self, result: ResourceResult, encoder: &mut Encoder, version: i16) {
+    fn write_result(self, result: ConfigResourceResult, encoder: &mut Encoder, version: i16) {
         let result = whole::AlterConfigsResourceResponse {
             error_code: result.error_code,
             error_message: result.error_message,
@@ -200,13 +200,13 @@ impl<'a> Resource<'a> for whole::in_frame::AlterConfigsResource<'a> {
 /// set.
 async fn alter(
     shard: &Rc<Shard>,
-    requested: Vec<RequestedChanges>,
+    requested: Vec<ResourceConfigChanges>,
     validate_only: bool,
-) -> Vec<Result<(), Refusal>> {
+) -> Vec<Result<(), ApiError>> {
     let (node, count) = (shard.node.clone(), requested.len());
     let written = requested.iter().filter(|_| !validate_only);
     let entities = written.filter_map(|it| it.entity(&shard.image())).collect();
-    let change = Change::new(move |image| {
+    let change = ChangeMetadata::new(move |image| {
         let mut times: HashMap<(i8, &str), usize> = HashMap::new();
         for resource in &requested {
             *times.entry((resource.kind, &resource.name)).or_default() += 1;
@@ -228,25 +228,25 @@ async fn alter(
         if validate_only {
             records.clear();
         }
-        Ok(Decision { records, outcome })
+        Ok(MetadataDecision { records, outcome })
     });
     match shard
-        .ask(METADATA_SHARD, change.of_settings(entities))
+        .send_request(METADATA_SHARD, change.of_settings(entities))
         .await
     {
         Ok(results) => results,
-        Err(refusal) => vec![Err(refusal); count],
+        Err(rejection) => vec![Err(rejection); count],
     }
 }
 
 /// Changes the log levels of this process, which are not part of the metadata.
 fn alter_log_levels(
     node: &Node,
-    resource: &RequestedChanges,
+    resource: &ResourceConfigChanges,
     validate_only: bool,
-) -> Result<(), Refusal> {
-    let invalid = |text: String| Refusal::new(ErrorCode::InvalidRequest, text);
-    let Changes::Single(keys) = &resource.changes else {
+) -> Result<(), ApiError> {
+    let invalid = |text: String| ApiError::new(ErrorCode::InvalidRequest, text);
+    let ConfigAlterations::Single(keys) = &resource.changes else {
         return Err(invalid(format!("Unknown resource type {BROKER_LOGGER}")));
     };
     let me = node.broker_id.0;
@@ -269,30 +269,30 @@ fn alter_log_levels(
 
 fn decide(
     node: &Arc<Node>,
-    image: &Image,
-    resource: &RequestedChanges,
-) -> Result<Vec<Record>, Refusal> {
-    let invalid = |text: String| Refusal::new(ErrorCode::InvalidRequest, text);
-    let kind = ResourceType::from_wire(resource.kind);
-    let Some(kind) = kind.filter(|kind| *kind != ResourceType::Group) else {
+    image: &MetadataImage,
+    resource: &ResourceConfigChanges,
+) -> Result<Vec<MetadataRecord>, ApiError> {
+    let invalid = |text: String| ApiError::new(ErrorCode::InvalidRequest, text);
+    let kind = ConfigResourceType::from_wire(resource.kind);
+    let Some(kind) = kind.filter(|kind| *kind != ConfigResourceType::Group) else {
         return Err(invalid(format!("Unknown resource type {}", resource.kind)));
     };
-    if kind == ResourceType::Broker {
+    if kind == ConfigResourceType::Broker {
         check_broker_name(node, &resource.name).map_err(invalid)?;
     }
     let changes = resource.changes(image, kind).map_err(invalid)?;
     match kind {
-        ResourceType::Broker => {
-            let level = Level::of_resource(&resource.name);
-            let rules = BrokerRules {
+        ConfigResourceType::Broker => {
+            let level = DynamicConfigScope::of_resource(&resource.name);
+            let rules = BrokerConfigRules {
                 find: &dynamic::find,
                 check: &|settings| node.config.check_dynamic(image, level, settings),
             };
             alter_broker(image, &rules, &resource.name, &changes)
         }
-        ResourceType::ClientMetrics => alter_client_metrics(image, &resource.name, &changes),
-        ResourceType::Topic | ResourceType::Group => {
-            let broker = BrokerConfig::new(&node.config, image);
+        ConfigResourceType::ClientMetrics => alter_client_metrics(image, &resource.name, &changes),
+        ConfigResourceType::Topic | ConfigResourceType::Group => {
+            let broker = BrokerConfigDescriber::new(&node.config, image);
             alter_topic(image, &broker.sources(), &resource.name, &changes)
         }
     }
@@ -329,23 +329,23 @@ fn single_changes(
     changes.collect()
 }
 
-impl RequestedChanges {
+impl ResourceConfigChanges {
     /// The entity whose settings a cluster keeps in ZooKeeper.
-    fn entity(&self, image: &Image) -> Option<ConfigEntity> {
-        match ResourceType::from_wire(self.kind)? {
-            ResourceType::Topic => image
+    fn entity(&self, image: &MetadataImage) -> Option<ConfigEntity> {
+        match ConfigResourceType::from_wire(self.kind)? {
+            ConfigResourceType::Topic => image
                 .topic(&self.name)
                 .map(|_| ConfigEntity::Topic(self.name.clone())),
-            ResourceType::Broker => {
+            ConfigResourceType::Broker => {
                 Some(ConfigEntity::Broker(self.name.parse().ok().map(BrokerId)))
             }
-            ResourceType::ClientMetrics | ResourceType::Group => None,
+            ConfigResourceType::ClientMetrics | ConfigResourceType::Group => None,
         }
     }
 
     /// Checks that apply to all types of resources.
-    fn check(&self, times: &HashMap<(i8, &str), usize>) -> Result<(), Refusal> {
-        let invalid = |text: String| Refusal::new(ErrorCode::InvalidRequest, text);
+    fn check(&self, times: &HashMap<(i8, &str), usize>) -> Result<(), ApiError> {
+        let invalid = |text: String| ApiError::new(ErrorCode::InvalidRequest, text);
         if times[&(self.kind, &*self.name)] > 1 {
             let text = "Each resource must appear at most once.";
             return Err(invalid(text.to_owned()));
@@ -356,11 +356,11 @@ impl RequestedChanges {
     /// Checks for duplicate keys and missing values.
     fn check_keys(&self) -> Result<(), String> {
         let keys: Vec<(&str, bool)> = match &self.changes {
-            Changes::Whole(keys) => keys
+            ConfigAlterations::Whole(keys) => keys
                 .iter()
                 .map(|(key, value)| (&**key, value.is_none()))
                 .collect(),
-            Changes::Single(keys) => keys
+            ConfigAlterations::Single(keys) => keys
                 .iter()
                 .map(|(key, operation, value)| (&**key, *operation != DELETE && value.is_none()))
                 .collect(),
@@ -385,11 +385,11 @@ impl RequestedChanges {
 
     fn changes(
         &self,
-        image: &Image,
-        kind: ResourceType,
+        image: &MetadataImage,
+        kind: ConfigResourceType,
     ) -> Result<Vec<(String, KeyChange)>, String> {
         match &self.changes {
-            Changes::Whole(keys) => {
+            ConfigAlterations::Whole(keys) => {
                 let before = image.overrides(kind, &self.name);
                 let removed = before
                     .keys()
@@ -401,7 +401,7 @@ impl RequestedChanges {
                 });
                 Ok(set.chain(removed).collect())
             }
-            Changes::Single(keys) => single_changes(keys),
+            ConfigAlterations::Single(keys) => single_changes(keys),
         }
     }
 }

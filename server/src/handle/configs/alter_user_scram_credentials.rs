@@ -5,25 +5,25 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use controller::scram::{Alteration, SaltedPassword, alter, credential};
+use controller::scram::{SaltedPassword, ScramAlteration, alter, credential};
 use controller::topics::{RECORDS_PER_REQUEST_MAX, too_large};
-use controller::{Messages, Refusal};
+use controller::{ApiError, ErrorMessageBudget};
 use protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
     AlterUserScramCredentialsResult,
 };
 
-use crate::handle::refusal::{code_of, message_of};
-use crate::handle::walk::yield_between_steps;
-use crate::metadata::change::Change;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::handle::error_fields::{code_of, message_of};
+use crate::handle::partition_walker::yield_between_steps;
+use crate::metadata::change::ChangeMetadata;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// The cost of deriving the keys of one credential, in steps.
 const HASHING_STEPS: usize = 64;
 
-pub async fn alter_user_scram_credentials(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn alter_user_scram_credentials(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(AlterUserScramCredentialsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -31,26 +31,28 @@ pub async fn alter_user_scram_credentials(shard: Rc<Shard>, request: Request) ->
     let response = AlterUserScramCredentialsResponse {
         results: match altered(&shard, &body).await {
             Ok(results) => results,
-            Err(refusal) => all_refused(&body, &refusal).await,
+            Err(rejection) => all_rejected(&body, &rejection).await,
         },
         ..Default::default()
     };
-    request.reply(&response, AlterUserScramCredentialsResponse::encode)
+    request.respond(&response, AlterUserScramCredentialsResponse::encode)
 }
 
-type Results<'a> = Vec<AlterUserScramCredentialsResult<'a>>;
+type ScramAlterationResults<'a> = Vec<AlterUserScramCredentialsResult<'a>>;
 
 async fn altered<'a>(
     shard: &Rc<Shard>,
     body: &'a AlterUserScramCredentialsRequest<'_>,
-) -> Result<Results<'a>, Refusal> {
+) -> Result<ScramAlterationResults<'a>, ApiError> {
     // Each needs a record and an expensive key derivation.
     if body.upsertions.len() > RECORDS_PER_REQUEST_MAX {
         return Err(too_large());
     }
     let alterations = alterations(body).await;
-    let change = Change::new(move |image| alter(image, &alterations));
-    let results = shard.ask(METADATA_SHARD, change.by_controller()).await?;
+    let change = ChangeMetadata::new(move |image| alter(image, &alterations));
+    let results = shard
+        .send_request(METADATA_SHARD, change.by_controller())
+        .await?;
     Ok(results
         .into_iter()
         .map(|(at, result)| AlterUserScramCredentialsResult {
@@ -61,33 +63,33 @@ async fn altered<'a>(
         .collect())
 }
 
-async fn all_refused<'a>(
+async fn all_rejected<'a>(
     body: &'a AlterUserScramCredentialsRequest<'_>,
-    refusal: &Refusal,
-) -> Results<'a> {
+    rejection: &ApiError,
+) -> ScramAlterationResults<'a> {
     let mut users = BTreeSet::new();
     for at in 0..body.deletions.len() + body.upsertions.len() {
         users.insert(user(body, at));
         yield_between_steps(at).await;
     }
-    let mut messages = Messages::default();
-    let refused = |user| {
-        let result = messages.admit::<()>(Err(refusal.clone()));
+    let mut messages = ErrorMessageBudget::default();
+    let rejected = |user| {
+        let result = messages.admit::<()>(Err(rejection.clone()));
         AlterUserScramCredentialsResult {
             user: Cow::Borrowed(user),
             error_code: code_of(&result),
             error_message: message_of(result),
         }
     };
-    users.into_iter().map(refused).collect()
+    users.into_iter().map(rejected).collect()
 }
 
 /// Returns the deletions, followed by the upsertions.
-async fn alterations(body: &AlterUserScramCredentialsRequest<'_>) -> Vec<Alteration> {
+async fn alterations(body: &AlterUserScramCredentialsRequest<'_>) -> Vec<ScramAlteration> {
     let mut alterations = Vec::with_capacity(body.deletions.len() + body.upsertions.len());
     for (n, deletion) in body.deletions.iter().enumerate() {
         let user = Box::from(&*deletion.name);
-        alterations.push(Alteration::Remove(user, deletion.mechanism));
+        alterations.push(ScramAlteration::Remove(user, deletion.mechanism));
         yield_between_steps(n).await;
     }
     for (n, upsertion) in body.upsertions.iter().enumerate() {
@@ -97,7 +99,10 @@ async fn alterations(body: &AlterUserScramCredentialsRequest<'_>) -> Vec<Alterat
             salted_password: &upsertion.salted_password,
         };
         let credential = credential(&upsertion.name, upsertion.mechanism, &password);
-        alterations.push(Alteration::Set(Box::from(&*upsertion.name), credential));
+        alterations.push(ScramAlteration::Set(
+            Box::from(&*upsertion.name),
+            credential,
+        ));
         yield_between_steps(HASHING_STEPS * n + HASHING_STEPS - 1).await;
     }
     alterations

@@ -4,10 +4,12 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use controller::quotas::{Alteration, Component, NameFilter, alter, describe};
-use controller::topics::{Mode, RECORDS_PER_REQUEST_MAX};
+use controller::quotas::{
+    ClientQuotaAlteration, QuotaFilterComponent, QuotaNameFilter, alter, describe,
+};
+use controller::topics::{ExecutionMode, RECORDS_PER_REQUEST_MAX};
 use controller::zookeeper::of_client;
-use controller::{Messages, Refusal};
+use controller::{ApiError, ErrorMessageBudget};
 use protocol::error::ErrorCode;
 use protocol::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, RequestEntryData, ResponseEntityData,
@@ -18,27 +20,28 @@ use protocol::messages::describe_client_quotas::{
     EntryData, ValueData,
 };
 
-use crate::handle::refusal::{code_of, message_of};
-use crate::metadata::change::Change;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::handle::error_fields::{code_of, message_of};
+use crate::metadata::change::ChangeMetadata;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::{METADATA_SHARD, Shard};
 
 const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
 const SPECIFIED: i8 = 2;
 
-pub async fn describe_client_quotas(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn describe_client_quotas(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(DescribeClientQuotasRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let image = shard.image();
-    let filter: Result<Vec<Component>, Refusal> = body.components.iter().map(component).collect();
+    let filter: Result<Vec<QuotaFilterComponent>, ApiError> =
+        body.components.iter().map(component).collect();
     let response = match filter.and_then(|filter| describe(&image, &filter, body.strict)) {
-        Err(refusal) => DescribeClientQuotasResponse {
-            error_code: refusal.code.code(),
-            error_message: refusal.message.map(Cow::Owned),
+        Err(rejection) => DescribeClientQuotasResponse {
+            error_code: rejection.code.code(),
+            error_message: rejection.message.map(Cow::Owned),
             entries: None,
             ..Default::default()
         },
@@ -65,20 +68,20 @@ pub async fn describe_client_quotas(shard: Rc<Shard>, request: Request) -> Outco
             }
         }
     };
-    request.reply(&response, DescribeClientQuotasResponse::encode)
+    request.respond(&response, DescribeClientQuotasResponse::encode)
 }
 
-fn component(given: &ComponentData<'_>) -> Result<Component, Refusal> {
-    let invalid = |text: String| Err(Refusal::new(ErrorCode::InvalidRequest, text));
+fn component(given: &ComponentData<'_>) -> Result<QuotaFilterComponent, ApiError> {
+    let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidRequest, text));
     let name = given.r#match.as_deref().map(str::to_owned);
     let names = match (given.match_type, name) {
         (EXACT, None) => {
             let text = "Request specified MATCH_TYPE_EXACT, but set match string to null.";
             return invalid(text.to_owned());
         }
-        (EXACT, name) => NameFilter::Exactly(name),
-        (DEFAULT, None) => NameFilter::Exactly(None),
-        (SPECIFIED, None) => NameFilter::Any,
+        (EXACT, name) => QuotaNameFilter::Exactly(name),
+        (DEFAULT, None) => QuotaNameFilter::Exactly(None),
+        (SPECIFIED, None) => QuotaNameFilter::Any,
         (DEFAULT | SPECIFIED, Some(_)) => {
             let kind = match given.match_type {
                 DEFAULT => "DEFAULT",
@@ -90,23 +93,23 @@ fn component(given: &ComponentData<'_>) -> Result<Component, Refusal> {
         }
         (other, _) => return invalid(format!("Unknown match type {other}")),
     };
-    Ok(Component {
+    Ok(QuotaFilterComponent {
         entity_type: given.entity_type.to_string(),
         names,
     })
 }
 
-pub async fn alter_client_quotas(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn alter_client_quotas(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(AlterClientQuotasRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let mode = match body.validate_only {
-        true => Mode::ValidateOnly,
-        false => Mode::Commit,
+        true => ExecutionMode::ValidateOnly,
+        false => ExecutionMode::Commit,
     };
-    let alterations: Vec<Alteration> = body.entries.iter().map(alteration).collect();
-    let written = alterations.iter().filter(|_| mode == Mode::Commit);
+    let alterations: Vec<ClientQuotaAlteration> = body.entries.iter().map(alteration).collect();
+    let written = alterations.iter().filter(|_| mode == ExecutionMode::Commit);
     let entities = written
         .take(RECORDS_PER_REQUEST_MAX)
         .filter_map(|alteration| {
@@ -115,14 +118,15 @@ pub async fn alter_client_quotas(shard: Rc<Shard>, request: Request) -> Outcome 
             of_client(&client)
         });
     let entities = entities.collect();
-    let change = Change::new(move |image| alter(image, &alterations, mode)).of_settings(entities);
-    let results = match shard.ask(METADATA_SHARD, change).await {
+    let change =
+        ChangeMetadata::new(move |image| alter(image, &alterations, mode)).of_settings(entities);
+    let results = match shard.send_request(METADATA_SHARD, change).await {
         Ok(results) => results,
-        Err(refusal) => {
-            let mut messages = Messages::default();
+        Err(rejection) => {
+            let mut messages = ErrorMessageBudget::default();
             let entries = body.entries.iter().map(alteration);
             entries
-                .map(|entry| (entry.entity, messages.admit(Err(refusal.clone()))))
+                .map(|entry| (entry.entity, messages.admit(Err(rejection.clone()))))
                 .collect()
         }
     };
@@ -143,10 +147,10 @@ pub async fn alter_client_quotas(shard: Rc<Shard>, request: Request) -> Outcome 
         entries: entries.collect(),
         ..Default::default()
     };
-    request.reply(&response, AlterClientQuotasResponse::encode)
+    request.respond(&response, AlterClientQuotasResponse::encode)
 }
 
-fn alteration(entry: &RequestEntryData<'_>) -> Alteration {
+fn alteration(entry: &RequestEntryData<'_>) -> ClientQuotaAlteration {
     let entity = entry.entity.iter().map(|part| {
         let name = part.entity_name.as_deref().map(str::to_owned);
         (part.entity_type.to_string(), name)
@@ -155,7 +159,7 @@ fn alteration(entry: &RequestEntryData<'_>) -> Alteration {
         .ops
         .iter()
         .map(|op| (op.key.to_string(), (!op.remove).then_some(op.value)));
-    Alteration {
+    ClientQuotaAlteration {
         entity: entity.collect(),
         ops: ops.collect(),
     }

@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use controller::config_source::{ConfigEntry, ConfigSource, Doc};
-use controller::image::ResourceType;
-use controller::{Image, topic_name};
+use controller::config_source::{ConfigEntry, ConfigKeyDoc, ConfigSource};
+use controller::image::ConfigResourceType;
+use controller::{MetadataImage, topic_name};
 use protocol::error::ErrorCode;
 use protocol::messages::describe_configs::in_frame::{
     DescribeConfigsRequest, DescribeConfigsResource,
@@ -17,12 +17,12 @@ use protocol::messages::describe_configs::{
     DescribeConfigsSynonym,
 };
 
-use crate::handle::walk::yield_between_steps;
+use crate::handle::partition_walker::yield_between_steps;
 
-use crate::config::describe::BrokerConfig;
+use crate::config::describe::BrokerConfigDescriber;
 use crate::logging::levels;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
 const TOPIC: i8 = 2;
@@ -38,19 +38,19 @@ const RESOURCE_BYTES: usize = 4 * 1024;
 const REPEATED_BYTES_MAX: usize = 16 * 1024 * 1024;
 const REPEATED: &str = "The resource is described already.";
 
-pub async fn describe_configs(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn describe_configs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(DescribeConfigsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let version = request.version();
     let image = shard.image();
-    let broker = BrokerConfig::new(&shard.config, &image);
+    let broker = BrokerConfigDescriber::new(&shard.config, &image);
     let unexpected = unexpected(&body).await;
     let estimate = RESOURCE_BYTES * body.resources.len();
     let estimate = estimate.min(REPEATED_BYTES_MAX);
     request.wait_for_room(&shard, estimate).await;
-    let mut encoder = request.begin_reply();
+    let mut encoder = request.begin_response();
     let response = DescribeConfigsResponse::default();
     response.begin(&mut encoder, version, body.resources.len());
     let mut described = HashSet::new();
@@ -87,7 +87,7 @@ pub async fn describe_configs(shard: Rc<Shard>, request: Request) -> Outcome {
         yield_between_steps(n).await;
     }
     response.end_results(&mut encoder, version);
-    request.finish_reply(encoder)
+    request.finish_response(encoder)
 }
 
 /// Checks the resource types. As in Kafka, one invalid type rejects the whole request.
@@ -106,8 +106,8 @@ async fn unexpected(body: &DescribeConfigsRequest<'_>) -> Option<String> {
 
 fn entries(
     shard: &Shard,
-    broker: &BrokerConfig<'_>,
-    image: &Image,
+    broker: &BrokerConfigDescriber<'_>,
+    image: &MetadataImage,
     resource: &DescribeConfigsResource<'_>,
 ) -> Result<Vec<ConfigEntry>, (ErrorCode, String)> {
     let name = &*resource.resource_name;
@@ -169,12 +169,12 @@ fn plain(name: &str, value: &str, source: ConfigSource) -> ConfigEntry {
         sensitive: false,
         synonyms: Vec::new(),
         kind: None,
-        doc: Doc::Empty,
+        doc: ConfigKeyDoc::Empty,
     }
 }
 
-fn client_metrics(image: &Image, name: &str) -> Vec<ConfigEntry> {
-    let settings = image.overrides(ResourceType::ClientMetrics, name);
+fn client_metrics(image: &MetadataImage, name: &str) -> Vec<ConfigEntry> {
+    let settings = image.overrides(ConfigResourceType::ClientMetrics, name);
     let source = ConfigSource::ClientMetrics;
     let entries = settings
         .iter()
@@ -227,9 +227,9 @@ fn config<'a>(
             .collect(),
         config_type: entry.kind.map_or(0, |kind| kind.wire_id()),
         documentation: match entry.doc {
-            Doc::Text(doc) => body.include_documentation.then_some(Cow::Borrowed(doc)),
-            Doc::Unknown => None,
-            Doc::Empty => Some(Cow::Borrowed("")),
+            ConfigKeyDoc::Text(doc) => body.include_documentation.then_some(Cow::Borrowed(doc)),
+            ConfigKeyDoc::Unknown => None,
+            ConfigKeyDoc::Empty => Some(Cow::Borrowed("")),
         },
     }
 }

@@ -4,19 +4,22 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use controller::{Image, Messages, Refusal};
+use controller::{ApiError, ErrorMessageBudget, MetadataImage};
 use protocol::error::ErrorCode;
 use protocol::messages::describe_user_scram_credentials::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
     DescribeUserScramCredentialsResult,
 };
 
-use crate::handle::refusal::message_of;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::handle::error_fields::message_of;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
-pub async fn describe_user_scram_credentials(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn describe_user_scram_credentials(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+) -> RequestOutcome {
     let body = match request.body(DescribeUserScramCredentialsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -34,7 +37,7 @@ pub async fn describe_user_scram_credentials(shard: Rc<Shard>, request: Request)
             }
         }
     }
-    let mut messages = Messages::default();
+    let mut messages = ErrorMessageBudget::default();
     let results = times.into_iter();
     let response = DescribeUserScramCredentialsResponse {
         results: results
@@ -42,14 +45,14 @@ pub async fn describe_user_scram_credentials(shard: Rc<Shard>, request: Request)
             .collect(),
         ..Default::default()
     };
-    request.reply(&response, DescribeUserScramCredentialsResponse::encode)
+    request.respond(&response, DescribeUserScramCredentialsResponse::encode)
 }
 
 fn described<'a>(
-    image: &Image,
+    image: &MetadataImage,
     user: &'a str,
     times: usize,
-    messages: &mut Messages,
+    messages: &mut ErrorMessageBudget,
 ) -> DescribeUserScramCredentialsResult<'a> {
     let found = image.scram_credentials_of(user).into_iter();
     let found: Vec<_> = found
@@ -76,9 +79,9 @@ fn described<'a>(
     match error {
         None => result.credential_infos = found,
         Some((code, text)) => {
-            let refused = messages.admit::<()>(Err(Refusal::new(code, format!("{text}{user}"))));
+            let rejected = messages.admit::<()>(Err(ApiError::new(code, format!("{text}{user}"))));
             result.error_code = code.code();
-            result.error_message = message_of(refused);
+            result.error_message = message_of(rejected);
         }
     }
     result

@@ -5,21 +5,24 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use controller::image::ResourceType;
+use controller::image::ConfigResourceType;
 use protocol::messages::list_client_metrics_resources::{
     ClientMetricsResource, ListClientMetricsResourcesRequest, ListClientMetricsResourcesResponse,
 };
 
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
-pub async fn list_client_metrics_resources(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn list_client_metrics_resources(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+) -> RequestOutcome {
     if let Err(outcome) = request.body(ListClientMetricsResourcesRequest::decode) {
         return outcome;
     }
     let image = shard.image();
-    let names = image.resources_with_overrides(ResourceType::ClientMetrics);
+    let names = image.resources_with_overrides(ConfigResourceType::ClientMetrics);
     let response = ListClientMetricsResourcesResponse {
         client_metrics_resources: names
             .map(|name| ClientMetricsResource {
@@ -28,5 +31,5 @@ pub async fn list_client_metrics_resources(shard: Rc<Shard>, request: Request) -
             .collect(),
         ..Default::default()
     };
-    request.reply(&response, ListClientMetricsResourcesResponse::encode)
+    request.respond(&response, ListClientMetricsResourcesResponse::encode)
 }

@@ -11,11 +11,11 @@ use protocol::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
 };
 
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
-pub async fn consumer_group_heartbeat(_shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn consumer_group_heartbeat(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     if let Err(outcome) = request.body(ConsumerGroupHeartbeatRequest::decode) {
         return outcome;
     }
@@ -23,10 +23,10 @@ pub async fn consumer_group_heartbeat(_shard: Rc<Shard>, request: Request) -> Ou
         error_code: ErrorCode::UnsupportedVersion.code(),
         ..Default::default()
     };
-    request.reply(&response, ConsumerGroupHeartbeatResponse::encode)
+    request.respond(&response, ConsumerGroupHeartbeatResponse::encode)
 }
 
-pub async fn consumer_group_describe(_shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn consumer_group_describe(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(ConsumerGroupDescribeRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -40,5 +40,5 @@ pub async fn consumer_group_describe(_shard: Rc<Shard>, request: Request) -> Out
         groups: groups.collect(),
         ..Default::default()
     };
-    request.reply(&response, ConsumerGroupDescribeResponse::encode)
+    request.respond(&response, ConsumerGroupDescribeResponse::encode)
 }

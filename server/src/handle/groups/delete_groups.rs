@@ -11,14 +11,14 @@ use protocol::messages::delete_groups::{
 };
 
 use crate::coordination::groups;
-use crate::logging::limit::Limit;
-use crate::logging::text::Quoted;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::text::QuotedText;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::STEPS_MAX;
 use crate::shard::Shard;
 
-pub async fn delete_groups(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn delete_groups(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(DeleteGroupsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -27,18 +27,18 @@ pub async fn delete_groups(shard: Rc<Shard>, request: Request) -> Outcome {
     let ids: Vec<&str> = ids.into_iter().collect();
     let mut results = Vec::with_capacity(ids.len());
     for ids in ids.chunks(STEPS_MAX) {
-        let asked = ids.iter().map(ToString::to_string).collect();
-        let answers = groups::ask_each(&shard, asked, group::Request::Delete).await;
-        results.extend(ids.iter().zip(answers).map(|(id, (_, answer))| {
-            let error = match answer {
-                Ok(group::Reply::Delete(error)) | Err(error) => error,
+        let requested = ids.iter().map(ToString::to_string).collect();
+        let responses = groups::send_to_each(&shard, requested, group::GroupRequest::Delete).await;
+        results.extend(ids.iter().zip(responses).map(|(id, (_, result))| {
+            let error = match result {
+                Ok(group::GroupResponse::Delete(error)) | Err(error) => error,
                 Ok(_) => unreachable!("unexpected reply to a deletion"),
             };
-            static LINES: Limit = Limit::new(1000, 5);
+            static LINES: LogRateLimit = LogRateLimit::new(1000, 5);
             if error == ErrorCode::None
                 && let Some(more) = LINES.due(id)
             {
-                let (group, peer) = (Quoted(id), request.peer);
+                let (group, peer) = (QuotedText(id), request.peer);
                 tracing::info!(%group, %peer, "deleted a group with its offsets at a client's request{more}");
             }
             DeletableGroupResult {
@@ -52,5 +52,5 @@ pub async fn delete_groups(shard: Rc<Shard>, request: Request) -> Outcome {
         results,
         ..Default::default()
     };
-    request.reply(&response, DeleteGroupsResponse::encode)
+    request.respond(&response, DeleteGroupsResponse::encode)
 }

@@ -14,30 +14,30 @@ use protocol::messages::describe_groups::{
 use crate::coordination::groups;
 use crate::handle::authorized_operations;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::STEPS_MAX;
 use crate::shard::Shard;
 
-pub async fn describe_groups(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn describe_groups(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(DescribeGroupsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let (mut seen, mut count) = (HashSet::new(), 0);
     let version = request.version();
-    let mut encoder = request.begin_reply();
+    let mut encoder = request.begin_response();
     let response = DescribeGroupsResponse::default();
     response.begin(&mut encoder, version, body.groups.len());
     let begins_at = encoder.len();
     for named in body.groups.chunks(STEPS_MAX) {
         let ids: BTreeSet<&str> = named.iter().map(|id| &**id).collect();
         let ids = ids.into_iter().map(ToOwned::to_owned).collect();
-        let answers = groups::ask_each(&shard, ids, group::Request::Describe).await;
-        let mut of_id: HashMap<String, DescribedGroup<'_>> = answers
+        let responses = groups::send_to_each(&shard, ids, group::GroupRequest::Describe).await;
+        let mut of_id: HashMap<String, DescribedGroup<'_>> = responses
             .into_iter()
-            .map(|(id, answer)| {
-                let described = described(&id, answer, body.include_authorized_operations);
+            .map(|(id, result)| {
+                let described = described(&id, result, body.include_authorized_operations);
                 (id, described)
             })
             .collect();
@@ -58,16 +58,16 @@ pub async fn describe_groups(shard: Rc<Shard>, request: Request) -> Outcome {
     }
     encoder.recount(begins_at, body.groups.len(), count);
     response.end_groups(&mut encoder, version);
-    request.finish_reply(encoder)
+    request.finish_response(encoder)
 }
 
 fn described(
     id: &str,
-    answer: Result<group::Reply, ErrorCode>,
+    result: Result<group::GroupResponse, ErrorCode>,
     with_operations: bool,
 ) -> DescribedGroup<'static> {
-    let mut described = match answer {
-        Ok(group::Reply::Describe(described)) => described,
+    let mut described = match result {
+        Ok(group::GroupResponse::Describe(described)) => described,
         Ok(_) => unreachable!("unexpected reply to a description"),
         Err(error) => DescribedGroup {
             error_code: error.code(),
@@ -78,7 +78,7 @@ fn described(
     let is_described = described.error_code == ErrorCode::None.code();
     described.authorized_operations = match is_described && with_operations {
         true => authorized_operations::GROUP,
-        false => authorized_operations::NOT_ASKED,
+        false => authorized_operations::NOT_REQUESTED,
     };
     described
 }

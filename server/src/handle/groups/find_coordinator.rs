@@ -9,16 +9,16 @@ use protocol::error::ErrorCode;
 use protocol::messages::find_coordinator::in_frame::FindCoordinatorRequest;
 use protocol::messages::find_coordinator::{Coordinator, FindCoordinatorResponse};
 
-use crate::handle::duplicates::{DuplicateFinder, Occurrence};
-use crate::handle::walk::yield_between_steps;
+use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
+use crate::handle::partition_walker::yield_between_steps;
 use crate::shard::STEPS_MAX;
 
 use crate::coordination::internal_topic;
-use crate::logging::limit::Limit;
-use crate::logging::text::Quoted;
+use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::text::QuotedText;
 use crate::node::BrokerAddress;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
 /// The first version with several keys.
@@ -30,7 +30,7 @@ const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
-pub async fn find_coordinator(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn find_coordinator(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(FindCoordinatorRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -55,18 +55,18 @@ pub async fn find_coordinator(shard: Rc<Shard>, request: Request) -> Outcome {
         port: described.port,
         ..Default::default()
     };
-    request.reply(&response, FindCoordinatorResponse::encode)
+    request.respond(&response, FindCoordinatorResponse::encode)
 }
 
 /// Handles a request with several keys. If there are very many, duplicates are omitted.
 async fn find_all(
     shard: &Rc<Shard>,
-    request: &Request,
+    request: &ApiRequest,
     body: &FindCoordinatorRequest<'_>,
-) -> Outcome {
+) -> RequestOutcome {
     let version = request.version();
     let keys = &body.coordinator_keys;
-    let mut encoder = request.begin_reply();
+    let mut encoder = request.begin_response();
     let response = FindCoordinatorResponse::default();
     response.begin(&mut encoder, version, keys.len());
     let begins_at = encoder.len();
@@ -75,9 +75,9 @@ async fn find_all(
     for n in 0..keys.len() {
         let place = each.bytes_left();
         let key = each.next().expect("there are more keys");
-        let is_new = names
-            .as_mut()
-            .is_none_or(|names| names.add(place, &key, |at| keys.at(at)) == Occurrence::First);
+        let is_new = names.as_mut().is_none_or(|names| {
+            names.add(place, &key, |at| keys.at(at)) == ElementOccurrence::First
+        });
         if is_new {
             let found = find(shard, request, body.key_type, &key).await;
             coordinator(key, body.key_type, found).write(&mut encoder, version);
@@ -87,7 +87,7 @@ async fn find_all(
     }
     encoder.recount(begins_at, keys.len(), described);
     response.end_coordinators(&mut encoder, version);
-    request.finish_reply(encoder)
+    request.finish_response(encoder)
 }
 
 /// The response for one key. As in Kafka, an error has a message only if the key type is invalid.
@@ -123,7 +123,7 @@ fn coordinator(
 /// it does not exist.
 async fn find(
     shard: &Rc<Shard>,
-    request: &Request,
+    request: &ApiRequest,
     key_type: i8,
     key: &str,
 ) -> Result<BrokerAddress, ErrorCode> {
@@ -154,10 +154,13 @@ async fn find(
         }
         None => "its partition has no leader",
     };
-    static LINES: Limit = Limit::few();
+    static LINES: LogRateLimit = LogRateLimit::few();
     let is_new = state.is_none_or(|state| state.leader_epoch.0 < 0);
     if let Some(more) = LINES.due((topic, reason, is_new)) {
-        let (key, partition) = (Quoted(key), TopicPartition::new(topic, partition.partition));
+        let (key, partition) = (
+            QuotedText(key),
+            TopicPartition::new(topic, partition.partition),
+        );
         match is_new {
             true => {
                 tracing::info!(%key, %partition, "a group or transactional id has no coordinator yet: {reason}{more}")

@@ -13,10 +13,10 @@ use protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 
 use crate::coordination::groups;
 use crate::entropy::random_uuid;
-use crate::logging::limit::Limit;
-use crate::logging::text::Quoted;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::text::QuotedText;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
 /// The first version with a separate rebalance timeout.
@@ -28,32 +28,36 @@ const NULL_PROTOCOL_SINCE: i16 = 7;
 /// The first version in which the leader may have nothing to assign (KIP-814).
 const SKIP_ASSIGNMENT_SINCE: i16 = 9;
 
-pub async fn join_group(shard: Rc<Shard>, mut request: Request) -> Outcome {
+pub async fn join_group(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOutcome {
     let body = match request.body(JoinGroupRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let version = request.version();
-    let mut asked = body.into_owned();
+    let mut requested = body.into_owned();
     if version < REBALANCE_TIMEOUT_SINCE {
-        asked.rebalance_timeout_ms = asked.session_timeout_ms;
+        requested.rebalance_timeout_ms = requested.session_timeout_ms;
     }
-    let (group_id, member_id) = (asked.group_id.to_string(), asked.member_id.to_string());
-    let join = group::Join {
+    let (group_id, member_id) = (
+        requested.group_id.to_string(),
+        requested.member_id.to_string(),
+    );
+    let join = group::JoinGroupInput {
         client_id: request.client_id(),
         client_host: request.client_host(),
         random_id: random_uuid(),
-        requires_known_id: version >= KNOWN_ID_SINCE && asked.group_instance_id.is_none(),
+        requires_known_id: version >= KNOWN_ID_SINCE && requested.group_instance_id.is_none(),
         may_skip_assignment: version >= SKIP_ASSIGNMENT_SINCE,
-        request: asked,
+        request: requested,
     };
     let client_id = join.client_id.clone();
     // The coordinator has what it needs, and the response may take minutes.
     request.frame = Bytes::new();
     drop(request.permit.take());
-    let joined = groups::ask(&shard, &group_id, group::Request::Join(Box::new(join))).await;
+    let joined =
+        groups::send_request(&shard, &group_id, group::GroupRequest::Join(Box::new(join))).await;
     let mut response = match joined {
-        Ok(group::Reply::Join(response)) => response,
+        Ok(group::GroupResponse::Join(response)) => response,
         Ok(_) => unreachable!("unexpected reply to a join"),
         Err(error) => JoinGroupResponse {
             error_code: error.code(),
@@ -62,21 +66,22 @@ pub async fn join_group(shard: Rc<Shard>, mut request: Request) -> Outcome {
             ..Default::default()
         },
     };
-    static REFUSALS: Limit = Limit::few();
-    if let Some(reason) = lasting_refusal(response.error_code)
-        && let Some(more) = REFUSALS.due((&group_id, reason))
+    static REJECTIONS: LogRateLimit = LogRateLimit::few();
+    if let Some(reason) = lasting_rejection(response.error_code)
+        && let Some(more) = REJECTIONS.due((&group_id, reason))
     {
-        let (group, client_id, peer) = (Quoted(&group_id), Quoted(&client_id), request.peer);
+        let (group, client_id, peer) =
+            (QuotedText(&group_id), QuotedText(&client_id), request.peer);
         tracing::warn!(%group, %client_id, %peer, "a client cannot join a group: {reason}{more}");
     }
     if version < NULL_PROTOCOL_SINCE {
         response.protocol_name.get_or_insert_default();
     }
-    request.reply(&response, JoinGroupResponse::encode)
+    request.respond(&response, JoinGroupResponse::encode)
 }
 
 /// The reason for an error that another attempt would have too.
-fn lasting_refusal(code: i16) -> Option<&'static str> {
+fn lasting_rejection(code: i16) -> Option<&'static str> {
     Some(match ErrorCode::from_code(code)? {
         ErrorCode::InvalidSessionTimeout => {
             "its session.timeout.ms is outside group.min.session.timeout.ms and group.max.session.timeout.ms"

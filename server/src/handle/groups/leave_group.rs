@@ -6,28 +6,34 @@ use coordinator::group::request as group;
 use protocol::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
 
 use crate::coordination::groups;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
 /// The first version with several members.
 const BATCHED_SINCE: i16 = 3;
 
-pub async fn leave_group(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn leave_group(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(LeaveGroupRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    let mut asked = Box::new(body.into_owned());
+    let mut requested = Box::new(body.into_owned());
     if request.version() < BATCHED_SINCE {
-        asked.members = vec![MemberIdentity {
-            member_id: asked.member_id.clone(),
+        requested.members = vec![MemberIdentity {
+            member_id: requested.member_id.clone(),
             ..Default::default()
         }];
     }
-    let group_id = asked.group_id.to_string();
-    let mut response = match groups::ask(&shard, &group_id, group::Request::Leave(asked)).await {
-        Ok(group::Reply::Leave(response)) => response,
+    let group_id = requested.group_id.to_string();
+    let mut response = match groups::send_request(
+        &shard,
+        &group_id,
+        group::GroupRequest::Leave(requested),
+    )
+    .await
+    {
+        Ok(group::GroupResponse::Leave(response)) => response,
         Ok(_) => unreachable!("unexpected reply to a leave"),
         Err(error) => LeaveGroupResponse {
             error_code: error.code(),
@@ -40,5 +46,5 @@ pub async fn leave_group(shard: Rc<Shard>, request: Request) -> Outcome {
             response.error_code = only.error_code;
         }
     }
-    request.reply(&response, LeaveGroupResponse::encode)
+    request.respond(&response, LeaveGroupResponse::encode)
 }

@@ -5,17 +5,17 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use controller::topic_name::CONSUMER_OFFSETS;
-use coordinator::group::request::{self as group, ListFilter};
+use coordinator::group::request::{self as group, ListGroupsFilter};
 use protocol::error::ErrorCode;
 use protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 
-use crate::coordination::groups::Groups;
-use crate::coordination::{consult_each, internal_topic};
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::coordination::groups::GroupCoordinator;
+use crate::coordination::{call_coordinators, internal_topic};
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
-pub async fn list_groups(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn list_groups(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(ListGroupsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -26,7 +26,7 @@ pub async fn list_groups(shard: Rc<Shard>, request: Request) -> Outcome {
         let names: BTreeSet<String> = names.collect();
         names.into_iter().collect()
     };
-    let filter = ListFilter {
+    let filter = ListGroupsFilter {
         states: owned(&body.states_filter),
         types: owned(&body.types_filter),
     };
@@ -35,12 +35,13 @@ pub async fn list_groups(shard: Rc<Shard>, request: Request) -> Outcome {
     let mut response = ListGroupsResponse::default();
     while !parts.is_empty() {
         let keys: Vec<_> = parts.iter().map(|(key, _)| *key).collect();
-        let asked = parts.drain(..);
-        let asked = asked.map(|(key, after)| (key, group::Request::List(filter.clone(), after)));
-        let answers = consult_each::<Groups>(&shard, asked.collect()).await;
-        for (key, answer) in keys.into_iter().zip(answers) {
-            match answer {
-                Ok(group::Reply::List(page)) => {
+        let requested = parts.drain(..);
+        let requested =
+            requested.map(|(key, after)| (key, group::GroupRequest::List(filter.clone(), after)));
+        let responses = call_coordinators::<GroupCoordinator>(&shard, requested.collect()).await;
+        for (key, result) in keys.into_iter().zip(responses) {
+            match result {
+                Ok(group::GroupResponse::List(page)) => {
                     response.groups.extend(page.listed);
                     parts.extend(page.next_after.map(|after| (key, Some(after))));
                 }
@@ -54,5 +55,5 @@ pub async fn list_groups(shard: Rc<Shard>, request: Request) -> Outcome {
         }
         ring::yield_now().await;
     }
-    request.reply(&response, ListGroupsResponse::encode)
+    request.respond(&response, ListGroupsResponse::encode)
 }

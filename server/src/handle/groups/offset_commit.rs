@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use controller::topic_name::CONSUMER_OFFSETS;
-use coordinator::group::request::{self as group, CommitOffsets};
+use coordinator::group::request::{self as group, OffsetCommitInput};
 use engine::config::StoredCompression;
 use protocol::batch::Compression;
 use protocol::error::ErrorCode;
@@ -15,13 +15,13 @@ use protocol::messages::offset_commit::{
 };
 
 use crate::coordination::groups;
-use crate::handle::walk::yield_between_steps;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::handle::partition_walker::yield_between_steps;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::STEPS_MAX;
 use crate::shard::Shard;
 
-pub async fn offset_commit(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn offset_commit(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(OffsetCommitRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -33,33 +33,34 @@ pub async fn offset_commit(shard: Rc<Shard>, request: Request) -> Outcome {
         topic.partition(PartitionIndex(index)).map(drop)
     })
     .await;
-    let mut answers = answer(&unknown, ErrorCode::UnknownTopicOrPartition).await;
+    let mut results = topic_results(&unknown, ErrorCode::UnknownTopicOrPartition).await;
     if known.is_empty() {
-        return reply(&request, answers);
+        return respond(&request, results);
     }
     if request.version() == 0 {
         // Kafka stores these offsets in ZooKeeper, so the whole request is rejected.
-        answers.extend(answer(&known, ErrorCode::None).await);
-        let topics = failed(answers, ErrorCode::UnsupportedVersion).await;
-        return reply(&request, merged(topics));
+        results.extend(topic_results(&known, ErrorCode::None).await);
+        let topics = failed(results, ErrorCode::UnsupportedVersion).await;
+        return respond(&request, merged(topics));
     }
     let group_id = body.group_id.to_string();
-    let unanswered = answer(&known, ErrorCode::None).await;
+    let known_results = topic_results(&known, ErrorCode::None).await;
     body.topics = known;
-    let asked = Box::new(CommitOffsets {
+    let requested = Box::new(OffsetCommitInput {
         batch_bytes_max: batch_bytes_max(
             &shard,
             body.topics.iter().map(|topic| topic.partitions.len()).sum(),
         ),
         request: body,
     });
-    let committed = groups::ask(&shard, &group_id, group::Request::Commit(asked)).await;
-    answers.extend(match committed {
-        Ok(group::Reply::Commit(response)) => response.topics,
+    let committed =
+        groups::send_request(&shard, &group_id, group::GroupRequest::Commit(requested)).await;
+    results.extend(match committed {
+        Ok(group::GroupResponse::Commit(response)) => response.topics,
         Ok(_) => unreachable!("unexpected reply to a commit"),
-        Err(error) => failed(unanswered, error).await,
+        Err(error) => failed(known_results, error).await,
     });
-    reply(&request, merged(answers))
+    respond(&request, merged(results))
 }
 
 /// Returns the maximum size of a batch of offsets. It only matters for commits of very many
@@ -76,13 +77,13 @@ pub fn batch_bytes_max(shard: &Shard, partitions: usize) -> Option<usize> {
     }
 }
 
-type Topic = OffsetCommitRequestTopic<'static>;
+type OwnedOffsetCommitTopic = OffsetCommitRequestTopic<'static>;
 
 /// Splits the partitions into existing and unknown ones.
 async fn split(
-    topics: Vec<Topic>,
+    topics: Vec<OwnedOffsetCommitTopic>,
     exists: impl Fn(&str, i32) -> Option<()>,
-) -> (Vec<Topic>, Vec<Topic>) {
+) -> (Vec<OwnedOffsetCommitTopic>, Vec<OwnedOffsetCommitTopic>) {
     let (mut known, mut unknown) = (Vec::new(), Vec::new());
     let mut step = 0;
     for topic in topics {
@@ -109,11 +110,11 @@ async fn split(
 }
 
 /// Returns a result with this error code for each partition.
-async fn answer(
+async fn topic_results(
     topics: &[OffsetCommitRequestTopic<'_>],
     error: ErrorCode,
 ) -> Vec<OffsetCommitResponseTopic<'static>> {
-    let mut answers = Vec::with_capacity(topics.len());
+    let mut results = Vec::with_capacity(topics.len());
     let mut step = 0;
     for topic in topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
@@ -125,14 +126,14 @@ async fn answer(
             yield_between_steps(step).await;
             step += 1;
         }
-        answers.push(OffsetCommitResponseTopic {
+        results.push(OffsetCommitResponseTopic {
             name: topic.name.to_string().into(),
             partitions,
         });
         yield_between_steps(step).await;
         step += 1;
     }
-    answers
+    results
 }
 
 /// Sets this error code for every partition.
@@ -163,10 +164,13 @@ fn merged(
     topics
 }
 
-fn reply(request: &Request, topics: Vec<OffsetCommitResponseTopic<'static>>) -> Outcome {
+fn respond(
+    request: &ApiRequest,
+    topics: Vec<OffsetCommitResponseTopic<'static>>,
+) -> RequestOutcome {
     let response = OffsetCommitResponse {
         topics,
         ..Default::default()
     };
-    request.reply(&response, OffsetCommitResponse::encode)
+    request.respond(&response, OffsetCommitResponse::encode)
 }

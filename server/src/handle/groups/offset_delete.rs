@@ -12,21 +12,21 @@ use protocol::messages::offset_delete::{
 };
 
 use crate::coordination::groups;
-use crate::logging::limit::Limit;
-use crate::logging::text::Quoted;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::text::QuotedText;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
-pub async fn offset_delete(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn offset_delete(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(OffsetDeleteRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let image = shard.image();
-    let mut asked = Box::new(body.into_owned());
+    let mut requested = Box::new(body.into_owned());
     let mut unknown = Vec::new();
-    for topic in &mut asked.topics {
+    for topic in &mut requested.topics {
         let known = image.topic(&topic.name);
         let exists = |index| known.is_some_and(|known| known.partition(index).is_some());
         let mut partitions = Vec::new();
@@ -47,18 +47,25 @@ pub async fn offset_delete(shard: Rc<Shard>, request: Request) -> Outcome {
             });
         }
     }
-    asked.topics.retain(|topic| !topic.partitions.is_empty());
-    let group_id = asked.group_id.to_string();
-    let answer = groups::ask(&shard, &group_id, group::Request::DeleteOffsets(asked)).await;
-    let mut response = match answer {
-        Ok(group::Reply::DeleteOffsets(response)) => response,
+    requested
+        .topics
+        .retain(|topic| !topic.partitions.is_empty());
+    let group_id = requested.group_id.to_string();
+    let result = groups::send_request(
+        &shard,
+        &group_id,
+        group::GroupRequest::DeleteOffsets(requested),
+    )
+    .await;
+    let mut response = match result {
+        Ok(group::GroupResponse::DeleteOffsets(response)) => response,
         Ok(_) => unreachable!("unexpected reply to a deletion of offsets"),
         Err(error) => OffsetDeleteResponse {
             error_code: error.code(),
             ..Default::default()
         },
     };
-    static LINES: Limit = Limit::new(1000, 5);
+    static LINES: LogRateLimit = LogRateLimit::new(1000, 5);
     let results = response.topics.iter().flat_map(|topic| &topic.partitions);
     let partitions = results
         .filter(|it| it.error_code == ErrorCode::None.code())
@@ -66,7 +73,7 @@ pub async fn offset_delete(shard: Rc<Shard>, request: Request) -> Outcome {
     if partitions > 0
         && let Some(more) = LINES.due(&group_id)
     {
-        let (group, peer) = (Quoted(&group_id), request.peer);
+        let (group, peer) = (QuotedText(&group_id), request.peer);
         tracing::info!(%group, partitions, %peer, "deleted offsets of a group at a client's request{more}");
     }
     if response.error_code == ErrorCode::None.code() {
@@ -84,5 +91,5 @@ pub async fn offset_delete(shard: Rc<Shard>, request: Request) -> Outcome {
             }
         }
     }
-    request.reply(&response, OffsetDeleteResponse::encode)
+    request.respond(&response, OffsetDeleteResponse::encode)
 }

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use coordinator::group::request::{self as group, FetchOffsets};
+use coordinator::group::request::{self as group, OffsetFetchInput};
 use protocol::error::ErrorCode;
 use protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
@@ -16,8 +16,8 @@ use protocol::messages::offset_fetch::{
 
 use crate::coordination::groups;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
 /// The first version with an error code for the whole group.
@@ -25,7 +25,7 @@ const GROUP_ERROR_SINCE: i16 = 2;
 /// The first version with several groups.
 const BATCHED_SINCE: i16 = 8;
 
-pub async fn offset_fetch(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn offset_fetch(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(OffsetFetchRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -34,18 +34,19 @@ pub async fn offset_fetch(shard: Rc<Shard>, request: Request) -> Outcome {
     let require_stable = body.require_stable;
     if version >= BATCHED_SINCE {
         let mut groups = Vec::with_capacity(body.groups.len());
-        let mut asked_before = HashMap::new();
+        let mut requested_before = HashMap::new();
         let mut response_bytes = 0;
-        for mut asked in body.groups {
-            let before: &mut RequestedOffsets =
-                asked_before.entry(asked.group_id.clone()).or_default();
+        for mut requested in body.groups {
+            let before: &mut RequestedGroupOffsets = requested_before
+                .entry(requested.group_id.clone())
+                .or_default();
             if response_bytes < REPEATS_BYTES_MAX {
-                *before = RequestedOffsets::default();
+                *before = RequestedGroupOffsets::default();
             }
-            if !before.add(&mut asked) {
+            if !before.add(&mut requested) {
                 continue;
             }
-            let described = fetch(&shard, version, asked, require_stable).await;
+            let described = fetch(&shard, version, requested, require_stable).await;
             response_bytes += bytes_of(&described);
             groups.push(described);
         }
@@ -53,16 +54,16 @@ pub async fn offset_fetch(shard: Rc<Shard>, request: Request) -> Outcome {
             groups,
             ..Default::default()
         };
-        return request.reply(&response, OffsetFetchResponse::encode);
+        return request.respond(&response, OffsetFetchResponse::encode);
     }
-    let mut asked = single(body);
-    RequestedOffsets::default().add(&mut asked);
+    let mut requested = single(body);
+    RequestedGroupOffsets::default().add(&mut requested);
     let described = match version {
         // Kafka stores these offsets in ZooKeeper.
-        0 => failed(&asked, version, ErrorCode::UnsupportedVersion),
-        _ => fetch(&shard, version, asked, require_stable).await,
+        0 => failed(&requested, version, ErrorCode::UnsupportedVersion),
+        _ => fetch(&shard, version, requested, require_stable).await,
     };
-    request.reply(&flat(described), OffsetFetchResponse::encode)
+    request.respond(&flat(described), OffsetFetchResponse::encode)
 }
 
 /// The approximate size of a group's response.
@@ -79,12 +80,12 @@ fn bytes_of(described: &OffsetFetchResponseGroup<'_>) -> usize {
 
 /// The offsets that were requested of one group.
 #[derive(Default)]
-struct RequestedOffsets<'a> {
+struct RequestedGroupOffsets<'a> {
     all: bool,
     partitions: HashMap<Cow<'a, str>, HashSet<i32>>,
 }
 
-impl<'a> RequestedOffsets<'a> {
+impl<'a> RequestedGroupOffsets<'a> {
     /// Removes from `group` what was requested before. Returns false if nothing remains.
     fn add(&mut self, group: &mut OffsetFetchRequestGroup<'a>) -> bool {
         let Some(topics) = &mut group.topics else {
@@ -102,19 +103,19 @@ impl<'a> RequestedOffsets<'a> {
 async fn fetch(
     shard: &Rc<Shard>,
     version: i16,
-    asked: OffsetFetchRequestGroup<'_>,
+    requested: OffsetFetchRequestGroup<'_>,
     require_stable: bool,
 ) -> OffsetFetchResponseGroup<'static> {
-    let asked = asked.into_owned();
-    let request = group::Request::Fetch(FetchOffsets {
-        group: asked.group_id.to_string(),
-        topics: asked.topics.clone(),
+    let requested = requested.into_owned();
+    let request = group::GroupRequest::Fetch(OffsetFetchInput {
+        group: requested.group_id.to_string(),
+        topics: requested.topics.clone(),
         require_stable,
     });
-    match groups::ask(shard, &asked.group_id, request).await {
-        Ok(group::Reply::Fetch(described)) => described,
+    match groups::send_request(shard, &requested.group_id, request).await {
+        Ok(group::GroupResponse::Fetch(described)) => described,
         Ok(_) => unreachable!("unexpected reply to a fetch of offsets"),
-        Err(error) => failed(&asked, version, error),
+        Err(error) => failed(&requested, version, error),
     }
 }
 
@@ -162,11 +163,11 @@ fn flat(group: OffsetFetchResponseGroup<'static>) -> OffsetFetchResponse<'static
 
 /// An error for the whole group, or in old versions for each partition.
 fn failed(
-    asked: &OffsetFetchRequestGroup<'_>,
+    requested: &OffsetFetchRequestGroup<'_>,
     version: i16,
     error: ErrorCode,
 ) -> OffsetFetchResponseGroup<'static> {
-    let topics = asked.topics.iter().flatten();
+    let topics = requested.topics.iter().flatten();
     let topics = topics.filter(|topic| !topic.partition_indexes.is_empty());
     let topics = topics.map(|topic| OffsetFetchResponseTopics {
         name: Cow::Owned(topic.name.to_string()),
@@ -183,7 +184,7 @@ fn failed(
             .collect(),
     });
     OffsetFetchResponseGroup {
-        group_id: Cow::Owned(asked.group_id.to_string()),
+        group_id: Cow::Owned(requested.group_id.to_string()),
         topics: match version >= GROUP_ERROR_SINCE {
             true => Vec::new(),
             false => topics.collect(),

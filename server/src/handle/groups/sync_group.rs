@@ -9,14 +9,14 @@ use protocol::error::ErrorCode;
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
 use crate::coordination::groups;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
 /// The first version with the protocol of the group (KIP-559).
 const PROTOCOL_SINCE: i16 = 5;
 
-pub async fn sync_group(shard: Rc<Shard>, mut request: Request) -> Outcome {
+pub async fn sync_group(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOutcome {
     let body = match request.body(SyncGroupRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -25,15 +25,15 @@ pub async fn sync_group(shard: Rc<Shard>, mut request: Request) -> Outcome {
     let result = match request.version() >= PROTOCOL_SINCE && !has_protocol {
         true => Err(ErrorCode::InconsistentGroupProtocol),
         false => {
-            let asked = Box::new(body.into_owned());
-            let group_id = asked.group_id.to_string();
+            let requested = Box::new(body.into_owned());
+            let group_id = requested.group_id.to_string();
             request.frame = Bytes::new();
             drop(request.permit.take());
-            groups::ask(&shard, &group_id, group::Request::Sync(asked)).await
+            groups::send_request(&shard, &group_id, group::GroupRequest::Sync(requested)).await
         }
     };
     let response = match result {
-        Ok(group::Reply::Sync(response)) => response,
+        Ok(group::GroupResponse::Sync(response)) => response,
         Ok(_) => unreachable!("unexpected reply to a sync"),
         Err(error) => SyncGroupResponse {
             error_code: match error {
@@ -44,5 +44,5 @@ pub async fn sync_group(shard: Rc<Shard>, mut request: Request) -> Outcome {
             ..Default::default()
         },
     };
-    request.reply(&response, SyncGroupResponse::encode)
+    request.respond(&response, SyncGroupResponse::encode)
 }

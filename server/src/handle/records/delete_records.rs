@@ -14,15 +14,15 @@ use protocol::messages::delete_records::{
 };
 use protocol::wire::Encoder;
 
-use crate::handle::walk::{Step, Walk};
+use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
 
 use crate::maintenance::checkpoints::WriteCheckpoints;
 use crate::partition::PartitionKey;
-use crate::request::Outcome;
-use crate::request::Request;
-use crate::routing::delete_records::{DeletePart, DeleteQuestion};
-use crate::routing::scatter::Scatter;
-use crate::shard::mail::{AnswerSender, Question};
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
+use crate::routing::delete_records::{DeleteRecordsShardRequest, DeleteRecordsTarget};
+use crate::routing::split_by_shard::PartitionsByShard;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// The low watermark in the response for a partition with an error.
@@ -30,31 +30,31 @@ const NO_LOW_WATERMARK: i64 = -1;
 /// How long a deletion waits for its checkpoint.
 const CHECKPOINT_WITHIN: Duration = Duration::from_secs(5);
 
-pub async fn delete_records(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn delete_records(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(DeleteRecordsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let version = request.version();
     let image = shard.image();
-    let mut encoder = request.begin_reply();
+    let mut encoder = request.begin_response();
     let response = DeleteRecordsResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
     let timeout = Duration::from_millis(body.timeout_ms.max(0) as u64);
     let deadline = ring::timer::now() + timeout;
     let mut known = None;
-    let walk = Walk::new(&body.topics, |topic| topic.partitions);
-    walk.ask(
+    let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
+    walk.send_request(
         &shard,
-        |step, scatter: &mut Scatter<_, _>| match step {
-            Step::Topic(topic) => known = image.topic(&topic.name),
-            Step::End => {}
-            Step::Part(part) => {
+        |step, scatter: &mut PartitionsByShard<_, _>| match step {
+            TopicPartitionStep::Topic(topic) => known = image.topic(&topic.name),
+            TopicPartitionStep::End => {}
+            TopicPartitionStep::Partition(part) => {
                 let partition = PartitionIndex(part.partition_index);
                 match known.filter(|known| known.partition(partition).is_some()) {
-                    None => scatter.answered(Err(ErrorCode::UnknownTopicOrPartition)),
+                    None => scatter.add_result(Err(ErrorCode::UnknownTopicOrPartition)),
                     Some(known) if topic_name::is_internal(&known.name) => {
-                        scatter.answered(Err(ErrorCode::InvalidTopicException));
+                        scatter.add_result(Err(ErrorCode::InvalidTopicException));
                     }
                     Some(known) => {
                         let key = PartitionKey {
@@ -62,32 +62,37 @@ pub async fn delete_records(shard: Rc<Shard>, request: Request) -> Outcome {
                             partition,
                         };
                         let before = Offset(part.offset);
-                        scatter.ask(shard.owner(&key), DeletePart { key, before });
+                        scatter.add(shard.owner(&key), DeleteRecordsTarget { key, before });
                     }
                 }
             }
         },
-        |parts| WithCheckpoints(DeleteQuestion { deadline, parts }),
+        |partitions| {
+            DeleteRecordsAndCheckpoint(DeleteRecordsShardRequest {
+                deadline,
+                partitions,
+            })
+        },
         |step| write(step, &mut encoder, version),
     )
     .await;
     response.end_topics(&mut encoder, version);
-    request.finish_reply(encoder)
+    request.finish_response(encoder)
 }
 
 /// Deletes records. Completes when the checkpoints of the partitions' log directories are written too.
-struct WithCheckpoints(DeleteQuestion);
+struct DeleteRecordsAndCheckpoint(DeleteRecordsShardRequest);
 
-impl Question for WithCheckpoints {
-    type Answer = Vec<Result<Offset, ErrorCode>>;
+impl ShardRequest for DeleteRecordsAndCheckpoint {
+    type Response = Vec<Result<Offset, ErrorCode>>;
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Self::Answer>) {
-        let keys: Vec<_> = self.0.parts.iter().map(|part| part.key).collect();
-        let (deleted, shard) = (shard.ask(shard.id, self.0), shard.clone());
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+        let keys: Vec<_> = self.0.partitions.iter().map(|part| part.key).collect();
+        let (deleted, shard) = (shard.send_request(shard.id, self.0), shard.clone());
         ring::spawn(async move {
-            let mut answers = deleted.await;
-            wait_for_checkpoints(&shard, &keys, &mut answers).await;
-            done.put(answers);
+            let mut results = deleted.await;
+            wait_for_checkpoints(&shard, &keys, &mut results).await;
+            done.put(results);
         });
     }
 }
@@ -97,11 +102,11 @@ impl Question for WithCheckpoints {
 async fn wait_for_checkpoints(
     shard: &Rc<Shard>,
     keys: &[PartitionKey],
-    answers: &mut [Result<Offset, ErrorCode>],
+    results: &mut [Result<Offset, ErrorCode>],
 ) {
     let mut by_directory = HashMap::new();
     for (slot, key) in keys.iter().enumerate() {
-        let Some(partition) = shard.partition(key).filter(|_| answers[slot].is_ok()) else {
+        let Some(partition) = shard.partition(key).filter(|_| results[slot].is_ok()) else {
             continue;
         };
         let Ok(directory) = partition
@@ -112,7 +117,7 @@ async fn wait_for_checkpoints(
         };
         let ask = || {
             (
-                shard.ask(METADATA_SHARD, WriteCheckpoints { directory }),
+                shard.send_request(METADATA_SHARD, WriteCheckpoints { directory }),
                 Vec::new(),
             )
         };
@@ -128,33 +133,38 @@ async fn wait_for_checkpoints(
         let written = ring::timer::timeout(left, written).await;
         if let Err(error) = written.unwrap_or(Err(ErrorCode::RequestTimedOut)) {
             for slot in slots {
-                answers[slot] = Err(error);
+                results[slot] = Err(error);
             }
         }
     }
 }
 
 fn write(
-    step: Step<DeleteRecordsTopic<'_>, (DeleteRecordsPartition, Result<Offset, ErrorCode>)>,
+    step: TopicPartitionStep<
+        DeleteRecordsTopic<'_>,
+        (DeleteRecordsPartition, Result<Offset, ErrorCode>),
+    >,
     encoder: &mut Encoder,
     version: i16,
 ) {
     match step {
-        Step::Topic(topic) => {
+        TopicPartitionStep::Topic(topic) => {
             let result = DeleteRecordsTopicResult {
                 name: topic.name,
                 ..Default::default()
             };
             result.begin_partitions(encoder, version, topic.partitions.len());
         }
-        Step::Part((part, answer)) => {
+        TopicPartitionStep::Partition((part, deleted_to)) => {
             let result = DeleteRecordsPartitionResult {
                 partition_index: part.partition_index,
-                low_watermark: answer.map_or(NO_LOW_WATERMARK, |offset| offset.0),
-                error_code: answer.err().unwrap_or(ErrorCode::None).code(),
+                low_watermark: deleted_to.map_or(NO_LOW_WATERMARK, |offset| offset.0),
+                error_code: deleted_to.err().unwrap_or(ErrorCode::None).code(),
             };
             result.write(encoder, version);
         }
-        Step::End => DeleteRecordsTopicResult::default().end_partitions(encoder, version),
+        TopicPartitionStep::End => {
+            DeleteRecordsTopicResult::default().end_partitions(encoder, version)
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use controller::{Image, Messages, Refusal, topic_name};
+use controller::{ApiError, ErrorMessageBudget, MetadataImage, topic_name};
 use engine::ActiveProducer;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
@@ -17,29 +17,29 @@ use protocol::messages::describe_producers::{
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
 
 use crate::partition::PartitionKey;
-use crate::request::Outcome;
-use crate::request::Request;
-use crate::routing::scatter::Scatter;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
+use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
-use crate::shard::mail::{AnswerSender, Question};
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
-type Producers = Result<Vec<ActiveProducer>, Refusal>;
+type ActiveProducersResult = Result<Vec<ActiveProducer>, ApiError>;
 
 /// Requests from a shard the producers of its partitions.
-struct ProducersQuestion(Vec<PartitionKey>);
+struct ProducersShardRequest(Vec<PartitionKey>);
 
-pub async fn describe_producers(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn describe_producers(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(DescribeProducersRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let image = shard.image();
-    let (scatter, mut asked) = plan(&shard, &image, &body);
-    let found: Vec<Producers> = scatter.gather(&shard, ProducersQuestion).await;
+    let (scatter, mut requested) = plan(&shard, &image, &body);
+    let found: Vec<ActiveProducersResult> = scatter.gather(&shard, ProducersShardRequest).await;
     let mut found = found.into_iter();
     let mut next = || found.next().expect("one answer for each partition");
     let version = request.version();
-    let mut encoder = request.begin_reply();
+    let mut encoder = request.begin_response();
     let response = DescribeProducersResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
     let mut described: HashMap<(Uuid, i32), PartitionResponse<'_>> = HashMap::new();
@@ -55,17 +55,19 @@ pub async fn describe_producers(shard: Rc<Shard>, request: Request) -> Outcome {
         for index in indexes {
             let is_short = encoder.len() < REPEATS_BYTES_MAX;
             match id.map(|id| (id, *index)) {
-                Some(place) if !asked.remove(&place) => {
+                Some(place) if !requested.remove(&place) => {
                     let Some(again) = described.get(&place).filter(|_| is_short) else {
                         continue;
                     };
                     again.write(&mut encoder, version);
                 }
                 Some(place) if is_short => {
-                    let first = described.entry(place).or_insert(answer(*index, next()));
+                    let first = described
+                        .entry(place)
+                        .or_insert(partition_response(*index, next()));
                     first.write(&mut encoder, version);
                 }
-                _ => answer(*index, next()).write(&mut encoder, version),
+                _ => partition_response(*index, next()).write(&mut encoder, version),
             }
             count += 1;
         }
@@ -73,70 +75,76 @@ pub async fn describe_producers(shard: Rc<Shard>, request: Request) -> Outcome {
         head.end_partitions(&mut encoder, version);
     }
     response.end_topics(&mut encoder, version);
-    request.finish_reply(encoder)
+    request.finish_response(encoder)
 }
 
 /// Plans a request for the producers of each partition, once. Also returns the partitions of
 /// existing topics in the request.
 fn plan(
     shard: &Shard,
-    image: &Image,
+    image: &MetadataImage,
     body: &DescribeProducersRequest<'_>,
-) -> (Scatter<PartitionKey, Producers>, HashSet<(Uuid, i32)>) {
-    let mut scatter = Scatter::new(shard.count());
-    let mut messages = Messages::default();
-    let mut asked = HashSet::new();
+) -> (
+    PartitionsByShard<PartitionKey, ActiveProducersResult>,
+    HashSet<(Uuid, i32)>,
+) {
+    let mut scatter = PartitionsByShard::new(shard.count());
+    let mut messages = ErrorMessageBudget::default();
+    let mut requested = HashSet::new();
     for topic in &body.topics {
-        let refused = topic_name::validate(&topic.name)
-            .map_err(|reason| Refusal::new(ErrorCode::InvalidTopicException, reason));
-        let known = refused.and_then(|()| {
-            let unknown = || Refusal::standard(ErrorCode::UnknownTopicOrPartition);
+        let rejected = topic_name::validate(&topic.name)
+            .map_err(|reason| ApiError::new(ErrorCode::InvalidTopicException, reason));
+        let known = rejected.and_then(|()| {
+            let unknown = || ApiError::standard(ErrorCode::UnknownTopicOrPartition);
             image.topic(&topic.name).ok_or_else(unknown)
         });
         for index in &topic.partition_indexes {
             let partition = PartitionIndex(*index);
             match &known {
-                Ok(known) if !asked.insert((known.id, *index)) => {}
-                Err(refused) => scatter.answered(messages.admit(Err(refused.clone()))),
+                Ok(known) if !requested.insert((known.id, *index)) => {}
+                Err(rejected) => scatter.add_result(messages.admit(Err(rejected.clone()))),
                 Ok(known) if known.partition(partition).is_none() => {
-                    let unknown = Refusal::silent(ErrorCode::UnknownTopicOrPartition);
-                    scatter.answered(Err(unknown));
+                    let unknown = ApiError::silent(ErrorCode::UnknownTopicOrPartition);
+                    scatter.add_result(Err(unknown));
                 }
                 Ok(known) => {
                     let key = PartitionKey {
                         topic_id: known.id,
                         partition,
                     };
-                    scatter.ask(shard.owner(&key), key);
+                    scatter.add(shard.owner(&key), key);
                 }
             }
         }
     }
-    (scatter, asked)
+    (scatter, requested)
 }
 
-impl Question for ProducersQuestion {
-    type Answer = Vec<Producers>;
+impl ShardRequest for ProducersShardRequest {
+    type Response = Vec<ActiveProducersResult>;
 
-    fn serve(self, shard: &Rc<Shard>, done: AnswerSender<Vec<Producers>>) {
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ActiveProducersResult>>) {
         let of = |key| {
             let partition = shard.partition(&key).ok_or(ErrorCode::NotLeaderOrFollower);
             let active = partition.and_then(|partition| {
                 let log = partition.log()?;
                 Ok(log.active_producers().collect())
             });
-            active.map_err(Refusal::silent)
+            active.map_err(ApiError::silent)
         };
         done.put(self.0.into_iter().map(of).collect());
     }
 }
 
-fn answer(partition_index: i32, found: Producers) -> PartitionResponse<'static> {
+fn partition_response(
+    partition_index: i32,
+    found: ActiveProducersResult,
+) -> PartitionResponse<'static> {
     match found {
-        Err(refusal) => PartitionResponse {
+        Err(rejection) => PartitionResponse {
             partition_index,
-            error_code: refusal.code.code(),
-            error_message: refusal.message.map(Cow::Owned),
+            error_code: rejection.code.code(),
+            error_message: rejection.message.map(Cow::Owned),
             ..Default::default()
         },
         Ok(producers) => PartitionResponse {

@@ -2,11 +2,11 @@
 //! returns file slices that are sent without copying (KIP-74, 227, 392, 516). Records are converted only
 //! for clients that do not support batches.
 
-mod allowance;
+mod byte_budget;
 mod down_conversion;
-pub(crate) mod follower;
+pub(crate) mod follower_session;
 mod large_request;
-mod near_brokers;
+mod read_replicas;
 mod response;
 pub(crate) mod session;
 
@@ -14,29 +14,29 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use allowance::{Allowance, Offer};
+use byte_budget::{AvailableRecords, FetchByteBudget};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, PartitionIndex};
 use protocol::legacy_record_set::LegacyMagic;
 use protocol::messages::fetch::FetchResponse;
 use protocol::messages::fetch::in_frame::FetchRequest;
 
-use crate::handle::records::fetch::down_conversion::{ConversionTarget, convert};
+use crate::handle::records::fetch::down_conversion::{DownConversionTarget, convert};
 use crate::handle::records::fetch::response::{piece_of, topic_responses};
 use crate::handle::records::fetch::session::{
-    FetchPart, FetchSessions, FetchTarget, Naming, SessionClaim,
+    FetchPartitionKey, FetchPartitionParams, FetchSessionCache, FetchSessionMetadata, TopicNaming,
 };
 use crate::partition::PartitionKey;
-use crate::request::{Outcome, Request};
-use crate::routing::read::{
-    Attempt, ClientSupports, FirstBatch, Follower, Isolation, PartRead, ReadPart, ReadQuestion,
-    available_bytes,
+use crate::request::{ApiRequest, RequestOutcome};
+use crate::routing::delayed_fetches::DelayedFetches;
+use crate::routing::fetch_records::{
+    FetchAttempt, FetchIsolation, FetchShardRequest, FetchingReplica, FirstBatchLimit,
+    LogReadResult, ReadPartition, SupportedFormats, available_bytes,
 };
+use crate::routing::fetch_watchers::{DelayedFetchId, FetchWatchers};
+use crate::routing::leader_throttle::count_sent;
 use crate::routing::readable_replicas::ReadableReplicas;
-use crate::routing::scatter::Scatter;
-use crate::routing::throttling::count_sent;
-use crate::routing::waits::FetchWaits;
-use crate::routing::watches::{Ticket, Watches};
+use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::{Shard, ShardId};
 
 /// The first version that identifies topics by id.
@@ -55,83 +55,83 @@ const ZSTD_SINCE: i16 = 10;
 const STORAGE_ERROR_SINCE: i16 = 6;
 
 /// The parameters of a fetch that apply to all its partitions.
-struct Limits {
-    isolation: Isolation,
-    supports: ClientSupports,
+struct FetchParams {
+    isolation: FetchIsolation,
+    supports: SupportedFormats,
     max_bytes: usize,
     min_bytes: usize,
-    first_batch: FirstBatch,
+    first_batch: FirstBatchLimit,
     wait: Duration,
     deadline: Instant,
     /// The broker that fetches; `None` for a consumer.
-    follower: Option<Follower>,
+    follower: Option<FetchingReplica>,
     replicas: ReadableReplicas,
 }
 
-pub async fn fetch(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn fetch(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(FetchRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let version = request.version();
     let naming = if version >= BY_ID_SINCE {
-        Naming::ById
+        TopicNaming::ById
     } else {
-        Naming::ByName
+        TopicNaming::ByName
     };
     let claim = match version {
-        ..7 => SessionClaim {
+        ..7 => FetchSessionMetadata {
             id: 0,
             epoch: -1,
             naming,
             is_follower: false,
         },
-        _ => SessionClaim {
+        _ => FetchSessionMetadata {
             id: body.session_id,
             epoch: body.session_epoch,
             naming,
             is_follower: follower_of(&request, &body).is_some(),
         },
     };
-    let Some(named) = large_request::named_parts(&shard, &body, naming).await else {
+    let Some(named) = large_request::named_partitions(&shard, &body, naming).await else {
         return large_request::fetch(&shard, &request, &body, claim).await;
     };
     let forgotten = forgotten_targets(&shard, &body, naming);
     let now = ring::timer::now();
-    match follower::begin(&shard, claim, now) {
+    match follower_session::begin(&shard, claim, now) {
         Some(Ok(session)) => {
             let limits = limits_of(&shard, &request, &body);
-            return follower::fetch(&shard, &request, session, limits, (named, forgotten)).await;
+            return follower_session::fetch(&shard, &request, session, limits, (named, forgotten))
+                .await;
         }
-        Some(Err(error)) => return request.reply(&session_error(error), FetchResponse::encode),
+        Some(Err(error)) => return request.respond(&session_error(error), FetchResponse::encode),
         None => {}
     }
     let begun = shard
-        .part::<RefCell<FetchSessions>>()
+        .service::<RefCell<FetchSessionCache>>()
         .borrow_mut()
         .begin(claim, named, &forgotten, now);
-    let (session_use, mut parts) = match begun {
+    let (session_use, mut partitions) = match begun {
         Ok(begun) => begun,
-        Err(error) => return request.reply(&session_error(error), FetchResponse::encode),
+        Err(error) => return request.respond(&session_error(error), FetchResponse::encode),
     };
-    session::find_new_topics(&shard.image(), &mut parts);
+    session::find_new_topics(&shard.image(), &mut partitions);
     let limits = limits_of(&shard, &request, &body);
-    let mut reads = read_until_enough(&shard, &limits, &parts).await;
+    let mut reads = read_until_enough(&shard, &limits, &partitions).await;
     let now = ring::timer::now();
-    let ended =
-        shard
-            .part::<RefCell<FetchSessions>>()
-            .borrow_mut()
-            .end(session_use, &parts, &reads, now);
+    let ended = shard
+        .service::<RefCell<FetchSessionCache>>()
+        .borrow_mut()
+        .end(session_use, &partitions, &reads, now);
     let (session_id, included) = match ended {
         Ok(ended) => ended,
-        Err(error) => return request.reply(&session_error(error), FetchResponse::encode),
+        Err(error) => return request.respond(&session_error(error), FetchResponse::encode),
     };
     if version < STORAGE_ERROR_SINCE {
-        convert_for_old_client(version, &parts, &mut reads).await;
+        convert_for_old_client(version, &partitions, &mut reads).await;
     }
     let slices = RefCell::new(Vec::new());
-    let included = parts
+    let included = partitions
         .iter()
         .zip(&mut reads)
         .zip(included)
@@ -144,7 +144,7 @@ pub async fn fetch(shard: Rc<Shard>, request: Request) -> Outcome {
         ..Default::default()
     };
     let mut slices = slices.into_inner();
-    request.reply_with_slices(&response, FetchResponse::encode, |token| {
+    request.respond_with_slices(&response, FetchResponse::encode, |token| {
         piece_of(&mut slices, token)
     })
 }
@@ -156,13 +156,17 @@ fn session_error(error: ErrorCode) -> FetchResponse<'static> {
     }
 }
 
-fn forgotten_targets(shard: &Shard, body: &FetchRequest<'_>, naming: Naming) -> Vec<FetchTarget> {
+fn forgotten_targets(
+    shard: &Shard,
+    body: &FetchRequest<'_>,
+    naming: TopicNaming,
+) -> Vec<FetchPartitionKey> {
     let mut targets = Vec::new();
     for topic in &body.forgotten_topics_data {
         let (name, topic_id) = session::topic_of(shard, &topic.topic, topic.topic_id, naming);
         for partition in &topic.partitions {
             let partition = PartitionIndex(partition);
-            targets.push(FetchTarget {
+            targets.push(FetchPartitionKey {
                 topic: name.clone(),
                 topic_id,
                 partition,
@@ -173,7 +177,7 @@ fn forgotten_targets(shard: &Shard, body: &FetchRequest<'_>, naming: Naming) -> 
 }
 
 /// The id of the broker that fetches, and the epoch of its registration.
-fn replica_of(request: &Request, body: &FetchRequest<'_>) -> (i32, i64) {
+fn replica_of(request: &ApiRequest, body: &FetchRequest<'_>) -> (i32, i64) {
     let state = &body.replica_state;
     match request.version() {
         ..REPLICA_STATE_SINCE => (body.replica_id, -1),
@@ -182,44 +186,44 @@ fn replica_of(request: &Request, body: &FetchRequest<'_>) -> (i32, i64) {
 }
 
 /// The broker that fetches, if it replicates the partitions.
-fn follower_of(request: &Request, body: &FetchRequest<'_>) -> Option<Follower> {
+fn follower_of(request: &ApiRequest, body: &FetchRequest<'_>) -> Option<FetchingReplica> {
     let (broker, epoch) = replica_of(request, body);
-    (broker >= 0).then_some(Follower {
+    (broker >= 0).then_some(FetchingReplica {
         broker: BrokerId(broker),
         broker_epoch: BrokerEpoch(epoch),
     })
 }
 
-fn limits_of(shard: &Shard, request: &Request, body: &FetchRequest<'_>) -> Limits {
+fn limits_of(shard: &Shard, request: &ApiRequest, body: &FetchRequest<'_>) -> FetchParams {
     let max_bytes = (body.max_bytes.max(0) as usize).min(shard.config.fetch_max_bytes);
     let wait = Duration::from_millis(body.max_wait_ms.max(0) as u64);
     let follower = follower_of(request, body);
     let isolation = match body.isolation_level {
-        _ if follower.is_some() => Isolation::LogEnd,
-        _ if replica_of(request, body).0 != CONSUMER => Isolation::OwnLogEnd,
-        1 => Isolation::ReadCommitted,
-        _ => Isolation::ReadUncommitted,
+        _ if follower.is_some() => FetchIsolation::LogEnd,
+        _ if replica_of(request, body).0 != CONSUMER => FetchIsolation::OwnLogEnd,
+        1 => FetchIsolation::ReadCommitted,
+        _ => FetchIsolation::ReadUncommitted,
     };
-    Limits {
+    FetchParams {
         isolation,
-        supports: ClientSupports {
+        supports: SupportedFormats {
             batches: request.version() >= FORMAT_2_SINCE,
             zstd: request.version() >= ZSTD_SINCE,
         },
         max_bytes,
         min_bytes: (body.min_bytes.max(0) as usize).min(max_bytes),
         first_batch: match request.version() {
-            ..3 => FirstBatch::Limited,
-            _ => FirstBatch::Whole,
+            ..3 => FirstBatchLimit::Limited,
+            _ => FirstBatchLimit::Whole,
         },
         wait,
         deadline: ring::timer::now() + wait,
         follower,
         replicas: match isolation {
-            Isolation::LogEnd => ReadableReplicas::Leader,
-            Isolation::OwnLogEnd => ReadableReplicas::Any,
-            Isolation::ReadUncommitted | Isolation::ReadCommitted => {
-                near_brokers::replicas_for(shard, request, &body.rack_id)
+            FetchIsolation::LogEnd => ReadableReplicas::Leader,
+            FetchIsolation::OwnLogEnd => ReadableReplicas::Any,
+            FetchIsolation::ReadUncommitted | FetchIsolation::ReadCommitted => {
+                read_replicas::replicas_for(shard, request, &body.rack_id)
             }
         },
     }
@@ -229,27 +233,27 @@ fn limits_of(shard: &Shard, request: &Request, body: &FetchRequest<'_>) -> Limit
 /// time, and reads again. Returns a result for each partition.
 async fn read_until_enough(
     shard: &Rc<Shard>,
-    limits: &Limits,
-    parts: &[FetchPart],
-) -> Vec<PartRead> {
-    let fixed: Vec<Option<ErrorCode>> = parts.iter().map(|part| refuse(shard, part)).collect();
+    limits: &FetchParams,
+    partitions: &[FetchPartitionParams],
+) -> Vec<LogReadResult> {
+    let fixed: Vec<Option<ErrorCode>> = partitions.iter().map(|part| reject(shard, part)).collect();
     let may_wait = !limits.wait.is_zero()
-        && shard.part::<FetchWaits>().may_wait()
+        && shard.service::<DelayedFetches>().may_wait()
         && limits.min_bytes > 0
         && fixed.iter().any(Option::is_none);
-    let waiting = shard.part::<FetchWaits>().register();
-    let ticket = Ticket {
-        home: shard.id,
+    let waiting = shard.service::<DelayedFetches>().register();
+    let ticket = DelayedFetchId {
+        connection_shard: shard.id,
         number: waiting.number,
     };
-    let _watching = may_wait.then(|| Watching::new(shard, parts, ticket));
+    let _watching = may_wait.then(|| FetchWatchGuard::new(shard, partitions, ticket));
     let mut missing = may_wait.then_some(limits.min_bytes as u64);
-    let mut attempt = Attempt::First;
+    let mut attempt = FetchAttempt::First;
     loop {
         let watch = missing.map(|bytes| (ticket, bytes));
-        let reads = read_once(shard, parts, &fixed, limits, (attempt, watch)).await;
-        attempt = Attempt::Repeated;
-        let is_urgent = |(read, refused): (&PartRead, &Option<ErrorCode>)| match refused {
+        let reads = read_once(shard, partitions, &fixed, limits, (attempt, watch)).await;
+        attempt = FetchAttempt::Repeated;
+        let is_urgent = |(read, rejected): (&LogReadResult, &Option<ErrorCode>)| match rejected {
             Some(error) => !is_unknown(*error),
             None => read.is_urgent(),
         };
@@ -266,14 +270,14 @@ async fn read_until_enough(
         let woken = ring::timer::timeout(left, waiting.woken.wait())
             .await
             .is_ok();
-        let may_wait_again = woken && shard.part::<FetchWaits>().may_wait();
+        let may_wait_again = woken && shard.service::<DelayedFetches>().may_wait();
         missing = may_wait_again.then_some(limits.min_bytes as u64);
     }
 }
 
 /// Whether the wait can end. Bytes that do not fit into the response count as well.
-fn has_enough(limits: &Limits, reads: &[PartRead]) -> bool {
-    let total: usize = reads.iter().map(PartRead::bytes).sum();
+fn has_enough(limits: &FetchParams, reads: &[LogReadResult]) -> bool {
+    let total: usize = reads.iter().map(LogReadResult::bytes).sum();
     total >= limits.min_bytes || available_bytes(reads) >= limits.min_bytes as u64
 }
 
@@ -287,19 +291,23 @@ fn is_unknown(error: ErrorCode) -> bool {
 }
 
 /// The watches of a waiting fetch on all shards. They are cancelled on drop.
-struct Watching {
+struct FetchWatchGuard {
     shard: Rc<Shard>,
     owners: Vec<ShardId>,
-    ticket: Ticket,
+    ticket: DelayedFetchId,
 }
 
-impl Watching {
-    fn new(shard: &Rc<Shard>, parts: &[FetchPart], ticket: Ticket) -> Watching {
-        let keys = parts.iter().filter_map(|part| part.target.key(shard));
+impl FetchWatchGuard {
+    fn new(
+        shard: &Rc<Shard>,
+        partitions: &[FetchPartitionParams],
+        ticket: DelayedFetchId,
+    ) -> FetchWatchGuard {
+        let keys = partitions.iter().filter_map(|part| part.target.key(shard));
         let mut owners: Vec<ShardId> = keys.map(|key| shard.owner(&key)).collect();
         owners.sort_unstable();
         owners.dedup();
-        Watching {
+        FetchWatchGuard {
             shard: shard.clone(),
             owners,
             ticket,
@@ -307,18 +315,19 @@ impl Watching {
     }
 }
 
-impl Drop for Watching {
+impl Drop for FetchWatchGuard {
     fn drop(&mut self) {
         let ticket = self.ticket;
         for owner in self.owners.drain(..) {
-            self.shard
-                .post_to(owner, move |there| there.part::<Watches>().cancel(ticket));
+            self.shard.post_to(owner, move |there| {
+                there.service::<FetchWatchers>().cancel(ticket)
+            });
         }
     }
 }
 
 /// Returns an error if the partition cannot be read.
-fn refuse(shard: &Shard, part: &FetchPart) -> Option<ErrorCode> {
+fn reject(shard: &Shard, part: &FetchPartitionParams) -> Option<ErrorCode> {
     let image = shard.image();
     if part.target.topic.is_empty() {
         return Some(ErrorCode::UnknownTopicId);
@@ -337,25 +346,25 @@ fn refuse(shard: &Shard, part: &FetchPart) -> Option<ErrorCode> {
 
 async fn read_once(
     shard: &Rc<Shard>,
-    parts: &[FetchPart],
+    partitions: &[FetchPartitionParams],
     fixed: &[Option<ErrorCode>],
-    limits: &Limits,
-    (attempt, watch): (Attempt, Option<(Ticket, u64)>),
-) -> Vec<PartRead> {
-    let mut scatter = Scatter::new(shard.count());
-    for (part, refused) in parts.iter().zip(fixed) {
-        match (refused, part.target.key(shard)) {
-            (Some(error), _) => scatter.answered(PartRead::failed(*error)),
+    limits: &FetchParams,
+    (attempt, watch): (FetchAttempt, Option<(DelayedFetchId, u64)>),
+) -> Vec<LogReadResult> {
+    let mut scatter = PartitionsByShard::new(shard.count());
+    for (part, rejected) in partitions.iter().zip(fixed) {
+        match (rejected, part.target.key(shard)) {
+            (Some(error), _) => scatter.add_result(LogReadResult::failed(*error)),
             (None, None) => {
-                scatter.answered(PartRead::failed(ErrorCode::UnknownTopicOrPartition));
+                scatter.add_result(LogReadResult::failed(ErrorCode::UnknownTopicOrPartition));
             }
-            (None, Some(key)) => scatter.ask(shard.owner(&key), read_part(key, part)),
+            (None, Some(key)) => scatter.add(shard.owner(&key), read_part(key, part)),
         }
     }
     // With several shards, one is expected to contribute only its share of `min.bytes`.
-    let shards = scatter.shards_asked().max(1) as u64;
-    let reads = scatter.gather(shard, |parts| ReadQuestion {
-        parts,
+    let shards = scatter.shard_count().max(1) as u64;
+    let reads = scatter.gather(shard, |partitions| FetchShardRequest {
+        partitions,
         isolation: limits.isolation,
         follower: limits.follower,
         replicas: limits.replicas.clone(),
@@ -365,11 +374,11 @@ async fn read_once(
         first_batch: limits.first_batch,
         watch: watch.map(|(ticket, needed)| (ticket, needed.div_ceil(shards))),
     });
-    within(limits, parts, reads.await)
+    within(limits, partitions, reads.await)
 }
 
-fn read_part(key: PartitionKey, part: &FetchPart) -> ReadPart {
-    ReadPart {
+fn read_part(key: PartitionKey, part: &FetchPartitionParams) -> ReadPartition {
+    ReadPartition {
         key,
         fetch_offset: part.fetch_offset,
         current_leader_epoch: part.current_leader_epoch,
@@ -380,20 +389,24 @@ fn read_part(key: PartitionKey, part: &FetchPart) -> ReadPart {
 }
 
 /// Applies the limits of the response to the records.
-fn within(limits: &Limits, parts: &[FetchPart], mut reads: Vec<PartRead>) -> Vec<PartRead> {
-    let mut allowance = Allowance::new(limits.max_bytes as u32, limits.first_batch);
-    for (part, read) in parts.iter().zip(&mut reads) {
+fn within(
+    limits: &FetchParams,
+    partitions: &[FetchPartitionParams],
+    mut reads: Vec<LogReadResult>,
+) -> Vec<LogReadResult> {
+    let mut allowance = FetchByteBudget::new(limits.max_bytes as u32, limits.first_batch);
+    for (part, read) in partitions.iter().zip(&mut reads) {
         limit(&mut allowance, part.max_bytes.max(0) as u32, read);
     }
     reads
 }
 
 /// Takes the records of a partition from what is left of the response.
-fn limit(allowance: &mut Allowance, max_bytes: u32, read: &mut PartRead) {
+fn limit(allowance: &mut FetchByteBudget, max_bytes: u32, read: &mut LogReadResult) {
     let Some(slice) = &mut read.slice else {
         return;
     };
-    slice.len = allowance.take(Offer {
+    slice.len = allowance.take(AvailableRecords {
         bytes: slice.len,
         first_batch_bytes: slice.first_batch_bytes,
         max_bytes,
@@ -405,19 +418,23 @@ fn limit(allowance: &mut Allowance, max_bytes: u32, read: &mut PartRead) {
 }
 
 /// Converts records and error codes for clients of old versions.
-async fn convert_for_old_client(version: i16, parts: &[FetchPart], reads: &mut [PartRead]) {
+async fn convert_for_old_client(
+    version: i16,
+    partitions: &[FetchPartitionParams],
+    reads: &mut [LogReadResult],
+) {
     let magic = match version {
         ..FORMAT_1_SINCE => LegacyMagic::V0,
         _ => LegacyMagic::V1,
     };
-    for (part, read) in parts.iter().zip(reads) {
+    for (part, read) in partitions.iter().zip(reads) {
         if version < FORMAT_2_SINCE
             && let Some(slice) = read.slice.take()
         {
             let from = part.fetch_offset;
-            match convert(slice, ConversionTarget { magic, from }).await {
+            match convert(slice, DownConversionTarget { magic, from }).await {
                 Ok(set) => read.converted = Some(set),
-                Err(error) => *read = PartRead::failed(error),
+                Err(error) => *read = LogReadResult::failed(error),
             }
         }
         if read.error == ErrorCode::KafkaStorageError {

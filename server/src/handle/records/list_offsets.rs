@@ -4,8 +4,8 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::image::Topic;
-use engine::{FoundOffset, OffsetQuery};
+use controller::image::TopicImage;
+use engine::{ListOffsetsQuery, TimestampAndOffset};
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, TimestampMs};
 use protocol::messages::list_offsets::in_frame::{ListOffsetsRequest, ListOffsetsTopic};
@@ -16,15 +16,17 @@ use protocol::messages::list_offsets::{
 use protocol::wire::Encoder;
 
 use super::list_segment_offsets::list_segment_offsets;
-use crate::handle::duplicates::{DuplicateFinder, Occurrence};
-use crate::handle::walk::{Step, Walk, yield_between_steps};
+use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
+use crate::handle::partition_walker::{
+    TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
+};
 
 use crate::partition::PartitionKey;
-use crate::request::Outcome;
-use crate::request::Request;
-use crate::routing::offsets::{OffsetPart, OffsetsQuestion};
-use crate::routing::read::Isolation;
-use crate::routing::scatter::Scatter;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
+use crate::routing::fetch_records::FetchIsolation;
+use crate::routing::offset_lookup::{ListOffsetsShardRequest, OffsetLookupPartition};
+use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 
 /// The id in place of a broker's. Tools that compare replicas have another negative one.
@@ -36,60 +38,63 @@ const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 
-type FoundResult = Result<Option<FoundOffset>, ErrorCode>;
+type OffsetLookupResult = Result<Option<TimestampAndOffset>, ErrorCode>;
 
-pub async fn list_offsets(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn list_offsets(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(ListOffsetsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let version = request.version();
     let isolation = match body.isolation_level {
-        _ if body.replica_id >= 0 => Isolation::LogEnd,
-        _ if body.replica_id != CONSUMER => Isolation::OwnLogEnd,
-        1 => Isolation::ReadCommitted,
-        _ => Isolation::ReadUncommitted,
+        _ if body.replica_id >= 0 => FetchIsolation::LogEnd,
+        _ if body.replica_id != CONSUMER => FetchIsolation::OwnLogEnd,
+        1 => FetchIsolation::ReadCommitted,
+        _ => FetchIsolation::ReadUncommitted,
     };
     let image = shard.image();
     let duplicates = find_duplicates(&body).await;
     if version == 0 {
         return list_segment_offsets(shard, &request, &body, &duplicates).await;
     }
-    let mut encoder = request.begin_reply();
+    let mut encoder = request.begin_response();
     let response = ListOffsetsResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
-    let walk = Walk::new(&body.topics, |topic| topic.partitions);
+    let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
     let (mut known, mut place) = (None, 0);
-    walk.ask(
+    walk.send_request(
         &shard,
-        |step, scatter: &mut Scatter<_, _>| match step {
-            Step::Topic(topic) => known = image.topic(&topic.name),
-            Step::End => {}
-            Step::Part(part) => {
+        |step, scatter: &mut PartitionsByShard<_, _>| match step {
+            TopicPartitionStep::Topic(topic) => known = image.topic(&topic.name),
+            TopicPartitionStep::End => {}
+            TopicPartitionStep::Partition(part) => {
                 let is_duplicate = duplicates.contains(place);
                 place += 1;
                 match plan(known, &part, version, is_duplicate) {
-                    Err(error) => scatter.answered(Err(error)),
-                    Ok(part) => scatter.ask(shard.owner(&part.key), part),
+                    Err(error) => scatter.add_result(Err(error)),
+                    Ok(part) => scatter.add(shard.owner(&part.key), part),
                 }
             }
         },
-        |parts| OffsetsQuestion { parts, isolation },
+        |partitions| ListOffsetsShardRequest {
+            partitions,
+            isolation,
+        },
         |step| write(step, &mut encoder, version),
     )
     .await;
     response.end_topics(&mut encoder, version);
-    request.finish_reply(encoder)
+    request.finish_response(encoder)
 }
 
 fn plan(
-    known: Option<&Arc<Topic>>,
+    known: Option<&Arc<TopicImage>>,
     part: &ListOffsetsPartition,
     version: i16,
     is_duplicate: bool,
-) -> Result<OffsetPart, ErrorCode> {
+) -> Result<OffsetLookupPartition, ErrorCode> {
     let (key, query) = target(known, part, version, is_duplicate)?;
-    Ok(OffsetPart {
+    Ok(OffsetLookupPartition {
         key,
         current_leader_epoch: LeaderEpoch(part.current_leader_epoch),
         query,
@@ -98,11 +103,11 @@ fn plan(
 
 /// Returns the partition and the requested offset.
 pub(super) fn target(
-    known: Option<&Arc<Topic>>,
+    known: Option<&Arc<TopicImage>>,
     part: &ListOffsetsPartition,
     version: i16,
     is_duplicate: bool,
-) -> Result<(PartitionKey, OffsetQuery), ErrorCode> {
+) -> Result<(PartitionKey, ListOffsetsQuery), ErrorCode> {
     if is_duplicate {
         return Err(ErrorCode::InvalidRequest);
     }
@@ -118,28 +123,32 @@ pub(super) fn target(
 }
 
 fn write(
-    step: Step<ListOffsetsTopic<'_>, (ListOffsetsPartition, FoundResult)>,
+    step: TopicPartitionStep<ListOffsetsTopic<'_>, (ListOffsetsPartition, OffsetLookupResult)>,
     encoder: &mut Encoder,
     version: i16,
 ) {
     match step {
-        Step::Topic(topic) => {
+        TopicPartitionStep::Topic(topic) => {
             let response = ListOffsetsTopicResponse {
                 name: topic.name,
                 ..Default::default()
             };
             response.begin_partitions(encoder, version, topic.partitions.len());
         }
-        Step::Part((part, found)) => answer(&part, version, found).write(encoder, version),
-        Step::End => ListOffsetsTopicResponse::default().end_partitions(encoder, version),
+        TopicPartitionStep::Partition((part, found)) => {
+            partition_response(&part, version, found).write(encoder, version)
+        }
+        TopicPartitionStep::End => {
+            ListOffsetsTopicResponse::default().end_partitions(encoder, version)
+        }
     }
 }
 
 /// The partitions that occur more than once, by their index in the request: one bit each.
 #[derive(Default)]
-pub struct DuplicateParts(Vec<u64>);
+pub struct DuplicatePartitions(Vec<u64>);
 
-impl DuplicateParts {
+impl DuplicatePartitions {
     pub(super) fn contains(&self, place: usize) -> bool {
         let word = self.0.get(place / 64).copied().unwrap_or(0);
         word >> (place % 64) & 1 != 0
@@ -155,8 +164,8 @@ impl DuplicateParts {
 
 /// Finds duplicate partitions. Topics may be duplicated too, so a partition is identified by the
 /// first position of its topic.
-async fn find_duplicates(body: &ListOffsetsRequest<'_>) -> DuplicateParts {
-    let mut duplicates = DuplicateParts::default();
+async fn find_duplicates(body: &ListOffsetsRequest<'_>) -> DuplicatePartitions {
+    let mut duplicates = DuplicatePartitions::default();
     let mut topics = body.topics.iter();
     let mut names = DuplicateFinder::new(body.topics.len());
     let count: usize = body.topics.iter().map(|topic| topic.partitions.len()).sum();
@@ -164,7 +173,7 @@ async fn find_duplicates(body: &ListOffsetsRequest<'_>) -> DuplicateParts {
         return duplicates;
     }
     let mut keys: Vec<(u32, i32)> = Vec::with_capacity(count);
-    let mut parts = DuplicateFinder::new(count);
+    let mut partitions = DuplicateFinder::new(count);
     loop {
         let topic_place = topics.bytes_left();
         let Some(topic) = topics.next() else {
@@ -172,14 +181,14 @@ async fn find_duplicates(body: &ListOffsetsRequest<'_>) -> DuplicateParts {
         };
         let same = names.add(topic_place, &topic.name, |at| body.topics.at(at).name);
         let topic_place = match same {
-            Occurrence::First => topic_place,
-            Occurrence::Repeated(first) => first,
+            ElementOccurrence::First => topic_place,
+            ElementOccurrence::Repeated(first) => first,
         };
         for part in &topic.partitions {
             let (place, key) = (keys.len(), (topic_place, part.partition_index));
             keys.push(key);
-            if let Occurrence::Repeated(first) =
-                parts.add(place as u32, &key, |at| keys[at as usize])
+            if let ElementOccurrence::Repeated(first) =
+                partitions.add(place as u32, &key, |at| keys[at as usize])
             {
                 duplicates.insert(first as usize);
                 duplicates.insert(place);
@@ -190,14 +199,14 @@ async fn find_duplicates(body: &ListOffsetsRequest<'_>) -> DuplicateParts {
 }
 
 /// Interprets the timestamp in a request.
-fn query_of(version: i16, timestamp: i64) -> Result<OffsetQuery, ErrorCode> {
+fn query_of(version: i16, timestamp: i64) -> Result<ListOffsetsQuery, ErrorCode> {
     let (since, query) = match timestamp {
-        LATEST => (0, OffsetQuery::Latest),
-        EARLIEST => (0, OffsetQuery::Earliest),
-        0.. => (0, OffsetQuery::At(TimestampMs(timestamp))),
-        MAX_TIMESTAMP => (7, OffsetQuery::MaxTimestamp),
-        EARLIEST_LOCAL => (8, OffsetQuery::EarliestLocal),
-        LATEST_TIERED => (9, OffsetQuery::LatestTiered),
+        LATEST => (0, ListOffsetsQuery::Latest),
+        EARLIEST => (0, ListOffsetsQuery::Earliest),
+        0.. => (0, ListOffsetsQuery::At(TimestampMs(timestamp))),
+        MAX_TIMESTAMP => (7, ListOffsetsQuery::MaxTimestamp),
+        EARLIEST_LOCAL => (8, ListOffsetsQuery::EarliestLocal),
+        LATEST_TIERED => (9, ListOffsetsQuery::LatestTiered),
         _ => return Err(ErrorCode::UnsupportedVersion),
     };
     match version < since {
@@ -206,10 +215,10 @@ fn query_of(version: i16, timestamp: i64) -> Result<OffsetQuery, ErrorCode> {
     }
 }
 
-fn answer(
+fn partition_response(
     part: &ListOffsetsPartition,
     version: i16,
-    found: FoundResult,
+    found: OffsetLookupResult,
 ) -> ListOffsetsPartitionResponse {
     let error = match found {
         Ok(_) => ErrorCode::None,
@@ -217,7 +226,7 @@ fn answer(
         Err(ErrorCode::OffsetNotAvailable) if version < 5 => ErrorCode::LeaderNotAvailable,
         Err(error) => error,
     };
-    let found = found.ok().flatten().unwrap_or(FoundOffset {
+    let found = found.ok().flatten().unwrap_or(TimestampAndOffset {
         timestamp: TimestampMs::NONE,
         offset: Offset(-1),
         leader_epoch: LeaderEpoch::NONE,

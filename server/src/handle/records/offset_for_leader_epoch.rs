@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use engine::EpochEnd;
+use engine::LeaderEpochEnd;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, PartitionIndex};
 use protocol::messages::offset_for_leader_epoch::in_frame::{
@@ -14,93 +14,95 @@ use protocol::messages::offset_for_leader_epoch::{
 };
 use protocol::wire::Encoder;
 
-use crate::handle::walk::{Step, Walk};
+use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
 
 use crate::partition::PartitionKey;
-use crate::request::Outcome;
-use crate::request::Request;
-use crate::routing::offsets::{EpochEndsQuestion, EpochPart};
-use crate::routing::scatter::Scatter;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
+use crate::routing::offset_lookup::{EpochEndsShardRequest, EpochLookupPartition};
+use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 
-pub async fn offset_for_leader_epoch(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn offset_for_leader_epoch(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(OffsetForLeaderEpochRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let version = request.version();
     let image = shard.image();
-    let mut encoder = request.begin_reply();
+    let mut encoder = request.begin_response();
     let response = OffsetForLeaderEpochResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
     let mut known = None;
-    let walk = Walk::new(&body.topics, |topic| topic.partitions);
-    walk.ask(
+    let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
+    walk.send_request(
         &shard,
-        |step, scatter: &mut Scatter<_, _>| match step {
-            Step::Topic(topic) => known = image.topic(&topic.topic),
-            Step::End => {}
-            Step::Part(part) => {
+        |step, scatter: &mut PartitionsByShard<_, _>| match step {
+            TopicPartitionStep::Topic(topic) => known = image.topic(&topic.topic),
+            TopicPartitionStep::End => {}
+            TopicPartitionStep::Partition(part) => {
                 let partition = PartitionIndex(part.partition);
                 match known.filter(|known| known.partition(partition).is_some()) {
-                    None => scatter.answered(Err(ErrorCode::UnknownTopicOrPartition)),
+                    None => scatter.add_result(Err(ErrorCode::UnknownTopicOrPartition)),
                     Some(known) => {
                         let key = PartitionKey {
                             topic_id: known.id,
                             partition,
                         };
-                        let part = EpochPart {
+                        let part = EpochLookupPartition {
                             key,
                             current_leader_epoch: LeaderEpoch(part.current_leader_epoch),
                             leader_epoch: LeaderEpoch(part.leader_epoch),
                         };
-                        scatter.ask(shard.owner(&key), part);
+                        scatter.add(shard.owner(&key), part);
                     }
                 }
             }
         },
-        |parts| EpochEndsQuestion { parts },
+        |partitions| EpochEndsShardRequest { partitions },
         |step| write(step, &mut encoder, version),
     )
     .await;
     response.end_topics(&mut encoder, version);
-    request.finish_reply(encoder)
+    request.finish_response(encoder)
 }
 
 fn write(
-    step: Step<
+    step: TopicPartitionStep<
         OffsetForLeaderTopic<'_>,
         (
             OffsetForLeaderPartition,
-            Result<Option<EpochEnd>, ErrorCode>,
+            Result<Option<LeaderEpochEnd>, ErrorCode>,
         ),
     >,
     encoder: &mut Encoder,
     version: i16,
 ) {
     match step {
-        Step::Topic(topic) => {
+        TopicPartitionStep::Topic(topic) => {
             let result = OffsetForLeaderTopicResult {
                 topic: topic.topic,
                 ..Default::default()
             };
             result.begin_partitions(encoder, version, topic.partitions.len());
         }
-        Step::Part((part, end)) => {
-            let mut answer = EpochEndOffset {
+        TopicPartitionStep::Partition((part, end)) => {
+            let mut epoch_end = EpochEndOffset {
                 partition: part.partition,
                 ..Default::default()
             };
             match end {
-                Err(error) => answer.error_code = error.code(),
+                Err(error) => epoch_end.error_code = error.code(),
                 Ok(None) => {}
                 Ok(Some(end)) => {
-                    answer.leader_epoch = end.leader_epoch.0;
-                    answer.end_offset = end.end_offset.0;
+                    epoch_end.leader_epoch = end.leader_epoch.0;
+                    epoch_end.end_offset = end.end_offset.0;
                 }
             }
-            answer.write(encoder, version);
+            epoch_end.write(encoder, version);
         }
-        Step::End => OffsetForLeaderTopicResult::default().end_partitions(encoder, version),
+        TopicPartitionStep::End => {
+            OffsetForLeaderTopicResult::default().end_partitions(encoder, version)
+        }
     }
 }

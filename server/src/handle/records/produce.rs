@@ -2,23 +2,23 @@
 //! done (KIP-98, KIP-467, KIP-890, KIP-951).
 //!
 //! The steps of a produce with acks=all:
-//! 1. This handler checks the request, and `routing/scatter` splits it by shard.
-//! 2. `routing/append` rejects a partition that this node does not lead with `min.insync.replicas` in sync.
-//! 3. `partition/append` checks the batches and queues them in the log.
-//! 4. `partition/writing` writes the queue at the end of the shard's turn, and wakes the followers' fetches.
-//! 5. The followers append the records and fetch again (`links/fetcher` lists those steps).
-//! 6. With the last of these fetches `partition/committing` advances the high watermark.
-//! 7. `partition/pending_appends` gets the result from `Leader::outcome`. The response follows the last partition's.
+//! 1. This handler checks the request, and `routing/split_by_shard` splits it by shard.
+//! 2. `routing/append_records` rejects a partition that this node does not lead with `min.insync.replicas` in sync.
+//! 3. `partition/append_as_leader` checks the batches and queues them in the log.
+//! 4. `partition/write_appends` writes the queue at the end of the shard's turn, and wakes the followers' fetches.
+//! 5. The followers append the records and fetch again (`inter_broker/replica_fetcher` lists those steps).
+//! 6. With the last of these fetches `partition/advance_high_watermark` advances the high watermark.
+//! 7. `partition/pending_appends` gets the result from `LeaderState::outcome`. The response follows the last partition's.
 
 use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::image::Topic;
+use controller::image::TopicImage;
 use controller::topic_name;
-use coordinator::machine::Producer;
-use engine::append::{Origin, RecordError};
+use coordinator::state_machine::TxnBatchProducer;
+use engine::append::{AppendOrigin, RecordError};
 use protocol::batch::{BatchError, BatchHeader, Compression};
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
@@ -30,16 +30,18 @@ use protocol::messages::produce::{
 use protocol::wire::Encoder;
 
 use crate::coordination::transactional_append;
-use crate::coordination::transactional_append::Transaction;
-use crate::handle::walk::{Step, Walk, yield_between_steps};
-use crate::logging::limit::Limit;
-use crate::logging::text::Quoted;
-use crate::node::first_batches::ProducedBatch;
+use crate::coordination::transactional_append::ProduceTransaction;
+use crate::handle::partition_walker::{
+    TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
+};
+use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::text::QuotedText;
+use crate::node::rejected_first_batches::ProducedBatch;
 use crate::partition::{Acks, AppendOutcome, PartitionKey};
-use crate::request::Outcome;
-use crate::request::Request;
-use crate::routing::append::{AppendPart, AppendQuestion};
-use crate::routing::scatter::Scatter;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
+use crate::routing::append_records::{AppendPartition, AppendShardRequest};
+use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 
 /// The first version that supports TRANSACTION_ABORTABLE.
@@ -48,7 +50,7 @@ const ABORTABLE_SINCE: i16 = 11;
 /// Clients with this id may write to internal topics, as in Kafka.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
-pub async fn produce(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn produce(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(ProduceRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -61,17 +63,17 @@ pub async fn produce(shard: Rc<Shard>, request: Request) -> Outcome {
     };
     if body.acks != 0 {
         let version = request.version();
-        let mut encoder = request.begin_reply();
+        let mut encoder = request.begin_response();
         let response = ProduceResponse::default();
         response.begin(&mut encoder, version, body.topic_data.len());
         let write = |step| write(step, &mut encoder, version);
         append(&shard, &request, &body, acks, write).await;
         response.end_responses(&mut encoder, version);
-        return request.finish_reply(encoder);
+        return request.finish_response(encoder);
     }
     let mut failed = None;
     append(&shard, &request, &body, acks, |step| {
-        if let Step::Part((_, outcome)) = step
+        if let TopicPartitionStep::Partition((_, outcome)) = step
             && outcome.error != ErrorCode::None
         {
             failed.get_or_insert(outcome.error);
@@ -79,8 +81,8 @@ pub async fn produce(shard: Rc<Shard>, request: Request) -> Outcome {
     })
     .await;
     match failed {
-        None => Outcome::NoReply,
-        Some(error) => Outcome::Close(format!(
+        None => RequestOutcome::NoResponse,
+        Some(error) => RequestOutcome::Close(format!(
             "a produce request with acks=0 failed with {}",
             error.name()
         )),
@@ -96,82 +98,91 @@ fn acks_of(acks: i16) -> Option<Acks> {
     }
 }
 
-type AnsweredStep<'a> = Step<TopicProduceData<'a>, (PartitionProduceData<'a>, AppendOutcome)>;
+type ProduceResponseStep<'a> =
+    TopicPartitionStep<TopicProduceData<'a>, (PartitionProduceData<'a>, AppendOutcome)>;
 
 /// Appends to all partitions, or rejects all. `write` gets the outcomes in the order of the request.
 async fn append<'a>(
     shard: &Rc<Shard>,
-    request: &'a Request,
+    request: &'a ApiRequest,
     body: &ProduceRequest<'a>,
-    accepted: Result<(Acks, Option<Transaction>), ErrorCode>,
-    mut write: impl FnMut(AnsweredStep<'a>),
+    accepted: Result<(Acks, Option<ProduceTransaction>), ErrorCode>,
+    mut write: impl FnMut(ProduceResponseStep<'a>),
 ) {
     let deadline = ring::timer::now() + Duration::from_millis(body.timeout_ms.max(0) as u64);
     let image = shard.image();
     let (mut name, mut known) = (Cow::Borrowed(""), None);
-    let walk = Walk::new(&body.topic_data, |topic| topic.partition_data);
-    let refused = accepted.as_ref().err().copied();
+    let walk = TopicPartitionWalker::new(&body.topic_data, |topic| topic.partition_data);
+    let rejected = accepted.as_ref().err().copied();
     let origin = origin_of(shard, &accepted);
-    let plan = |step, scatter: &mut Scatter<_, _>| match step {
-        Step::Topic(topic) => {
+    let plan = |step, scatter: &mut PartitionsByShard<_, _>| match step {
+        TopicPartitionStep::Topic(topic) => {
             let topic: TopicProduceData<'a> = topic;
             known = image.topic(&topic.name);
             name = topic.name;
         }
-        Step::End => {}
-        Step::Part(part) => match refused.map_or_else(|| key_of(request, known, &part), Err) {
-            Err(error) => scatter.answered(refuse_part(shard, &name, &part, error)),
-            Ok(key) => match usable_records(request.version(), &part) {
-                Err(refused) => scatter.answered(refused),
-                Ok(records) => {
-                    let batches = request.frame.slice_ref(records);
-                    let part = AppendPart {
-                        key,
-                        batches,
-                        origin,
-                    };
-                    scatter.ask(shard.owner(&key), part);
-                }
-            },
-        },
+        TopicPartitionStep::End => {}
+        TopicPartitionStep::Partition(part) => {
+            match rejected.map_or_else(|| key_of(request, known, &part), Err) {
+                Err(error) => scatter.add_result(reject_partition(shard, &name, &part, error)),
+                Ok(key) => match usable_records(request.version(), &part) {
+                    Err(rejected) => scatter.add_result(rejected),
+                    Ok(records) => {
+                        let batches = request.frame.slice_ref(records);
+                        let part = AppendPartition {
+                            key,
+                            batches,
+                            origin,
+                        };
+                        scatter.add(shard.owner(&key), part);
+                    }
+                },
+            }
+        }
     };
-    let gather = async |scatter: Scatter<_, _>| {
-        let question = |parts| AppendQuestion {
+    let gather = async |scatter: PartitionsByShard<_, _>| {
+        let shard_request = |partitions| AppendShardRequest {
             acks: match &accepted {
                 Ok((acks, _)) => *acks,
                 Err(_) => unreachable!("no shard is asked if all parts are refused"),
             },
             deadline,
             stall_max: shard.node.directories.stall_max(),
-            parts,
+            partitions,
         };
         match &accepted {
             Ok((_, Some(transaction))) => {
                 // A request of several chunks is served alone.
                 let placed = || request.let_next_begin();
-                let append =
-                    transactional_append::append(shard, transaction, scatter, question, placed);
+                let append = transactional_append::append(
+                    shard,
+                    transaction,
+                    scatter,
+                    shard_request,
+                    placed,
+                );
                 Box::pin(append).await
             }
-            _ => scatter.gather(shard, question).await,
+            _ => scatter.gather(shard, shard_request).await,
         }
     };
-    let mut answered_topic = Cow::Borrowed("");
-    let log_and_write = |step: AnsweredStep<'a>| {
+    let mut current_topic = Cow::Borrowed("");
+    let log_and_write = |step: ProduceResponseStep<'a>| {
         match &step {
-            Step::Topic(topic) => answered_topic = topic.name.clone(),
-            Step::Part((part, outcome)) if outcome.error != ErrorCode::None => {
-                log_refusal(request, (&answered_topic, part.index), outcome);
+            TopicPartitionStep::Topic(topic) => current_topic = topic.name.clone(),
+            TopicPartitionStep::Partition((part, outcome)) if outcome.error != ErrorCode::None => {
+                log_rejection(request, (&current_topic, part.index), outcome);
             }
-            Step::Part(_) | Step::End => {}
+            TopicPartitionStep::Partition(_) | TopicPartitionStep::End => {}
         }
         write(step);
     };
-    walk.ask_with(shard, plan, gather, log_and_write).await;
+    walk.send_request_with(shard, plan, gather, log_and_write)
+        .await;
 }
 
-fn log_refusal(request: &Request, (topic, partition): (&str, i32), outcome: &AppendOutcome) {
-    static LINES: Limit = Limit::few();
+fn log_rejection(request: &ApiRequest, (topic, partition): (&str, i32), outcome: &AppendOutcome) {
+    static LINES: LogRateLimit = LogRateLimit::few();
     // The client finds the new leader by itself, or the partition logs the cause.
     let is_explained = matches!(
         outcome.error,
@@ -183,18 +194,18 @@ fn log_refusal(request: &Request, (topic, partition): (&str, i32), outcome: &App
             .as_ref()
             .and_then(|it| it.message.as_deref());
         tracing::info!(
-            topic = %Quoted(topic),
+            topic = %QuotedText(topic),
             partition,
-            client_id = %Quoted(&request.client_id()),
+            client_id = %QuotedText(&request.client_id()),
             peer = %request.peer,
             error = outcome.error.name(),
-            reason = %Quoted(message.unwrap_or(outcome.error.message())),
+            reason = %QuotedText(message.unwrap_or(outcome.error.message())),
             "refused a producer's records{more}"
         );
     }
 }
 
-fn refuse_part(
+fn reject_partition(
     shard: &Shard,
     topic: &str,
     part: &PartitionProduceData<'_>,
@@ -209,24 +220,27 @@ fn refuse_part(
             bytes,
         };
         let now = ring::timer::now();
-        shard.node.first_batches.on_refused(batch, error, now);
+        shard.node.first_batches.on_rejected(batch, error, now);
     }
-    AppendOutcome::refused(error)
+    AppendOutcome::rejected(error)
 }
 
 /// The first batch of a transaction in a partition is verified, unless this is disabled.
-fn origin_of(shard: &Shard, accepted: &Result<(Acks, Option<Transaction>), ErrorCode>) -> Origin {
+fn origin_of(
+    shard: &Shard,
+    accepted: &Result<(Acks, Option<ProduceTransaction>), ErrorCode>,
+) -> AppendOrigin {
     match accepted {
         Ok((_, Some(_))) if !shard.live().transactions.partition_verification_enable => {
-            Origin::VerifiedClient
+            AppendOrigin::VerifiedClient
         }
-        _ => Origin::Client,
+        _ => AppendOrigin::Client,
     }
 }
 
 fn key_of(
-    request: &Request,
-    known: Option<&Arc<Topic>>,
+    request: &ApiRequest,
+    known: Option<&Arc<TopicImage>>,
     part: &PartitionProduceData<'_>,
 ) -> Result<PartitionKey, ErrorCode> {
     let partition = PartitionIndex(part.index);
@@ -250,7 +264,7 @@ fn usable_records<'a>(
     version: i16,
     partition: &'a PartitionProduceData<'_>,
 ) -> Result<&'a [u8], AppendOutcome> {
-    let refuse = |error: ErrorCode| Err(AppendOutcome::refused(error));
+    let reject = |error: ErrorCode| Err(AppendOutcome::rejected(error));
     let records = partition
         .records
         .as_ref()
@@ -258,25 +272,25 @@ fn usable_records<'a>(
     let records = records.unwrap_or_default();
     let first = match first_batch(records) {
         Ok(Some(first)) => first,
-        Ok(None) if version < 3 => return refuse(ErrorCode::None),
-        Ok(None) => return refuse(ErrorCode::InvalidRecord),
-        Err(error) => return refuse(error),
+        Ok(None) if version < 3 => return reject(ErrorCode::None),
+        Ok(None) => return reject(ErrorCode::InvalidRecord),
+        Err(error) => return reject(error),
     };
     if version >= 3 {
         let header = match BatchHeader::parse(first) {
             Ok(header) => header,
-            Err(BatchError::OtherMagic(_)) => return refuse(ErrorCode::InvalidRecord),
-            Err(_) => return refuse(ErrorCode::CorruptMessage),
+            Err(BatchError::OtherMagic(_)) => return reject(ErrorCode::InvalidRecord),
+            Err(_) => return reject(ErrorCode::CorruptMessage),
         };
         if version < 7 && header.attributes.compression() == Ok(Compression::Zstd) {
-            return refuse(ErrorCode::UnsupportedCompressionType);
+            return reject(ErrorCode::UnsupportedCompressionType);
         }
     }
     match first_batch(&records[first.len()..]) {
         Ok(None) => Ok(first),
         _ if version < 3 => Ok(records),
-        Ok(Some(_)) => refuse(ErrorCode::InvalidRecord),
-        Err(error) => refuse(error),
+        Ok(Some(_)) => reject(ErrorCode::InvalidRecord),
+        Err(error) => reject(error),
     }
 }
 
@@ -303,11 +317,11 @@ fn first_batch(records: &[u8]) -> Result<Option<&[u8]>, ErrorCode> {
 async fn transaction_of(
     body: &ProduceRequest<'_>,
     version: i16,
-) -> Result<Option<Transaction>, ErrorCode> {
+) -> Result<Option<ProduceTransaction>, ErrorCode> {
     let mut writer = None;
-    let walk = Walk::new(&body.topic_data, |topic| topic.partition_data);
+    let walk = TopicPartitionWalker::new(&body.topic_data, |topic| topic.partition_data);
     for (n, step) in walk.enumerate() {
-        if let Step::Part(part) = step
+        if let TopicPartitionStep::Partition(part) = step
             && let Some(producer) = transactional_producer(&part)
         {
             if body.transactional_id.is_none() {
@@ -323,17 +337,17 @@ async fn transaction_of(
         return Ok(None);
     };
     let id = body.transactional_id.as_deref();
-    Ok(Some(Transaction {
+    Ok(Some(ProduceTransaction {
         transactional_id: id.unwrap_or_default().into(),
         producer,
         supports_abortable: version >= ABORTABLE_SINCE,
     }))
 }
 
-fn transactional_producer(part: &PartitionProduceData<'_>) -> Option<Producer> {
+fn transactional_producer(part: &PartitionProduceData<'_>) -> Option<TxnBatchProducer> {
     let records = part.records.as_ref().and_then(|records| records.bytes())?;
     let header = BatchHeader::parse(records).ok()?;
-    let producer = Producer {
+    let producer = TxnBatchProducer {
         id: header.producer_id,
         epoch: header.producer_epoch,
     };
@@ -348,16 +362,16 @@ fn record_errors(errors: Vec<RecordError>) -> Vec<BatchIndexAndErrorMessage<'sta
     errors.collect()
 }
 
-fn write(step: AnsweredStep<'_>, encoder: &mut Encoder, version: i16) {
+fn write(step: ProduceResponseStep<'_>, encoder: &mut Encoder, version: i16) {
     match step {
-        Step::Topic(topic) => {
+        TopicPartitionStep::Topic(topic) => {
             let response = TopicProduceResponse {
                 name: topic.name,
                 ..Default::default()
             };
             response.begin_partition_responses(encoder, version, topic.partition_data.len());
         }
-        Step::Part((part, outcome)) => {
+        TopicPartitionStep::Partition((part, outcome)) => {
             let details = outcome
                 .details
                 .map_or_else(Default::default, |details| *details);
@@ -373,6 +387,8 @@ fn write(step: AnsweredStep<'_>, encoder: &mut Encoder, version: i16) {
             };
             response.write(encoder, version);
         }
-        Step::End => TopicProduceResponse::default().end_partition_responses(encoder, version),
+        TopicPartitionStep::End => {
+            TopicProduceResponse::default().end_partition_responses(encoder, version)
+        }
     }
 }

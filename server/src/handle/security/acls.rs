@@ -10,8 +10,8 @@ use protocol::messages::delete_acls::{
 };
 use protocol::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
 const DISABLED: i16 = ErrorCode::SecurityDisabled.code();
@@ -19,7 +19,7 @@ const DISABLED: i16 = ErrorCode::SecurityDisabled.code();
 const NO_AUTHORIZER: Option<Cow<'static, str>> =
     Some(Cow::Borrowed("No Authorizer is configured."));
 
-pub async fn describe_acls(_shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn describe_acls(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     if let Err(outcome) = request.body(DescribeAclsRequest::decode) {
         return outcome;
     }
@@ -28,38 +28,38 @@ pub async fn describe_acls(_shard: Rc<Shard>, request: Request) -> Outcome {
         error_message: Some(Cow::Borrowed("No Authorizer is configured on the broker")),
         ..Default::default()
     };
-    request.reply(&response, DescribeAclsResponse::encode)
+    request.respond(&response, DescribeAclsResponse::encode)
 }
 
-pub async fn create_acls(_shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn create_acls(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(CreateAclsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    let refused = |_| AclCreationResult {
+    let rejected = |_| AclCreationResult {
         error_code: DISABLED,
         error_message: NO_AUTHORIZER,
     };
     let response = CreateAclsResponse {
-        results: body.creations.iter().map(refused).collect(),
+        results: body.creations.iter().map(rejected).collect(),
         ..Default::default()
     };
-    request.reply(&response, CreateAclsResponse::encode)
+    request.respond(&response, CreateAclsResponse::encode)
 }
 
-pub async fn delete_acls(_shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn delete_acls(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(DeleteAclsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    let refused = |_| DeleteAclsFilterResult {
+    let rejected = |_| DeleteAclsFilterResult {
         error_code: DISABLED,
         error_message: NO_AUTHORIZER,
         matching_acls: Vec::new(),
     };
     let response = DeleteAclsResponse {
-        filter_results: body.filters.iter().map(refused).collect(),
+        filter_results: body.filters.iter().map(rejected).collect(),
         ..Default::default()
     };
-    request.reply(&response, DeleteAclsResponse::encode)
+    request.respond(&response, DeleteAclsResponse::encode)
 }

@@ -18,8 +18,8 @@ use protocol::messages::renew_delegation_token::{
     RenewDelegationTokenRequest, RenewDelegationTokenResponse,
 };
 
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
 const NOT_ALLOWED: i16 = ErrorCode::DelegationTokenRequestNotAllowed.code();
@@ -30,7 +30,7 @@ const NEVER_MS: i64 = -1;
 /// The first version with the requester of a token (KIP-373).
 const REQUESTER_SINCE: i16 = 3;
 
-pub async fn create_delegation_token(_shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn create_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     if let Err(outcome) = request.body(CreateDelegationTokenRequest::decode) {
         return outcome;
     }
@@ -47,10 +47,10 @@ pub async fn create_delegation_token(_shard: Rc<Shard>, request: Request) -> Out
         response.token_requester_principal_type = PRINCIPAL_TYPE;
         response.token_requester_principal_name = PRINCIPAL_NAME;
     }
-    request.reply(&response, CreateDelegationTokenResponse::encode)
+    request.respond(&response, CreateDelegationTokenResponse::encode)
 }
 
-pub async fn renew_delegation_token(_shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn renew_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     if let Err(outcome) = request.body(RenewDelegationTokenRequest::decode) {
         return outcome;
     }
@@ -59,10 +59,10 @@ pub async fn renew_delegation_token(_shard: Rc<Shard>, request: Request) -> Outc
         expiry_timestamp_ms: NEVER_MS,
         ..Default::default()
     };
-    request.reply(&response, RenewDelegationTokenResponse::encode)
+    request.respond(&response, RenewDelegationTokenResponse::encode)
 }
 
-pub async fn expire_delegation_token(_shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn expire_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     if let Err(outcome) = request.body(ExpireDelegationTokenRequest::decode) {
         return outcome;
     }
@@ -71,10 +71,10 @@ pub async fn expire_delegation_token(_shard: Rc<Shard>, request: Request) -> Out
         expiry_timestamp_ms: NEVER_MS,
         ..Default::default()
     };
-    request.reply(&response, ExpireDelegationTokenResponse::encode)
+    request.respond(&response, ExpireDelegationTokenResponse::encode)
 }
 
-pub async fn describe_delegation_token(_shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn describe_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     if let Err(outcome) = request.body(DescribeDelegationTokenRequest::decode) {
         return outcome;
     }
@@ -82,5 +82,5 @@ pub async fn describe_delegation_token(_shard: Rc<Shard>, request: Request) -> O
         error_code: NOT_ALLOWED,
         ..Default::default()
     };
-    request.reply(&response, DescribeDelegationTokenResponse::encode)
+    request.respond(&response, DescribeDelegationTokenResponse::encode)
 }

@@ -8,11 +8,11 @@ use protocol::error::ErrorCode;
 use protocol::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use protocol::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
-pub async fn sasl_handshake(_shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn sasl_handshake(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     if let Err(outcome) = request.body(SaslHandshakeRequest::decode) {
         return outcome;
     }
@@ -20,10 +20,10 @@ pub async fn sasl_handshake(_shard: Rc<Shard>, request: Request) -> Outcome {
         error_code: ErrorCode::IllegalSaslState.code(),
         ..Default::default()
     };
-    request.reply(&response, SaslHandshakeResponse::encode)
+    request.respond(&response, SaslHandshakeResponse::encode)
 }
 
-pub async fn sasl_authenticate(_shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn sasl_authenticate(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     if let Err(outcome) = request.body(SaslAuthenticateRequest::decode) {
         return outcome;
     }
@@ -33,5 +33,5 @@ pub async fn sasl_authenticate(_shard: Rc<Shard>, request: Request) -> Outcome {
         error_message: Some(Cow::Borrowed(text)),
         ..Default::default()
     };
-    request.reply(&response, SaslAuthenticateResponse::encode)
+    request.respond(&response, SaslAuthenticateResponse::encode)
 }

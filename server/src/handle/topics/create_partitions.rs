@@ -4,9 +4,9 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use controller::Refusal;
-use controller::topics::grow::{PartitionIncrease, Results, grow};
-use controller::topics::{Mode, RECORDS_PER_REQUEST_MAX};
+use controller::ApiError;
+use controller::topics::create_partitions::{CreatePartitionsResults, PartitionIncrease, grow};
+use controller::topics::{ExecutionMode, RECORDS_PER_REQUEST_MAX};
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::create_partitions::in_frame::{
@@ -16,34 +16,37 @@ use protocol::messages::create_partitions::{
     CreatePartitionsResponse, CreatePartitionsTopicResult,
 };
 
-use crate::cluster::controller::administration::busy_topics;
-use crate::cluster::controller::requests::publish;
-use crate::handle::chunks::ChangeChunks;
-use crate::handle::refusal::{code_of, message_of};
-use crate::handle::topics::completion::Deadline;
+use crate::handle::change_chunks::MetadataChangeChunks;
+use crate::handle::error_fields::{code_of, message_of};
+use crate::handle::topics::await_change::TopicChangeDeadline;
+use crate::zk::controller::admin_operations::busy_topics;
+use crate::zk::controller::handler_requests::publish;
 
 use crate::entropy::random_u64;
-use crate::metadata::change::Change;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::metadata::change::ChangeMetadata;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::{METADATA_SHARD, Shard};
 
-pub async fn create_partitions(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn create_partitions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(CreatePartitionsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let mode = if body.validate_only {
-        Mode::ValidateOnly
+        ExecutionMode::ValidateOnly
     } else {
-        Mode::Commit
+        ExecutionMode::Commit
     };
-    let (version, deadline) = (request.version(), Deadline::after(body.timeout_ms));
-    let mut encoder = request.begin_reply();
+    let (version, deadline) = (
+        request.version(),
+        TopicChangeDeadline::after(body.timeout_ms),
+    );
+    let mut encoder = request.begin_response();
     let response = CreatePartitionsResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
-    let (begins_at, mut answered) = (encoder.len(), 0);
-    let mut chunks = ChangeChunks::new(
+    let (begins_at, mut responded) = (encoder.len(), 0);
+    let mut chunks = MetadataChangeChunks::new(
         &body.topics,
         |topic| topic.name,
         |topic| 1 + topic.assignments.map_or(0, |assignments| assignments.len()),
@@ -57,50 +60,53 @@ pub async fn create_partitions(shard: Rc<Shard>, request: Request) -> Outcome {
                 error_message: message_of(result).filter(|_| request.has_room_for_texts(&encoder)),
             };
             result.write(&mut encoder, version);
-            answered += 1;
+            responded += 1;
         }
     }
-    encoder.recount(begins_at, body.topics.len(), answered);
+    encoder.recount(begins_at, body.topics.len(), responded);
     response.end_results(&mut encoder, version);
-    request.finish_reply(encoder)
+    request.finish_response(encoder)
 }
 
 async fn grow_chunk(
     shard: &Rc<Shard>,
     topics: &[CreatePartitionsTopic<'_>],
-    mode: Mode,
-    deadline: Deadline,
-) -> Results {
+    mode: ExecutionMode,
+    deadline: TopicChangeDeadline,
+) -> CreatePartitionsResults {
     let busy = busy_topics(shard, topics.iter().map(|topic| &*topic.name)).await;
-    let (mut results, mut allowed) = (Results::new(), Vec::new());
+    let (mut results, mut allowed) = (CreatePartitionsResults::new(), Vec::new());
     for topic in topics {
         let name = &*topic.name;
-        let refusal = if busy.deleted.contains(name) {
-            Refusal::new(
+        let rejection = if busy.deleted.contains(name) {
+            ApiError::new(
                 ErrorCode::InvalidTopicException,
                 "The topic is queued for deletion.",
             )
         } else if busy.reassigned.contains(name) {
             let text = format!("A partition reassignment is in progress for the topic '{name}'.");
-            Refusal::new(ErrorCode::ReassignmentInProgress, text)
+            ApiError::new(ErrorCode::ReassignmentInProgress, text)
         } else {
             allowed.push(topic);
             continue;
         };
-        results.push((name.to_owned(), Err(refusal)));
+        results.push((name.to_owned(), Err(rejection)));
     }
     let before = shard.image();
     let increases: Vec<PartitionIncrease> = allowed.iter().copied().map(increase).collect();
-    let change = Change::new(move |image| grow(image, &increases, mode, &mut random_u64));
-    match shard.ask(METADATA_SHARD, change.by_controller()).await {
+    let change = ChangeMetadata::new(move |image| grow(image, &increases, mode, &mut random_u64));
+    match shard
+        .send_request(METADATA_SHARD, change.by_controller())
+        .await
+    {
         Ok(decided) => results.extend(decided),
-        Err(refusal) => results.extend(
+        Err(rejection) => results.extend(
             allowed
                 .iter()
-                .map(|topic| (topic.name.to_string(), Err(refusal.clone()))),
+                .map(|topic| (topic.name.to_string(), Err(rejection.clone()))),
         ),
     }
-    if mode == Mode::Commit {
+    if mode == ExecutionMode::Commit {
         let grown = results.iter().filter(|(_, result)| result.is_ok());
         publish(shard, grown.map(|(name, _)| name.as_str())).await;
         let counts: HashMap<&str, i32> = allowed.iter().map(|it| (&*it.name, it.count)).collect();

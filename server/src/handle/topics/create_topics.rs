@@ -6,9 +6,9 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
 use controller::config_source::ConfigEntry;
-use controller::topics::create::{Created, NewTopic, Results};
-use controller::topics::{Mode, RECORDS_PER_REQUEST_MAX};
-use controller::{Refusal, topic_name};
+use controller::topics::create::{CreateTopicsResults, CreatedTopic, NewTopic};
+use controller::topics::{ExecutionMode, RECORDS_PER_REQUEST_MAX};
+use controller::{ApiError, topic_name};
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::create_topics::in_frame::{CreatableTopic, CreateTopicsRequest};
@@ -17,36 +17,39 @@ use protocol::messages::create_topics::{
 };
 use protocol::wire::Elements;
 
-use crate::cluster::controller::administration::busy_topics;
-use crate::cluster::controller::requests::publish;
-use crate::handle::chunks::ChangeChunks;
-use crate::handle::topics::completion::Deadline;
+use crate::handle::change_chunks::MetadataChangeChunks;
+use crate::handle::topics::await_change::TopicChangeDeadline;
+use crate::zk::controller::admin_operations::busy_topics;
+use crate::zk::controller::handler_requests::publish;
 
-use crate::metadata::change::Change;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::metadata::change::ChangeMetadata;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// The number of settings that are read of one topic. Since fewer exist, a longer list contains an
 /// unknown or duplicate one among them.
 const CONFIGS_MAX: usize = 1000;
 
-pub async fn create_topics(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn create_topics(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(CreateTopicsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let mode = if body.validate_only {
-        Mode::ValidateOnly
+        ExecutionMode::ValidateOnly
     } else {
-        Mode::Commit
+        ExecutionMode::Commit
     };
-    let (version, deadline) = (request.version(), Deadline::after(body.timeout_ms));
-    let mut encoder = request.begin_reply();
+    let (version, deadline) = (
+        request.version(),
+        TopicChangeDeadline::after(body.timeout_ms),
+    );
+    let mut encoder = request.begin_response();
     let response = CreateTopicsResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
-    let (begins_at, mut answered) = (encoder.len(), 0);
-    let mut chunks = ChangeChunks::new(
+    let (begins_at, mut responded) = (encoder.len(), 0);
+    let mut chunks = MetadataChangeChunks::new(
         &body.topics,
         |topic| topic.name,
         |topic| 1 + topic.assignments.len() + topic.configs.len(),
@@ -60,19 +63,19 @@ pub async fn create_topics(shard: Rc<Shard>, request: Request) -> Outcome {
                 result.error_message = None;
             }
             result.write(&mut encoder, version);
-            answered += 1;
+            responded += 1;
         }
     }
-    encoder.recount(begins_at, body.topics.len(), answered);
+    encoder.recount(begins_at, body.topics.len(), responded);
     response.end_topics(&mut encoder, version);
-    request.finish_reply(encoder)
+    request.finish_response(encoder)
 }
 
 /// The number of partitions, assuming at least one for each topic.
 fn partitions_at_least(body: &CreateTopicsRequest<'_>) -> usize {
     let partitions = body.topics.iter().map(|topic| match topic.num_partitions {
         _ if !topic.assignments.is_empty() => topic.assignments.len(),
-        asked => usize::try_from(asked).unwrap_or(1),
+        requested => usize::try_from(requested).unwrap_or(1),
     });
     partitions.fold(0, usize::saturating_add)
 }
@@ -80,7 +83,7 @@ fn partitions_at_least(body: &CreateTopicsRequest<'_>) -> usize {
 async fn create_chunk<'a>(
     shard: &Rc<Shard>,
     chunk: &[CreatableTopic<'a>],
-    (mode, deadline): (Mode, Deadline),
+    (mode, deadline): (ExecutionMode, TopicChangeDeadline),
     too_large: bool,
     version: i16,
 ) -> Vec<CreatableTopicResult<'a>> {
@@ -91,21 +94,21 @@ async fn create_chunk<'a>(
         *times.entry(&topic.name).or_default() += 1;
     }
     let busy = busy_topics(shard, chunk.iter().map(|topic| &*topic.name)).await;
-    let mut refused_names = HashSet::new();
+    let mut rejected_names = HashSet::new();
     for topic in chunk {
         match prohibited(&topic.name, times[&*topic.name]) {
-            Some(refusal) if refused_names.insert(&topic.name) => {
-                topics.push(refused(&topic.name, &refusal));
+            Some(rejection) if rejected_names.insert(&topic.name) => {
+                topics.push(rejected(&topic.name, &rejection));
             }
             Some(_) => {}
             None if too_large => {
-                topics.push(refused(&topic.name, &controller::topics::too_large()))
+                topics.push(rejected(&topic.name, &controller::topics::too_large()))
             }
             None if busy.deleted.contains(&*topic.name) => {
                 let text = format!("Topic '{}' is marked for deletion.", topic.name);
-                topics.push(refused(
+                topics.push(rejected(
                     &topic.name,
-                    &Refusal::new(ErrorCode::TopicAlreadyExists, text),
+                    &ApiError::new(ErrorCode::TopicAlreadyExists, text),
                 ));
             }
             None => allowed.push(new_topic(topic)),
@@ -113,18 +116,18 @@ async fn create_chunk<'a>(
     }
     if !allowed.is_empty() {
         let names: Vec<String> = allowed.iter().map(|topic| topic.name.clone()).collect();
-        let change = Change::new_topics(&shard.node, allowed, mode).by_controller();
-        match shard.ask(METADATA_SHARD, change).await {
-            Err(refusal) => {
+        let change = ChangeMetadata::new_topics(&shard.node, allowed, mode).by_controller();
+        match shard.send_request(METADATA_SHARD, change).await {
+            Err(rejection) => {
                 let all = names.into_iter();
-                topics.extend(all.map(|name| refused(&Cow::Owned(name), &refusal)));
+                topics.extend(all.map(|name| rejected(&Cow::Owned(name), &rejection)));
             }
             Ok(mut results) => {
-                if mode == Mode::Commit {
+                if mode == ExecutionMode::Commit {
                     complete(shard, &mut results, deadline).await;
                 }
                 topics.extend(results.into_iter().map(|(name, result)| match result {
-                    Err(refusal) => refused(&Cow::Owned(name), &refusal),
+                    Err(rejection) => rejected(&Cow::Owned(name), &rejection),
                     Ok(created) => described(name, created, version),
                 }));
             }
@@ -134,21 +137,25 @@ async fn create_chunk<'a>(
 }
 
 /// Waits until the created topics have leaders. The results of those that have none in time are replaced.
-async fn complete(shard: &Rc<Shard>, results: &mut Results, deadline: Deadline) {
+async fn complete(
+    shard: &Rc<Shard>,
+    results: &mut CreateTopicsResults,
+    deadline: TopicChangeDeadline,
+) {
     let created = results.iter().filter(|(_, result)| result.is_ok());
     publish(shard, created.map(|(name, _)| name.as_str())).await;
     for (name, result) in results {
         if let Ok(created) = result
-            && let Err(refusal) = deadline.created(shard, name, 0..created.partitions).await
+            && let Err(rejection) = deadline.created(shard, name, 0..created.partitions).await
         {
-            *result = Err(refusal);
+            *result = Err(rejection);
         }
     }
 }
 
 /// Returns the error of a topic that occurs `times` times in the request, if its name is not
 /// allowed.
-fn prohibited(name: &str, times: usize) -> Option<Refusal> {
+fn prohibited(name: &str, times: usize) -> Option<ApiError> {
     let text = if name == topic_name::CLUSTER_METADATA {
         format!("Creation of internal topic {name} is prohibited.")
     } else if times > 1 {
@@ -156,7 +163,7 @@ fn prohibited(name: &str, times: usize) -> Option<Refusal> {
     } else {
         return None;
     };
-    Some(Refusal::new(ErrorCode::InvalidRequest, text))
+    Some(ApiError::new(ErrorCode::InvalidRequest, text))
 }
 
 fn new_topic(topic: &CreatableTopic<'_>) -> NewTopic {
@@ -184,11 +191,11 @@ fn new_topic(topic: &CreatableTopic<'_>) -> NewTopic {
     }
 }
 
-fn refused<'a>(name: &Cow<'a, str>, refusal: &Refusal) -> CreatableTopicResult<'a> {
+fn rejected<'a>(name: &Cow<'a, str>, rejection: &ApiError) -> CreatableTopicResult<'a> {
     CreatableTopicResult {
         name: name.clone(),
-        error_code: refusal.code.code(),
-        error_message: refusal.message.clone().map(Cow::Owned),
+        error_code: rejection.code.code(),
+        error_message: rejection.message.clone().map(Cow::Owned),
         num_partitions: -1,
         replication_factor: -1,
         configs: Some(Vec::new()),
@@ -196,7 +203,7 @@ fn refused<'a>(name: &Cow<'a, str>, refusal: &Refusal) -> CreatableTopicResult<'
     }
 }
 
-fn described<'a>(name: String, created: Created, version: i16) -> CreatableTopicResult<'a> {
+fn described<'a>(name: String, created: CreatedTopic, version: i16) -> CreatableTopicResult<'a> {
     let with_details = version >= 5;
     CreatableTopicResult {
         name: Cow::Owned(name),

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use controller::topics::delete::{Deleted, TopicToDelete, delete};
+use controller::topics::delete::{TopicDeletionResult, TopicToDelete, delete};
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use protocol::messages::delete_topics::in_frame::DeleteTopicsRequest;
@@ -12,14 +12,14 @@ use protocol::messages::delete_topics::{
 };
 use protocol::wire::Encoder;
 
-use crate::cluster::controller::requests::publish;
-use crate::handle::chunks::ChangeChunks;
-use crate::handle::topics::completion::Deadline;
-use crate::handle::walk::yield_between_steps;
+use crate::handle::change_chunks::MetadataChangeChunks;
+use crate::handle::partition_walker::yield_between_steps;
+use crate::handle::topics::await_change::TopicChangeDeadline;
+use crate::zk::controller::handler_requests::publish;
 
-use crate::metadata::change::Change;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::metadata::change::ChangeMetadata;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// The first version that may identify topics by id.
@@ -29,67 +29,67 @@ const DISABLED_SINCE: i16 = 3;
 /// The first version with error messages.
 const MESSAGES_SINCE: i16 = 5;
 
-pub async fn delete_topics(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn delete_topics(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(DeleteTopicsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    let mut encoder = request.begin_reply();
+    let mut encoder = request.begin_response();
     let response = DeleteTopicsResponse::default();
     let count = body.topics.len() + body.topic_names.len();
     response.begin(&mut encoder, request.version(), count);
-    let mut reply = Reply {
+    let mut writer = DeleteTopicsResponseWriter {
         shard: &shard,
         request: &request,
         begins_at: encoder.len(),
         encoder,
-        answered: 0,
-        deadline: Deadline::after(body.timeout_ms),
+        written: 0,
+        deadline: TopicChangeDeadline::after(body.timeout_ms),
     };
     if request.version() >= BY_ID_SINCE {
         for (n, topic) in body.topics.iter().enumerate() {
             if topic.name.is_some() && !topic.topic_id.is_zero() {
                 let reason = "Topic name and topic ID can not both be specified.";
-                return Outcome::Close(reason.to_owned());
+                return RequestOutcome::Close(reason.to_owned());
             }
             yield_between_steps(n).await;
         }
         let key = |topic: DeleteTopicState<'_>| (topic.name.map(Cow::into_owned), topic.topic_id);
-        let mut chunks = ChangeChunks::new(&body.topics, key, |_| 1).await;
+        let mut chunks = MetadataChangeChunks::new(&body.topics, key, |_| 1).await;
         while let Some(topics) = chunks.next().await {
             let to_delete = topics.into_iter().map(|topic| TopicToDelete {
                 name: topic.name.map(Cow::into_owned),
                 id: topic.topic_id,
             });
-            reply.delete(to_delete.collect()).await;
+            writer.delete(to_delete.collect()).await;
         }
     } else {
-        let mut chunks = ChangeChunks::new(&body.topic_names, |name| name, |_| 1).await;
+        let mut chunks = MetadataChangeChunks::new(&body.topic_names, |name| name, |_| 1).await;
         while let Some(names) = chunks.next().await {
             let to_delete = names.into_iter().map(|name| TopicToDelete {
                 name: Some(name.into_owned()),
                 id: Uuid::ZERO,
             });
-            reply.delete(to_delete.collect()).await;
+            writer.delete(to_delete.collect()).await;
         }
     }
-    let mut encoder = reply.encoder;
-    encoder.recount(reply.begins_at, count, reply.answered);
+    let mut encoder = writer.encoder;
+    encoder.recount(writer.begins_at, count, writer.written);
     response.end_responses(&mut encoder, request.version());
-    request.finish_reply(encoder)
+    request.finish_response(encoder)
 }
 
 /// Deletes topics in chunks and encodes their results.
-struct Reply<'a> {
+struct DeleteTopicsResponseWriter<'a> {
     shard: &'a Rc<Shard>,
-    request: &'a Request,
+    request: &'a ApiRequest,
     encoder: Encoder,
     begins_at: usize,
-    answered: usize,
-    deadline: Deadline,
+    written: usize,
+    deadline: TopicChangeDeadline,
 }
 
-impl Reply<'_> {
+impl DeleteTopicsResponseWriter<'_> {
     /// Deletes a chunk of the topics and writes their results.
     async fn delete(&mut self, to_delete: Vec<TopicToDelete>) {
         for mut result in
@@ -99,7 +99,7 @@ impl Reply<'_> {
                 result.error_message = None;
             }
             result.write(&mut self.encoder, self.request.version());
-            self.answered += 1;
+            self.written += 1;
         }
     }
 }
@@ -108,7 +108,7 @@ async fn delete_chunk(
     shard: &Rc<Shard>,
     version: i16,
     to_delete: Vec<TopicToDelete>,
-    deadline: Deadline,
+    deadline: TopicChangeDeadline,
 ) -> Vec<DeletableTopicResult<'static>> {
     if !shard.config.delete_topic_enable && shard.node.is_controller() {
         let error = match version {
@@ -120,9 +120,12 @@ async fn delete_chunk(
             .map(|topic| result(topic.name, topic.id, error, None))
             .collect();
     }
-    let asked: Vec<TopicToDelete> = to_delete.clone();
-    let change = Change::new(move |image| Ok(delete(image, &asked)));
-    match shard.ask(METADATA_SHARD, change.by_controller()).await {
+    let requested: Vec<TopicToDelete> = to_delete.clone();
+    let change = ChangeMetadata::new(move |image| Ok(delete(image, &requested)));
+    match shard
+        .send_request(METADATA_SHARD, change.by_controller())
+        .await
+    {
         Ok(mut deleted) => {
             let accepted = deleted.iter().filter(|topic| topic.result.is_ok());
             let names = accepted.filter_map(|topic| topic.name.as_deref());
@@ -138,19 +141,26 @@ async fn delete_chunk(
                 .map(|topic| described(topic, version))
                 .collect()
         }
-        Err(refusal) => to_delete
+        Err(rejection) => to_delete
             .into_iter()
-            .map(|topic| result(topic.name, topic.id, refusal.code, refusal.message.clone()))
+            .map(|topic| {
+                result(
+                    topic.name,
+                    topic.id,
+                    rejection.code,
+                    rejection.message.clone(),
+                )
+            })
             .collect(),
     }
 }
 
-fn described(topic: Deleted, version: i16) -> DeletableTopicResult<'static> {
+fn described(topic: TopicDeletionResult, version: i16) -> DeletableTopicResult<'static> {
     match topic.result {
         Ok(()) => result(topic.name, topic.id, ErrorCode::None, None),
-        Err(refusal) => {
-            let message = refusal.message.filter(|_| version >= MESSAGES_SINCE);
-            result(topic.name, topic.id, refusal.code, message)
+        Err(rejection) => {
+            let message = rejection.message.filter(|_| version >= MESSAGES_SINCE);
+            result(topic.name, topic.id, rejection.code, message)
         }
     }
 }

@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use controller::image::{Partition, Topic};
-use controller::member::shown_id;
+use controller::image::{PartitionImage, TopicImage};
 use controller::topic_name;
+use controller::zk_broker::wire_topic_id;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
 use protocol::messages::describe_topic_partitions::{
@@ -16,14 +16,14 @@ use protocol::messages::describe_topic_partitions::{
 };
 
 use crate::handle::authorized_operations;
-use crate::handle::topics::reachable::Reachable;
+use crate::handle::topics::reachable_brokers::ReachableBrokers;
 use crate::partition::PartitionKey;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
 /// Handles a DescribeTopicPartitions request. If the cursor is invalid, each topic gets the error.
-pub async fn describe_topic_partitions(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn describe_topic_partitions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(DescribeTopicPartitionsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -52,17 +52,17 @@ pub async fn describe_topic_partitions(shard: Rc<Shard>, request: Request) -> Ou
             topics: topics.collect(),
             ..Default::default()
         };
-        return request.reply(&response, DescribeTopicPartitionsResponse::encode);
+        return request.respond(&response, DescribeTopicPartitionsResponse::encode);
     }
     let limit = shard
         .config
         .values
         .count("max.request.partition.size.limit");
-    let asked = usize::try_from(body.response_partition_limit).unwrap_or(0);
-    let mut remaining = limit.min(asked).max(1);
+    let requested = usize::try_from(body.response_partition_limit).unwrap_or(0);
+    let mut remaining = limit.min(requested).max(1);
     let mut response = DescribeTopicPartitionsResponse::default();
     let brokers = shard.node.brokers_for(&image, request.listener);
-    let reachable = Reachable::new(&shard, &image, &brokers);
+    let reachable = ReachableBrokers::new(&shard, &image, &brokers);
     for name in names.range(from_topic..) {
         if remaining == 0 {
             response.next_cursor = Some(cursor(name, 0));
@@ -88,7 +88,7 @@ pub async fn describe_topic_partitions(shard: Rc<Shard>, request: Request) -> Ou
             None => {}
         }
     }
-    request.reply(&response, DescribeTopicPartitionsResponse::encode)
+    request.respond(&response, DescribeTopicPartitionsResponse::encode)
 }
 
 fn cursor(topic: &str, partition_index: i32) -> ResponseCursor<'_> {
@@ -99,8 +99,8 @@ fn cursor(topic: &str, partition_index: i32) -> ResponseCursor<'_> {
 }
 
 fn described<'a>(
-    reachable: &Reachable<'_>,
-    topic: &'a Topic,
+    reachable: &ReachableBrokers<'_>,
+    topic: &'a TopicImage,
     first: i32,
     count_max: usize,
 ) -> DescribeTopicPartitionsResponseTopic<'a> {
@@ -118,7 +118,7 @@ fn described<'a>(
     DescribeTopicPartitionsResponseTopic {
         error_code: ErrorCode::None.code(),
         name: Some(Cow::Borrowed(&topic.name)),
-        topic_id: shown_id(topic.id),
+        topic_id: wire_topic_id(topic.id),
         is_internal: topic_name::is_internal(&topic.name),
         partitions: partitions.collect(),
         topic_authorized_operations: authorized_operations::TOPIC,
@@ -126,9 +126,9 @@ fn described<'a>(
 }
 
 fn described_partition(
-    reachable: &Reachable<'_>,
+    reachable: &ReachableBrokers<'_>,
     key: PartitionKey,
-    partition: &Partition,
+    partition: &PartitionImage,
 ) -> DescribeTopicPartitionsResponsePartition {
     let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
     let leader = reachable.leader(&key, partition);

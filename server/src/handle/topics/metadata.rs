@@ -6,10 +6,10 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::rc::Rc;
 
-use controller::image::{Image, Partition, Topic};
-use controller::member::shown_id;
+use controller::image::{MetadataImage, PartitionImage, TopicImage};
 use controller::topic_name;
-use controller::topics::Mode;
+use controller::topics::ExecutionMode;
+use controller::zk_broker::wire_topic_id;
 use engine::TopicPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
@@ -20,17 +20,17 @@ use protocol::messages::metadata::{
 };
 use protocol::wire::{Elements, Encoder};
 
-use crate::handle::duplicates::{DuplicateFinder, Occurrence};
-use crate::handle::walk::yield_between_steps;
+use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
+use crate::handle::partition_walker::yield_between_steps;
 
 use crate::handle::authorized_operations;
-use crate::handle::topics::reachable::Reachable;
-use crate::logging::limit::Limit;
-use crate::logging::text::Quoted;
-use crate::metadata::change::Change;
+use crate::handle::topics::reachable_brokers::ReachableBrokers;
+use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::text::QuotedText;
+use crate::metadata::change::ChangeMetadata;
 use crate::partition::PartitionKey;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// The first version that may identify topics by id.
@@ -54,7 +54,7 @@ enum RequestedTopics<'a> {
     ById(Elements<'a, MetadataRequestTopic<'a>>),
 }
 
-pub async fn metadata(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn metadata(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(MetadataRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -62,18 +62,18 @@ pub async fn metadata(shard: Rc<Shard>, request: Request) -> Outcome {
     let version = request.version();
     let requested = match requested(&body, version) {
         Ok(requested) => requested,
-        Err(reason) => return Outcome::Close(reason),
+        Err(reason) => return RequestOutcome::Close(reason),
     };
     let create = body.allow_auto_topic_creation && shard.config.auto_create_topics_enable;
-    let mut refused = HashMap::new();
+    let mut rejected = HashMap::new();
     if let RequestedTopics::ByName(topics) = requested
         && create
     {
-        refused = create_missing(&shard, topics).await;
+        rejected = create_missing(&shard, topics).await;
     }
     let image = shard.image();
     if let RequestedTopics::All = requested {
-        request.wait_for_room(&shard, answer_bytes(&image)).await;
+        request.wait_for_room(&shard, response_bytes(&image)).await;
     }
     let brokers = shard.node.brokers_for(&image, request.listener);
     let with_operations = body.include_cluster_authorized_operations && version <= 10;
@@ -91,7 +91,7 @@ pub async fn metadata(shard: Rc<Shard>, request: Request) -> Outcome {
         controller_id: shard.node.controller().map_or(-1, |id| id.0),
         cluster_authorized_operations: match with_operations {
             true => authorized_operations::CLUSTER,
-            false => authorized_operations::NOT_ASKED,
+            false => authorized_operations::NOT_REQUESTED,
         },
         ..Default::default()
     };
@@ -99,16 +99,16 @@ pub async fn metadata(shard: Rc<Shard>, request: Request) -> Outcome {
         RequestedTopics::All => image.topics().count(),
         RequestedTopics::ByName(topics) | RequestedTopics::ById(topics) => topics.len(),
     };
-    let mut encoder = request.begin_reply();
+    let mut encoder = request.begin_response();
     response.begin(&mut encoder, version, count);
     let begins_at = encoder.len();
-    let mut topics = Topics {
-        reachable: Reachable::new(&shard, &image, &brokers),
+    let mut topics = TopicMetadataWriter {
+        reachable: ReachableBrokers::new(&shard, &image, &brokers),
         image: &image,
-        refused,
+        rejected,
         operations: match body.include_topic_authorized_operations {
             true => authorized_operations::TOPIC,
-            false => authorized_operations::NOT_ASKED,
+            false => authorized_operations::NOT_REQUESTED,
         },
         version,
         count: 0,
@@ -119,10 +119,10 @@ pub async fn metadata(shard: Rc<Shard>, request: Request) -> Outcome {
     let described = topics.count;
     encoder.recount(begins_at, count, described);
     response.end_topics(&mut encoder, version);
-    request.finish_reply(encoder)
+    request.finish_response(encoder)
 }
 
-fn answer_bytes(image: &Image) -> usize {
+fn response_bytes(image: &MetadataImage) -> usize {
     let topics = image.topics();
     topics
         .map(|topic| TOPIC_BYTES + PARTITION_BYTES * topic.partitions.len())
@@ -155,7 +155,7 @@ async fn create_missing(
     shard: &Rc<Shard>,
     topics: Elements<'_, MetadataRequestTopic<'_>>,
 ) -> HashMap<String, ErrorCode> {
-    let mut refused = HashMap::new();
+    let mut rejected = HashMap::new();
     let mut names = topics.iter().filter_map(|topic| topic.name);
     loop {
         let image = shard.image();
@@ -163,15 +163,15 @@ async fn create_missing(
         let (mut count, mut missing) = (0, Vec::new());
         for name in considered {
             count += 1;
-            if image.topic(&name).is_none() && !refused.contains_key(&*name) {
+            if image.topic(&name).is_none() && !rejected.contains_key(&*name) {
                 missing.push(name.into_owned());
             }
         }
         if !missing.is_empty() {
-            refused.extend(create(shard, missing).await);
+            rejected.extend(create(shard, missing).await);
         }
         if count < CREATED_TOGETHER_MAX {
-            return refused;
+            return rejected;
         }
     }
 }
@@ -182,41 +182,41 @@ async fn create(shard: &Rc<Shard>, missing: Vec<String>) -> Vec<(String, ErrorCo
         .iter()
         .map(|name| controller::topics::internal::new_topic(name, &settings))
         .collect();
-    let change = Change::new_topics(&shard.node, new, Mode::Commit);
-    let refused: Vec<_> = match shard.ask(METADATA_SHARD, change).await {
-        Err(refusal) => missing
+    let change = ChangeMetadata::new_topics(&shard.node, new, ExecutionMode::Commit);
+    let rejected: Vec<_> = match shard.send_request(METADATA_SHARD, change).await {
+        Err(rejection) => missing
             .into_iter()
-            .map(|name| (name, refusal.clone()))
+            .map(|name| (name, rejection.clone()))
             .collect(),
         Ok(results) => results
             .into_iter()
             .filter_map(|(name, result)| Some((name, result.err()?)))
             // They were created concurrently.
-            .filter(|(_, refusal)| refusal.code != ErrorCode::TopicAlreadyExists)
+            .filter(|(_, rejection)| rejection.code != ErrorCode::TopicAlreadyExists)
             .collect(),
     };
-    static LINES: Limit = Limit::few();
-    if let Some((name, refusal)) = refused.first()
+    static LINES: LogRateLimit = LogRateLimit::few();
+    if let Some((name, rejection)) = rejected.first()
         && let Some(more) = LINES.due(name)
     {
         tracing::warn!(
-            topic = %Quoted(name),
-            error = refusal.code.name(),
-            reason = %Quoted(refusal.message.as_deref().unwrap_or_default()),
+            topic = %QuotedText(name),
+            error = rejection.code.name(),
+            reason = %QuotedText(rejection.message.as_deref().unwrap_or_default()),
             "could not create a topic that a client asks for{more}"
         );
     }
-    refused
+    rejected
         .into_iter()
-        .map(|(name, refusal)| (name, refusal.code))
+        .map(|(name, rejection)| (name, rejection.code))
         .collect()
 }
 
 /// Writes the topics of a response, without duplicates.
-struct Topics<'a> {
-    reachable: Reachable<'a>,
-    image: &'a Image,
-    refused: HashMap<String, ErrorCode>,
+struct TopicMetadataWriter<'a> {
+    reachable: ReachableBrokers<'a>,
+    image: &'a MetadataImage,
+    rejected: HashMap<String, ErrorCode>,
     operations: i32,
     version: i16,
     count: usize,
@@ -225,7 +225,7 @@ struct Topics<'a> {
     encoder: &'a mut Encoder,
 }
 
-impl Topics<'_> {
+impl TopicMetadataWriter<'_> {
     async fn write(&mut self, requested: &RequestedTopics<'_>) {
         match requested {
             RequestedTopics::All => {
@@ -256,7 +256,7 @@ impl Topics<'_> {
         for n in 0..topics.len() {
             let place = each.bytes_left();
             let topic = each.next().expect("there are more topics");
-            if names.add(place, &key_at(place), &key_at) == Occurrence::First {
+            if names.add(place, &key_at(place), &key_at) == ElementOccurrence::First {
                 put(self, topic);
             }
             self.yield_between_steps(n).await;
@@ -294,8 +294,8 @@ impl Topics<'_> {
         match self.image.topic(&name) {
             Some(topic) => self.put(known(&self.reachable, topic, self.version)),
             None => {
-                let refused = self.refused.get(&*name).copied();
-                self.put(unknown(&name, refused));
+                let rejected = self.rejected.get(&*name).copied();
+                self.put(unknown(&name, rejected));
             }
         }
     }
@@ -311,8 +311,8 @@ impl Topics<'_> {
 }
 
 fn known<'a>(
-    reachable: &Reachable<'_>,
-    topic: &'a Topic,
+    reachable: &ReachableBrokers<'_>,
+    topic: &'a TopicImage,
     version: i16,
 ) -> MetadataResponseTopic<'a> {
     let mut is_logged = false;
@@ -358,15 +358,15 @@ fn known<'a>(
     MetadataResponseTopic {
         error_code: ErrorCode::None.code(),
         name: Some(Cow::Borrowed(&topic.name)),
-        topic_id: shown_id(topic.id),
+        topic_id: wire_topic_id(topic.id),
         is_internal: topic_name::is_internal(&topic.name),
         partitions: partitions.collect(),
         ..Default::default()
     }
 }
 
-fn log_no_leader(topic: &str, index: PartitionIndex, state: &Partition, error: ErrorCode) {
-    static LINES: Limit = Limit::few();
+fn log_no_leader(topic: &str, index: PartitionIndex, state: &PartitionImage, error: ErrorCode) {
+    static LINES: LogRateLimit = LogRateLimit::few();
     let is_new = state.leader_epoch.0 < 0;
     let Some(more) = LINES.due((topic, is_new, state.leader)) else {
         return;
@@ -390,8 +390,8 @@ fn log_no_leader(topic: &str, index: PartitionIndex, state: &Partition, error: E
     tracing::warn!(%partition, ?replicas, ?isr, "clients cannot use a partition: {reason}{more}");
 }
 
-fn unknown(name: &str, refused: Option<ErrorCode>) -> MetadataResponseTopic<'_> {
-    let error = match refused {
+fn unknown(name: &str, rejected: Option<ErrorCode>) -> MetadataResponseTopic<'_> {
+    let error = match rejected {
         Some(error) => error,
         None if topic_name::validate(name).is_err() => ErrorCode::InvalidTopicException,
         None => ErrorCode::UnknownTopicOrPartition,

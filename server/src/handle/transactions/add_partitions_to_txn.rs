@@ -8,8 +8,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use controller::topic_name;
-use coordinator::machine::Producer;
-use coordinator::transaction::{Reply, Request as CoordinatorRequest, TopicPartition};
+use coordinator::state_machine::TxnBatchProducer;
+use coordinator::transaction::{TxnRequest as CoordinatorRequest, TxnResponse, TxnTopicPartition};
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId};
 use protocol::messages::add_partitions_to_txn::{
@@ -20,8 +20,8 @@ use protocol::messages::add_partitions_to_txn::{
 
 use super::init_producer_id::supported_error;
 use crate::coordination::transactions;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
 /// The first version that supports PRODUCER_FENCED.
@@ -29,7 +29,7 @@ const FENCED_SINCE: i16 = 2;
 /// The first version with several transactions.
 const BATCHED_SINCE: i16 = 4;
 
-pub async fn add_partitions_to_txn(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn add_partitions_to_txn(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(AddPartitionsToTxnRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -60,7 +60,7 @@ pub async fn add_partitions_to_txn(shard: Rc<Shard>, request: Request) -> Outcom
         let only = results.pop().expect("there is one transaction");
         response.results_by_topic_v3_and_below = only.topic_results;
     }
-    request.reply(&response, AddPartitionsToTxnResponse::encode)
+    request.respond(&response, AddPartitionsToTxnResponse::encode)
 }
 
 /// Returns an error code for each partition of one transaction.
@@ -74,7 +74,7 @@ async fn serve<'a>(
         let topic = image.topic(topic);
         topic.is_some_and(|topic| topic.partition(PartitionIndex(index)).is_some())
     };
-    let refusal = |topic: &str, index: i32| {
+    let rejection = |topic: &str, index: i32| {
         if version < BATCHED_SINCE && topic_name::is_internal(topic) {
             // Clients write to internal topics only through the coordinators.
             Some(ErrorCode::TopicAuthorizationFailed)
@@ -82,22 +82,22 @@ async fn serve<'a>(
             (!exists(topic, index)).then_some(ErrorCode::UnknownTopicOrPartition)
         }
     };
-    let is_refused = transaction.topics.iter().any(|topic| {
+    let is_rejected = transaction.topics.iter().any(|topic| {
         let mut indexes = topic.partitions.iter();
-        indexes.any(|index| refusal(&topic.name, *index).is_some())
+        indexes.any(|index| rejection(&topic.name, *index).is_some())
     });
-    if is_refused {
+    if is_rejected {
         return results(transaction, |topic, index| {
-            refusal(topic, index).unwrap_or(ErrorCode::OperationNotAttempted)
+            rejection(topic, index).unwrap_or(ErrorCode::OperationNotAttempted)
         });
     }
     let partitions = partitions_of(transaction);
     let transactional_id: Arc<str> = transaction.transactional_id.as_ref().into();
-    let producer = Producer {
+    let producer = TxnBatchProducer {
         id: ProducerId(transaction.producer_id),
         epoch: ProducerEpoch(transaction.producer_epoch),
     };
-    let asked = match transaction.verify_only {
+    let requested = match transaction.verify_only {
         true => CoordinatorRequest::VerifyPartitions {
             transactional_id,
             producer,
@@ -109,8 +109,8 @@ async fn serve<'a>(
             partitions,
         },
     };
-    match transactions::ask(shard, &transaction.transactional_id, asked).await {
-        Ok(Reply::Verified(errors)) => results(transaction, |topic, index| {
+    match transactions::send_request(shard, &transaction.transactional_id, requested).await {
+        Ok(TxnResponse::Verified(errors)) => results(transaction, |topic, index| {
             // The errors are in the order of the partitions.
             let at = errors.binary_search_by(|(of, _)| {
                 let of = (&*of.topic, of.partition.0);
@@ -127,11 +127,11 @@ async fn serve<'a>(
 }
 
 /// Returns the partitions, all of which exist: others were rejected.
-fn partitions_of(transaction: &AddPartitionsToTxnTransaction<'_>) -> BTreeSet<TopicPartition> {
+fn partitions_of(transaction: &AddPartitionsToTxnTransaction<'_>) -> BTreeSet<TxnTopicPartition> {
     let mut partitions = BTreeSet::new();
     for topic in &transaction.topics {
         let name: Arc<str> = topic.name.as_ref().into();
-        let of_topic = topic.partitions.iter().map(|index| TopicPartition {
+        let of_topic = topic.partitions.iter().map(|index| TxnTopicPartition {
             topic: name.clone(),
             partition: PartitionIndex(*index),
         });

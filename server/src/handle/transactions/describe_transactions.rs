@@ -5,19 +5,19 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::rc::Rc;
 
-use coordinator::transaction::{Reply, Request as CoordinatorRequest};
+use coordinator::transaction::{TxnRequest as CoordinatorRequest, TxnResponse};
 use protocol::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TransactionState,
 };
 
 use crate::coordination::transactions;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
-use crate::handle::walk::yield_between_steps;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::handle::partition_walker::yield_between_steps;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
-pub async fn describe_transactions(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn describe_transactions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(DescribeTransactionsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -25,7 +25,7 @@ pub async fn describe_transactions(shard: Rc<Shard>, request: Request) -> Outcom
     let ids = &body.transactional_ids;
     let (mut seen, mut described) = (HashSet::new(), 0);
     let version = request.version();
-    let mut encoder = request.begin_reply();
+    let mut encoder = request.begin_response();
     let response = DescribeTransactionsResponse::default();
     response.begin(&mut encoder, version, ids.len());
     let begins_at = encoder.len();
@@ -38,12 +38,12 @@ pub async fn describe_transactions(shard: Rc<Shard>, request: Request) -> Outcom
     }
     encoder.recount(begins_at, ids.len(), described);
     response.end_transaction_states(&mut encoder, version);
-    request.finish_reply(encoder)
+    request.finish_response(encoder)
 }
 
 async fn describe(shard: &Rc<Shard>, id: &str) -> TransactionState<'static> {
-    match transactions::ask(shard, id, CoordinatorRequest::Describe(id.into())).await {
-        Ok(Reply::Described(state)) => state,
+    match transactions::send_request(shard, id, CoordinatorRequest::Describe(id.into())).await {
+        Ok(TxnResponse::Described(state)) => state,
         Ok(other) => unreachable!("unexpected reply to a description: {other:?}"),
         Err(error) => TransactionState {
             error_code: error.code(),

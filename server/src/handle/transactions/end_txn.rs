@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use coordinator::machine::Producer;
-use coordinator::transaction::Request as CoordinatorRequest;
+use coordinator::state_machine::TxnBatchProducer;
+use coordinator::transaction::TxnRequest as CoordinatorRequest;
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::{ProducerEpoch, ProducerId};
@@ -11,21 +11,21 @@ use protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
 use super::init_producer_id::supported_error;
 use crate::coordination::transactions;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 
-pub async fn end_txn(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn end_txn(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(EndTxnRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    let asked = CoordinatorRequest::EndTransaction {
+    let requested = CoordinatorRequest::EndTransaction {
         transactional_id: body.transactional_id.as_ref().into(),
-        producer: Producer {
+        producer: TxnBatchProducer {
             id: ProducerId(body.producer_id),
             epoch: ProducerEpoch(body.producer_epoch),
         },
@@ -34,11 +34,11 @@ pub async fn end_txn(shard: Rc<Shard>, request: Request) -> Outcome {
             false => TransactionResult::Abort,
         },
     };
-    let ended = transactions::ask(&shard, &body.transactional_id, asked).await;
+    let ended = transactions::send_request(&shard, &body.transactional_id, requested).await;
     let error = ended.err().unwrap_or(ErrorCode::None);
     let response = EndTxnResponse {
         error_code: supported_error(error, request.version(), FENCED_SINCE).code(),
         ..Default::default()
     };
-    request.reply(&response, EndTxnResponse::encode)
+    request.respond(&response, EndTxnResponse::encode)
 }

@@ -3,21 +3,21 @@
 
 use std::rc::Rc;
 
-use coordinator::machine::Producer;
-use coordinator::transaction::{Reply, Request as CoordinatorRequest};
+use coordinator::state_machine::TxnBatchProducer;
+use coordinator::transaction::{TxnRequest as CoordinatorRequest, TxnResponse};
 use protocol::error::ErrorCode;
 use protocol::ids::{ProducerEpoch, ProducerId};
 use protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
 use crate::coordination::transactions;
-use crate::metadata::producer_ids::ProducerIds;
-use crate::request::{Outcome, Request};
+use crate::metadata::producer_ids::ProducerIdManager;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 4;
 
-pub async fn init_producer_id(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn init_producer_id(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(InitProducerIdRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
@@ -35,14 +35,14 @@ pub async fn init_producer_id(shard: Rc<Shard>, request: Request) -> Outcome {
             ..Default::default()
         },
     };
-    request.reply(&response, InitProducerIdResponse::encode)
+    request.respond(&response, InitProducerIdResponse::encode)
 }
 
 async fn initialise(
     shard: &Rc<Shard>,
     body: &InitProducerIdRequest<'_>,
-) -> Result<Producer, ErrorCode> {
-    let given = Producer {
+) -> Result<TxnBatchProducer, ErrorCode> {
+    let given = TxnBatchProducer {
         id: ProducerId(body.producer_id),
         epoch: ProducerEpoch(body.producer_epoch),
     };
@@ -52,17 +52,17 @@ async fn initialise(
         _ => Some(given),
     };
     let Some(transactional_id) = &body.transactional_id else {
-        let id = ProducerIds::next(shard).await?;
+        let id = ProducerIdManager::next(shard).await?;
         let epoch = ProducerEpoch(0);
-        return Ok(Producer { id, epoch });
+        return Ok(TxnBatchProducer { id, epoch });
     };
-    let asked = CoordinatorRequest::InitProducerId {
+    let requested = CoordinatorRequest::InitProducerId {
         transactional_id: transactional_id.as_ref().into(),
         timeout_ms: body.transaction_timeout_ms,
         expected,
     };
-    match transactions::ask(shard, transactional_id, asked).await? {
-        Reply::Producer(producer) => Ok(producer),
+    match transactions::send_request(shard, transactional_id, requested).await? {
+        TxnResponse::Producer(producer) => Ok(producer),
         other => unreachable!("unexpected reply to an initialisation: {other:?}"),
     }
 }

@@ -3,28 +3,30 @@
 use std::rc::Rc;
 
 use controller::topic_name::TRANSACTION_STATE;
-use coordinator::transaction::{ListFilter, Reply, Request as CoordinatorRequest};
+use coordinator::transaction::{
+    ListTransactionsFilter, TxnRequest as CoordinatorRequest, TxnResponse,
+};
 use protocol::error::ErrorCode;
 use protocol::ids::ProducerId;
 use protocol::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
 };
 
-use crate::coordination::consult_each;
+use crate::coordination::call_coordinators;
 use crate::coordination::transactions::Transactions;
 use crate::partition::PartitionKey;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
-pub async fn list_transactions(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn list_transactions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(ListTransactionsRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let producers = body.producer_id_filters.iter().copied().map(ProducerId);
     let states = body.state_filters.iter().map(AsRef::as_ref);
-    let (filter, unknown) = ListFilter::new(producers, states, body.duration_filter);
+    let (filter, unknown) = ListTransactionsFilter::new(producers, states, body.duration_filter);
     let response = match list(&shard, &filter).await {
         Ok(transaction_states) => ListTransactionsResponse {
             unknown_state_filters: unknown.into_iter().map(Into::into).collect(),
@@ -36,12 +38,12 @@ pub async fn list_transactions(shard: Rc<Shard>, request: Request) -> Outcome {
             ..Default::default()
         },
     };
-    request.reply(&response, ListTransactionsResponse::encode)
+    request.respond(&response, ListTransactionsResponse::encode)
 }
 
 async fn list(
     shard: &Rc<Shard>,
-    filter: &ListFilter,
+    filter: &ListTransactionsFilter,
 ) -> Result<Vec<TransactionState<'static>>, ErrorCode> {
     let image = shard.image();
     let Some(topic) = image.topic(TRANSACTION_STATE) else {
@@ -58,13 +60,13 @@ async fn list(
     let mut states = Vec::new();
     while !parts.is_empty() {
         let keys: Vec<_> = parts.iter().map(|(key, _)| *key).collect();
-        let asked = parts.drain(..);
-        let asked =
-            asked.map(|(key, after)| (key, CoordinatorRequest::List(filter.clone(), after)));
-        let answers = consult_each::<Transactions>(shard, asked.collect()).await;
-        for (key, answer) in keys.into_iter().zip(answers) {
-            match answer {
-                Ok(Reply::Listed(page)) => {
+        let requested = parts.drain(..);
+        let requested =
+            requested.map(|(key, after)| (key, CoordinatorRequest::List(filter.clone(), after)));
+        let responses = call_coordinators::<Transactions>(shard, requested.collect()).await;
+        for (key, result) in keys.into_iter().zip(responses) {
+            match result {
+                Ok(TxnResponse::Listed(page)) => {
                     states.extend(page.listed);
                     parts.extend(page.next_after.map(|after| (key, Some(after))));
                 }

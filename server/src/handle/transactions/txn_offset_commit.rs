@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use coordinator::group::request::{self as group, CommitInTransaction};
-use coordinator::machine::Producer;
+use coordinator::group::request::{self as group, TxnOffsetCommitInput};
+use coordinator::state_machine::TxnBatchProducer;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId};
 use protocol::messages::txn_offset_commit::{
@@ -15,11 +15,11 @@ use protocol::messages::txn_offset_commit::{
 };
 
 use crate::coordination::groups;
-use crate::coordination::transactional_append::Transaction;
+use crate::coordination::transactional_append::ProduceTransaction;
 use crate::handle::groups::offset_commit::batch_bytes_max;
-use crate::handle::walk::yield_between_steps;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::handle::partition_walker::yield_between_steps;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::Shard;
 
 /// The first version whose clients retry while the coordinator is loading.
@@ -29,18 +29,18 @@ const LOADING_KNOWN_SINCE: i16 = 2;
 const ABORTABLE_SINCE: i16 = 4;
 
 /// The error codes of the response, by topic and partition.
-type Codes = BTreeMap<String, Vec<(i32, ErrorCode)>>;
+type PartitionErrorsByTopic = BTreeMap<String, Vec<(i32, ErrorCode)>>;
 
-pub async fn txn_offset_commit(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn txn_offset_commit(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(TxnOffsetCommitRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
     let image = shard.image();
-    let mut asked = body.into_owned();
-    let (mut codes, mut sent) = (Codes::new(), Codes::new());
+    let mut requested = body.into_owned();
+    let (mut codes, mut sent) = (PartitionErrorsByTopic::new(), PartitionErrorsByTopic::new());
     let mut step = 0;
-    for mut topic in std::mem::take(&mut asked.topics) {
+    for mut topic in std::mem::take(&mut requested.topics) {
         let known = image.topic(&topic.name);
         let (mut existing, mut unknown) = (Vec::new(), Vec::new());
         for partition in std::mem::take(&mut topic.partitions) {
@@ -61,30 +61,30 @@ pub async fn txn_offset_commit(shard: Rc<Shard>, request: Request) -> Outcome {
             let accepted = indexes.map(|index| (index, ErrorCode::None));
             sent.entry(name()).or_default().extend(accepted);
             topic.partitions = existing;
-            asked.topics.push(topic);
+            requested.topics.push(topic);
         }
     }
-    if !asked.topics.is_empty() {
-        let group_id = asked.group_id.to_string();
-        let transaction = Transaction {
-            transactional_id: asked.transactional_id.as_ref().into(),
-            producer: Producer {
-                id: ProducerId(asked.producer_id),
-                epoch: ProducerEpoch(asked.producer_epoch),
+    if !requested.topics.is_empty() {
+        let group_id = requested.group_id.to_string();
+        let transaction = ProduceTransaction {
+            transactional_id: requested.transactional_id.as_ref().into(),
+            producer: TxnBatchProducer {
+                id: ProducerId(requested.producer_id),
+                epoch: ProducerEpoch(requested.producer_epoch),
             },
             supports_abortable: request.version() >= ABORTABLE_SINCE,
         };
-        let partitions = asked
+        let partitions = requested
             .topics
             .iter()
             .map(|topic| topic.partitions.len())
             .sum();
-        let asked = group::Request::TxnCommit(Box::new(CommitInTransaction {
+        let requested = group::GroupRequest::TxnCommit(Box::new(TxnOffsetCommitInput {
             batch_bytes_max: batch_bytes_max(&shard, partitions),
-            request: asked,
+            request: requested,
         }));
-        match groups::ask_in_transaction(&shard, &group_id, asked, &transaction).await {
-            Ok(group::Reply::TxnCommit(response)) => {
+        match groups::send_in_transaction(&shard, &group_id, requested, &transaction).await {
+            Ok(group::GroupResponse::TxnCommit(response)) => {
                 for topic in response.topics {
                     let described = topic.partitions.iter().map(|partition| {
                         let code = ErrorCode::from_code(partition.error_code);
@@ -108,10 +108,10 @@ pub async fn txn_offset_commit(shard: Rc<Shard>, request: Request) -> Outcome {
             }
         }
     }
-    reply(&request, codes)
+    respond(&request, codes)
 }
 
-fn reply(request: &Request, codes: Codes) -> Outcome {
+fn respond(request: &ApiRequest, codes: PartitionErrorsByTopic) -> RequestOutcome {
     let code = |error: ErrorCode| match error {
         ErrorCode::CoordinatorLoadInProgress if request.version() < LOADING_KNOWN_SINCE => {
             ErrorCode::CoordinatorNotAvailable.code()
@@ -134,5 +134,5 @@ fn reply(request: &Request, codes: Codes) -> Outcome {
         topics: topics.collect(),
         ..Default::default()
     };
-    request.reply(&response, TxnOffsetCommitResponse::encode)
+    request.respond(&response, TxnOffsetCommitResponse::encode)
 }

@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use coordinator::machine::Producer;
+use coordinator::state_machine::TxnBatchProducer;
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId};
 use protocol::messages::write_txn_markers::{
@@ -11,23 +11,23 @@ use protocol::messages::write_txn_markers::{
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 
-use crate::coordination::markers;
-use crate::coordination::markers::Marker;
-use crate::request::Outcome;
-use crate::request::Request;
+use crate::coordination::append_markers;
+use crate::coordination::append_markers::TxnMarker;
+use crate::request::ApiRequest;
+use crate::request::RequestOutcome;
 use crate::shard::STEPS_MAX;
 use crate::shard::Shard;
 
 /// Handles a WriteTxnMarkers request. The coordinator sends its next markers after the response, so
 /// all markers are written at the same time.
-pub async fn write_txn_markers(shard: Rc<Shard>, request: Request) -> Outcome {
+pub async fn write_txn_markers(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = match request.body(WriteTxnMarkersRequest::decode) {
         Ok(body) => body,
         Err(outcome) => return outcome,
     };
-    let wanted = body.markers.iter().flat_map(|asked| {
-        let marker = marker_of(asked);
-        asked.topics.iter().flat_map(move |topic| {
+    let wanted = body.markers.iter().flat_map(|requested| {
+        let marker = marker_of(requested);
+        requested.topics.iter().flat_map(move |topic| {
             let indexes = topic.partition_indexes.iter();
             indexes.map(move |index| (marker, &*topic.name, PartitionIndex(*index)))
         })
@@ -35,15 +35,15 @@ pub async fn write_txn_markers(shard: Rc<Shard>, request: Request) -> Outcome {
     let wanted: Vec<_> = wanted.collect();
     let mut errors = Vec::with_capacity(wanted.len());
     for some in wanted.chunks(STEPS_MAX) {
-        errors.extend(markers::write(&shard, some.iter().copied()).await);
+        errors.extend(append_markers::write(&shard, some.iter().copied()).await);
     }
     let mut errors = errors.into_iter();
     let mut result_of = |index: &i32| WritableTxnMarkerPartitionResult {
         partition_index: *index,
         error_code: errors.next().expect("one for each partition").code(),
     };
-    let markers = body.markers.iter().map(|asked| {
-        let topics = asked
+    let markers = body.markers.iter().map(|requested| {
+        let topics = requested
             .topics
             .iter()
             .map(|topic| WritableTxnMarkerTopicResult {
@@ -51,26 +51,26 @@ pub async fn write_txn_markers(shard: Rc<Shard>, request: Request) -> Outcome {
                 partitions: topic.partition_indexes.iter().map(&mut result_of).collect(),
             });
         WritableTxnMarkerResult {
-            producer_id: asked.producer_id,
+            producer_id: requested.producer_id,
             topics: topics.collect(),
         }
     });
     let response = WriteTxnMarkersResponse {
         markers: markers.collect(),
     };
-    request.reply(&response, WriteTxnMarkersResponse::encode)
+    request.respond(&response, WriteTxnMarkersResponse::encode)
 }
 
-fn marker_of(asked: &WritableTxnMarker<'_>) -> Marker {
-    Marker {
-        producer: Producer {
-            id: ProducerId(asked.producer_id),
-            epoch: ProducerEpoch(asked.producer_epoch),
+fn marker_of(requested: &WritableTxnMarker<'_>) -> TxnMarker {
+    TxnMarker {
+        producer: TxnBatchProducer {
+            id: ProducerId(requested.producer_id),
+            epoch: ProducerEpoch(requested.producer_epoch),
         },
-        result: match asked.transaction_result {
+        result: match requested.transaction_result {
             true => TransactionResult::Commit,
             false => TransactionResult::Abort,
         },
-        coordinator_epoch: asked.coordinator_epoch,
+        coordinator_epoch: requested.coordinator_epoch,
     }
 }

@@ -4,28 +4,28 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use controller::alter_configs::{self, alter_topic};
-use controller::bootstrap;
-use controller::config_source::Sources;
-use controller::image::Overrides;
+use controller::config_source::BrokerConfigSources;
+use controller::image::ConfigOverrides;
 use controller::producer_ids::next_block;
-use controller::reassignments::reassign;
-use controller::topics::Mode;
-use controller::topics::create::{Defaults, NewTopic, create};
+use controller::standalone_bootstrap;
+use controller::standalone_reassignments::reassign;
+use controller::topics::ExecutionMode;
+use controller::topics::create::{NewTopic, NewTopicDefaults, create};
+use controller::topics::create_partitions::{PartitionIncrease, grow};
 use controller::topics::delete::{TopicToDelete, delete};
-use controller::topics::grow::{PartitionIncrease, grow};
 use protocol::ids::{BrokerEpoch, BrokerId, PartitionIndex, Uuid};
 
 use super::*;
-use crate::metadata::store::StandaloneStore;
-use crate::metadata::testing::{InMemory, kraft_log, registration};
+use crate::metadata::store::StandaloneMetadataStore;
+use crate::metadata::testing::{InMemoryMetadataStore, kraft_log, registration};
 
 /// A change that returns nothing.
 fn change<T>(
-    decide: impl Fn(&Image) -> Result<Decision<T>, Refusal> + Send + 'static,
-) -> Change<()> {
-    Change::new(move |image| {
-        let Decision { records, .. } = decide(image)?;
-        Ok(Decision {
+    decide: impl Fn(&MetadataImage) -> Result<MetadataDecision<T>, ApiError> + Send + 'static,
+) -> ChangeMetadata<()> {
+    ChangeMetadata::new(move |image| {
+        let MetadataDecision { records, .. } = decide(image)?;
+        Ok(MetadataDecision {
             records,
             outcome: (),
         })
@@ -33,13 +33,13 @@ fn change<T>(
 }
 
 /// Creates a topic; `id` is its only source of random numbers.
-fn creation(name: &'static str, partitions: i32, id: u64) -> Change<()> {
+fn creation(name: &'static str, partitions: i32, id: u64) -> ChangeMetadata<()> {
     change(move |image| {
-        let (none, fixed) = (Overrides::new(), BTreeMap::new());
-        let defaults = Defaults {
+        let (none, fixed) = (ConfigOverrides::new(), BTreeMap::new());
+        let defaults = NewTopicDefaults {
             partitions: 1,
             replication_factor: 1,
-            sources: Sources {
+            sources: BrokerConfigSources {
                 dynamic_broker: &none,
                 dynamic_default: &none,
                 fixed: &fixed,
@@ -50,22 +50,28 @@ fn creation(name: &'static str, partitions: i32, id: u64) -> Change<()> {
             assignments: (0..partitions).map(|n| (n, vec![BrokerId(0)])).collect(),
             ..NewTopic::with_defaults(name)
         };
-        create(image, &defaults, &[topic], Mode::Commit, &mut || id)
+        create(
+            image,
+            &defaults,
+            &[topic],
+            ExecutionMode::Commit,
+            &mut || id,
+        )
     })
 }
 
-fn retention(topic: &'static str, value: &'static str) -> Change<()> {
+fn retention(topic: &'static str, value: &'static str) -> ChangeMetadata<()> {
     change(move |image| {
-        let none = Overrides::new();
-        let sources = Sources {
+        let none = ConfigOverrides::new();
+        let sources = BrokerConfigSources {
             dynamic_broker: &none,
             dynamic_default: &none,
             fixed: &BTreeMap::new(),
             default: &|_| None,
         };
-        let set = alter_configs::Change::Set(value.to_owned());
+        let set = alter_configs::AlterConfigOp::Set(value.to_owned());
         let records = alter_topic(image, &sources, topic, &[("retention.ms".to_owned(), set)])?;
-        Ok(Decision {
+        Ok(MetadataDecision {
             records,
             outcome: (),
         })
@@ -73,12 +79,16 @@ fn retention(topic: &'static str, value: &'static str) -> Change<()> {
 }
 
 /// Changes of every kind in a cluster of brokers 0 and 1.
-fn changes() -> Vec<Change<()>> {
+fn changes() -> Vec<ChangeMetadata<()>> {
     let second_broker = change(|_| {
         let registration = registration(1);
-        let ready = bootstrap::advance(BrokerId(1), registration.epoch, bootstrap::Stage::Ready);
-        Ok(Decision {
-            records: vec![bootstrap::register(&registration), ready],
+        let ready = standalone_bootstrap::advance(
+            BrokerId(1),
+            registration.epoch,
+            standalone_bootstrap::NodeLifecycleStage::Ready,
+        );
+        Ok(MetadataDecision {
+            records: vec![standalone_bootstrap::register(&registration), ready],
             outcome: (),
         })
     });
@@ -88,7 +98,7 @@ fn changes() -> Vec<Change<()>> {
             count: 5,
             assignments: Some(vec![vec![BrokerId(1)]; 3]),
         };
-        grow(image, &[growth], Mode::Commit, &mut || 1)
+        grow(image, &[growth], ExecutionMode::Commit, &mut || 1)
     });
     let move_to_1 = change(|image| {
         let both = Some(vec![BrokerId(1), BrokerId(0)]);
@@ -119,15 +129,15 @@ fn changes() -> Vec<Change<()>> {
 /// Submits all changes at once, as concurrent clients do. Returns the last image, and the responses
 /// that each change got.
 fn made(
-    mut store: Box<dyn StandaloneStore>,
-    changes: Vec<Change<()>>,
-) -> (Arc<Image>, Vec<Vec<bool>>) {
+    mut store: Box<dyn StandaloneMetadataStore>,
+    changes: Vec<ChangeMetadata<()>>,
+) -> (Arc<MetadataImage>, Vec<Vec<bool>>) {
     store.register(registration(0)).unwrap();
-    let mut runtime = ring::Runtime::new(ring::Options::default()).unwrap();
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     runtime.block_on(async {
-        let queue = ChangeQueue::new(store);
+        let queue = MetadataChangeQueue::new(store);
         let published = Rc::new(RefCell::new(queue.store.image()));
-        let answers = Rc::new(RefCell::new(vec![Vec::new(); changes.len()]));
+        let responses = Rc::new(RefCell::new(vec![Vec::new(); changes.len()]));
         for (n, change) in changes.into_iter().enumerate() {
             let (of_store, last) = (queue.clone(), published.clone());
             let publish = async move || {
@@ -135,32 +145,32 @@ fn made(
                 *last.borrow_mut() = of_store.image();
             };
             let (of_store, last) = (queue.clone(), published.clone());
-            let answers = answers.clone();
+            let responses = responses.clone();
             queue
                 .clone()
-                .submit(change, publish, move |answer: Result<(), Refusal>| {
+                .submit(change, publish, move |response: Result<(), ApiError>| {
                     let differences = last
                         .borrow()
                         .differences(&of_store.store.image())
                         .topics
                         .len();
                     assert_eq!(differences, 0, "what is answered is published");
-                    answers.borrow_mut()[n].push(answer.is_ok());
+                    responses.borrow_mut()[n].push(response.is_ok());
                 });
         }
         queue.end(creation("last", 1, 9)).await;
         assert!(queue.store.image().topic("last").is_some());
-        (queue.store.image(), answers.take())
+        (queue.store.image(), responses.take())
     })
 }
 
 #[test]
 fn changes_give_the_same_image_if_some_are_decided_again() {
     let directory = tempfile::tempdir().unwrap();
-    let (alone, answers) = made(Box::new(kraft_log(directory.path())), changes());
+    let (alone, responses) = made(Box::new(kraft_log(directory.path())), changes());
     assert!(
-        answers.iter().all(|answers| answers[..] == [true]),
-        "{answers:?}"
+        responses.iter().all(|responses| responses[..] == [true]),
+        "{responses:?}"
     );
     let orders = alone.topic("orders").unwrap();
     assert_eq!(orders.partitions.len(), 5);
@@ -171,10 +181,10 @@ fn changes_give_the_same_image_if_some_are_decided_again() {
     assert!(alone.topic("a.b").is_none());
     assert_eq!(alone.topic_overrides("payments")["retention.ms"], "7");
 
-    let (among_others, answers) = made(Box::new(InMemory::new()), changes());
+    let (among_others, responses) = made(Box::new(InMemoryMetadataStore::new()), changes());
     assert!(
-        answers.iter().all(|answers| answers[..] == [true]),
-        "{answers:?}"
+        responses.iter().all(|responses| responses[..] == [true]),
+        "{responses:?}"
     );
     let differences = among_others.differences(&alone);
     assert_eq!((differences.topics, differences.configs), (vec![], vec![]));
@@ -184,12 +194,13 @@ fn changes_give_the_same_image_if_some_are_decided_again() {
 
 #[test]
 fn a_decision_is_made_again_on_the_newer_image() {
-    let mut runtime = ring::Runtime::new(ring::Options::default()).unwrap();
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     runtime.block_on(async {
-        let queue = ChangeQueue::new(Box::new(InMemory::new()));
+        let queue = MetadataChangeQueue::new(Box::new(InMemoryMetadataStore::new()));
         let mut end = 0;
         for n in 1..10 {
-            let change = Change::new(|image| next_block(image, BrokerId(0), BrokerEpoch(0)));
+            let change =
+                ChangeMetadata::new(|image| next_block(image, BrokerId(0), BrokerEpoch(0)));
             let block = queue.commit(change, async || ()).await.unwrap();
             let others = if n % 2 == 1 && n > 1 { 1000 } else { 0 };
             assert_eq!(block.start, end + others, "block {n}");
@@ -200,13 +211,13 @@ fn a_decision_is_made_again_on_the_newer_image() {
 
 #[test]
 fn what_others_changed_is_published_before_an_answer_that_rests_on_it() {
-    let mut runtime = ring::Runtime::new(ring::Options::default()).unwrap();
+    let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     runtime.block_on(async {
-        let queue = ChangeQueue::new(Box::new(InMemory::new()));
+        let queue = MetadataChangeQueue::new(Box::new(InMemoryMetadataStore::new()));
         let published = RefCell::new(Vec::new());
         for ids_wanted in [1000, 2000, 3000, 3000] {
             // Another broker allocates the third block, after which there are enough ids.
-            let change = Change::new(move |image| {
+            let change = ChangeMetadata::new(move |image| {
                 let mut decision = next_block(image, BrokerId(0), BrokerEpoch(0))?;
                 if image.next_producer_id().0 >= ids_wanted {
                     decision.records.clear();
@@ -231,9 +242,9 @@ fn a_refused_change_is_answered_and_not_published() {
         creation("t", 1, 2),
         retention("t", "x"),
     ];
-    let (image, answers) = made(Box::new(kraft_log(directory.path())), changes);
+    let (image, responses) = made(Box::new(kraft_log(directory.path())), changes);
     assert_eq!(
-        answers,
+        responses,
         [[true], [true], [false]],
         "a topic that exists is refused by itself"
     );

@@ -1,7 +1,7 @@
 //! Encodes metadata records as record batches, for the log and for its snapshots.
 
-use controller::{Record, record_codec};
-use protocol::batch::control::ControlType;
+use controller::{MetadataRecord, record_codec};
+use protocol::batch::control::ControlRecordType;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use protocol::records::raft::{KRaftVersionRecord, SnapshotFooterRecord, SnapshotHeaderRecord};
@@ -14,7 +14,7 @@ use crate::metadata::kraft::replay::KraftVersion;
 const SNAPSHOT_BATCH_RECORDS_MAX: usize = 1024;
 
 /// Encodes records in batches of up to `records_max`. The log assigns the offsets.
-pub fn in_batches(records: &[Record], epoch: LeaderEpoch, records_max: usize) -> Vec<u8> {
+pub fn in_batches(records: &[MetadataRecord], epoch: LeaderEpoch, records_max: usize) -> Vec<u8> {
     let timestamp = clock::now_ms();
     let batches = records.chunks(records_max).map(|records| {
         let options = BatchOptions {
@@ -28,7 +28,7 @@ pub fn in_batches(records: &[Record], epoch: LeaderEpoch, records_max: usize) ->
 
 /// The content of a snapshot (KIP-630): a header, the records, a footer.
 pub fn snapshot(
-    records: &[Record],
+    records: &[MetadataRecord],
     epoch: LeaderEpoch,
     last_timestamp: TimestampMs,
     kraft: &KraftVersion,
@@ -53,20 +53,23 @@ pub fn snapshot(
     SnapshotFooterRecord { version: 0 }
         .encode(&mut footer, 0)
         .expect("version 0 has it");
-    let footer = (ControlType::SnapshotFooter, footer.finish().bytes);
+    let footer = (ControlRecordType::SnapshotFooter, footer.finish().bytes);
     content.extend(control_batch(&[footer], now, at(1)));
     content
 }
 
 /// The header, and with a kraft.version above 0 that version and the voters.
-fn head_records(last_timestamp: TimestampMs, kraft: &KraftVersion) -> Vec<(ControlType, Vec<u8>)> {
+fn head_records(
+    last_timestamp: TimestampMs,
+    kraft: &KraftVersion,
+) -> Vec<(ControlRecordType, Vec<u8>)> {
     let mut header = Encoder::new();
     let record = SnapshotHeaderRecord {
         version: 0,
         last_contained_log_timestamp: last_timestamp.0,
     };
     record.encode(&mut header, 0).expect("version 0 has it");
-    let mut head = vec![(ControlType::SnapshotHeader, header.finish().bytes)];
+    let mut head = vec![(ControlRecordType::SnapshotHeader, header.finish().bytes)];
     if kraft.level > 0 {
         let mut version = Encoder::new();
         let record = KRaftVersionRecord {
@@ -74,14 +77,18 @@ fn head_records(last_timestamp: TimestampMs, kraft: &KraftVersion) -> Vec<(Contr
             kraft_version: kraft.level,
         };
         record.encode(&mut version, 0).expect("version 0 has it");
-        head.push((ControlType::KraftVersion, version.finish().bytes));
+        head.push((ControlRecordType::KraftVersion, version.finish().bytes));
         let voters = kraft.voters.clone();
-        head.extend(voters.map(|voters| (ControlType::KraftVoters, voters)));
+        head.extend(voters.map(|voters| (ControlRecordType::KraftVoters, voters)));
     }
     head
 }
 
-fn data_batch(records: &[Record], timestamp: TimestampMs, options: BatchOptions) -> Vec<u8> {
+fn data_batch(
+    records: &[MetadataRecord],
+    timestamp: TimestampMs,
+    options: BatchOptions,
+) -> Vec<u8> {
     let mut batch = BatchBuilder::new(options);
     for record in records {
         let value = record_codec::encode(record);
@@ -95,7 +102,7 @@ fn data_batch(records: &[Record], timestamp: TimestampMs, options: BatchOptions)
 }
 
 fn control_batch(
-    records: &[(ControlType, Vec<u8>)],
+    records: &[(ControlRecordType, Vec<u8>)],
     timestamp: TimestampMs,
     options: BatchOptions,
 ) -> Vec<u8> {

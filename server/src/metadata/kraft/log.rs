@@ -9,55 +9,58 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use controller::bootstrap::Registration;
-use controller::image::Loader;
+use controller::image::MetadataLoader;
 use controller::record::AbortTransactionRecord;
-use controller::{Image, Record, Refusal};
-use engine::FlushTo;
-use engine::append::{Append, AppendError, Origin};
+use controller::standalone_bootstrap::NodeRegistration;
+use controller::{ApiError, MetadataImage, MetadataRecord};
+use engine::FlushTarget;
+use engine::append::{AppendError, AppendOrigin, AppendRequest};
 use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
-use ring::Work;
+use ring::DiskCallKind;
 
 use crate::clock;
 use crate::config::MetadataLogSettings;
 use crate::metadata::kraft::batches::in_batches;
 use crate::metadata::kraft::quorum;
-use crate::metadata::kraft::replay::{KraftVersion, Replayed, replay};
+use crate::metadata::kraft::replay::{KraftVersion, ReplayedMetadata, replay};
 use crate::metadata::kraft::snapshots::MetadataSnapshots;
-use crate::metadata::store::{Pending, StandaloneStore, Store, StoreError, Written};
+use crate::metadata::store::{
+    MetadataStore, MetadataStoreError, MetadataStoreFuture, MetadataWriteOutcome,
+    StandaloneMetadataStore,
+};
 
 /// The number of records in a batch written at startup.
 const START_BATCH_RECORDS_MAX: usize = 1000;
 
 /// The metadata log with its image and snapshots.
-pub struct KraftLog {
+pub struct KraftMetadataLog {
     /// `None` once the log is closed.
     log: RefCell<Option<Log>>,
-    loader: RefCell<Loader>,
+    loader: RefCell<MetadataLoader>,
     kraft: KraftVersion,
     /// The epoch in which this node leads; before it registers, the epoch of the last record.
     epoch: LeaderEpoch,
     snapshots: MetadataSnapshots,
 }
 
-impl KraftLog {
+impl KraftMetadataLog {
     /// Replays a recovered log. Blocking.
     pub fn open(
         cluster_id: &str,
         mut log: Log,
         settings: MetadataLogSettings,
-    ) -> Result<KraftLog, StoreError> {
+    ) -> Result<KraftMetadataLog, MetadataStoreError> {
         let replayed = replay(cluster_id, &mut log)?;
         let snapshots = MetadataSnapshots::new(log.directory(), settings, &replayed);
-        let Replayed {
+        let ReplayedMetadata {
             loader,
             kraft,
             last_epoch: epoch,
             ..
         } = replayed;
-        Ok(KraftLog {
+        Ok(KraftMetadataLog {
             log: RefCell::new(Some(log)),
             loader: RefCell::new(loader),
             kraft,
@@ -66,7 +69,7 @@ impl KraftLog {
         })
     }
 
-    fn append_blocking(&mut self, batches: Vec<u8>) -> Result<(), StoreError> {
+    fn append_blocking(&mut self, batches: Vec<u8>) -> Result<(), MetadataStoreError> {
         let bytes = batches.len() as u64;
         let append = self.to_append(batches);
         let log = self.log.get_mut().as_mut().expect("it is not closed yet");
@@ -75,16 +78,16 @@ impl KraftLog {
         Ok(())
     }
 
-    fn to_append(&self, batches: Vec<u8>) -> Append {
-        Append {
+    fn to_append(&self, batches: Vec<u8>) -> AppendRequest {
+        AppendRequest {
             token: 0,
             batches: Bytes::from(batches),
             leader_epoch: self.epoch,
-            origin: Origin::Raft,
+            origin: AppendOrigin::Raft,
         }
     }
 
-    async fn append(&self, batches: Vec<u8>) -> Result<(), Refusal> {
+    async fn append(&self, batches: Vec<u8>) -> Result<(), ApiError> {
         let append = self.to_append(batches);
         let write = self.with_log(|log| {
             log.enqueue(append)?;
@@ -93,13 +96,13 @@ impl KraftLog {
                     .expect("an append is queued"),
             )
         })?;
-        let written = write.map_err(refuse_write)?.run().await;
+        let written = write.map_err(reject_write)?.run().await;
         let mut done = Vec::new();
         self.with_log(|log| log.finish_write(written, &mut done))?;
         for (_, result) in done {
-            result.map_err(refuse_write)?;
+            result.map_err(reject_write)?;
         }
-        if let Some(flush) = self.with_log(|log| log.start_flush(FlushTo::LogEnd))? {
+        if let Some(flush) = self.with_log(|log| log.start_flush(FlushTarget::LogEnd))? {
             let flushed = flush.run().await;
             if let Err(error) = self.with_log(|log| log.finish_flush(flushed))? {
                 // The records may survive a restart or not: neither outcome can be reported.
@@ -139,32 +142,35 @@ impl KraftLog {
         };
         let disk = self.snapshots.disk;
         let check = move || check.run_blocking(clock::now_ms());
-        let Some(expired) = disk.offload(Work::Change, check).await? else {
+        let Some(expired) = disk.offload(DiskCallKind::Change, check).await? else {
             return Ok(());
         };
         if let Ok(Some(retired)) = self.with_log(|log| log.drop_expired(expired)) {
             let removal = disk
-                .offload(Work::Change, move || retired.run_blocking())
+                .offload(DiskCallKind::Change, move || retired.run_blocking())
                 .await?;
             ring::spawn(removal.run());
         }
         Ok(())
     }
 
-    fn with_log<T>(&self, call: impl FnOnce(&mut Log) -> T) -> Result<T, Refusal> {
+    fn with_log<T>(&self, call: impl FnOnce(&mut Log) -> T) -> Result<T, ApiError> {
         match &mut *self.log.borrow_mut() {
             Some(log) => Ok(call(log)),
-            None => Err(Refusal::standard(ErrorCode::BrokerNotAvailable)),
+            None => Err(ApiError::standard(ErrorCode::BrokerNotAvailable)),
         }
     }
 }
 
-impl Store for KraftLog {
-    fn image(&self) -> Arc<Image> {
+impl MetadataStore for KraftMetadataLog {
+    fn image(&self) -> Arc<MetadataImage> {
         Arc::new(self.loader.borrow().image().clone())
     }
 
-    fn write<'a>(&'a self, records: &'a [Record]) -> Pending<'a, Result<Written, Refusal>> {
+    fn write<'a>(
+        &'a self,
+        records: &'a [MetadataRecord],
+    ) -> MetadataStoreFuture<'a, Result<MetadataWriteOutcome, ApiError>> {
         Box::pin(async move {
             let batch = in_batches(records, self.epoch, usize::MAX);
             let bytes = batch.len() as u64;
@@ -176,11 +182,11 @@ impl Store for KraftLog {
                     .apply(record)
                     .expect("a record that was decided on the image applies to it");
             }
-            Ok(Written::Stored)
+            Ok(MetadataWriteOutcome::Stored)
         })
     }
 
-    fn maintain(&self) -> Pending<'_, ()> {
+    fn maintain(&self) -> MetadataStoreFuture<'_, ()> {
         Box::pin(async {
             if self.snapshots.is_due() {
                 self.take_snapshot().await;
@@ -198,9 +204,9 @@ impl Store for KraftLog {
     }
 }
 
-impl StandaloneStore for KraftLog {
+impl StandaloneMetadataStore for KraftMetadataLog {
     /// Begins a leader epoch first, since the registration's epoch is the offset of its record.
-    fn register(&mut self, registration: Registration) -> Result<(), StoreError> {
+    fn register(&mut self, registration: NodeRegistration) -> Result<(), MetadataStoreError> {
         let log = self.log.get_mut().as_mut().expect("it is not closed yet");
         let (epoch, leader_change) =
             quorum::begin_epoch(log.directory(), self.epoch, &self.kraft, registration.id)?;
@@ -208,7 +214,7 @@ impl StandaloneStore for KraftLog {
         self.append_blocking(leader_change)?;
         if self.loader.get_mut().in_transaction() {
             let reason = Some("the former leader did not finish it".into());
-            let abort = Record::AbortTransaction(AbortTransactionRecord { reason });
+            let abort = MetadataRecord::AbortTransaction(AbortTransactionRecord { reason });
             let _ = self.write_blocking(&[abort])?;
         }
         let log_end = self.quorum_end().map_or(Offset::ZERO, |(_, end)| end);
@@ -217,18 +223,21 @@ impl StandaloneStore for KraftLog {
         Ok(())
     }
 
-    fn write_blocking(&mut self, records: &[Record]) -> Result<Written, StoreError> {
+    fn write_blocking(
+        &mut self,
+        records: &[MetadataRecord],
+    ) -> Result<MetadataWriteOutcome, MetadataStoreError> {
         self.append_blocking(in_batches(records, self.epoch, START_BATCH_RECORDS_MAX))?;
         for record in records {
             self.loader.get_mut().apply(record)?;
         }
-        Ok(Written::Stored)
+        Ok(MetadataWriteOutcome::Stored)
     }
 }
 
-fn refuse_write(error: AppendError) -> Refusal {
+fn reject_write(error: AppendError) -> ApiError {
     tracing::error!(%error, "could not write to the metadata log; the change is refused");
-    Refusal::standard(ErrorCode::KafkaStorageError)
+    ApiError::standard(ErrorCode::KafkaStorageError)
 }
 
 #[cfg(test)]
@@ -242,7 +251,7 @@ mod tests {
     #[test]
     fn a_reopened_log_has_the_same_image_and_a_greater_epoch() {
         let directory = tempfile::tempdir().unwrap();
-        let mut before: Option<(Arc<Image>, LeaderEpoch)> = None;
+        let mut before: Option<(Arc<MetadataImage>, LeaderEpoch)> = None;
         for start in 1..4 {
             let mut log = kraft_log(directory.path());
             if let Some((image, _)) = &before {
@@ -252,7 +261,10 @@ mod tests {
             let (epoch, end) = log.quorum_end().unwrap();
             assert!(before.is_none_or(|(_, last)| epoch > last));
             let ids = next_block(&log.image(), BrokerId(0), BrokerEpoch(0)).unwrap();
-            assert_eq!(log.write_blocking(&ids.records).unwrap(), Written::Stored);
+            assert_eq!(
+                log.write_blocking(&ids.records).unwrap(),
+                MetadataWriteOutcome::Stored
+            );
             assert_eq!(log.quorum_end(), Some((epoch, Offset(end.0 + 1))));
             assert_eq!(log.image().next_producer_id(), ProducerId(start * 1000));
             before = Some((log.image(), epoch));
@@ -267,10 +279,10 @@ mod tests {
         let (image, end) = (log.image(), log.quorum_end().unwrap().1);
         let closed = log.close().unwrap();
         assert_eq!(closed.log_end_offset(), end);
-        let mut runtime = ring::Runtime::new(ring::Options::default()).unwrap();
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
         let ids = next_block(&image, BrokerId(0), BrokerEpoch(0)).unwrap();
-        let refusal = runtime.block_on(log.write(&ids.records)).unwrap_err();
-        assert_eq!(refusal.code, ErrorCode::BrokerNotAvailable);
+        let rejection = runtime.block_on(log.write(&ids.records)).unwrap_err();
+        assert_eq!(rejection.code, ErrorCode::BrokerNotAvailable);
         assert_eq!((log.image(), log.quorum_end()), (image, None));
     }
 }

@@ -6,12 +6,12 @@
 
 use std::path::Path;
 
-use controller::Record;
-use controller::bootstrap::{self, Registration, Stage};
-use controller::directories;
-use controller::image::Image;
+use controller::MetadataRecord;
+use controller::image::MetadataImage;
+use controller::replica_directories;
+use controller::standalone_bootstrap::{self, NodeLifecycleStage, NodeRegistration};
 use engine::QuorumState;
-use protocol::batch::control::ControlType;
+use protocol::batch::control::ControlRecordType;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Uuid};
 use protocol::records::raft::{LeaderChangeMessage, LeaderChangeMessageVoter, VotersRecord};
@@ -67,21 +67,25 @@ pub fn begin_epoch(
 
 /// Returns the node's registration, preceded in a new log by the first records.
 pub fn start_records(
-    image: &Image,
+    image: &MetadataImage,
     log_end: Offset,
-    mut registration: Registration,
-) -> Vec<Record> {
-    let mut records = bootstrap::first_records(image);
-    if !directories::are_recorded(image) {
+    mut registration: NodeRegistration,
+) -> Vec<MetadataRecord> {
+    let mut records = standalone_bootstrap::first_records(image);
+    if !replica_directories::are_recorded(image) {
         registration.log_dirs.clear();
     }
     let node = registration.id;
     let epoch = BrokerEpoch(log_end.0 + records.len() as i64);
-    records.push(bootstrap::register(&Registration {
+    records.push(standalone_bootstrap::register(&NodeRegistration {
         epoch,
         ..registration
     }));
-    records.push(bootstrap::advance(node, epoch, Stage::Ready));
+    records.push(standalone_bootstrap::advance(
+        node,
+        epoch,
+        NodeLifecycleStage::Ready,
+    ));
     records
 }
 
@@ -130,7 +134,7 @@ fn leader_change(node: BrokerId, epoch: LeaderEpoch) -> Vec<u8> {
     });
     batch.append(&NewRecord {
         timestamp: clock::now_ms(),
-        key: Some(&ControlType::LeaderChange.key()),
+        key: Some(&ControlRecordType::LeaderChange.key()),
         value: Some(&value.finish().bytes),
         ..Default::default()
     });

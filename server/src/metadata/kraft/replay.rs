@@ -2,12 +2,12 @@
 
 use std::ops::ControlFlow;
 
-use controller::image::{Loader, ReplayError};
-use controller::{Image, record_codec};
+use controller::image::{ImageReplayError, MetadataLoader};
+use controller::{MetadataImage, record_codec};
 use engine::log::Log;
 use engine::metadata::snapshot;
 use engine::metadata::snapshot::SnapshotId;
-use protocol::batch::control::ControlType;
+use protocol::batch::control::ControlRecordType;
 use protocol::batch::{BatchError, BatchView};
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use protocol::records::raft::KRaftVersionRecord;
@@ -17,7 +17,7 @@ use crate::clock;
 
 /// Why the metadata log cannot be replayed. The node does not start.
 #[derive(Debug, thiserror::Error)]
-pub enum ReplayFailure {
+pub enum MetadataReplayError {
     /// A segment or a snapshot cannot be read.
     #[error("it cannot be read: {0}")]
     Read(#[from] std::io::Error),
@@ -49,7 +49,7 @@ pub enum ReplayFailure {
         /// Its offset.
         offset: Offset,
         /// The error.
-        source: ReplayError,
+        source: ImageReplayError,
     },
 }
 
@@ -63,9 +63,9 @@ pub struct KraftVersion {
 }
 
 /// The result of a replay.
-pub struct Replayed {
+pub struct ReplayedMetadata {
     /// Contains the image.
-    pub loader: Loader,
+    pub loader: MetadataLoader,
     /// The quorum's version and voters.
     pub kraft: KraftVersion,
     /// The epoch of the last record.
@@ -78,9 +78,9 @@ pub struct Replayed {
 
 /// Replays a recovered log. If the log ends before its newest snapshot, it is restarted at the end
 /// of the snapshot.
-pub fn replay(cluster_id: &str, log: &mut Log) -> Result<Replayed, ReplayFailure> {
-    let mut replayed = Replayed {
-        loader: Loader::new(Image::new(cluster_id)),
+pub fn replay(cluster_id: &str, log: &mut Log) -> Result<ReplayedMetadata, MetadataReplayError> {
+    let mut replayed = ReplayedMetadata {
+        loader: MetadataLoader::new(MetadataImage::new(cluster_id)),
         kraft: KraftVersion::default(),
         last_epoch: log.latest_epoch().unwrap_or(LeaderEpoch(0)),
         last_timestamp: TimestampMs(0),
@@ -90,7 +90,7 @@ pub fn replay(cluster_id: &str, log: &mut Log) -> Result<Replayed, ReplayFailure
     let start = log.log_start_offset();
     let from = match snapshots.last() {
         Some(newest) if newest.offset >= start => replayed.read_snapshot(log, *newest)?,
-        _ if start > Offset::ZERO => return Err(ReplayFailure::NoSnapshot(start)),
+        _ if start > Offset::ZERO => return Err(MetadataReplayError::NoSnapshot(start)),
         _ => start,
     };
     let mut failed = Ok(());
@@ -101,8 +101,12 @@ pub fn replay(cluster_id: &str, log: &mut Log) -> Result<Replayed, ReplayFailure
     failed.map(|()| replayed)
 }
 
-impl Replayed {
-    fn read_snapshot(&mut self, log: &mut Log, id: SnapshotId) -> Result<Offset, ReplayFailure> {
+impl ReplayedMetadata {
+    fn read_snapshot(
+        &mut self,
+        log: &mut Log,
+        id: SnapshotId,
+    ) -> Result<Offset, MetadataReplayError> {
         let (mut failed, mut complete) = (Ok(()), false);
         snapshot::read(log.directory(), id, &mut |batch| {
             complete = is_footer(batch);
@@ -110,7 +114,7 @@ impl Replayed {
         })?;
         failed?;
         if !complete {
-            return Err(ReplayFailure::Incomplete(id.offset));
+            return Err(MetadataReplayError::Incomplete(id.offset));
         }
         self.last_epoch = self.last_epoch.max(id.epoch);
         if log.log_end_offset() < id.offset {
@@ -128,9 +132,9 @@ impl Replayed {
     }
 
     /// Applies the records of a batch, beginning with the offset `from`.
-    fn batch(&mut self, batch: &BatchView<'_>, from: Offset) -> Result<(), ReplayFailure> {
+    fn batch(&mut self, batch: &BatchView<'_>, from: Offset) -> Result<(), MetadataReplayError> {
         let offset = batch.header.base_offset;
-        let damaged = |source| ReplayFailure::Batch { offset, source };
+        let damaged = |source| MetadataReplayError::Batch { offset, source };
         self.last_timestamp = self.last_timestamp.max(batch.header.max_timestamp);
         for record in batch.records().map_err(damaged)? {
             let record = record.map_err(damaged)?;
@@ -139,30 +143,34 @@ impl Replayed {
                 continue;
             }
             if batch.header.attributes.is_control() {
-                self.control(ControlType::from_key(record.key.unwrap_or_default()), value);
+                self.control(
+                    ControlRecordType::from_key(record.key.unwrap_or_default()),
+                    value,
+                );
                 continue;
             }
             let offset = record.offset;
-            let record = record_codec::decode(value).map_err(|error| ReplayFailure::Record {
-                offset,
-                reason: error.to_string(),
-            })?;
+            let record =
+                record_codec::decode(value).map_err(|error| MetadataReplayError::Record {
+                    offset,
+                    reason: error.to_string(),
+                })?;
             self.loader
                 .apply(&record)
-                .map_err(|source| ReplayFailure::Apply { offset, source })?;
+                .map_err(|source| MetadataReplayError::Apply { offset, source })?;
         }
         Ok(())
     }
 
-    fn control(&mut self, kind: Option<ControlType>, value: &[u8]) {
+    fn control(&mut self, kind: Option<ControlRecordType>, value: &[u8]) {
         match kind {
-            Some(ControlType::KraftVersion) => {
+            Some(ControlRecordType::KraftVersion) => {
                 if let Ok(version) = KRaftVersionRecord::decode(&mut Decoder::new(value), 0) {
                     self.kraft.level = version.kraft_version;
                     self.loader.set_kraft_version(version.kraft_version);
                 }
             }
-            Some(ControlType::KraftVoters) => self.kraft.voters = Some(value.to_vec()),
+            Some(ControlRecordType::KraftVoters) => self.kraft.voters = Some(value.to_vec()),
             _ => {} // Other control records do not change the metadata.
         }
     }
@@ -173,12 +181,12 @@ fn is_footer(batch: &BatchView<'_>) -> bool {
     let last = batch.records().ok().and_then(Iterator::last);
     let key = last.and_then(|record| record.ok()?.key);
     batch.header.attributes.is_control()
-        && key.and_then(ControlType::from_key) == Some(ControlType::SnapshotFooter)
+        && key.and_then(ControlRecordType::from_key) == Some(ControlRecordType::SnapshotFooter)
 }
 
 fn flow(
-    failed: &mut Result<(), ReplayFailure>,
-    step: Result<(), ReplayFailure>,
+    failed: &mut Result<(), MetadataReplayError>,
+    step: Result<(), MetadataReplayError>,
 ) -> ControlFlow<()> {
     *failed = step;
     match failed {

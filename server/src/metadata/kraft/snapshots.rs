@@ -7,18 +7,18 @@ use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use controller::Image;
+use controller::MetadataImage;
 use engine::metadata::snapshot;
 use engine::metadata::snapshot::SnapshotId;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use protocol::records::raft::SnapshotHeaderRecord;
 use protocol::wire::Decoder;
-use ring::{Disk, Work};
+use ring::{Disk, DiskCallKind};
 
 use crate::clock;
 use crate::config::metadata_log::MetadataLogSettings;
 use crate::metadata::kraft::batches;
-use crate::metadata::kraft::replay::{KraftVersion, Replayed};
+use crate::metadata::kraft::replay::{KraftVersion, ReplayedMetadata};
 
 /// The state of the snapshots beside the metadata log.
 pub struct MetadataSnapshots {
@@ -34,7 +34,11 @@ pub struct MetadataSnapshots {
 
 impl MetadataSnapshots {
     /// Continues after a replay. Blocking.
-    pub fn new(directory: &Path, settings: MetadataLogSettings, replayed: &Replayed) -> Self {
+    pub fn new(
+        directory: &Path,
+        settings: MetadataLogSettings,
+        replayed: &ReplayedMetadata,
+    ) -> Self {
         Self {
             disk: Disk::holding(directory),
             directory: directory.to_owned(),
@@ -65,7 +69,7 @@ impl MetadataSnapshots {
     /// offset before which the log may be deleted, if it changed.
     pub async fn take(
         &self,
-        image: &Image,
+        image: &MetadataImage,
         (end, epoch): (Offset, LeaderEpoch),
         log_bytes: u64,
     ) -> Option<Offset> {
@@ -74,7 +78,7 @@ impl MetadataSnapshots {
         let id = SnapshotId { epoch, offset: end };
         let (directory, kraft, image) = (self.directory.clone(), self.kraft.clone(), image.clone());
         let (timestamp, settings) = (self.last_timestamp.get(), self.settings.clone());
-        let taken = self.disk.offload(Work::Change, move || {
+        let taken = self.disk.offload(DiskCallKind::Change, move || {
             let content = batches::snapshot(&image.records(), epoch, timestamp, &kraft);
             snapshot::write(&directory, id, &content)?;
             remove_old(&directory, &settings, log_bytes)

@@ -1,13 +1,13 @@
 //! Consumers that read from a follower in their rack (KIP-392), with the requests that they send.
 
-use protocol::batch::Batches;
+use protocol::batch::BatchIter;
 use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use protocol::wire::Records;
 
 use super::*;
-use crate::links::connection::{Asked, Connection as Link};
-use crate::links::endpoint::endpoint_of;
-use crate::routing::waits::FetchWaits;
+use crate::inter_broker::broker_connection::{BrokerConnection as Link, PendingResponse};
+use crate::inter_broker::endpoint::endpoint_of;
+use crate::routing::delayed_fetches::DelayedFetches;
 
 const RACK_AWARE: [(&str, &str); 1] = [(
     "replica.selector.class",
@@ -34,27 +34,27 @@ const CONSUMER: Consumer = Consumer {
 
 /// The response to a fetch.
 #[derive(Debug, PartialEq, Eq)]
-enum Fetched {
+enum ConsumerFetchResult {
     /// This number of batches.
     Batches(usize),
     /// The consumer is sent to another replica.
     At(BrokerId),
-    Refused(ErrorCode),
+    Rejected(ErrorCode),
 }
 
 /// A fetch that was sent.
-struct UnderWay {
-    asked: Asked,
+struct InFlightFetch {
+    asked: PendingResponse,
     _link: Link,
 }
 
 impl TestNode {
-    async fn fetch(&self, consumer: Consumer, offset: i64) -> Fetched {
-        self.ask(consumer, offset).await.answer().await
+    async fn fetch(&self, consumer: Consumer, offset: i64) -> ConsumerFetchResult {
+        self.send_request(consumer, offset).await.response().await
     }
 
     /// Sends a fetch.
-    async fn ask(&self, consumer: Consumer, offset: i64) -> UnderWay {
+    async fn send_request(&self, consumer: Consumer, offset: i64) -> InFlightFetch {
         let endpoint = endpoint_of(&self.shard, self.shard.node.broker_id).unwrap();
         let link = Link::open(&endpoint, "consumer".into(), LATE)
             .await
@@ -75,36 +75,36 @@ impl TestNode {
             }],
             ..Default::default()
         };
-        let asked = link.ask(ApiKey::Fetch, consumer.version, |encoder, version| {
+        let asked = link.send_request(ApiKey::Fetch, consumer.version, |encoder, version| {
             request.encode(encoder, version)
         });
-        UnderWay {
+        InFlightFetch {
             asked: asked.unwrap(),
             _link: link,
         }
     }
 }
 
-impl UnderWay {
-    async fn answer(self) -> Fetched {
-        let answer = self.asked.answer(LATE).await.unwrap();
-        let response = answer.decode(FetchResponse::decode).unwrap();
+impl InFlightFetch {
+    async fn response(self) -> ConsumerFetchResult {
+        let received = self.asked.response(LATE).await.unwrap();
+        let response = received.decode(FetchResponse::decode).unwrap();
         let data = &response.responses[0].partitions[0];
         let Some(Records::Bytes(records)) = &data.records else {
             panic!("{data:?}");
         };
-        let batches = Batches::new(records).count();
+        let batches = BatchIter::new(records).count();
         match (
             ErrorCode::from_code(data.error_code).unwrap(),
             data.preferred_read_replica,
         ) {
-            (ErrorCode::None, -1) => Fetched::Batches(batches),
+            (ErrorCode::None, -1) => ConsumerFetchResult::Batches(batches),
             (ErrorCode::None, replica) => {
                 assert_eq!(batches, 0);
                 assert!(data.high_watermark >= 0);
-                Fetched::At(BrokerId(replica))
+                ConsumerFetchResult::At(BrokerId(replica))
             }
-            (error, _) => Fetched::Refused(error),
+            (error, _) => ConsumerFetchResult::Rejected(error),
         }
     }
 }
@@ -120,8 +120,14 @@ fn a_leader_sends_consumers_to_the_follower_in_their_rack() {
         };
         pair.until_in_sync().await;
         assert_eq!(pair.one.append(Acks::All, b"both").await, ErrorCode::None);
-        assert_eq!(pair.one.fetch(near_two, 0).await, Fetched::At(TWO));
-        assert_eq!(pair.one.fetch(near_two, 1).await, Fetched::At(TWO));
+        assert_eq!(
+            pair.one.fetch(near_two, 0).await,
+            ConsumerFetchResult::At(TWO)
+        );
+        assert_eq!(
+            pair.one.fetch(near_two, 1).await,
+            ConsumerFetchResult::At(TWO)
+        );
         let in_rack = |rack| Consumer { rack, ..CONSUMER };
         let old = Consumer {
             version: 10,
@@ -136,16 +142,16 @@ fn a_leader_sends_consumers_to_the_follower_in_their_rack() {
             old,
         ] {
             let fetched = pair.one.fetch(consumer, 0).await;
-            assert_eq!(fetched, Fetched::Batches(1), "{consumer:?}");
+            assert_eq!(fetched, ConsumerFetchResult::Batches(1), "{consumer:?}");
         }
-        let out_of_range = Fetched::Refused(ErrorCode::OffsetOutOfRange);
+        let out_of_range = ConsumerFetchResult::Rejected(ErrorCode::OffsetOutOfRange);
         assert_eq!(pair.one.fetch(near_two, 2).await, out_of_range);
         let fenced = Consumer {
             epoch: 0,
             ..near_two
         };
-        let refused = Fetched::Refused(ErrorCode::FencedLeaderEpoch);
-        assert_eq!(pair.one.fetch(fenced, 0).await, refused);
+        let rejected = ConsumerFetchResult::Rejected(ErrorCode::FencedLeaderEpoch);
+        assert_eq!(pair.one.fetch(fenced, 0).await, rejected);
     });
 }
 
@@ -159,7 +165,10 @@ fn without_a_replica_selector_a_leader_answers_consumers_of_any_rack() {
             rack: "rack-2",
             ..CONSUMER
         };
-        assert_eq!(pair.one.fetch(near_two, 0).await, Fetched::Batches(1));
+        assert_eq!(
+            pair.one.fetch(near_two, 0).await,
+            ConsumerFetchResult::Batches(1)
+        );
     });
 }
 
@@ -188,13 +197,33 @@ fn a_follower_answers_consumers_with_what_it_knows_to_be_committed() {
             ..CONSUMER
         };
         let cases = [
-            (CONSUMER, 0, Fetched::Batches(committed as usize)),
-            (CONSUMER, committed, Fetched::Batches(0)),
-            (CONSUMER, 3, Fetched::Batches(0)),
-            (CONSUMER, 4, Fetched::Refused(ErrorCode::OffsetOutOfRange)),
-            (old, 0, Fetched::Refused(ErrorCode::NotLeaderOrFollower)),
-            (fenced, 0, Fetched::Refused(ErrorCode::FencedLeaderEpoch)),
-            (early, 0, Fetched::Refused(ErrorCode::UnknownLeaderEpoch)),
+            (
+                CONSUMER,
+                0,
+                ConsumerFetchResult::Batches(committed as usize),
+            ),
+            (CONSUMER, committed, ConsumerFetchResult::Batches(0)),
+            (CONSUMER, 3, ConsumerFetchResult::Batches(0)),
+            (
+                CONSUMER,
+                4,
+                ConsumerFetchResult::Rejected(ErrorCode::OffsetOutOfRange),
+            ),
+            (
+                old,
+                0,
+                ConsumerFetchResult::Rejected(ErrorCode::NotLeaderOrFollower),
+            ),
+            (
+                fenced,
+                0,
+                ConsumerFetchResult::Rejected(ErrorCode::FencedLeaderEpoch),
+            ),
+            (
+                early,
+                0,
+                ConsumerFetchResult::Rejected(ErrorCode::UnknownLeaderEpoch),
+            ),
         ];
         for (consumer, offset, expected) in cases {
             let fetched = pair.two.fetch(consumer, offset).await;
@@ -213,17 +242,17 @@ fn a_consumer_that_waits_at_a_follower_gets_records_and_hears_of_elections() {
             ..CONSUMER
         };
         let begin_wait = async |offset| {
-            let waits = pair.two.shard.part::<FetchWaits>();
-            let fetch = pair.two.ask(waiting, offset).await;
+            let waits = pair.two.shard.service::<DelayedFetches>();
+            let fetch = pair.two.send_request(waiting, offset).await;
             until(|| waits.count() == 1).await;
             fetch
         };
         let fetch = begin_wait(0).await;
         assert_eq!(pair.one.append(Acks::All, b"both").await, ErrorCode::None);
-        assert_eq!(fetch.answer().await, Fetched::Batches(1));
+        assert_eq!(fetch.response().await, ConsumerFetchResult::Batches(1));
         let fetch = begin_wait(1).await;
         pair.elect(ONE, 2).await;
-        let refused = Fetched::Refused(ErrorCode::FencedLeaderEpoch);
-        assert_eq!(fetch.answer().await, refused);
+        let rejected = ConsumerFetchResult::Rejected(ErrorCode::FencedLeaderEpoch);
+        assert_eq!(fetch.response().await, rejected);
     });
 }

@@ -5,8 +5,8 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use super::*;
-use crate::moving::{MoveQuestion, Moves, RequestedMove};
-use crate::partition::Opening;
+use crate::log_dir_moves::{LogDirMoves, RequestedLogDir, StartLogDirMoves};
+use crate::partition::OpenPartitionArgs;
 
 const SECOND: PartitionKey = PartitionKey {
     topic_id: TOPIC,
@@ -20,7 +20,7 @@ impl TestNode {
         let settings = node.topic_settings(&self.shard.image(), "t");
         let name = TopicPartition::new("t", SECOND.partition);
         let config = Arc::new(settings.log.clone());
-        let opening = Opening {
+        let opening = OpenPartitionArgs {
             topic: "t".into(),
             key: SECOND,
             log: node.directories.create_log(&name, TOPIC, config).unwrap(),
@@ -44,7 +44,7 @@ impl TestNode {
 
     /// The end of the copy in the other log directory.
     fn copied_to(&self) -> Option<Offset> {
-        let seen = Moves::of(&self.shard).seen();
+        let seen = LogDirMoves::of(&self.shard).seen();
         seen.first().map(|(_, copy)| copy.end)
     }
 }
@@ -113,8 +113,10 @@ fn a_log_that_is_truncated_while_it_moves_has_the_leaders_records() {
         let from = pair.one.log_directory();
         let ids = shard.node.directories.ids();
         let to = ids.into_iter().find(|id| *id != from).unwrap();
-        let moves = vec![RequestedMove { key: KEY, to }];
-        let begun = shard.ask(METADATA_SHARD, MoveQuestion { moves }).await;
+        let moves = vec![RequestedLogDir { key: KEY, to }];
+        let begun = shard
+            .send_request(METADATA_SHARD, StartLogDirMoves { moves })
+            .await;
         assert_eq!(begun, [ErrorCode::None]);
         // The copy has the records that the next leader does not have.
         until(|| pair.one.copied_to() == Some(Offset(15))).await;

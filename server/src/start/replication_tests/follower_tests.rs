@@ -113,7 +113,7 @@ fn a_followers_session_reads_what_has_changed() {
         // A second session of the follower. Returns the size of the records, if the partition is in the
         // response.
         let fetch = async |attempt, from: Option<i64>| {
-            let part = |fetch_offset| ReadPart {
+            let part = |fetch_offset| ReadPartition {
                 key: KEY,
                 fetch_offset: Offset(fetch_offset),
                 current_leader_epoch: LeaderEpoch(1),
@@ -121,12 +121,12 @@ fn a_followers_session_reads_what_has_changed() {
                 log_start_offset: Offset(0),
                 max_bytes: 1 << 20,
             };
-            let question = ShareQuestion {
-                session: SessionKey {
-                    home: METADATA_SHARD,
+            let shard_request = FollowerFetchShardRequest {
+                session: FollowerSessionKey {
+                    connection_shard: METADATA_SHARD,
                     number: u64::MAX,
                 },
-                follower: Follower {
+                follower: FetchingReplica {
                     broker: TWO,
                     broker_epoch: BrokerEpoch(2),
                 },
@@ -135,19 +135,27 @@ fn a_followers_session_reads_what_has_changed() {
                 forgotten: Vec::new(),
                 max_bytes: 1 << 20,
                 min_bytes: 1,
-                gathers: 0,
+                linger_appends: 0,
                 watch: None,
             };
-            let answer = shard.ask(METADATA_SHARD, question).await;
-            assert_eq!(answer.parts, 1);
-            answer.reads.first().map(|it| it.read.bytes())
+            let received = shard.send_request(METADATA_SHARD, shard_request).await;
+            assert_eq!(received.partitions, 1);
+            received.reads.first().map(|it| it.read.bytes())
         };
-        assert_eq!(fetch(Attempt::First, Some(0)).await, Some(0), "it is new");
-        assert_eq!(fetch(Attempt::First, None).await, None);
+        assert_eq!(
+            fetch(FetchAttempt::First, Some(0)).await,
+            Some(0),
+            "it is new"
+        );
+        assert_eq!(fetch(FetchAttempt::First, None).await, None);
         assert_eq!(pair.one.append(Acks::All, b"both").await, ErrorCode::None);
-        let size = fetch(Attempt::Repeated, None).await;
+        let size = fetch(FetchAttempt::Repeated, None).await;
         assert!(size > Some(0));
-        assert_eq!(fetch(Attempt::First, None).await, size, "it was not stored");
-        assert_eq!(fetch(Attempt::First, Some(1)).await, None);
+        assert_eq!(
+            fetch(FetchAttempt::First, None).await,
+            size,
+            "it was not stored"
+        );
+        assert_eq!(fetch(FetchAttempt::First, Some(1)).await, None);
     });
 }

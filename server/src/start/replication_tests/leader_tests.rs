@@ -1,37 +1,38 @@
 //! Tests the responses of leaders to consumers and to other brokers.
 
-use engine::{FoundOffset, OffsetQuery};
+use engine::{ListOffsetsQuery, TimestampAndOffset};
 use protocol::ids::TimestampMs;
 
 use super::*;
-use crate::routing::offsets::{OffsetPart, OffsetsQuestion};
-use crate::routing::read::{
-    Attempt, ClientSupports, FirstBatch, Follower, Isolation, PartRead, ReadPart, ReadQuestion,
+use crate::routing::fetch_records::{
+    FetchAttempt, FetchIsolation, FetchShardRequest, FetchingReplica, FirstBatchLimit,
+    LogReadResult, ReadPartition, SupportedFormats,
 };
+use crate::routing::offset_lookup::{ListOffsetsShardRequest, OffsetLookupPartition};
 use crate::routing::readable_replicas::ReadableReplicas;
 
 impl TestNode {
-    async fn find(&self, query: OffsetQuery) -> Result<Option<FoundOffset>, ErrorCode> {
-        let question = OffsetsQuestion {
-            parts: vec![OffsetPart {
+    async fn find(&self, query: ListOffsetsQuery) -> Result<Option<TimestampAndOffset>, ErrorCode> {
+        let shard_request = ListOffsetsShardRequest {
+            partitions: vec![OffsetLookupPartition {
                 key: KEY,
                 current_leader_epoch: LeaderEpoch::NONE,
                 query,
             }],
-            isolation: Isolation::ReadUncommitted,
+            isolation: FetchIsolation::ReadUncommitted,
         };
-        let answers = self.shard.ask(METADATA_SHARD, question);
-        answers.await.pop().unwrap()
+        let responses = self.shard.send_request(METADATA_SHARD, shard_request);
+        responses.await.pop().unwrap()
     }
 
     /// Fetches once, as a follower or as a consumer.
-    async fn read(&self, broker: Option<BrokerId>, epoch: i32, offset: i64) -> PartRead {
-        let follower = broker.map(|broker| Follower {
+    async fn read(&self, broker: Option<BrokerId>, epoch: i32, offset: i64) -> LogReadResult {
+        let follower = broker.map(|broker| FetchingReplica {
             broker,
             broker_epoch: BrokerEpoch::NONE,
         });
-        let question = ReadQuestion {
-            parts: vec![ReadPart {
+        let shard_request = FetchShardRequest {
+            partitions: vec![ReadPartition {
                 key: KEY,
                 fetch_offset: Offset(offset),
                 current_leader_epoch: LeaderEpoch(epoch),
@@ -40,22 +41,22 @@ impl TestNode {
                 max_bytes: 1 << 20,
             }],
             isolation: match follower {
-                Some(_) => Isolation::LogEnd,
-                None => Isolation::ReadUncommitted,
+                Some(_) => FetchIsolation::LogEnd,
+                None => FetchIsolation::ReadUncommitted,
             },
             follower,
             replicas: ReadableReplicas::Leader,
-            attempt: Attempt::First,
-            supports: ClientSupports {
+            attempt: FetchAttempt::First,
+            supports: SupportedFormats {
                 batches: true,
                 zstd: true,
             },
             max_bytes: 1 << 20,
-            first_batch: FirstBatch::Whole,
+            first_batch: FirstBatchLimit::Whole,
             watch: None,
         };
-        let answers = self.shard.ask(METADATA_SHARD, question);
-        answers.await.pop().unwrap()
+        let responses = self.shard.send_request(METADATA_SHARD, shard_request);
+        responses.await.pop().unwrap()
     }
 }
 
@@ -73,17 +74,20 @@ fn consumers_are_not_sent_back_by_a_new_leader() {
         pair.two.assign(&assignment).await;
         assert!(pair.two.partition().high_watermark() < Offset(3));
         let unknown = Some(ErrorCode::OffsetNotAvailable);
-        for query in [OffsetQuery::Latest, OffsetQuery::At(TimestampMs(i64::MAX))] {
+        for query in [
+            ListOffsetsQuery::Latest,
+            ListOffsetsQuery::At(TimestampMs(i64::MAX)),
+        ] {
             assert_eq!(pair.two.find(query).await.err(), unknown);
         }
-        let earliest = pair.two.find(OffsetQuery::Earliest).await.unwrap();
+        let earliest = pair.two.find(ListOffsetsQuery::Earliest).await.unwrap();
         assert_eq!(earliest.unwrap().offset, Offset(0));
         let read = pair.two.read(None, 2, 3).await;
         assert_eq!((read.error, read.bytes()), (ErrorCode::None, 0));
         // With the other replica it knows what is committed.
         pair.one.assign(&assignment).await;
         until(|| pair.two.partition().high_watermark() == Offset(3)).await;
-        let latest = pair.two.find(OffsetQuery::Latest).await.unwrap();
+        let latest = pair.two.find(ListOffsetsQuery::Latest).await.unwrap();
         assert_eq!(latest.unwrap().offset, Offset(3));
     });
 }

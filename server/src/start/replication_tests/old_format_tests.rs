@@ -2,13 +2,13 @@
 
 use protocol::batch::Compression;
 use protocol::ids::TimestampMs;
-use protocol::legacy_record_set::{LegacyBuilder, LegacyMagic};
+use protocol::legacy_record_set::{LegacyMagic, LegacyRecordSetBuilder};
 
 use super::*;
-use crate::partition::following::Fetched;
+use crate::partition::append_as_follower::FetchedPartitionData;
 
 fn wrapper(offsets: std::ops::Range<i64>, value: &[u8]) -> Vec<u8> {
-    let mut builder = LegacyBuilder::new(LegacyMagic::V1, Compression::Gzip, None);
+    let mut builder = LegacyRecordSetBuilder::new(LegacyMagic::V1, Compression::Gzip, None);
     for offset in offsets {
         builder.append(Offset(offset), TimestampMs(5), None, Some(value));
     }
@@ -22,7 +22,7 @@ async fn pair_with(entries: [&[Vec<u8>]; 2], committed: i64) -> Pair {
     assignment.leader = None;
     for (node, entries) in [&pair.one, &pair.two].into_iter().zip(entries) {
         node.assign(&assignment).await;
-        let fetched = Fetched {
+        let fetched = FetchedPartitionData {
             records: entries.concat().into(),
             high_watermark: Offset(committed),
             log_start: Offset::ZERO,

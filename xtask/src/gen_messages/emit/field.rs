@@ -1,9 +1,9 @@
 //! The type, default and versions of a field, which several generated functions need.
 
-use super::super::schema::{Field, Message, Type, Versions};
+use super::super::schema::{MessageSchema, SchemaField, SchemaFieldType, SchemaVersionRange};
 use super::borrows;
 
-pub fn rust_type(message: &Message, field: &Field) -> String {
+pub fn rust_type(message: &MessageSchema, field: &SchemaField) -> String {
     let ty = element_type(message, &field.ty);
     if field.is_option() {
         format!("Option<{ty}>")
@@ -12,50 +12,54 @@ pub fn rust_type(message: &Message, field: &Field) -> String {
     }
 }
 
-fn element_type(message: &Message, ty: &Type) -> String {
+fn element_type(message: &MessageSchema, ty: &SchemaFieldType) -> String {
     match ty {
-        Type::Bool => "bool".to_owned(),
-        Type::Uuid => "Uuid".to_owned(),
-        Type::String => "Cow<'a, str>".to_owned(),
-        Type::Bytes => "Cow<'a, [u8]>".to_owned(),
-        Type::Records => "Records<'a>".to_owned(),
-        Type::Array(element) => format!("Vec<{}>", element_type(message, element)),
-        Type::Struct(name) if borrows(message, message.find(name)) => format!("{name}<'a>"),
-        Type::Struct(name) => name.clone(),
+        SchemaFieldType::Bool => "bool".to_owned(),
+        SchemaFieldType::Uuid => "Uuid".to_owned(),
+        SchemaFieldType::String => "Cow<'a, str>".to_owned(),
+        SchemaFieldType::Bytes => "Cow<'a, [u8]>".to_owned(),
+        SchemaFieldType::Records => "Records<'a>".to_owned(),
+        SchemaFieldType::Array(element) => format!("Vec<{}>", element_type(message, element)),
+        SchemaFieldType::Struct(name) if borrows(message, message.find(name)) => {
+            format!("{name}<'a>")
+        }
+        SchemaFieldType::Struct(name) => name.clone(),
         number => number_name(number).to_owned(),
     }
 }
 
 /// The name of a fixed-width type in Rust, and of the functions that encode and decode it.
-pub fn number_name(ty: &Type) -> &'static str {
+pub fn number_name(ty: &SchemaFieldType) -> &'static str {
     match ty {
-        Type::Bool => "bool",
-        Type::I8 => "i8",
-        Type::I16 => "i16",
-        Type::U16 => "u16",
-        Type::I32 => "i32",
-        Type::U32 => "u32",
-        Type::I64 => "i64",
-        Type::F64 => "f64",
-        Type::Uuid => "uuid",
+        SchemaFieldType::Bool => "bool",
+        SchemaFieldType::I8 => "i8",
+        SchemaFieldType::I16 => "i16",
+        SchemaFieldType::U16 => "u16",
+        SchemaFieldType::I32 => "i32",
+        SchemaFieldType::U32 => "u32",
+        SchemaFieldType::I64 => "i64",
+        SchemaFieldType::F64 => "f64",
+        SchemaFieldType::Uuid => "uuid",
         other => panic!("{other:?} has no fixed width"),
     }
 }
 
-pub fn default_of(field: &Field) -> String {
+pub fn default_of(field: &SchemaField) -> String {
     if field.defaults_to_null() {
         return "None".to_owned();
     }
     let text = field.default.as_str();
     let value = match &field.ty {
-        Type::Bool => if text == "true" { "true" } else { "false" }.to_owned(),
-        Type::F64 => format!("{}_f64", if text.is_empty() { "0.0" } else { text }),
-        Type::String => format!("Cow::Borrowed({text:?})"),
-        Type::Bytes => "Cow::Borrowed(&[])".to_owned(),
-        Type::Array(_) => "Vec::new()".to_owned(),
-        Type::Struct(name) => format!("{name}::default()"),
-        Type::Uuid if text.is_empty() => "Uuid::ZERO".to_owned(),
-        Type::Uuid | Type::Records => panic!("{}: default {text} is not handled", field.name),
+        SchemaFieldType::Bool => if text == "true" { "true" } else { "false" }.to_owned(),
+        SchemaFieldType::F64 => format!("{}_f64", if text.is_empty() { "0.0" } else { text }),
+        SchemaFieldType::String => format!("Cow::Borrowed({text:?})"),
+        SchemaFieldType::Bytes => "Cow::Borrowed(&[])".to_owned(),
+        SchemaFieldType::Array(_) => "Vec::new()".to_owned(),
+        SchemaFieldType::Struct(name) => format!("{name}::default()"),
+        SchemaFieldType::Uuid if text.is_empty() => "Uuid::ZERO".to_owned(),
+        SchemaFieldType::Uuid | SchemaFieldType::Records => {
+            panic!("{}: default {text} is not handled", field.name)
+        }
         _ if text.is_empty() => "0".to_owned(),
         _ => text.to_owned(),
     };
@@ -67,7 +71,7 @@ pub fn default_of(field: &Field) -> String {
 }
 
 /// Whether the schema's default is that of Rust's `Default`.
-pub fn has_rust_default(field: &Field) -> bool {
+pub fn has_rust_default(field: &SchemaField) -> bool {
     match field.default.as_str() {
         _ if field.is_option() => field.defaults_to_null(),
         "" | "0" | "false" => true,
@@ -76,24 +80,26 @@ pub fn has_rust_default(field: &Field) -> bool {
 }
 
 /// An expression that is true if the field differs from its default.
-pub fn differs_from_default(field: &Field) -> String {
+pub fn differs_from_default(field: &SchemaField) -> String {
     let it = format!("self.{}", field.name);
-    let empty =
-        matches!(field.ty, Type::String | Type::Bytes | Type::Array(_)) && field.default.is_empty();
+    let empty = matches!(
+        field.ty,
+        SchemaFieldType::String | SchemaFieldType::Bytes | SchemaFieldType::Array(_)
+    ) && field.default.is_empty();
     match &field.ty {
         _ if field.defaults_to_null() => format!("{it}.is_some()"),
         _ if empty && field.is_option() => {
             format!("{it}.as_ref().is_none_or(|value| !value.is_empty())")
         }
         _ if empty => format!("!{it}.is_empty()"),
-        Type::Bool if field.default == "true" => format!("!{it}"),
-        Type::Bool => it,
+        SchemaFieldType::Bool if field.default == "true" => format!("!{it}"),
+        SchemaFieldType::Bool => it,
         _ => format!("{it} != {}", default_of(field)),
     }
 }
 
 /// The condition for `version` being in `versions`; `None` if it always is.
-pub fn condition(versions: Versions, possible: Versions) -> Option<String> {
+pub fn condition(versions: SchemaVersionRange, possible: SchemaVersionRange) -> Option<String> {
     match (versions.low > possible.low, versions.high < possible.high) {
         (false, false) => None,
         (true, false) => Some(format!("version >= {}", versions.low)),
@@ -109,7 +115,7 @@ pub fn condition(versions: Versions, possible: Versions) -> Option<String> {
 }
 
 /// The condition for `version` not being in `versions`; `None` if it always is.
-pub fn outside(versions: Versions, possible: Versions) -> Option<String> {
+pub fn outside(versions: SchemaVersionRange, possible: SchemaVersionRange) -> Option<String> {
     match (versions.low > possible.low, versions.high < possible.high) {
         (false, false) => None,
         (true, false) => Some(format!("version < {}", versions.low)),
@@ -122,8 +128,8 @@ pub fn outside(versions: Versions, possible: Versions) -> Option<String> {
 }
 
 /// Whether the field can be null in a version that has it.
-pub fn can_be_null(field: &Field) -> bool {
-    let either = |versions: Versions| !field.nullable.and(versions).is_empty();
+pub fn can_be_null(field: &SchemaField) -> bool {
+    let either = |versions: SchemaVersionRange| !field.nullable.and(versions).is_empty();
     either(field.plain) || either(field.tagged)
 }
 

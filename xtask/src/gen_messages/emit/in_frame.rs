@@ -5,7 +5,7 @@
 
 use std::fmt::Write;
 
-use super::super::schema::{Message, Struct, Type};
+use super::super::schema::{MessageSchema, SchemaFieldType, SchemaStruct};
 use super::field::rust_type;
 use super::read::emit_read;
 use super::{describe_field, layout_of};
@@ -28,7 +28,7 @@ const LEFT_IN_FRAME: [&str; 13] = [
 ];
 
 /// Generates the module `in_frame` of a request, if it is one of these.
-pub fn emit_in_frame(out: &mut String, message: &Message) {
+pub fn emit_in_frame(out: &mut String, message: &MessageSchema) {
     if !LEFT_IN_FRAME.contains(&message.structs[0].name.as_str()) {
         return;
     }
@@ -43,15 +43,15 @@ pub mod in_frame {\nuse super::*;\nuse crate::wire::Elements;\n",
     out.push_str("}\n");
 }
 
-fn holds_arrays(message: &Message, s: &Struct) -> bool {
+fn holds_arrays(message: &MessageSchema, s: &SchemaStruct) -> bool {
     s.fields.iter().any(|field| match &field.ty {
-        Type::Array(_) => true,
-        Type::Struct(name) => holds_arrays(message, message.find(name)),
+        SchemaFieldType::Array(_) => true,
+        SchemaFieldType::Struct(name) => holds_arrays(message, message.find(name)),
         _ => false,
     })
 }
 
-fn emit_struct(out: &mut String, message: &Message, s: &Struct, is_message: bool) {
+fn emit_struct(out: &mut String, message: &MessageSchema, s: &SchemaStruct, is_message: bool) {
     let name = &s.name;
     write!(
         out,
@@ -61,9 +61,9 @@ fn emit_struct(out: &mut String, message: &Message, s: &Struct, is_message: bool
     .unwrap();
     for field in &s.fields {
         let mut ty = rust_type(message, field);
-        if let Type::Array(element) = &field.ty {
+        if let SchemaFieldType::Array(element) = &field.ty {
             ty = ty.replace("Vec<", "Elements<'a, ");
-            if let Type::Struct(inner) = &**element
+            if let SchemaFieldType::Struct(inner) = &**element
                 && holds_arrays(message, message.find(inner))
                 && !ty.contains(&format!("{inner}<'a>"))
             {

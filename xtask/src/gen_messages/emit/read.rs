@@ -2,11 +2,13 @@
 
 use std::fmt::Write;
 
-use super::super::schema::{Field, Message, Struct, Type, Versions};
+use super::super::schema::{
+    MessageSchema, SchemaField, SchemaFieldType, SchemaStruct, SchemaVersionRange,
+};
 use super::field::{can_be_null, condition, default_of, number_name, uses_version};
 use super::type_borrows;
 
-pub fn emit_read(out: &mut String, message: &Message, s: &Struct, lifetime: &str) {
+pub fn emit_read(out: &mut String, message: &MessageSchema, s: &SchemaStruct, lifetime: &str) {
     let mut body = String::new();
     for field in &s.fields {
         let mutable = if field.tagged.is_empty() { "" } else { "mut " };
@@ -22,7 +24,7 @@ pub fn emit_read(out: &mut String, message: &Message, s: &Struct, lifetime: &str
         writeln!(body, "let {mutable}{} = {value};", local(field)).unwrap();
         emit_null_check(&mut body, field, s.versions);
     }
-    let tagged: Vec<&Field> = s.fields.iter().filter(|f| !f.tagged.is_empty()).collect();
+    let tagged: Vec<&SchemaField> = s.fields.iter().filter(|f| !f.tagged.is_empty()).collect();
     if !tagged.is_empty() {
         body.push_str(
             "let mut tags = d.tags();\nwhile let Some(tag) = d.next_tag(&mut tags) {\nmatch tag {\n",
@@ -65,7 +67,7 @@ pub fn emit_read(out: &mut String, message: &Message, s: &Struct, lifetime: &str
 }
 
 /// The name of the variable for a field.
-fn local(field: &Field) -> String {
+fn local(field: &SchemaField) -> String {
     match field.name.as_str() {
         name @ ("version" | "tag" | "tags" | "d") => format!("{name}_"),
         name => name.to_owned(),
@@ -73,13 +75,16 @@ fn local(field: &Field) -> String {
 }
 
 /// Generates a check after reading the field, for versions in which it must not be null.
-fn emit_null_check(body: &mut String, field: &Field, possible: Versions) {
+fn emit_null_check(body: &mut String, field: &SchemaField, possible: SchemaVersionRange) {
     let nullable = field.plain.and(field.nullable);
     let never = nullable.is_empty();
-    if !field.is_option() || field.plain.is_empty() || (never && field.ty != Type::Records) {
+    if !field.is_option()
+        || field.plain.is_empty()
+        || (never && field.ty != SchemaFieldType::Records)
+    {
         return;
     }
-    let refused = if never {
+    let rejected = if never {
         Some(condition(field.plain, possible).unwrap_or_else(|| "true".to_owned()))
     } else {
         // Null is allowed from a version on, or up to a version.
@@ -93,28 +98,28 @@ fn emit_null_check(body: &mut String, field: &Field, possible: Versions) {
             (true, true) => panic!("{}: null in the middle of versions", field.name),
         }
     };
-    if let Some(refused) = refused {
-        let refused = if refused == "true" {
+    if let Some(rejected) = rejected {
+        let rejected = if rejected == "true" {
             String::new()
         } else {
-            format!("{refused} && ")
+            format!("{rejected} && ")
         };
         writeln!(
             body,
-            "if {refused}{}.is_none() {{ d.refuse_null(); }}",
+            "if {rejected}{}.is_none() {{ d.refuse_null(); }}",
             local(field)
         )
         .unwrap();
     }
 }
 
-fn read_expression(message: &Message, field: &Field) -> String {
+fn read_expression(message: &MessageSchema, field: &SchemaField) -> String {
     let null = if can_be_null(field) { "nullable_" } else { "" };
     let read = match &field.ty {
-        Type::String => format!("d.{null}string()"),
-        Type::Bytes => format!("d.{null}bytes()"),
-        Type::Records => "d.records()".to_owned(),
-        Type::Struct(name) if !null.is_empty() => {
+        SchemaFieldType::String => format!("d.{null}string()"),
+        SchemaFieldType::Bytes => format!("d.{null}bytes()"),
+        SchemaFieldType::Records => "d.records()".to_owned(),
+        SchemaFieldType::Struct(name) if !null.is_empty() => {
             let tagged = if field.tagged.is_empty() {
                 ""
             } else {
@@ -122,13 +127,13 @@ fn read_expression(message: &Message, field: &Field) -> String {
             };
             format!("d.nullable_{tagged}struct(version, {name}::read)")
         }
-        Type::Struct(name) => format!("{name}::read(d, version)"),
-        Type::Array(element) => {
+        SchemaFieldType::Struct(name) => format!("{name}::read(d, version)"),
+        SchemaFieldType::Array(element) => {
             let least = least_size(message, element);
             let read = match &**element {
-                Type::Struct(name) => format!("{name}::read"),
-                Type::String => "element::read_string".to_owned(),
-                Type::Bytes => "element::read_bytes".to_owned(),
+                SchemaFieldType::Struct(name) => format!("{name}::read"),
+                SchemaFieldType::String => "element::read_string".to_owned(),
+                SchemaFieldType::Bytes => "element::read_bytes".to_owned(),
                 number => format!("element::read_{}", number_name(number)),
             };
             format!("d.{null}array({least}, version, {read})")
@@ -140,7 +145,7 @@ fn read_expression(message: &Message, field: &Field) -> String {
     } else {
         read
     };
-    if field.is_option() && null.is_empty() && field.ty != Type::Records {
+    if field.is_option() && null.is_empty() && field.ty != SchemaFieldType::Records {
         format!("Some({read})")
     } else {
         read
@@ -148,14 +153,14 @@ fn read_expression(message: &Message, field: &Field) -> String {
 }
 
 /// The minimum size of an element in bytes, in all versions.
-fn least_size(message: &Message, ty: &Type) -> usize {
+fn least_size(message: &MessageSchema, ty: &SchemaFieldType) -> usize {
     match ty {
-        Type::Bool | Type::I8 => 1,
-        Type::I16 | Type::U16 => 2,
-        Type::I32 | Type::U32 => 4,
-        Type::I64 | Type::F64 => 8,
-        Type::Uuid => 16,
-        Type::Struct(name) => {
+        SchemaFieldType::Bool | SchemaFieldType::I8 => 1,
+        SchemaFieldType::I16 | SchemaFieldType::U16 => 2,
+        SchemaFieldType::I32 | SchemaFieldType::U32 => 4,
+        SchemaFieldType::I64 | SchemaFieldType::F64 => 8,
+        SchemaFieldType::Uuid => 16,
+        SchemaFieldType::Struct(name) => {
             let s = message.find(name);
             (s.versions.low..=s.versions.high)
                 .map(|version| least_size_in(message, s, version))
@@ -163,27 +168,34 @@ fn least_size(message: &Message, ty: &Type) -> usize {
                 .unwrap_or(1)
                 .max(1)
         }
-        Type::String | Type::Bytes | Type::Records | Type::Array(_) => 1,
+        SchemaFieldType::String
+        | SchemaFieldType::Bytes
+        | SchemaFieldType::Records
+        | SchemaFieldType::Array(_) => 1,
     }
 }
 
-fn least_size_in(message: &Message, s: &Struct, version: i16) -> usize {
+fn least_size_in(message: &MessageSchema, s: &SchemaStruct, version: i16) -> usize {
     let flexible = message.flexible.contains(version);
     let fields = s
         .fields
         .iter()
         .filter(|field| field.plain.contains(version));
     let sizes = fields.map(|field| match &field.ty {
-        Type::String if !flexible => 2,
-        Type::Bytes | Type::Records | Type::Array(_) if !flexible => 4,
-        Type::Struct(_) if field.is_option() => 1,
-        Type::Struct(name) => least_size_in(message, message.find(name), version),
+        SchemaFieldType::String if !flexible => 2,
+        SchemaFieldType::Bytes | SchemaFieldType::Records | SchemaFieldType::Array(_)
+            if !flexible =>
+        {
+            4
+        }
+        SchemaFieldType::Struct(_) if field.is_option() => 1,
+        SchemaFieldType::Struct(name) => least_size_in(message, message.find(name), version),
         other => least_size(message, other),
     });
     sizes.sum::<usize>() + usize::from(flexible)
 }
 
-pub fn emit_into_owned(out: &mut String, message: &Message, s: &Struct) {
+pub fn emit_into_owned(out: &mut String, message: &MessageSchema, s: &SchemaStruct) {
     write!(
         out,
         "\n/// The same, not borrowed from the frame.
@@ -196,16 +208,18 @@ pub fn into_owned(self) -> {0}<'static> {{\n{0} {{\n",
         let null = if field.is_option() { "nullable_" } else { "" };
         let value = match &field.ty {
             ty if !type_borrows(message, ty) => it,
-            Type::String => format!("owned::{null}string({it})"),
-            Type::Bytes => format!("owned::{null}bytes({it})"),
-            Type::Records => format!("{it}.map(Records::into_owned)"),
-            Type::Struct(name) if field.is_option() => format!("{it}.map({name}::into_owned)"),
-            Type::Struct(_) => format!("{it}.into_owned()"),
-            Type::Array(element) => {
+            SchemaFieldType::String => format!("owned::{null}string({it})"),
+            SchemaFieldType::Bytes => format!("owned::{null}bytes({it})"),
+            SchemaFieldType::Records => format!("{it}.map(Records::into_owned)"),
+            SchemaFieldType::Struct(name) if field.is_option() => {
+                format!("{it}.map({name}::into_owned)")
+            }
+            SchemaFieldType::Struct(_) => format!("{it}.into_owned()"),
+            SchemaFieldType::Array(element) => {
                 let each = match &**element {
-                    Type::String => "owned::string".to_owned(),
-                    Type::Bytes => "owned::bytes".to_owned(),
-                    Type::Struct(name) => format!("{name}::into_owned"),
+                    SchemaFieldType::String => "owned::string".to_owned(),
+                    SchemaFieldType::Bytes => "owned::bytes".to_owned(),
+                    SchemaFieldType::Struct(name) => format!("{name}::into_owned"),
                     other => panic!("an array of {other:?} does not borrow"),
                 };
                 format!("owned::{null}array({it}, {each})")

@@ -2,7 +2,10 @@
 
 use std::fmt::Write;
 
-use super::super::schema::{Field, Kind, Message, Struct, Type, Versions};
+use super::super::schema::{
+    MessageSchema, SchemaField, SchemaFieldType, SchemaMessageKind, SchemaStruct,
+    SchemaVersionRange,
+};
 use super::field::{
     can_be_null, condition, differs_from_default, number_name, outside, uses_version,
 };
@@ -10,17 +13,18 @@ use super::layout_of;
 
 /// The array of a response whose elements can be written one by one: the last array of structs in
 /// each struct.
-pub fn streamed<'a>(message: &Message, s: &'a Struct) -> Option<&'a Field> {
-    let is_answer = message.kind == Kind::Response;
-    let is_long = |field: &&Field| {
-        let of_structs = matches!(&field.ty, Type::Array(of) if of.struct_name().is_some());
+pub fn streamed<'a>(message: &MessageSchema, s: &'a SchemaStruct) -> Option<&'a SchemaField> {
+    let is_response = message.kind == SchemaMessageKind::Response;
+    let is_long = |field: &&SchemaField| {
+        let of_structs =
+            matches!(&field.ty, SchemaFieldType::Array(of) if of.struct_name().is_some());
         of_structs && !field.is_option() && field.tagged.is_empty()
     };
-    s.fields.iter().rfind(is_long).filter(|_| is_answer)
+    s.fields.iter().rfind(is_long).filter(|_| is_response)
 }
 
 /// Generates the function that begins a message whose elements are written one by one.
-pub fn emit_begin(out: &mut String, message: &Message) {
+pub fn emit_begin(out: &mut String, message: &MessageSchema) {
     let field = streamed(message, &message.structs[0]).expect("the message has such an array");
     let name = &field.name;
     write!(
@@ -38,7 +42,7 @@ self.begin_{name}(e, version, count);
     .unwrap();
 }
 
-pub fn emit_write(out: &mut String, message: &Message, s: &Struct) {
+pub fn emit_write(out: &mut String, message: &MessageSchema, s: &SchemaStruct) {
     let mut body = String::new();
     let streamed = streamed(message, s);
     // The code before the streamed array, including its length, and the position of the code after
@@ -53,7 +57,7 @@ pub fn emit_write(out: &mut String, message: &Message, s: &Struct) {
             parted = Some((format!("{}{counted}", &body[..from]), body.len()));
         }
     }
-    let mut tagged: Vec<&Field> = s.fields.iter().filter(|f| !f.tagged.is_empty()).collect();
+    let mut tagged: Vec<&SchemaField> = s.fields.iter().filter(|f| !f.tagged.is_empty()).collect();
     tagged.sort_by_key(|field| field.tag);
     if !tagged.is_empty() {
         body.push_str("if e.is_flexible() {\nlet mut tags = e.begin_tags();\n");
@@ -77,7 +81,7 @@ pub fn emit_write(out: &mut String, message: &Message, s: &Struct) {
     }
     // Callers write the elements of responses one by one.
     let (doc, public) = match message.kind {
-        Kind::Response => ("/// Writes it as this version.\n", "pub"),
+        SchemaMessageKind::Response => ("/// Writes it as this version.\n", "pub"),
         _ => ("", "pub(crate)"),
     };
     let (e, version) = parameters(&body);
@@ -91,7 +95,7 @@ pub fn emit_write(out: &mut String, message: &Message, s: &Struct) {
     }
 }
 
-fn emit_write_parted(out: &mut String, field: &Field, before: &str, behind: &str) {
+fn emit_write_parted(out: &mut String, field: &SchemaField, before: &str, behind: &str) {
     let name = &field.name;
     let (_, version) = parameters(before);
     write!(
@@ -124,9 +128,9 @@ fn parameters(body: &str) -> (&'static str, &'static str) {
     (e, version)
 }
 
-fn emit_write_plain(body: &mut String, field: &Field, possible: Versions) {
+fn emit_write_plain(body: &mut String, field: &SchemaField, possible: SchemaVersionRange) {
     let write = write_expression(field);
-    let present = Versions {
+    let present = SchemaVersionRange {
         low: if field.plain.is_empty() {
             field.tagged.low
         } else {
@@ -140,7 +144,7 @@ fn emit_write_plain(body: &mut String, field: &Field, possible: Versions) {
     };
     if !field.plain.is_empty() {
         let nullable = field.plain.and(field.nullable);
-        let refused = if nullable.is_empty() {
+        let rejected = if nullable.is_empty() {
             None
         } else if nullable.low > field.plain.low {
             Some(format!("version < {}", nullable.low))
@@ -149,9 +153,9 @@ fn emit_write_plain(body: &mut String, field: &Field, possible: Versions) {
         } else {
             None
         };
-        let write = match refused {
-            Some(refused) => format!(
-                "if {refused} && self.{}.is_none() {{ e.unexpected_null({:?}, version); }} {write};",
+        let write = match rejected {
+            Some(rejected) => format!(
+                "if {rejected} && self.{}.is_none() {{ e.unexpected_null({:?}, version); }} {write};",
                 field.name, field.name
             ),
             None => format!("{write};"),
@@ -178,7 +182,7 @@ fn emit_write_plain(body: &mut String, field: &Field, possible: Versions) {
     }
 }
 
-fn write_expression(field: &Field) -> String {
+fn write_expression(field: &SchemaField) -> String {
     let it = format!("self.{}", field.name);
     let null = if can_be_null(field) { "nullable_" } else { "" };
     let required = |write: &str| {
@@ -189,10 +193,10 @@ fn write_expression(field: &Field) -> String {
     };
     let is_required_option = field.is_option() && null.is_empty();
     let write = match &field.ty {
-        Type::Records if is_required_option => required("e.records(Some(value))"),
-        Type::Records => format!("e.records({it}.as_ref())"),
-        Type::String | Type::Bytes => {
-            let name = if field.ty == Type::String {
+        SchemaFieldType::Records if is_required_option => required("e.records(Some(value))"),
+        SchemaFieldType::Records => format!("e.records({it}.as_ref())"),
+        SchemaFieldType::String | SchemaFieldType::Bytes => {
+            let name = if field.ty == SchemaFieldType::String {
                 "string"
             } else {
                 "bytes"
@@ -205,7 +209,7 @@ fn write_expression(field: &Field) -> String {
                 format!("e.{name}(&{it})")
             }
         }
-        Type::Struct(name) if !null.is_empty() => {
+        SchemaFieldType::Struct(name) if !null.is_empty() => {
             let tagged = if field.tagged.is_empty() {
                 ""
             } else {
@@ -213,13 +217,13 @@ fn write_expression(field: &Field) -> String {
             };
             format!("e.nullable_{tagged}struct({it}.as_ref(), version, {name}::write)")
         }
-        Type::Struct(_) if is_required_option => required("value.write(e, version)"),
-        Type::Struct(_) => format!("{it}.write(e, version)"),
-        Type::Array(element) => {
+        SchemaFieldType::Struct(_) if is_required_option => required("value.write(e, version)"),
+        SchemaFieldType::Struct(_) => format!("{it}.write(e, version)"),
+        SchemaFieldType::Array(element) => {
             let write = match &**element {
-                Type::Struct(name) => format!("{name}::write"),
-                Type::String => "element::write_string".to_owned(),
-                Type::Bytes => "element::write_bytes".to_owned(),
+                SchemaFieldType::Struct(name) => format!("{name}::write"),
+                SchemaFieldType::String => "element::write_string".to_owned(),
+                SchemaFieldType::Bytes => "element::write_bytes".to_owned(),
                 number => format!("element::write_{}", number_name(number)),
             };
             if is_required_option {

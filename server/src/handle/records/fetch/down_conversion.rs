@@ -10,7 +10,8 @@ use protocol::batch::{BatchError, BatchHeader, BatchView};
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 use protocol::legacy_record_set::{
-    DownConversionError, Entries, LegacyBuilder, LegacyMagic, down_convert, read, too_large_message,
+    DownConversionError, LegacyEntryIter, LegacyMagic, LegacyRecordSetBuilder, down_convert, read,
+    too_large_message,
 };
 
 use crate::partition::kafka_error;
@@ -22,14 +23,14 @@ const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
 /// The target of a conversion.
 #[derive(Clone, Copy)]
-pub struct ConversionTarget {
+pub struct DownConversionTarget {
     /// The format that the client supports.
     pub magic: LegacyMagic,
     /// The first offset to return.
     pub from: Offset,
 }
 
-struct Converted {
+struct DownConvertedChunk {
     set: Vec<u8>,
     /// The number of bytes read from the log; 0 if the chunk has no complete batch.
     bytes_read: usize,
@@ -41,7 +42,7 @@ struct Converted {
 
 /// Converts a slice of the log to an old format. The result is no longer than the slice or its
 /// first batch.
-pub async fn convert(slice: LogSlice, target: ConversionTarget) -> Result<Vec<u8>, ErrorCode> {
+pub async fn convert(slice: LogSlice, target: DownConversionTarget) -> Result<Vec<u8>, ErrorCode> {
     let mut set = Vec::new();
     let mut at = 0;
     let mut bytes_max = slice.len as usize;
@@ -73,9 +74,9 @@ pub async fn convert(slice: LogSlice, target: ConversionTarget) -> Result<Vec<u8
 async fn next(
     slice: &LogSlice,
     at: u32,
-    target: ConversionTarget,
+    target: DownConversionTarget,
     bytes_max: u32,
-) -> Result<Converted, ErrorCode> {
+) -> Result<DownConvertedChunk, ErrorCode> {
     let chunk = LogSlice {
         position: slice.position + u64::from(at),
         len: (slice.len - at).min(bytes_max),
@@ -86,8 +87,8 @@ async fn next(
     Ok(ring::compute(move || convert_chunk(&bytes, target)).await)
 }
 
-fn convert_chunk(bytes: &Bytes, target: ConversionTarget) -> Converted {
-    let mut converted = Converted {
+fn convert_chunk(bytes: &Bytes, target: DownConversionTarget) -> DownConvertedChunk {
+    let mut converted = DownConvertedChunk {
         set: Vec::new(),
         bytes_read: 0,
         first_bytes: 0,
@@ -114,7 +115,7 @@ fn convert_chunk(bytes: &Bytes, target: ConversionTarget) -> Converted {
 /// Converts the first batch. Returns it with its size in the log, or `None` if it is incomplete.
 fn convert_one(
     bytes: &[u8],
-    target: ConversionTarget,
+    target: DownConversionTarget,
 ) -> Result<Option<(Vec<u8>, usize)>, ErrorCode> {
     match BatchHeader::parse(bytes) {
         Err(BatchError::Truncated { .. }) => return Ok(None),
@@ -136,7 +137,7 @@ fn convert_one(
 
 /// Converts a message of an old format, which an adopted log may contain.
 fn convert_old(bytes: &[u8], magic: LegacyMagic) -> Result<Option<(Vec<u8>, usize)>, ErrorCode> {
-    let mut entries = Entries::new(bytes);
+    let mut entries = LegacyEntryIter::new(bytes);
     let Some(Ok(entry)) = entries.next() else {
         return Ok(None);
     };
@@ -145,7 +146,7 @@ fn convert_old(bytes: &[u8], magic: LegacyMagic) -> Result<Option<(Vec<u8>, usiz
         return Ok(Some((message.to_vec(), message.len())));
     }
     let compression = entry.compression().map_err(|_| ErrorCode::CorruptMessage)?;
-    let mut builder = LegacyBuilder::new(magic, compression, None);
+    let mut builder = LegacyRecordSetBuilder::new(magic, compression, None);
     read(message, DECOMPRESSED_BYTES_MAX, &mut |record| {
         builder.append(
             record.offset,

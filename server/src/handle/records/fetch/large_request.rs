@@ -16,75 +16,77 @@ use protocol::wire::Encoder;
 
 use super::response::{partition_data, piece_of};
 use super::{
-    PartRead, STORAGE_ERROR_SINCE, convert_for_old_client, limits_of, read_until_enough, refuse,
-    session_error,
+    LogReadResult, STORAGE_ERROR_SINCE, convert_for_old_client, limits_of, read_until_enough,
+    reject, session_error,
+};
+use crate::handle::partition_walker::{
+    TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
 };
 use crate::handle::records::fetch::session;
 use crate::handle::records::fetch::session::{
-    FetchPart, FetchSessions, FetchTarget, Naming, SessionClaim,
+    FetchPartitionKey, FetchPartitionParams, FetchSessionCache, FetchSessionMetadata, TopicNaming,
 };
-use crate::handle::walk::{Step, Walk, yield_between_steps};
-use crate::request::{Outcome, Request};
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
-type Topic = (Arc<str>, Uuid);
+type OwnedTopicNameAndId = (Arc<str>, Uuid);
 
 /// The number of partitions that are compared one by one, which is faster than a table.
 const COMPARED_MAX: usize = 16;
 
 /// Partitions in the order of the request, without duplicates.
 #[derive(Default)]
-struct Parts {
-    parts: Vec<FetchPart>,
+struct UniqueFetchPartitions {
+    partitions: Vec<FetchPartitionParams>,
     /// Empty for up to [`COMPARED_MAX`] partitions.
-    places: HashMap<FetchTarget, usize>,
+    places: HashMap<FetchPartitionKey, usize>,
 }
 
-impl Parts {
+impl UniqueFetchPartitions {
     /// The index of a partition.
-    fn place_of(&self, target: &FetchTarget) -> Option<usize> {
+    fn place_of(&self, target: &FetchPartitionKey) -> Option<usize> {
         match self.places.is_empty() {
-            true => self.parts.iter().position(|it| it.target == *target),
+            true => self.partitions.iter().position(|it| it.target == *target),
             false => self.places.get(target).copied(),
         }
     }
 
     /// Adds a partition. Of duplicates, the last one counts.
-    fn add(&mut self, part: FetchPart) {
+    fn add(&mut self, part: FetchPartitionParams) {
         if let Some(place) = self.place_of(&part.target) {
-            self.parts[place] = part;
+            self.partitions[place] = part;
             return;
         }
-        self.parts.push(part);
-        let begin = match self.parts.len() {
+        self.partitions.push(part);
+        let begin = match self.partitions.len() {
             ..=COMPARED_MAX => return,
             _ if self.places.is_empty() => 0,
             len => len - 1,
         };
-        let new = self.parts.iter().enumerate().skip(begin);
+        let new = self.partitions.iter().enumerate().skip(begin);
         self.places
             .extend(new.map(|(place, part)| (part.target.clone(), place)));
     }
 }
 
 /// Returns the partitions of the request, or `None` if too many are unknown or forgotten at once.
-pub(super) async fn named_parts(
+pub(super) async fn named_partitions(
     shard: &Shard,
     body: &FetchRequest<'_>,
-    naming: Naming,
-) -> Option<Vec<FetchPart>> {
+    naming: TopicNaming,
+) -> Option<Vec<FetchPartitionParams>> {
     let topics = body.forgotten_topics_data.iter();
     let forgotten: usize = topics.map(|topic| topic.partitions.len()).sum();
     if forgotten > STEPS_MAX {
         return None;
     }
     let count: usize = body.topics.iter().map(|topic| topic.partitions.len()).sum();
-    let mut parts = Parts::default();
+    let mut partitions = UniqueFetchPartitions::default();
     let mut unknown = 0;
     let mut topic = None;
     for (n, step) in walk(body).enumerate() {
         match step {
-            Step::Topic(named) => {
+            TopicPartitionStep::Topic(named) => {
                 topic = Some(session::topic_of(
                     shard,
                     &named.topic,
@@ -92,8 +94,8 @@ pub(super) async fn named_parts(
                     naming,
                 ));
             }
-            Step::End => {}
-            Step::Part(part) => {
+            TopicPartitionStep::End => {}
+            TopicPartitionStep::Partition(part) => {
                 let part = named(topic.as_ref().expect("it has a topic"), &part);
                 if count > STEPS_MAX && !exists(shard, &part) {
                     unknown += 1;
@@ -101,59 +103,61 @@ pub(super) async fn named_parts(
                         return None;
                     }
                 }
-                parts.add(part);
+                partitions.add(part);
             }
         }
         yield_between_steps(n).await;
     }
-    Some(parts.parts)
+    Some(partitions.partitions)
 }
 
 /// Handles such a fetch without a session. An existing session is ended, and its client creates a
 /// new one.
 pub(super) async fn fetch(
     shard: &Rc<Shard>,
-    request: &Request,
+    request: &ApiRequest,
     body: &FetchRequest<'_>,
-    claim: SessionClaim,
-) -> Outcome {
+    claim: FetchSessionMetadata,
+) -> RequestOutcome {
     shard
-        .part::<RefCell<FetchSessions>>()
+        .service::<RefCell<FetchSessionCache>>()
         .borrow_mut()
         .forget(claim.id);
     if claim.is_incremental() {
         let error = session_error(ErrorCode::FetchSessionIdNotFound);
-        return request.reply(&error, FetchResponse::encode);
+        return request.respond(&error, FetchResponse::encode);
     }
     let version = request.version();
-    let known = known_parts(shard, body, claim.naming).await;
+    let known = known_partitions(shard, body, claim.naming).await;
     let limits = limits_of(shard, request, body);
-    let mut reads = read_until_enough(shard, &limits, &known.parts).await;
+    let mut reads = read_until_enough(shard, &limits, &known.partitions).await;
     if version < STORAGE_ERROR_SINCE {
-        convert_for_old_client(version, &known.parts, &mut reads).await;
+        convert_for_old_client(version, &known.partitions, &mut reads).await;
     }
     let slices = RefCell::new(Vec::new());
-    let mut encoder = request.begin_reply();
+    let mut encoder = request.begin_response();
     let response = FetchResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
     let mut topic = None;
     for (n, step) in walk(body).enumerate() {
         match step {
-            Step::Topic(named) => {
+            TopicPartitionStep::Topic(named) => {
                 let target = session::topic_of(shard, &named.topic, named.topic_id, claim.naming);
                 begin_topic(&named, version, &mut encoder);
                 topic = Some(target);
             }
-            Step::End => FetchableTopicResponse::default().end_partitions(&mut encoder, version),
-            Step::Part(part) => {
+            TopicPartitionStep::End => {
+                FetchableTopicResponse::default().end_partitions(&mut encoder, version)
+            }
+            TopicPartitionStep::Partition(part) => {
                 let part = named(topic.as_ref().expect("it has a topic"), &part);
                 let index = part.target.partition;
                 let data = match known.place_of(&part.target) {
                     Some(place) => partition_data(index, &mut reads[place], &slices),
                     None => {
                         let error =
-                            refuse(shard, &part).unwrap_or(ErrorCode::UnknownTopicOrPartition);
-                        partition_data(index, &mut PartRead::failed(error), &slices)
+                            reject(shard, &part).unwrap_or(ErrorCode::UnknownTopicOrPartition);
+                        partition_data(index, &mut LogReadResult::failed(error), &slices)
                     }
                 };
                 data.write(&mut encoder, version);
@@ -163,16 +167,20 @@ pub(super) async fn fetch(
     }
     response.end_responses(&mut encoder, version);
     let mut slices = slices.into_inner();
-    request.finish_reply_with_slices(encoder, |token| piece_of(&mut slices, token))
+    request.finish_response_with_slices(encoder, |token| piece_of(&mut slices, token))
 }
 
 /// Returns the partitions that exist, without duplicates.
-async fn known_parts(shard: &Shard, body: &FetchRequest<'_>, naming: Naming) -> Parts {
-    let mut known = Parts::default();
+async fn known_partitions(
+    shard: &Shard,
+    body: &FetchRequest<'_>,
+    naming: TopicNaming,
+) -> UniqueFetchPartitions {
+    let mut known = UniqueFetchPartitions::default();
     let mut topic = None;
     for (n, step) in walk(body).enumerate() {
         match step {
-            Step::Topic(named) => {
+            TopicPartitionStep::Topic(named) => {
                 topic = Some(session::topic_of(
                     shard,
                     &named.topic,
@@ -180,8 +188,8 @@ async fn known_parts(shard: &Shard, body: &FetchRequest<'_>, naming: Naming) -> 
                     naming,
                 ));
             }
-            Step::End => {}
-            Step::Part(part) => {
+            TopicPartitionStep::End => {}
+            TopicPartitionStep::Partition(part) => {
                 let part = named(topic.as_ref().expect("it has a topic"), &part);
                 if exists(shard, &part) {
                     known.add(part);
@@ -193,13 +201,13 @@ async fn known_parts(shard: &Shard, body: &FetchRequest<'_>, naming: Naming) -> 
     known
 }
 
-fn walk<'a>(body: &FetchRequest<'a>) -> Walk<'a, FetchTopic<'a>, FetchPartition> {
-    Walk::new(&body.topics, |topic| topic.partitions)
+fn walk<'a>(body: &FetchRequest<'a>) -> TopicPartitionWalker<'a, FetchTopic<'a>, FetchPartition> {
+    TopicPartitionWalker::new(&body.topics, |topic| topic.partitions)
 }
 
-fn named((name, topic_id): &Topic, part: &FetchPartition) -> FetchPart {
-    FetchPart {
-        target: FetchTarget {
+fn named((name, topic_id): &OwnedTopicNameAndId, part: &FetchPartition) -> FetchPartitionParams {
+    FetchPartitionParams {
+        target: FetchPartitionKey {
             topic: name.clone(),
             topic_id: *topic_id,
             partition: PartitionIndex(part.partition),
@@ -212,8 +220,8 @@ fn named((name, topic_id): &Topic, part: &FetchPartition) -> FetchPart {
     }
 }
 
-fn exists(shard: &Shard, part: &FetchPart) -> bool {
-    refuse(shard, part).is_none()
+fn exists(shard: &Shard, part: &FetchPartitionParams) -> bool {
+    reject(shard, part).is_none()
 }
 
 fn begin_topic(topic: &FetchTopic<'_>, version: i16, encoder: &mut Encoder) {
@@ -231,8 +239,8 @@ mod tests {
 
     #[test]
     fn the_last_of_duplicates_counts_in_requests_of_any_size() {
-        let topic: Topic = ("t".into(), Uuid([1; 16]));
-        let part = |partition, fetch_offset| {
+        let topic: OwnedTopicNameAndId = ("t".into(), Uuid([1; 16]));
+        let partition_at = |partition, fetch_offset| {
             named(
                 &topic,
                 &FetchPartition {
@@ -243,16 +251,21 @@ mod tests {
             )
         };
         for count in [1, COMPARED_MAX, COMPARED_MAX + 1, 3 * COMPARED_MAX] {
-            let mut parts = Parts::default();
+            let mut partitions = UniqueFetchPartitions::default();
             for fetch_offset in [5, 6] {
                 for partition in 0..count as i32 {
-                    parts.add(part(partition, fetch_offset));
+                    partitions.add(partition_at(partition, fetch_offset));
                 }
             }
-            assert_eq!(parts.parts.len(), count);
-            assert!(parts.parts.iter().all(|it| it.fetch_offset == Offset(6)));
-            let last = &parts.parts[count - 1].target;
-            assert_eq!(parts.place_of(last), Some(count - 1));
+            assert_eq!(partitions.partitions.len(), count);
+            assert!(
+                partitions
+                    .partitions
+                    .iter()
+                    .all(|it| it.fetch_offset == Offset(6))
+            );
+            let last = &partitions.partitions[count - 1].target;
+            assert_eq!(partitions.place_of(last), Some(count - 1));
         }
     }
 }

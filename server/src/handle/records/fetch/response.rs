@@ -10,31 +10,31 @@ use protocol::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchableTopicResponse, PartitionData,
 };
 use protocol::wire::Records;
-use ring::net::Piece;
+use ring::net::OutgoingChunk;
 
-use crate::handle::records::fetch::session::Naming;
-use crate::routing::read::PartRead;
+use crate::handle::records::fetch::session::TopicNaming;
+use crate::routing::fetch_records::LogReadResult;
 
 /// The id in place of a broker's.
 const NO_REPLICA: i32 = -1;
 
 /// A topic's name and id. A client that uses ids does not need the name.
-type Topic<'a> = (&'a str, Uuid);
+type TopicNameAndId<'a> = (&'a str, Uuid);
 
 /// Groups partitions by topic, in the order of `reads`.
 pub(super) fn topic_responses<'a>(
-    reads: impl Iterator<Item = (Topic<'a>, PartitionIndex, &'a mut PartRead)>,
-    naming: Naming,
+    reads: impl Iterator<Item = (TopicNameAndId<'a>, PartitionIndex, &'a mut LogReadResult)>,
+    naming: TopicNaming,
     slices: &RefCell<Vec<Option<LogSlice>>>,
 ) -> Vec<FetchableTopicResponse<'static>> {
     let mut topics: Vec<FetchableTopicResponse<'static>> = Vec::new();
-    let mut places: HashMap<Topic<'_>, usize> = HashMap::new();
+    let mut places: HashMap<TopicNameAndId<'_>, usize> = HashMap::new();
     for (topic, partition, read) in reads {
         let place = *places.entry(topic).or_insert_with(|| {
             topics.push(FetchableTopicResponse {
                 topic: match naming {
-                    Naming::ByName => Cow::Owned(topic.0.to_owned()),
-                    Naming::ById => Cow::Borrowed(""),
+                    TopicNaming::ByName => Cow::Owned(topic.0.to_owned()),
+                    TopicNaming::ById => Cow::Borrowed(""),
                 },
                 topic_id: topic.1,
                 ..Default::default()
@@ -49,7 +49,7 @@ pub(super) fn topic_responses<'a>(
 
 pub(super) fn partition_data(
     partition: PartitionIndex,
-    read: &mut PartRead,
+    read: &mut LogReadResult,
     slices: &RefCell<Vec<Option<LogSlice>>>,
 ) -> PartitionData<'static> {
     let records = match (read.converted.take(), read.slice.take()) {
@@ -85,7 +85,7 @@ pub(super) fn partition_data(
 }
 
 /// The aborted transactions for a client that reads committed records, otherwise `None`.
-fn aborted_transactions(read: &PartRead) -> Option<Vec<AbortedTransaction>> {
+fn aborted_transactions(read: &LogReadResult) -> Option<Vec<AbortedTransaction>> {
     let aborted = read.aborted.as_ref()?;
     let entry = |aborted: &engine::AbortedTransaction| AbortedTransaction {
         producer_id: aborted.producer_id.0,
@@ -95,11 +95,11 @@ fn aborted_transactions(read: &PartRead) -> Option<Vec<AbortedTransaction>> {
 }
 
 /// Takes the slice that a record set of the response refers to.
-pub(super) fn piece_of(slices: &mut [Option<LogSlice>], token: u64) -> Piece {
+pub(super) fn piece_of(slices: &mut [Option<LogSlice>], token: u64) -> OutgoingChunk {
     let slice = slices[token as usize]
         .take()
         .expect("each slice is sent once");
-    Piece::File {
+    OutgoingChunk::File {
         file: slice.file,
         position: slice.position,
         len: slice.len,

@@ -11,19 +11,19 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use controller::Image;
+use controller::MetadataImage;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 
 use crate::partition::PartitionKey;
-use crate::routing::read::PartRead;
+use crate::routing::fetch_records::LogReadResult;
 use crate::shard::Shard;
 
 /// A session that was used within this time is only evicted for a larger one.
 pub(super) const EVICTION_AFTER: Duration = Duration::from_secs(120);
 /// The limit of partitions in all sessions of a shard, at about 250 bytes each. Beyond it no
 /// sessions are created, and a session that grows is deleted, so that its client creates a new one.
-pub(super) const PARTS_MAX: usize = 256 * 1024;
+pub(super) const CACHED_PARTITIONS_MAX: usize = 256 * 1024;
 /// The epoch of a request for a new session.
 pub(super) const INITIAL_EPOCH: i32 = 0;
 /// The epoch of a request that uses no session, or ends one.
@@ -33,7 +33,7 @@ const FINAL_EPOCH: i32 = -1;
 ///
 /// Topics with ids are compared by id, since the name is only known while the topic exists.
 #[derive(Debug, Clone)]
-pub struct FetchTarget {
+pub struct FetchPartitionKey {
     /// The name of the topic; empty if its id was unknown when the client sent it.
     pub topic: Arc<str>,
     /// The id of the topic; zero below version 13.
@@ -43,15 +43,15 @@ pub struct FetchTarget {
 
 /// Returns the name and id of the topic in a fetch. The name is empty if the id is unknown, and the
 /// id is zero if the request has the name.
-pub fn topic_of(shard: &Shard, name: &str, id: Uuid, naming: Naming) -> (Arc<str>, Uuid) {
+pub fn topic_of(shard: &Shard, name: &str, id: Uuid, naming: TopicNaming) -> (Arc<str>, Uuid) {
     let image = shard.image();
     match naming {
-        Naming::ByName => {
+        TopicNaming::ByName => {
             let known = image.topic(name);
             let name = known.map_or_else(|| name.into(), |topic| topic.name.clone());
             (name, Uuid::ZERO)
         }
-        Naming::ById => {
+        TopicNaming::ById => {
             let known = image.topic_by_id(id);
             (
                 known.map_or_else(|| "".into(), |topic| topic.name.clone()),
@@ -63,8 +63,8 @@ pub fn topic_of(shard: &Shard, name: &str, id: Uuid, naming: Naming) -> (Arc<str
 
 /// Looks up the ids that were unknown when the client sent them. It does not send them again when the
 /// topic has been created.
-pub fn find_new_topics(image: &Image, parts: &mut [FetchPart]) {
-    for part in parts {
+pub fn find_new_topics(image: &MetadataImage, partitions: &mut [FetchPartitionParams]) {
+    for part in partitions {
         let target = &mut part.target;
         if target.topic.is_empty()
             && let Some(topic) = image.topic_by_id(target.topic_id)
@@ -74,7 +74,7 @@ pub fn find_new_topics(image: &Image, parts: &mut [FetchPart]) {
     }
 }
 
-impl FetchTarget {
+impl FetchPartitionKey {
     /// The partition, if its topic exists.
     pub fn key(&self, shard: &Shard) -> Option<PartitionKey> {
         let topic_id = shard.image().topic(&self.topic)?.id;
@@ -93,15 +93,15 @@ impl FetchTarget {
     }
 }
 
-impl PartialEq for FetchTarget {
+impl PartialEq for FetchPartitionKey {
     fn eq(&self, other: &Self) -> bool {
         self.identity() == other.identity()
     }
 }
 
-impl Eq for FetchTarget {}
+impl Eq for FetchPartitionKey {}
 
-impl Hash for FetchTarget {
+impl Hash for FetchPartitionKey {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.identity().hash(state);
     }
@@ -109,23 +109,23 @@ impl Hash for FetchTarget {
 
 /// One partition of a fetch with its parameters.
 #[derive(Debug, Clone)]
-pub struct FetchPart {
-    pub target: FetchTarget,
+pub struct FetchPartitionParams {
+    pub target: FetchPartitionKey,
     /// The first offset to return.
     pub fetch_offset: Offset,
     /// The byte limit.
     pub max_bytes: i32,
-    /// See [`crate::routing::read::ReadPart`].
+    /// See [`crate::routing::fetch_records::ReadPartition`].
     pub current_leader_epoch: LeaderEpoch,
-    /// See [`crate::routing::read::ReadPart`].
+    /// See [`crate::routing::fetch_records::ReadPartition`].
     pub last_fetched_epoch: LeaderEpoch,
-    /// See [`crate::routing::read::ReadPart`].
+    /// See [`crate::routing::fetch_records::ReadPartition`].
     pub log_start_offset: Offset,
 }
 
 /// How a request identifies topics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Naming {
+pub enum TopicNaming {
     /// By name, in versions 0 to 12.
     ByName,
     /// By id, since version 13.
@@ -134,18 +134,18 @@ pub enum Naming {
 
 /// The session fields of a request.
 #[derive(Debug, Clone, Copy)]
-pub struct SessionClaim {
+pub struct FetchSessionMetadata {
     /// The session's id, 0 for none.
     pub id: i32,
     /// The epoch of the session.
     pub epoch: i32,
     /// How the request identifies topics.
-    pub naming: Naming,
+    pub naming: TopicNaming,
     /// Whether the client is a broker that replicates the partitions.
     pub is_follower: bool,
 }
 
-impl SessionClaim {
+impl FetchSessionMetadata {
     /// Whether the request continues a session and contains only changes.
     pub fn is_incremental(&self) -> bool {
         self.epoch != INITIAL_EPOCH && self.epoch != FINAL_EPOCH
@@ -154,13 +154,13 @@ impl SessionClaim {
 
 /// The session of a fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SessionUse {
+pub enum FetchSessionContext {
     /// The fetch neither uses nor creates a session.
     Sessionless,
     /// A session that is created after the fetch.
     New {
         /// How its requests identify topics.
-        naming: Naming,
+        naming: TopicNaming,
         /// Whether it is evicted only when it is old.
         is_follower: bool,
     },
@@ -175,44 +175,44 @@ pub enum SessionUse {
 
 /// A partition with its last response; the fields are `None` if it must be included in the next
 /// one.
-struct Cached {
-    part: FetchPart,
+struct CachedPartition {
+    part: FetchPartitionParams,
     high_watermark: Option<Offset>,
     log_start_offset: Option<Offset>,
 }
 
-struct Session {
+struct FetchSession {
     epoch: i32,
-    naming: Naming,
+    naming: TopicNaming,
     is_follower: bool,
     last_used: Instant,
     /// Ordered by the next response: partitions with data move to the end.
-    parts: BTreeMap<u64, Cached>,
-    places: HashMap<FetchTarget, u64>,
+    partitions: BTreeMap<u64, CachedPartition>,
+    places: HashMap<FetchPartitionKey, u64>,
     next_place: u64,
 }
 
 /// The sessions of one shard.
-pub struct FetchSessions {
-    sessions: HashMap<i32, Session>,
+pub struct FetchSessionCache {
+    sessions: HashMap<i32, FetchSession>,
     /// The number of partitions in all sessions.
-    parts: usize,
+    partitions: usize,
     slots_max: usize,
-    ids: SessionIds,
+    ids: FetchSessionIds,
 }
 
 /// The ids that one of several caches gives to its sessions.
-pub struct SessionIds {
+pub struct FetchSessionIds {
     first: i32,
     count: i32,
     given: i32,
 }
 
-impl SessionIds {
+impl FetchSessionIds {
     /// The ids of one of `caches` caches.
-    pub fn new(cache: usize, caches: usize) -> SessionIds {
+    pub fn new(cache: usize, caches: usize) -> FetchSessionIds {
         let count = i32::MAX / caches as i32 - 1;
-        SessionIds {
+        FetchSessionIds {
             first: cache as i32 * count + 1,
             count,
             given: 0,
@@ -231,12 +231,12 @@ impl SessionIds {
     }
 }
 
-impl FetchSessions {
+impl FetchSessionCache {
     /// A cache of up to `slots_max` sessions.
-    pub fn new(slots_max: usize, ids: SessionIds) -> FetchSessions {
-        FetchSessions {
+    pub fn new(slots_max: usize, ids: FetchSessionIds) -> FetchSessionCache {
+        FetchSessionCache {
             sessions: HashMap::new(),
-            parts: 0,
+            partitions: 0,
             slots_max,
             ids,
         }
@@ -245,19 +245,19 @@ impl FetchSessions {
     /// Begins a fetch. Returns its session and the partitions to read.
     pub fn begin(
         &mut self,
-        claim: SessionClaim,
-        named: Vec<FetchPart>,
-        forgotten: &[FetchTarget],
+        claim: FetchSessionMetadata,
+        named: Vec<FetchPartitionParams>,
+        forgotten: &[FetchPartitionKey],
         now: Instant,
-    ) -> Result<(SessionUse, Vec<FetchPart>), ErrorCode> {
+    ) -> Result<(FetchSessionContext, Vec<FetchPartitionParams>), ErrorCode> {
         if !claim.is_incremental() {
             self.forget(claim.id);
             let session_use = match claim.epoch {
-                INITIAL_EPOCH => SessionUse::New {
+                INITIAL_EPOCH => FetchSessionContext::New {
                     naming: claim.naming,
                     is_follower: claim.is_follower,
                 },
-                _ => SessionUse::Sessionless,
+                _ => FetchSessionContext::Sessionless,
             };
             return Ok((session_use, named));
         }
@@ -271,28 +271,28 @@ impl FetchSessions {
         if session.naming != claim.naming {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
-        let before = session.parts.len();
+        let before = session.partitions.len();
         session.update(named, forgotten);
-        let after = session.parts.len();
-        self.parts = self.parts - before + after;
+        let after = session.partitions.len();
+        self.partitions = self.partitions - before + after;
         if after == 0 {
             self.forget(claim.id);
-            return Ok((SessionUse::Sessionless, Vec::new()));
+            return Ok((FetchSessionContext::Sessionless, Vec::new()));
         }
-        if after > before && self.parts > PARTS_MAX {
+        if after > before && self.partitions > CACHED_PARTITIONS_MAX {
             self.forget(claim.id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
         session.last_used = now;
         session.epoch = next_epoch(session.epoch);
-        let session_use = SessionUse::Incremental {
+        let session_use = FetchSessionContext::Incremental {
             id: claim.id,
             epoch: session.epoch,
         };
         Ok((
             session_use,
             session
-                .parts
+                .partitions
                 .values()
                 .map(|cached| cached.part.clone())
                 .collect(),
@@ -302,7 +302,9 @@ impl FetchSessions {
     /// Deletes a session, so that its client creates a new one.
     pub fn forget(&mut self, id: i32) -> bool {
         let session = self.sessions.remove(&id);
-        self.parts -= session.as_ref().map_or(0, |session| session.parts.len());
+        self.partitions -= session
+            .as_ref()
+            .map_or(0, |session| session.partitions.len());
         session.is_some()
     }
 
@@ -310,31 +312,31 @@ impl FetchSessions {
     /// included.
     pub fn end(
         &mut self,
-        session_use: SessionUse,
-        parts: &[FetchPart],
-        reads: &[PartRead],
+        session_use: FetchSessionContext,
+        partitions: &[FetchPartitionParams],
+        reads: &[LogReadResult],
         now: Instant,
     ) -> Result<(i32, Vec<bool>), ErrorCode> {
         match session_use {
-            SessionUse::Sessionless => Ok((0, vec![true; reads.len()])),
-            SessionUse::New {
+            FetchSessionContext::Sessionless => Ok((0, vec![true; reads.len()])),
+            FetchSessionContext::New {
                 naming,
                 is_follower,
             } => {
-                let has_room = self.make_room(parts.len(), is_follower, now);
-                let session = Session {
+                let has_room = self.make_room(partitions.len(), is_follower, now);
+                let session = FetchSession {
                     epoch: next_epoch(INITIAL_EPOCH),
                     naming,
                     is_follower,
                     last_used: now,
-                    parts: BTreeMap::new(),
+                    partitions: BTreeMap::new(),
                     places: HashMap::new(),
                     next_place: 0,
                 };
-                let id = has_room.then(|| self.add(session, parts, reads));
+                let id = has_room.then(|| self.add(session, partitions, reads));
                 Ok((id.unwrap_or(0), vec![true; reads.len()]))
             }
-            SessionUse::Incremental { id, epoch } => {
+            FetchSessionContext::Incremental { id, epoch } => {
                 let session = self
                     .sessions
                     .get_mut(&id)
@@ -342,7 +344,7 @@ impl FetchSessions {
                 if session.epoch != epoch {
                     return Err(ErrorCode::InvalidFetchSessionEpoch);
                 }
-                let named = parts
+                let named = partitions
                     .iter()
                     .zip(reads)
                     .map(|(part, read)| session.update_response(part, read));
@@ -351,8 +353,13 @@ impl FetchSessions {
         }
     }
 
-    fn add(&mut self, mut session: Session, parts: &[FetchPart], reads: &[PartRead]) -> i32 {
-        for (part, read) in parts.iter().zip(reads) {
+    fn add(
+        &mut self,
+        mut session: FetchSession,
+        partitions: &[FetchPartitionParams],
+        reads: &[LogReadResult],
+    ) -> i32 {
+        for (part, read) in partitions.iter().zip(reads) {
             session.add(
                 part.clone(),
                 Some(read.high_watermark),
@@ -360,16 +367,16 @@ impl FetchSessions {
             );
         }
         let id = self.ids.next(|id| self.sessions.contains_key(&id));
-        self.parts += session.parts.len();
+        self.partitions += session.partitions.len();
         self.sessions.insert(id, session);
         id
     }
 
-    /// Whether there is room for a session of `parts` partitions. If the cache is full, an old one is
+    /// Whether there is room for a session of `partitions` partitions. If the cache is full, an old one is
     /// evicted, or a consumer's that has fewer partitions. A follower's session may evict any
     /// consumer's.
-    fn make_room(&mut self, parts: usize, is_follower: bool, now: Instant) -> bool {
-        if parts == 0 || self.parts + parts > PARTS_MAX {
+    fn make_room(&mut self, partitions: usize, is_follower: bool, now: Instant) -> bool {
+        if partitions == 0 || self.partitions + partitions > CACHED_PARTITIONS_MAX {
             return false;
         }
         if self.sessions.len() < self.slots_max {
@@ -382,8 +389,8 @@ impl FetchSessions {
             .filter(|(_, session)| now.duration_since(session.last_used) >= EVICTION_AFTER);
         let smaller = || {
             let consumers = self.sessions.iter().filter(|(_, s)| !s.is_follower);
-            let smallest = consumers.min_by_key(|(_, session)| session.parts.len());
-            smallest.filter(|(_, session)| is_follower || session.parts.len() < parts)
+            let smallest = consumers.min_by_key(|(_, session)| session.partitions.len());
+            smallest.filter(|(_, session)| is_follower || session.partitions.len() < partitions)
         };
         match stale.or_else(smaller).map(|(id, _)| *id) {
             Some(id) => self.forget(id),
@@ -392,12 +399,12 @@ impl FetchSessions {
     }
 }
 
-impl Session {
-    fn update(&mut self, named: Vec<FetchPart>, forgotten: &[FetchTarget]) {
+impl FetchSession {
+    fn update(&mut self, named: Vec<FetchPartitionParams>, forgotten: &[FetchPartitionKey]) {
         for part in named {
             match self.places.get(&part.target) {
                 Some(place) => {
-                    self.parts
+                    self.partitions
                         .get_mut(place)
                         .expect("a place has its partition")
                         .part = part;
@@ -407,23 +414,23 @@ impl Session {
         }
         for target in forgotten {
             if let Some(place) = self.places.remove(target) {
-                self.parts.remove(&place);
+                self.partitions.remove(&place);
             }
         }
     }
 
     fn add(
         &mut self,
-        part: FetchPart,
+        part: FetchPartitionParams,
         high_watermark: Option<Offset>,
         log_start_offset: Option<Offset>,
     ) {
         let place = self.next_place;
         self.next_place += 1;
         self.places.insert(part.target.clone(), place);
-        self.parts.insert(
+        self.partitions.insert(
             place,
-            Cached {
+            CachedPartition {
                 part,
                 high_watermark,
                 log_start_offset,
@@ -432,15 +439,15 @@ impl Session {
     }
 
     /// Updates the last response of a partition. Returns whether it changed.
-    fn update_response(&mut self, part: &FetchPart, read: &PartRead) -> bool {
+    fn update_response(&mut self, part: &FetchPartitionParams, read: &LogReadResult) -> bool {
         let Some(place) = self.places.get(&part.target).copied() else {
             return true;
         };
         let cached = self
-            .parts
+            .partitions
             .get_mut(&place)
             .expect("a place has its partition");
-        let news = read.bytes() > 0
+        let has_changed = read.bytes() > 0
             || read.is_urgent()
             || cached.high_watermark != Some(read.high_watermark)
             || cached.log_start_offset != Some(read.log_start_offset);
@@ -449,10 +456,10 @@ impl Session {
         let succeeded = read.error == ErrorCode::None;
         cached.high_watermark = succeeded.then_some(read.high_watermark);
         if read.bytes() > 0 {
-            let cached = self.parts.remove(&place).expect("just seen");
+            let cached = self.partitions.remove(&place).expect("just seen");
             self.add(cached.part, cached.high_watermark, cached.log_start_offset);
         }
-        news
+        has_changed
     }
 }
 
@@ -462,15 +469,15 @@ pub(super) fn next_epoch(epoch: i32) -> i32 {
 
 #[cfg(test)]
 mod tests {
-    use controller::Record;
-    use controller::image::Loader;
+    use controller::MetadataRecord;
+    use controller::image::MetadataLoader;
     use controller::record::TopicRecord;
 
     use super::*;
 
-    fn part(partition: i32, fetch_offset: i64) -> FetchPart {
-        FetchPart {
-            target: FetchTarget {
+    fn fetch_partition(partition: i32, fetch_offset: i64) -> FetchPartitionParams {
+        FetchPartitionParams {
+            target: FetchPartitionKey {
                 topic: "t".into(),
                 topic_id: Uuid::ZERO,
                 partition: PartitionIndex(partition),
@@ -485,7 +492,7 @@ mod tests {
 
     #[test]
     fn topics_with_ids_are_compared_by_id() {
-        let named = |topic: &str, topic_id| FetchTarget {
+        let named = |topic: &str, topic_id| FetchPartitionKey {
             topic: topic.into(),
             topic_id,
             partition: PartitionIndex(0),
@@ -500,32 +507,34 @@ mod tests {
     #[test]
     fn unknown_topic_ids_are_looked_up_again() {
         let now = Instant::now();
-        let mut sessions = FetchSessions::new(10, SessionIds::new(0, 1));
-        let (id, by_id) = (Uuid([1; 16]), |id, epoch| SessionClaim {
-            naming: Naming::ById,
+        let mut sessions = FetchSessionCache::new(10, FetchSessionIds::new(0, 1));
+        let (id, by_id) = (Uuid([1; 16]), |id, epoch| FetchSessionMetadata {
+            naming: TopicNaming::ById,
             ..claim(id, epoch)
         });
-        let mut unknown = part(0, 0);
+        let mut unknown = fetch_partition(0, 0);
         (unknown.target.topic, unknown.target.topic_id) = ("".into(), id);
-        let (session_use, parts) = sessions
+        let (session_use, partitions) = sessions
             .begin(by_id(0, 0), vec![unknown], &[], now)
             .unwrap();
-        let failed = [PartRead::failed(ErrorCode::UnknownTopicId)];
-        let (session, _) = sessions.end(session_use, &parts, &failed, now).unwrap();
+        let failed = [LogReadResult::failed(ErrorCode::UnknownTopicId)];
+        let (session, _) = sessions
+            .end(session_use, &partitions, &failed, now)
+            .unwrap();
 
-        let mut loader = Loader::new(Image::new("cluster"));
+        let mut loader = MetadataLoader::new(MetadataImage::new("cluster"));
         let topic = TopicRecord {
             name: "t".into(),
             topic_id: id,
         };
-        loader.apply(&Record::Topic(topic)).unwrap();
-        let (_, mut parts) = sessions.begin(by_id(session, 1), vec![], &[], now).unwrap();
-        find_new_topics(loader.image(), &mut parts);
-        assert_eq!(&*parts[0].target.topic, "t");
+        loader.apply(&MetadataRecord::Topic(topic)).unwrap();
+        let (_, mut partitions) = sessions.begin(by_id(session, 1), vec![], &[], now).unwrap();
+        find_new_topics(loader.image(), &mut partitions);
+        assert_eq!(&*partitions[0].target.topic, "t");
     }
 
-    fn read(high_watermark: i64) -> PartRead {
-        PartRead {
+    fn read(high_watermark: i64) -> LogReadResult {
+        LogReadResult {
             error: ErrorCode::None,
             high_watermark: Offset(high_watermark),
             last_stable_offset: Offset(high_watermark),
@@ -541,11 +550,11 @@ mod tests {
         }
     }
 
-    fn claim(id: i32, epoch: i32) -> SessionClaim {
-        SessionClaim {
+    fn claim(id: i32, epoch: i32) -> FetchSessionMetadata {
+        FetchSessionMetadata {
             id,
             epoch,
-            naming: Naming::ByName,
+            naming: TopicNaming::ByName,
             is_follower: false,
         }
     }
@@ -553,49 +562,56 @@ mod tests {
     #[test]
     fn incremental_responses_contain_only_changes() {
         let now = Instant::now();
-        let mut sessions = FetchSessions::new(10, SessionIds::new(1, 2));
-        let (session_use, parts) = sessions
-            .begin(claim(0, 0), vec![part(0, 0), part(1, 0)], &[], now)
+        let mut sessions = FetchSessionCache::new(10, FetchSessionIds::new(1, 2));
+        let (session_use, partitions) = sessions
+            .begin(
+                claim(0, 0),
+                vec![fetch_partition(0, 0), fetch_partition(1, 0)],
+                &[],
+                now,
+            )
             .unwrap();
         let (id, named) = sessions
-            .end(session_use, &parts, &[read(5), read(5)], now)
+            .end(session_use, &partitions, &[read(5), read(5)], now)
             .unwrap();
         assert!(id > 0);
         assert_eq!(named, [true, true]);
 
-        let (session_use, parts) = sessions
-            .begin(claim(id, 1), vec![part(0, 5)], &[], now)
+        let (session_use, partitions) = sessions
+            .begin(claim(id, 1), vec![fetch_partition(0, 5)], &[], now)
             .unwrap();
-        assert_eq!(parts.len(), 2, "the session contains partition 1");
+        assert_eq!(partitions.len(), 2, "the session contains partition 1");
         let (same, named) = sessions
-            .end(session_use, &parts, &[read(5), read(6)], now)
+            .end(session_use, &partitions, &[read(5), read(6)], now)
             .unwrap();
         assert_eq!((same, named), (id, vec![false, true]));
 
-        let forgotten = [part(0, 0).target, part(1, 0).target];
-        let (session_use, parts) = sessions
+        let forgotten = [fetch_partition(0, 0).target, fetch_partition(1, 0).target];
+        let (session_use, partitions) = sessions
             .begin(claim(id, 2), vec![], &forgotten, now)
             .unwrap();
         assert_eq!(
-            (session_use, parts.len(), sessions.sessions.len()),
-            (SessionUse::Sessionless, 0, 0)
+            (session_use, partitions.len(), sessions.sessions.len()),
+            (FetchSessionContext::Sessionless, 0, 0)
         );
     }
 
     #[test]
     fn invalid_sessions_are_refused() {
         let now = Instant::now();
-        let mut sessions = FetchSessions::new(10, SessionIds::new(0, 1));
+        let mut sessions = FetchSessionCache::new(10, FetchSessionIds::new(0, 1));
         let unknown = sessions.begin(claim(7, 1), vec![], &[], now);
         assert_eq!(unknown.unwrap_err(), ErrorCode::FetchSessionIdNotFound);
-        let (session_use, parts) = sessions
-            .begin(claim(0, 0), vec![part(0, 0)], &[], now)
+        let (session_use, partitions) = sessions
+            .begin(claim(0, 0), vec![fetch_partition(0, 0)], &[], now)
             .unwrap();
-        let (id, _) = sessions.end(session_use, &parts, &[read(0)], now).unwrap();
+        let (id, _) = sessions
+            .end(session_use, &partitions, &[read(0)], now)
+            .unwrap();
         let skipped = sessions.begin(claim(id, 2), vec![], &[], now);
         assert_eq!(skipped.unwrap_err(), ErrorCode::InvalidFetchSessionEpoch);
-        let by_id = SessionClaim {
-            naming: Naming::ById,
+        let by_id = FetchSessionMetadata {
+            naming: TopicNaming::ById,
             ..claim(id, 1)
         };
         let mixed = sessions.begin(by_id, vec![], &[], now);
@@ -605,16 +621,22 @@ mod tests {
     #[test]
     fn a_full_cache_evicts_smaller_or_old_sessions() {
         let now = Instant::now();
-        let mut sessions = FetchSessions::new(1, SessionIds::new(0, 1));
-        let mut open = |parts: i32, is_follower, now| {
-            let parts: Vec<_> = (0..parts).map(|partition| part(partition, 0)).collect();
-            let reads: Vec<_> = parts.iter().map(|_| read(0)).collect();
-            let claim = SessionClaim {
+        let mut sessions = FetchSessionCache::new(1, FetchSessionIds::new(0, 1));
+        let mut open = |partitions: i32, is_follower, now| {
+            let partitions: Vec<_> = (0..partitions)
+                .map(|partition| fetch_partition(partition, 0))
+                .collect();
+            let reads: Vec<_> = partitions.iter().map(|_| read(0)).collect();
+            let claim = FetchSessionMetadata {
                 is_follower,
                 ..claim(0, 0)
             };
-            let (session_use, parts) = sessions.begin(claim, parts, &[], now).unwrap();
-            sessions.end(session_use, &parts, &reads, now).unwrap().0 > 0
+            let (session_use, partitions) = sessions.begin(claim, partitions, &[], now).unwrap();
+            sessions
+                .end(session_use, &partitions, &reads, now)
+                .unwrap()
+                .0
+                > 0
         };
         assert!(open(1, false, now));
         assert!(!open(1, false, now));

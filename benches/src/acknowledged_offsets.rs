@@ -1,0 +1,126 @@
+//! Checks that the acknowledged batches of a partition have consecutive offsets without gaps or
+//! overlaps, for responses in any order.
+
+use std::collections::BTreeMap;
+
+/// The acknowledged offsets of a partition.
+///
+/// Invariant: `next` is the first offset that was not acknowledged, and all keys of `ahead` are
+/// greater.
+#[derive(Debug)]
+pub struct AcknowledgedOffsets {
+    next: i64,
+    ahead: BTreeMap<i64, i64>,
+    records: u64,
+}
+
+/// Two batches have the same offset.
+#[derive(Debug, PartialEq, Eq)]
+pub struct OffsetOverlap {
+    /// The first offset of the later batch.
+    pub base: i64,
+    /// The minimum offset that it could have.
+    pub expected_at_least: i64,
+}
+
+impl AcknowledgedOffsets {
+    /// Creates an empty range that begins with the offset `next`.
+    pub fn new(next: i64) -> AcknowledgedOffsets {
+        AcknowledgedOffsets {
+            next,
+            ahead: BTreeMap::new(),
+            records: 0,
+        }
+    }
+
+    /// Adds a batch with the offsets `base .. base + count`.
+    pub fn place(&mut self, base: i64, count: u32) -> Result<(), OffsetOverlap> {
+        let end = base + i64::from(count);
+        self.records += u64::from(count);
+        if base > self.next {
+            return self.place_ahead(base, end);
+        }
+        if base < self.next {
+            return Err(OffsetOverlap {
+                base,
+                expected_at_least: self.next,
+            });
+        }
+        self.next = end;
+        while let Some((&base, &end)) = self.ahead.first_key_value() {
+            if base > self.next {
+                break;
+            }
+            if base < self.next {
+                return Err(OffsetOverlap {
+                    base,
+                    expected_at_least: self.next,
+                });
+            }
+            self.next = end;
+            self.ahead.pop_first();
+        }
+        Ok(())
+    }
+
+    /// The number of records.
+    pub fn records(&self) -> u64 {
+        self.records
+    }
+
+    /// The first offset that was not acknowledged.
+    pub fn next(&self) -> i64 {
+        self.next
+    }
+
+    /// The first gap, as (first missing offset, offset after it), once all responses were received.
+    pub fn gap(&self) -> Option<(i64, i64)> {
+        self.ahead
+            .first_key_value()
+            .map(|(&base, _)| (self.next, base))
+    }
+
+    fn place_ahead(&mut self, base: i64, end: i64) -> Result<(), OffsetOverlap> {
+        match self.ahead.insert(base, end) {
+            Some(_) => Err(OffsetOverlap {
+                base,
+                expected_at_least: end,
+            }),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn batches_in_any_order_close_up() {
+        let mut offsets = AcknowledgedOffsets::new(100);
+        for (base, count) in [(110, 5), (100, 10), (130, 1), (115, 15)] {
+            offsets.place(base, count).expect("no overlap");
+        }
+        assert_eq!(
+            (offsets.next(), offsets.gap(), offsets.records()),
+            (131, None, 31)
+        );
+    }
+
+    #[test]
+    fn gaps_and_overlaps_are_seen() {
+        let mut offsets = AcknowledgedOffsets::new(0);
+        offsets.place(0, 10).expect("first");
+        offsets.place(12, 3).expect("ahead");
+        assert_eq!(offsets.gap(), Some((10, 12)));
+        assert_eq!(
+            offsets.place(5, 1),
+            Err(OffsetOverlap {
+                base: 5,
+                expected_at_least: 10
+            })
+        );
+        assert!(offsets.place(12, 1).is_err());
+        assert!(offsets.place(10, 3).is_err());
+    }
+}

@@ -1,0 +1,137 @@
+//! A producer that finds out when partitions accept writes. It looks for new leaders after milliseconds, so that
+//! the brokers are measured and not a client's back-off.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::thread;
+
+use benches::BenchError;
+use benches::clock::Nanos;
+use benches::cluster::{BenchAdminClient, PartitionName};
+
+use crate::zk_cluster::{BROKERS, ZkBenchCluster, reach};
+
+/// The pause between two attempts is 5 ms and 5 µs for each partition of the cluster, because describing them
+/// takes processor time from the brokers. It limits the precision: 10 ms with 1,000 partitions.
+const PAUSE: Nanos = Nanos(5_000_000);
+const PAUSE_PER_PARTITION: Nanos = Nanos(5_000);
+/// The partitions that are written to continuously. All of 1,000 would saturate a small machine.
+const SAMPLE_MAX: usize = 20;
+
+/// A producer for all partitions of a cluster.
+pub struct AvailabilityProbe {
+    links: BTreeMap<i32, ProbeConnection>,
+    /// The id of the broker whose metadata is used to find the leaders.
+    informant: i32,
+    leaders: BTreeMap<PartitionName, i32>,
+    is_outdated: bool,
+}
+
+/// A connection that is opened again after an error.
+struct ProbeConnection {
+    address: SocketAddr,
+    connection: Option<BenchAdminClient>,
+}
+
+impl AvailabilityProbe {
+    /// Writes to all partitions once. The broker `informant` must run whenever the probe is used.
+    pub fn start(
+        zk_cluster: &ZkBenchCluster,
+        informant: i32,
+    ) -> Result<AvailabilityProbe, BenchError> {
+        let links = zk_cluster.brokers.iter().map(|broker| ProbeConnection {
+            address: broker.address(),
+            connection: None,
+        });
+        let partitions = zk_cluster.connect(informant)?.leaderships()?.into_iter();
+        let mut probe = AvailabilityProbe {
+            links: BROKERS.into_iter().zip(links).collect(),
+            informant,
+            leaders: partitions.map(|it| (it.partition, it.leader)).collect(),
+            is_outdated: false,
+        };
+        probe.write_to_all()?;
+        Ok(probe)
+    }
+
+    /// Writes until each partition has acknowledged a record, and returns that time.
+    pub fn write_to_all(&mut self) -> Result<Nanos, BenchError> {
+        let mut missing: BTreeSet<_> = self.leaders.keys().cloned().collect();
+        reach("all partitions acknowledge a record", self.pause(), || {
+            for (partition, _) in self.write(&missing) {
+                missing.remove(&partition);
+            }
+            missing.is_empty().then(Nanos::now)
+        })
+    }
+
+    /// Writes to evenly spaced partitions until each has acknowledged a record after `is_over` returned true.
+    /// Returns the longest time that one of them was without an acknowledgement.
+    pub fn longest_gap(&mut self, mut is_over: impl FnMut() -> bool) -> Result<Nanos, BenchError> {
+        // An odd step, because successors alternate between the followers.
+        let step = self.leaders.len().div_ceil(SAMPLE_MAX) | 1;
+        let sample: BTreeSet<_> = self.leaders.keys().step_by(step).cloned().collect();
+        let (begun, mut last, mut longest) = (Nanos::now(), BTreeMap::new(), Nanos(0));
+        reach("writes go on without the broker", self.pause(), || {
+            let is_over = is_over();
+            for (partition, at) in self.write(&sample) {
+                let previous = last.insert(partition, at).unwrap_or(begun);
+                longest = longest.max(at.since(previous));
+            }
+            (is_over && !self.is_outdated).then_some(longest)
+        })
+    }
+
+    /// Sends a request to each leader at the same time. Returns the acknowledgements with their times.
+    fn write(&mut self, partitions: &BTreeSet<PartitionName>) -> Vec<(PartitionName, Nanos)> {
+        if self.is_outdated {
+            let informant = self.links.get_mut(&self.informant).expect("a broker's id");
+            let known = informant
+                .send_request(BenchAdminClient::leaderships)
+                .into_iter();
+            self.leaders
+                .extend(known.map(|it| (it.partition, it.leader)));
+        }
+        let mut acknowledged = Vec::new();
+        thread::scope(|scope| {
+            let mut requests = Vec::new();
+            for (id, link) in &mut self.links {
+                let led: Vec<_> = partitions
+                    .iter()
+                    .filter(|it| self.leaders[*it] == *id)
+                    .collect();
+                if !led.is_empty() {
+                    let write = move || (link.send_request(|it| it.write_once(&led)), Nanos::now());
+                    requests.push(scope.spawn(write));
+                }
+            }
+            for request in requests {
+                let (written, at) = request.join().expect("a request does not panic");
+                acknowledged.extend(written.into_iter().map(|partition| (partition, at)));
+            }
+        });
+        self.is_outdated = acknowledged.len() < partitions.len();
+        acknowledged
+    }
+
+    fn pause(&self) -> Nanos {
+        PAUSE.plus(Nanos(PAUSE_PER_PARTITION.0 * self.leaders.len() as u64))
+    }
+}
+
+impl ProbeConnection {
+    /// The result of a request; empty if the broker does not respond.
+    fn send_request<T>(
+        &mut self,
+        request: impl FnOnce(&mut BenchAdminClient) -> Result<Vec<T>, BenchError>,
+    ) -> Vec<T> {
+        let connection = self.connection.take();
+        let connection = connection.map_or_else(|| BenchAdminClient::connect_to(self.address), Ok);
+        let response = connection.and_then(|mut connection| {
+            let response = request(&mut connection)?;
+            self.connection = Some(connection);
+            Ok(response)
+        });
+        response.unwrap_or_default()
+    }
+}

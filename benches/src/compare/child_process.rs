@@ -1,0 +1,118 @@
+//! A child process that is stopped when the comparison ends.
+//!
+//! It gets SIGTERM, and SIGKILL after a timeout.
+
+use std::fs::File;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use benches::BenchError;
+use benches::clock::Nanos;
+use rustix::process::{Pid, Signal, kill_process};
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+
+/// The time between SIGTERM and SIGKILL.
+const END_WITHIN: Nanos = Nanos(20_000_000_000);
+/// The delay between checks whether it has ended.
+const LOOK_AGAIN_AFTER: Nanos = Nanos(10_000_000);
+
+/// The cores on which a process runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CpuAffinity {
+    /// All cores.
+    Free,
+    /// Only this core.
+    Core(usize),
+}
+
+/// A child process that does not outlive the comparison.
+pub struct BenchChildProcess {
+    child: Child,
+    name: String,
+}
+
+impl BenchChildProcess {
+    /// Starts `command` and writes its output to `output`.
+    pub fn start(
+        name: &str,
+        command: &mut Command,
+        output: &Path,
+        placement: CpuAffinity,
+    ) -> Result<BenchChildProcess, BenchError> {
+        let doing = || format!("starting {name}");
+        let log = File::create(output).map_err(BenchError::io(doing()))?;
+        let log_too = log.try_clone().map_err(BenchError::io(doing()))?;
+        command.stdin(Stdio::null()).stdout(log).stderr(log_too);
+        // A child inherits the CPU affinity of the thread that starts it.
+        let own = sched_getaffinity(None).map_err(|errno| BenchError::io(doing())(errno.into()))?;
+        set_affinity(placement)?;
+        let child = command.spawn();
+        sched_setaffinity(None, &own).map_err(|errno| BenchError::io(doing())(errno.into()))?;
+        Ok(BenchChildProcess {
+            child: child.map_err(BenchError::io(doing()))?,
+            name: name.to_owned(),
+        })
+    }
+
+    pub fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Returns an error if the process has ended.
+    pub fn require_alive(&mut self) -> Result<(), BenchError> {
+        match self
+            .child
+            .try_wait()
+            .map_err(BenchError::io(format!("watching {}", self.name)))?
+        {
+            None => Ok(()),
+            Some(status) => Err(BenchError::Unusable(format!(
+                "{} ended: {status}",
+                self.name
+            ))),
+        }
+    }
+
+    /// Whether the process has ended.
+    pub fn has_ended(&mut self) -> bool {
+        !matches!(self.child.try_wait(), Ok(None))
+    }
+
+    /// Sends a signal, unless the process has ended.
+    pub fn signal(&mut self, signal: Signal) {
+        if !self.has_ended() {
+            // A child that was not waited for exists.
+            let _ = kill_process(Pid::from_child(&self.child), signal);
+        }
+    }
+
+    fn end(&mut self) {
+        self.signal(Signal::TERM);
+        let deadline = Nanos::now().plus(END_WITHIN);
+        while let Ok(None) = self.child.try_wait() {
+            if Nanos::now() > deadline {
+                let _ = self.child.kill();
+                let _ = self.child.wait();
+                return;
+            }
+            LOOK_AGAIN_AFTER.pause();
+        }
+    }
+}
+
+impl Drop for BenchChildProcess {
+    fn drop(&mut self) {
+        self.end();
+    }
+}
+
+/// Sets the CPU affinity of the calling thread and of processes that it starts.
+pub fn set_affinity(placement: CpuAffinity) -> Result<(), BenchError> {
+    let CpuAffinity::Core(core) = placement else {
+        return Ok(());
+    };
+    let mut cores = CpuSet::new();
+    cores.set(core);
+    sched_setaffinity(None, &cores)
+        .map_err(|errno| BenchError::io(format!("moving to core {core}"))(errno.into()))
+}

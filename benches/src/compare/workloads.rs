@@ -1,0 +1,280 @@
+//! The load of each scenario, and the values that its results contain.
+
+use std::path::Path;
+
+use benches::BenchError;
+use benches::batch_template::{BatchTemplate, RecordShape};
+use benches::floor::sendfile;
+use benches::latency::LatencyPercentiles;
+use benches::process_cost::WorkCost;
+use benches::{consume, produce};
+use protocol::batch::Compression;
+
+use crate::kernel_events::KernelEventCounts;
+use crate::options::{BenchScenario, ComparisonOptions};
+
+/// The number of partitions of every topic.
+pub const PARTITIONS: u32 = 6;
+/// The number of times a consume run reads the data. Its CPU time is too short to be measured in
+/// one pass.
+pub const CONSUME_PASSES: u32 = 3;
+/// The maximum batch size in scenarios with full batches.
+const BATCH_BYTES: usize = 131_072;
+/// The maximum size of a batch with one record of [`RECORD_BYTES`].
+const ONE_RECORD_BATCH_BYTES: usize = 1_100;
+/// The size of values in all but the small scenarios.
+const RECORD_BYTES: usize = 1000;
+/// The size of values in the small scenarios.
+const SMALL_RECORD_BYTES: usize = 100;
+/// Records per second in replicated-paced runs: 10 MB/s.
+const REPLICATED_RATE: u64 = 10_000;
+/// The number of connections in the small scenarios.
+const SMALL_CONNECTIONS: usize = 64;
+/// The seconds at the start of a run that are not measured.
+const SETTLE_SECONDS: f64 = 1.0;
+
+/// Values with their names, which include the unit.
+pub type NamedMetrics = Vec<(&'static str, f64)>;
+
+/// The load of a scenario for a number of seconds, or for a number of bytes at the maximum rate.
+pub fn load(
+    scenario: BenchScenario,
+    options: &ComparisonOptions,
+    seconds: f64,
+) -> produce::ProduceBenchOptions {
+    let timed = produce::ProduceBenchOptions {
+        warmup: SETTLE_SECONDS,
+        duration: Some(seconds),
+        ..produce::ProduceBenchOptions::default()
+    };
+    let small = produce::ProduceBenchOptions {
+        record_size: SMALL_RECORD_BYTES,
+        connections: SMALL_CONNECTIONS,
+        one_record_in_flight: true,
+        ..timed.clone()
+    };
+    match scenario {
+        BenchScenario::Small => small,
+        BenchScenario::SmallPaced => produce::ProduceBenchOptions {
+            rate: Some(options.small_rate),
+            ..small
+        },
+        BenchScenario::OpenLoop => produce::ProduceBenchOptions {
+            record_size: RECORD_BYTES,
+            batch_bytes: BATCH_BYTES,
+            rate: Some(options.rate),
+            linger_ms: options.linger_ms,
+            ..timed
+        },
+        BenchScenario::ReplicatedPaced => produce::ProduceBenchOptions {
+            record_size: RECORD_BYTES,
+            batch_bytes: BATCH_BYTES,
+            rate: Some(REPLICATED_RATE),
+            ..timed
+        },
+        BenchScenario::ManyPartitions => produce::ProduceBenchOptions {
+            record_size: SMALL_RECORD_BYTES,
+            ..timed
+        },
+        BenchScenario::Startup
+        | BenchScenario::ProduceMax
+        | BenchScenario::Consume
+        | BenchScenario::GroupCommit
+        | BenchScenario::SystemCalls
+        | BenchScenario::Cleaning
+        | BenchScenario::FailOver
+        | BenchScenario::LargeCluster
+        | BenchScenario::ReplicatedMax => produce::ProduceBenchOptions {
+            record_size: RECORD_BYTES,
+            batch_bytes: BATCH_BYTES,
+            connections: options.producers,
+            records: Some((options.produce_gb * 1e9 / RECORD_BYTES as f64) as u64),
+            ..produce::ProduceBenchOptions::default()
+        },
+    }
+}
+
+/// The loads of the group-commit scenario. Each is a line of the table, with and without flushes.
+pub struct FlushLoad {
+    /// The name of the line with a flush before each acknowledgement.
+    pub flushed: &'static str,
+    /// The name of the line without flushes.
+    pub unflushed: &'static str,
+    load: produce::ProduceBenchOptions,
+}
+
+impl FlushLoad {
+    /// All loads: few records per flush, many records per flush, and the maximum number of bytes.
+    pub fn all(options: &ComparisonOptions) -> [FlushLoad; 3] {
+        let timed = produce::ProduceBenchOptions {
+            record_size: RECORD_BYTES,
+            connections: options.waiting_producers,
+            warmup: SETTLE_SECONDS,
+            duration: Some(options.seconds),
+            ..produce::ProduceBenchOptions::default()
+        };
+        [
+            FlushLoad {
+                flushed: "one record in flight each, flushed: records/s",
+                unflushed: "one record in flight each: records/s",
+                load: produce::ProduceBenchOptions {
+                    one_record_in_flight: true,
+                    ..timed.clone()
+                },
+            },
+            FlushLoad {
+                flushed: "batches of one record, flushed: records/s",
+                unflushed: "batches of one record: records/s",
+                load: produce::ProduceBenchOptions {
+                    batch_bytes: ONE_RECORD_BATCH_BYTES,
+                    ..timed.clone()
+                },
+            },
+            FlushLoad {
+                flushed: "batches of 128 KiB, flushed: records/s",
+                unflushed: "batches of 128 KiB: records/s",
+                load: produce::ProduceBenchOptions {
+                    batch_bytes: BATCH_BYTES,
+                    ..timed
+                },
+            },
+        ]
+    }
+
+    /// The load for a topic with or without a flush for each append.
+    pub fn load(&self, flush: bool) -> produce::ProduceBenchOptions {
+        let mut load = self.load.clone();
+        if flush {
+            load.topic_config.push("flush.messages=1".to_owned());
+        }
+        load
+    }
+}
+
+/// Writes the files for the sendfile loop, with as many batches as a produce-max run sends.
+pub fn prepare_sendfile(dir: &Path, options: &ComparisonOptions) -> Result<(), BenchError> {
+    let template = BatchTemplate::new(RecordShape {
+        record_bytes: RECORD_BYTES,
+        random_ratio: 1.0,
+        seed: 1,
+        batch_bytes_max: BATCH_BYTES,
+        batch_records_max: usize::MAX,
+        compression: Compression::None,
+        keys: 0,
+    });
+    let batch_payload = template.records_max() as usize * RECORD_BYTES;
+    let batches = options.produce_gb * 1e9 / batch_payload as f64;
+    let batches_each = (batches / f64::from(PARTITIONS)).ceil().max(1.0) as u64;
+    sendfile::prepare(dir, PARTITIONS as usize, batches_each, &template)
+}
+
+/// The values of a produce run.
+pub fn produce_figures(scenario: BenchScenario, report: &produce::ProduceReport) -> NamedMetrics {
+    let cost = cost(&report.broker);
+    let per_gb = ("broker CPU-s/GB", cost.cpu_seconds_per_gb);
+    let per_record = ("broker CPU-us/record", cost.cpu_us_per_record);
+    let records = ("records/s", report.records_per_second);
+    match scenario {
+        BenchScenario::Small => {
+            let sent = &report.latency_from_sent;
+            let p50 = ("p50, ms", sent.p50_ns.0 as f64 / 1e6);
+            vec![
+                per_record,
+                records,
+                p50,
+                ("p99, ms", sent.p99_ns.0 as f64 / 1e6),
+            ]
+        }
+        BenchScenario::SmallPaced => {
+            let mut figures = vec![per_record];
+            figures.extend(from_intended(&report.latency_from_intended));
+            figures
+        }
+        BenchScenario::OpenLoop | BenchScenario::ReplicatedPaced => {
+            let mut figures = vec![per_gb, per_record];
+            figures.extend(from_intended(&report.latency_from_intended));
+            figures.push(records);
+            figures
+        }
+        BenchScenario::Startup
+        | BenchScenario::ProduceMax
+        | BenchScenario::Consume
+        | BenchScenario::GroupCommit
+        | BenchScenario::SystemCalls
+        | BenchScenario::Cleaning
+        | BenchScenario::FailOver
+        | BenchScenario::LargeCluster
+        | BenchScenario::ReplicatedMax
+        | BenchScenario::ManyPartitions => {
+            let resident = ("resident at most, MiB", cost.rss_peak_mib);
+            vec![per_gb, ("MB/s", report.mb_per_second), resident]
+        }
+    }
+}
+
+/// The values of a consume run.
+pub fn consume_figures(report: &consume::ConsumeReport) -> NamedMetrics {
+    let per_gb = cost(&report.broker).cpu_seconds_per_gb;
+    vec![("broker CPU-s/GB", per_gb), ("MB/s", report.mb_per_second)]
+}
+
+/// The values of a run with counted system calls, per produced batch.
+pub fn kernel_figures(
+    scenario: BenchScenario,
+    report: &produce::ProduceReport,
+    counts: KernelEventCounts,
+) -> Option<NamedMetrics> {
+    let names = match scenario {
+        BenchScenario::ProduceMax => ["produce-max: calls/batch", "produce-max: to workers/batch"],
+        BenchScenario::Small => ["small: calls/batch", "small: to workers/batch"],
+        BenchScenario::OpenLoop => ["open-loop: calls/batch", "open-loop: to workers/batch"],
+        BenchScenario::Startup
+        | BenchScenario::Consume
+        | BenchScenario::SmallPaced
+        | BenchScenario::GroupCommit
+        | BenchScenario::SystemCalls
+        | BenchScenario::Cleaning
+        | BenchScenario::FailOver
+        | BenchScenario::LargeCluster
+        | BenchScenario::ReplicatedMax
+        | BenchScenario::ReplicatedPaced
+        | BenchScenario::ManyPartitions => {
+            return None;
+        }
+    };
+    let by_batch = |count: u64| count as f64 / report.batches as f64;
+    let figures = [
+        by_batch(counts.system_calls),
+        by_batch(counts.worker_operations),
+    ];
+    Some(names.into_iter().zip(figures).collect())
+}
+
+/// The values of a consume run with counted system calls, per fetched MiB.
+pub fn kernel_consume_figures(
+    report: &consume::ConsumeReport,
+    counts: KernelEventCounts,
+) -> NamedMetrics {
+    let by_mib = |count: u64| count as f64 / (report.bytes as f64 / 1024.0 / 1024.0);
+    vec![
+        ("consume: calls/MiB", by_mib(counts.system_calls)),
+        ("consume: to workers/MiB", by_mib(counts.worker_operations)),
+    ]
+}
+
+fn from_intended(summary: &Option<LatencyPercentiles>) -> NamedMetrics {
+    let Some(summary) = summary else {
+        return Vec::new();
+    };
+    let ms = |ns: u64| ns as f64 / 1e6;
+    vec![
+        ("p50 from intended send, ms", ms(summary.p50_ns.0)),
+        ("p99 from intended send, ms", ms(summary.p99_ns.0)),
+        ("p99.9 from intended send, ms", ms(summary.p99_9_ns.0)),
+        ("max from intended send, ms", ms(summary.max_ns.0)),
+    ]
+}
+
+fn cost(cost: &Option<WorkCost>) -> &WorkCost {
+    cost.as_ref().expect("the process id was given")
+}

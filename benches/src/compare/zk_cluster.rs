@@ -1,0 +1,192 @@
+//! The servers of a cluster: ZooKeeper and three brokers of one kind, of which one is the controller.
+
+use std::path::{Path, PathBuf};
+
+use benches::BenchError;
+use benches::clock::Nanos;
+use benches::cluster::{BenchAdminClient, BenchTopicSpec, LeaderAndIsrView};
+use rustix::process::Signal;
+
+use crate::broker::{BenchBroker, ZkBrokerPlacement};
+use crate::options::{ComparisonOptions, ComparisonSide};
+use crate::zookeeper::BenchZooKeeper;
+
+/// The ids of the brokers. The first one starts first, and so is the first controller.
+pub const BROKERS: [i32; 3] = [1, 2, 3];
+/// The timeout for a state of the cluster.
+const REACHED_WITHIN: Nanos = Nanos(300_000_000_000);
+const POLL_INTERVAL: Nanos = Nanos(200_000_000);
+
+/// Which broker leads the partitions of a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaderPlacement {
+    InTurn,
+    Only(i32),
+}
+
+/// A running ZooKeeper with its brokers.
+pub struct ZkBenchCluster {
+    /// In the order of their ids.
+    pub brokers: Vec<BenchBroker>,
+    pub zookeeper: BenchZooKeeper,
+    dir: PathBuf,
+}
+
+impl ZkBenchCluster {
+    /// Starts the cluster of a side, with its data in `dir` and more lines of `settings`.
+    pub fn start(
+        side: ComparisonSide,
+        options: &ComparisonOptions,
+        dir: &Path,
+        settings: &str,
+    ) -> Result<ZkBenchCluster, BenchError> {
+        let dir = dir.join(format!("{}-cluster", side.name()));
+        let kafka = options
+            .make(ComparisonSide::Kafka)?
+            .expect("Kafka has a broker");
+        let make = options.make(side)?.expect("a side with brokers");
+        let mut zk_cluster = ZkBenchCluster {
+            brokers: Vec::new(),
+            zookeeper: BenchZooKeeper::start(&kafka, &dir.join("zookeeper"))?,
+            dir,
+        };
+        for id in BROKERS {
+            let zk_placement = ZkBrokerPlacement {
+                id,
+                zookeeper: zk_cluster.zookeeper.address(),
+                settings: settings.to_owned(),
+            };
+            let dir = zk_cluster.dir.join(id.to_string());
+            let broker = BenchBroker::start_zk_broker(
+                &make,
+                &zk_placement,
+                &dir,
+                options.server_placement(),
+            )?;
+            zk_cluster.brokers.push(broker);
+            zk_cluster.controller()?;
+        }
+        Ok(zk_cluster)
+    }
+
+    /// The broker with this id.
+    pub fn broker_mut(&mut self, id: i32) -> &mut BenchBroker {
+        &mut self.brokers[id as usize - 1]
+    }
+
+    /// Connects to the broker with this id.
+    pub fn connect(&self, id: i32) -> Result<BenchAdminClient, BenchError> {
+        BenchAdminClient::connect_to(self.brokers[id as usize - 1].address())
+    }
+
+    /// The id of the controller, once it knows all brokers.
+    pub fn controller(&self) -> Result<i32, BenchError> {
+        let knows_all = |id: &i32| {
+            let known = self.connect(*id).and_then(|mut it| it.membership());
+            known.is_ok_and(|it| it.controller == *id && it.brokers.len() == self.brokers.len())
+        };
+        reach("a controller knows all brokers", POLL_INTERVAL, || {
+            BROKERS.into_iter().take(self.brokers.len()).find(knows_all)
+        })
+    }
+
+    /// Creates a topic with a replica on each broker, and waits until all know its leaders.
+    pub fn create(
+        &self,
+        name: &str,
+        partitions: u32,
+        leaders: LeaderPlacement,
+    ) -> Result<(), BenchError> {
+        let replicas = |partition: u32| {
+            let mut brokers = BROKERS.to_vec();
+            brokers.rotate_left(match leaders {
+                LeaderPlacement::InTurn => partition as usize % BROKERS.len(),
+                LeaderPlacement::Only(id) => id as usize - 1,
+            });
+            // Both followers take over partitions of a leader that fails.
+            brokers[1..].rotate_left(partition as usize % 2);
+            brokers
+        };
+        self.connect(self.controller()?)?
+            .create_topic(&BenchTopicSpec {
+                name: name.to_owned(),
+                partitions,
+                replication_factor: BROKERS.len() as i16,
+                replicas: (0..partitions).map(replicas).collect(),
+                settings: Vec::new(),
+            })?;
+        BROKERS
+            .into_iter()
+            .try_for_each(|id| self.connect(id)?.topic(name).map(drop))
+    }
+
+    /// Deletes a topic, and waits until its files are removed.
+    pub fn delete(&self, topic: &str) -> Result<(), BenchError> {
+        self.connect(self.controller()?)?.delete_topic(topic)?;
+        let mut brokers = self.brokers.iter();
+        brokers.try_for_each(|broker| broker.wait_for_removal(topic))
+    }
+
+    /// Waits until all brokers say that all replicas are in sync.
+    pub fn wait_until_in_sync(&self) -> Result<(), BenchError> {
+        reach("all replicas are in sync", POLL_INTERVAL, || {
+            self.all_say(|it| it.is_in_sync).then_some(())
+        })
+    }
+
+    /// Waits until all replicas are in sync, and has the preferred ones elected.
+    pub fn restore_leaders(&self) -> Result<(), BenchError> {
+        self.wait_until_in_sync()?;
+        let controller = self.controller()?;
+        reach("the preferred replicas lead", POLL_INTERVAL, || {
+            self.connect(controller)
+                .ok()?
+                .elect_preferred_leaders()
+                .ok()?;
+            self.all_say(|it| it.is_in_sync && it.is_preferred)
+                .then_some(())
+        })
+    }
+
+    /// Ends the servers and deletes their data.
+    pub fn remove(self) -> Result<(), BenchError> {
+        let dir = self.dir.clone();
+        drop(self);
+        std::fs::remove_dir_all(&dir).map_err(BenchError::io(format!("removing {}", dir.display())))
+    }
+
+    fn all_say(&self, is_met: fn(&LeaderAndIsrView) -> bool) -> bool {
+        BROKERS.into_iter().all(|id| {
+            let partitions = self.connect(id).and_then(|mut it| it.leaderships());
+            partitions.is_ok_and(|all| !all.is_empty() && all.iter().all(is_met))
+        })
+    }
+}
+
+impl Drop for ZkBenchCluster {
+    fn drop(&mut self) {
+        // A controlled shutdown would only take time.
+        for broker in &mut self.brokers {
+            broker.process().signal(Signal::KILL);
+        }
+    }
+}
+
+/// Calls `probe` with pauses until it returns a value. Errors of brokers are expected while a cluster changes.
+pub fn reach<T>(
+    what: &str,
+    pause: Nanos,
+    mut probe: impl FnMut() -> Option<T>,
+) -> Result<T, BenchError> {
+    let begun = Nanos::now();
+    while Nanos::now().since(begun) < REACHED_WITHIN {
+        if let Some(value) = probe() {
+            return Ok(value);
+        }
+        pause.pause();
+    }
+    Err(BenchError::TimedOut {
+        doing: format!("waiting until {what}"),
+        seconds: REACHED_WITHIN.seconds(),
+    })
+}

@@ -1,0 +1,139 @@
+//! Metadata that this node stores but does not use: ACLs, quotas, SCRAM credentials, delegation
+//! tokens.
+//!
+//! It is stored as the records that set it, each under the key by which a later record replaces or
+//! removes it. A snapshot writes these records again.
+
+use std::collections::BTreeMap;
+
+use protocol::ids::Uuid;
+
+use crate::record::{
+    AccessControlEntryRecord, ClientQuotaRecord, DelegationTokenRecord, MetadataRecord,
+    UserScramCredentialRecord,
+};
+use crate::scram_formatter::ScramMechanism;
+
+/// The entity of a quota (types and names; a missing name is the default), and the quota's key.
+type QuotaKey = (Vec<(String, Option<String>)>, String);
+
+/// Records that are stored unchanged.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct PreservedRecords {
+    quotas: BTreeMap<QuotaKey, ClientQuotaRecord<'static>>,
+    acls: BTreeMap<Uuid, AccessControlEntryRecord<'static>>,
+    scram: BTreeMap<(String, i8), UserScramCredentialRecord<'static>>,
+    tokens: BTreeMap<String, DelegationTokenRecord<'static>>,
+}
+
+impl PreservedRecords {
+    /// Stores or removes a record of one of these types; others are ignored. Removing a record that
+    /// does not exist has no effect.
+    pub(super) fn apply(&mut self, record: &MetadataRecord) {
+        match record {
+            MetadataRecord::ClientQuota(record) if record.remove => {
+                self.quotas.remove(&quota_key(record));
+            }
+            MetadataRecord::ClientQuota(record) => {
+                self.quotas.insert(quota_key(record), record.clone());
+            }
+            MetadataRecord::AccessControlEntry(record) => {
+                self.acls.insert(record.id, record.clone());
+            }
+            MetadataRecord::RemoveAccessControlEntry(record) => {
+                self.acls.remove(&record.id);
+            }
+            MetadataRecord::UserScramCredential(record) => {
+                let key = (record.name.to_string(), record.mechanism);
+                self.scram.insert(key, record.clone());
+            }
+            MetadataRecord::RemoveUserScramCredential(record) => {
+                self.scram
+                    .remove(&(record.name.to_string(), record.mechanism));
+            }
+            MetadataRecord::DelegationToken(record) => {
+                self.tokens
+                    .insert(record.token_id.to_string(), record.clone());
+            }
+            MetadataRecord::RemoveDelegationToken(record) => {
+                self.tokens.remove(&*record.token_id);
+            }
+            _ => {}
+        }
+    }
+
+    /// All quotas, grouped by entity: entity, key, value.
+    pub(super) fn quota_values(
+        &self,
+    ) -> impl Iterator<Item = (&[(String, Option<String>)], &str, f64)> {
+        let quotas = self.quotas.iter();
+        quotas.map(|((entity, key), record)| (&**entity, &**key, record.value))
+    }
+
+    /// The quotas of an entity, which must be sorted by type.
+    pub(super) fn quotas_of(
+        &self,
+        entity: &[(String, Option<String>)],
+    ) -> impl Iterator<Item = (&str, f64)> {
+        let first = (entity.to_vec(), String::new());
+        let from_first = self.quotas.range(first..);
+        let own = from_first.take_while(move |((other, _), _)| *other == entity);
+        own.map(|((_, key), record)| (&**key, record.value))
+    }
+
+    /// All SCRAM credentials: user, mechanism, iterations.
+    pub(super) fn scram(&self) -> impl Iterator<Item = (&str, i8, i32)> {
+        let credentials = self.scram.iter();
+        credentials.map(|((user, mechanism), record)| (&**user, *mechanism, record.iterations))
+    }
+
+    /// The SCRAM credentials of one user: mechanism, iterations.
+    pub(super) fn scram_of(&self, user: &str) -> impl Iterator<Item = (i8, i32)> {
+        let all = (user.to_owned(), i8::MIN)..=(user.to_owned(), i8::MAX);
+        let credentials = self.scram.range(all);
+        credentials.map(|((_, mechanism), record)| (*mechanism, record.iterations))
+    }
+
+    /// The SCRAM credential of one user for one mechanism.
+    pub(super) fn credential(
+        &self,
+        user: &str,
+        mechanism: ScramMechanism,
+    ) -> Option<&UserScramCredentialRecord<'static>> {
+        self.scram.get(&(user.to_owned(), mechanism as i8))
+    }
+
+    /// The records of all quotas.
+    pub(super) fn quotas(&self) -> impl Iterator<Item = MetadataRecord> {
+        self.quotas
+            .values()
+            .cloned()
+            .map(MetadataRecord::ClientQuota)
+    }
+
+    /// The records of ACLs, SCRAM credentials and delegation tokens.
+    pub(super) fn security(&self) -> impl Iterator<Item = MetadataRecord> {
+        let acls = self
+            .acls
+            .values()
+            .cloned()
+            .map(MetadataRecord::AccessControlEntry);
+        let scram = self.scram.values().cloned();
+        let tokens = self.tokens.values().cloned();
+        acls.chain(scram.map(MetadataRecord::UserScramCredential))
+            .chain(tokens.map(MetadataRecord::DelegationToken))
+    }
+}
+
+fn quota_key(record: &ClientQuotaRecord<'_>) -> QuotaKey {
+    let mut entity: Vec<_> = record
+        .entity
+        .iter()
+        .map(|part| {
+            let name = part.entity_name.as_deref().map(str::to_owned);
+            (part.entity_type.to_string(), name)
+        })
+        .collect();
+    entity.sort();
+    (entity, record.key.to_string())
+}

@@ -1,0 +1,198 @@
+//! The records a standalone node writes about itself: the first ones of a new log, and its
+//! registration at every start.
+
+use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
+
+use crate::image::{AdvertisedEndpoint, METADATA_VERSION, MetadataImage};
+use crate::record::{
+    BeginTransactionRecord, BrokerEndpoint, BrokerFeature, BrokerRegistrationChangeRecord,
+    EndTransactionRecord, FeatureLevelRecord, MetadataRecord, PartitionChangeRecord,
+    RegisterBrokerRecord, ZkMigrationStateRecord,
+};
+
+/// The metadata.version in whose format records are written: 3.9-IV0.
+pub const METADATA_VERSION_LEVEL: i16 = 21;
+
+/// The lowest metadata.version that a 3.9 node supports: 3.0-IV1.
+pub const METADATA_VERSION_LEVEL_MIN: i16 = 1;
+
+/// What a node registers with.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeRegistration {
+    /// `broker.id` or `node.id`.
+    pub id: BrokerId,
+    /// Greater than every earlier epoch; KRaft uses the offset of the record.
+    pub epoch: BrokerEpoch,
+    /// A random id of this process.
+    pub incarnation: Uuid,
+    /// The advertised listeners.
+    pub endpoints: Vec<AdvertisedEndpoint>,
+    /// `broker.rack`, if set.
+    pub rack: Option<String>,
+    /// The ids of its log directories.
+    pub log_dirs: Vec<Uuid>,
+}
+
+/// Returns the records that begin a new metadata log: the metadata.version, and that no migration
+/// is in progress. Returns none if the log has them.
+pub fn first_records(image: &MetadataImage) -> Vec<MetadataRecord> {
+    if image.feature(METADATA_VERSION).is_some() {
+        return Vec::new();
+    }
+    let name = Some("Bootstrap records".into());
+    vec![
+        MetadataRecord::BeginTransaction(BeginTransactionRecord { name }),
+        MetadataRecord::FeatureLevel(FeatureLevelRecord {
+            name: METADATA_VERSION.into(),
+            feature_level: METADATA_VERSION_LEVEL,
+        }),
+        MetadataRecord::ZkMigrationState(ZkMigrationStateRecord {
+            zk_migration_state: 0,
+        }),
+        MetadataRecord::EndTransaction(EndTransactionRecord {}),
+    ]
+}
+
+/// The registration of a starting node, which is fenced until it is ready.
+pub fn register(registration: &NodeRegistration) -> MetadataRecord {
+    let endpoints = registration
+        .endpoints
+        .iter()
+        .map(|endpoint| BrokerEndpoint {
+            name: endpoint.name.clone().into(),
+            host: endpoint.host.clone().into(),
+            port: endpoint.port,
+            security_protocol: endpoint.security_protocol,
+        });
+    MetadataRecord::RegisterBroker(RegisterBrokerRecord {
+        broker_id: registration.id.0,
+        is_migrating_zk_broker: false,
+        incarnation_id: registration.incarnation,
+        broker_epoch: registration.epoch.0,
+        end_points: endpoints.collect(),
+        features: vec![
+            feature("kraft.version", 0, 1),
+            feature(
+                METADATA_VERSION,
+                METADATA_VERSION_LEVEL_MIN,
+                METADATA_VERSION_LEVEL,
+            ),
+        ],
+        rack: registration.rack.clone().map(Into::into),
+        fenced: true,
+        in_controlled_shutdown: false,
+        log_dirs: registration.log_dirs.clone(),
+    })
+}
+
+fn feature(name: &'static str, min: i16, max: i16) -> BrokerFeature<'static> {
+    BrokerFeature {
+        name: name.into(),
+        min_supported_version: min,
+        max_supported_version: max,
+    }
+}
+
+/// The stages of a registered node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NodeLifecycleStage {
+    /// Accepts requests.
+    Ready,
+    /// Is in controlled shutdown.
+    ShuttingDown,
+    /// Is fenced until it registers again.
+    Stopped,
+}
+
+/// The record that moves a node to another stage.
+pub fn advance(id: BrokerId, epoch: BrokerEpoch, stage: NodeLifecycleStage) -> MetadataRecord {
+    let (fenced, in_controlled_shutdown) = match stage {
+        NodeLifecycleStage::Ready => (-1, 0),
+        NodeLifecycleStage::ShuttingDown => (0, 1),
+        NodeLifecycleStage::Stopped => (1, 0),
+    };
+    MetadataRecord::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
+        broker_id: id.0,
+        broker_epoch: epoch.0,
+        fenced,
+        in_controlled_shutdown,
+        log_dirs: Vec::new(),
+    })
+}
+
+/// Makes an active node the leader of all partitions that have none and have the node in their ISR,
+/// as Kafka's controllers do when a broker is unfenced.
+pub fn elect(image: &MetadataImage, id: BrokerId) -> Vec<MetadataRecord> {
+    let partitions = image.topics().flat_map(|topic| {
+        topic
+            .partitions
+            .iter()
+            .map(move |(index, p)| (topic.id, *index, p))
+    });
+    partitions
+        .filter(|(_, _, partition)| partition.leader.is_none() && partition.isr.contains(&id))
+        .map(|(topic_id, index, _)| {
+            MetadataRecord::PartitionChange(PartitionChangeRecord {
+                partition_id: index.0,
+                topic_id,
+                leader: id.0,
+                ..Default::default()
+            })
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::image::PartitionImage;
+    use crate::record::{PartitionRecord, TopicRecord};
+    use crate::testing::{apply, image_with};
+    use protocol::ids::{LeaderEpoch, PartitionIndex};
+
+    #[test]
+    fn elects_the_node_where_it_is_in_sync() {
+        let mut image = image_with(2);
+        let topic_id = Uuid([3; 16]);
+        let partition = |partition_id, isr: &[i32], leader| {
+            MetadataRecord::Partition(PartitionRecord {
+                partition_id,
+                topic_id,
+                replicas: vec![0, 1],
+                isr: isr.to_vec(),
+                leader,
+                leader_epoch: 4,
+                ..Default::default()
+            })
+        };
+        let topic = MetadataRecord::Topic(TopicRecord {
+            name: "t".into(),
+            topic_id,
+        });
+        let partitions = [
+            partition(0, &[0], -1),
+            partition(1, &[1], -1),
+            partition(2, &[0, 1], 1),
+        ];
+        apply(&mut image, &[topic]);
+        apply(&mut image, &partitions);
+        let elected = elect(&image, BrokerId(0));
+        apply(&mut image, &elected);
+        let state = |index| -> PartitionImage {
+            let topic = image.topic_by_id(topic_id).unwrap();
+            topic.partition(PartitionIndex(index)).unwrap().clone()
+        };
+        assert_eq!(
+            (state(0).leader, state(0).leader_epoch),
+            (Some(BrokerId(0)), LeaderEpoch(5))
+        );
+        assert_eq!(
+            (state(1).leader, state(1).leader_epoch),
+            (None, LeaderEpoch(4))
+        );
+        assert_eq!(
+            (state(2).leader, state(2).leader_epoch),
+            (Some(BrokerId(1)), LeaderEpoch(4))
+        );
+    }
+}

@@ -1,0 +1,279 @@
+//! AlterPartitionReassignments and ListPartitionReassignments in standalone mode: change the replicas
+//! of partitions (KIP-455). A change is completed at once if no broker has to catch up.
+
+use protocol::error::ErrorCode;
+use protocol::ids::{BrokerId, PartitionIndex};
+
+use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
+use crate::image::{MetadataImage, PartitionImage};
+use crate::record::MetadataRecord;
+use crate::standalone_partition_change::{TargetPartitionState, TopicIdPartition};
+use crate::topics::{RECORDS_PER_REQUEST_MAX, check_assignment, too_large};
+
+/// The index of a partition and its new replicas; `None` cancels the reassignment in progress.
+pub type RequestedReplicas = (i32, Option<Vec<BrokerId>>);
+
+/// One result for each requested partition.
+pub type ReassignmentResults = Vec<(String, Vec<(i32, Result<(), ApiError>)>)>;
+
+/// Decides on all partitions of a request. An `Err` is the error of the whole request.
+pub fn reassign(
+    image: &MetadataImage,
+    topics: &[(String, Vec<RequestedReplicas>)],
+) -> Result<MetadataDecision<ReassignmentResults>, ApiError> {
+    let mut records = Vec::new();
+    let mut outcome = ReassignmentResults::new();
+    let mut messages = ErrorMessageBudget::default();
+    for (name, requests) in topics {
+        let results = requests.iter().map(|(index, replicas)| {
+            let result = reassign_one(image, name, *index, replicas.as_deref());
+            let result = messages.admit(result);
+            (*index, result.map(|record| records.extend(record)))
+        });
+        outcome.push((name.clone(), results.collect()));
+    }
+    match records.len() > RECORDS_PER_REQUEST_MAX {
+        true => Err(too_large()),
+        false => Ok(MetadataDecision { records, outcome }),
+    }
+}
+
+fn reassign_one(
+    image: &MetadataImage,
+    name: &str,
+    index: i32,
+    replicas: Option<&[BrokerId]>,
+) -> Result<Option<MetadataRecord>, ApiError> {
+    let unknown = |text: String| ApiError::new(ErrorCode::UnknownTopicOrPartition, text);
+    let topic = image
+        .topic(name)
+        .ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
+    let now = topic
+        .partition(PartitionIndex(index))
+        .ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
+    let mut target = match replicas {
+        Some(replicas) => {
+            check_assignment(image, replicas, None)?;
+            changed(now, replicas)
+        }
+        None => reverted(now, name, index)?,
+    };
+    complete(&mut target);
+    target.elect(image);
+    let of = TopicIdPartition {
+        topic: topic.id,
+        index: PartitionIndex(index),
+    };
+    Ok(target.record(image, of, now))
+}
+
+/// The state during a reassignment. Replicas to remove come last and stay until the others are in
+/// sync.
+fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetPartitionState {
+    let without = |all: &[BrokerId], some: &[BrokerId]| {
+        let mut rest: Vec<_> = all
+            .iter()
+            .copied()
+            .filter(|id| !some.contains(id))
+            .collect();
+        rest.sort_unstable();
+        rest
+    };
+    let removing = without(&now.replicas, replicas);
+    let adding = without(replicas, &now.replicas);
+    TargetPartitionState {
+        replicas: replicas.iter().chain(&removing).copied().collect(),
+        removing,
+        adding,
+        ..TargetPartitionState::unchanged(now)
+    }
+}
+
+/// The state before the reassignment.
+fn reverted(
+    now: &PartitionImage,
+    name: &str,
+    index: i32,
+) -> Result<TargetPartitionState, ApiError> {
+    if now.removing.is_empty() && now.adding.is_empty() {
+        return Err(ApiError::silent(ErrorCode::NoReassignmentInProgress));
+    }
+    let mut target = TargetPartitionState::unchanged(now);
+    target.replicas.retain(|id| !now.adding.contains(id));
+    target.isr.retain(|id| !now.adding.contains(id));
+    if target.isr.is_empty() {
+        let text = format!(
+            "Unable to revert partition assignment for {name}:{index} because it would require \
+             an unclean leader election."
+        );
+        return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, text));
+    }
+    target.removing.clear();
+    target.adding.clear();
+    Ok(target)
+}
+
+/// Completes the reassignment if all remaining replicas are in sync.
+fn complete(target: &mut TargetPartitionState) {
+    let stays = |id: &BrokerId| !target.removing.contains(id);
+    let replicas: Vec<_> = target.replicas.iter().copied().filter(stays).collect();
+    let isr: Vec<_> = target.isr.iter().copied().filter(stays).collect();
+    if !isr.is_empty() && replicas.iter().all(|id| isr.contains(id)) {
+        target.replicas = replicas;
+        target.isr = isr;
+        target.removing.clear();
+        target.adding.clear();
+    }
+}
+
+/// The reassignments in progress, of these partitions or of all.
+pub fn in_progress<'a>(
+    image: &'a MetadataImage,
+    requested: Option<&'a [(String, Vec<i32>)]>,
+) -> Vec<(&'a str, Vec<(i32, &'a PartitionImage)>)> {
+    let is_in_progress = |partition: &&PartitionImage| {
+        !partition.removing.is_empty() || !partition.adding.is_empty()
+    };
+    let mut found = Vec::new();
+    match requested {
+        None => {
+            for topic in image.topics() {
+                let all = topic.partitions.iter();
+                let all = all.map(|(index, partition)| (index.0, partition));
+                let some: Vec<_> = all
+                    .filter(|(_, partition)| is_in_progress(partition))
+                    .collect();
+                found.push((&*topic.name, some));
+            }
+        }
+        Some(requested) => {
+            for (name, indexes) in requested {
+                let Some(topic) = image.topic(name) else {
+                    continue;
+                };
+                let some = indexes.iter().filter_map(|index| {
+                    let partition = topic.partition(PartitionIndex(*index))?;
+                    is_in_progress(&partition).then_some((*index, partition))
+                });
+                found.push((&*topic.name, some.collect()));
+            }
+        }
+    }
+    found.retain(|(_, partitions)| !partitions.is_empty());
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::{PartitionRecord, TopicRecord};
+    use crate::testing::{apply, image_with};
+    use protocol::ids::{LeaderEpoch, Uuid};
+
+    fn ids(raw: &[i32]) -> Vec<BrokerId> {
+        raw.iter().copied().map(BrokerId).collect()
+    }
+
+    fn image(replicas: &[i32], isr: &[i32]) -> MetadataImage {
+        let mut image = image_with(3);
+        let topic_id = Uuid([3; 16]);
+        let topic = MetadataRecord::Topic(TopicRecord {
+            name: "t".into(),
+            topic_id,
+        });
+        let partition = MetadataRecord::Partition(PartitionRecord {
+            partition_id: 0,
+            topic_id,
+            replicas: replicas.to_vec(),
+            isr: isr.to_vec(),
+            leader: isr[0],
+            leader_epoch: 0,
+            directories: vec![Uuid([7; 16]); replicas.len()],
+            ..Default::default()
+        });
+        apply(&mut image, &[topic, partition]);
+        image
+    }
+
+    fn request_replicas(
+        image: &mut MetadataImage,
+        replicas: Option<&[i32]>,
+    ) -> Result<usize, ErrorCode> {
+        let requested = [("t".to_owned(), vec![(0, replicas.map(ids))])];
+        let MetadataDecision { records, outcome } = reassign(image, &requested).unwrap();
+        apply(image, &records);
+        let result = outcome[0].1[0].1.clone();
+        result
+            .map(|()| records.len())
+            .map_err(|rejection| rejection.code)
+    }
+
+    fn state(image: &MetadataImage) -> PartitionImage {
+        image
+            .topic("t")
+            .unwrap()
+            .partition(PartitionIndex(0))
+            .unwrap()
+            .clone()
+    }
+
+    #[test]
+    fn reassignments_to_in_sync_replicas_complete_at_once() {
+        let mut image = image(&[0, 1], &[0, 1]);
+        assert_eq!(
+            request_replicas(&mut image, Some(&[0, 1])),
+            Ok(0),
+            "nothing changes"
+        );
+        assert_eq!(request_replicas(&mut image, Some(&[1])), Ok(1));
+        let now = state(&image);
+        assert_eq!((&now.replicas, &now.isr), (&ids(&[1]), &ids(&[1])));
+        assert_eq!(
+            (now.leader, now.leader_epoch),
+            (Some(BrokerId(1)), LeaderEpoch(1))
+        );
+        assert_eq!(now.directories.len(), 1);
+        assert!(now.removing.is_empty());
+        assert_eq!(
+            request_replicas(&mut image, None),
+            Err(ErrorCode::NoReassignmentInProgress)
+        );
+    }
+
+    #[test]
+    fn reassignments_in_progress_can_be_cancelled() {
+        let mut image = image(&[0], &[0]);
+        assert_eq!(request_replicas(&mut image, Some(&[2])), Ok(1));
+        let now = state(&image);
+        assert_eq!(now.replicas, ids(&[2, 0]));
+        assert_eq!((&now.adding, &now.removing), (&ids(&[2]), &ids(&[0])));
+        assert_eq!(now.leader, Some(BrokerId(0)));
+        assert_eq!(in_progress(&image, None).len(), 1);
+        let others = [("t".to_owned(), vec![1])];
+        assert!(in_progress(&image, Some(&others)).is_empty());
+        assert_eq!(request_replicas(&mut image, None), Ok(1));
+        let now = state(&image);
+        assert_eq!((&now.replicas, &now.isr), (&ids(&[0]), &ids(&[0])));
+        assert!(in_progress(&image, None).is_empty());
+    }
+
+    #[test]
+    fn invalid_reassignments_are_refused() {
+        let mut image = image(&[0], &[0]);
+        for replicas in [&[][..], &[9], &[0, 0]] {
+            let rejected = request_replicas(&mut image, Some(replicas));
+            assert_eq!(
+                rejected,
+                Err(ErrorCode::InvalidReplicaAssignment),
+                "{replicas:?}"
+            );
+        }
+        let requested = [("u".to_owned(), vec![(0, Some(ids(&[0])))])];
+        let decision = reassign(&image, &requested).unwrap();
+        let rejection = decision.outcome[0].1[0].1.clone().unwrap_err();
+        assert_eq!(
+            rejection.message.unwrap(),
+            "Unable to find a topic named u."
+        );
+    }
+}

@@ -1,0 +1,191 @@
+//! CreatePartitions: adds partitions to existing topics.
+
+use std::collections::BTreeSet;
+
+use protocol::error::ErrorCode;
+use protocol::ids::BrokerId;
+
+use super::{
+    ExecutionMode, RECORDS_PER_REQUEST_MAX, active, all_fenced, check_assignment, new_partition,
+    too_large, zk_assignment,
+};
+use crate::decision::{ApiError, MetadataDecision, RandomSource};
+use crate::image::{MetadataImage, TopicImage};
+use crate::placement::place;
+use crate::record::MetadataRecord;
+use crate::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
+
+/// The new partition count of a topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PartitionIncrease {
+    /// The name of the topic.
+    pub name: String,
+    /// The total number of partitions after the request.
+    pub count: i32,
+    /// The replicas of each new partition, if the client chose them.
+    pub assignments: Option<Vec<Vec<BrokerId>>>,
+}
+
+/// One result for each topic.
+pub type CreatePartitionsResults = Vec<(String, Result<(), ApiError>)>;
+
+/// Decides on all topics of a request. An `Err` is the error of the whole request.
+pub fn grow(
+    image: &MetadataImage,
+    topics: &[PartitionIncrease],
+    mode: ExecutionMode,
+    draw: &mut dyn RandomSource,
+) -> Result<MetadataDecision<CreatePartitionsResults>, ApiError> {
+    let (mut seen, mut twice) = (BTreeSet::new(), BTreeSet::new());
+    for topic in topics {
+        if !seen.insert(&*topic.name) {
+            twice.insert(&*topic.name);
+        }
+    }
+    let mut results = CreatePartitionsResults::new();
+    for name in &twice {
+        let rejection = ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name.");
+        results.push(((*name).into(), Err(rejection)));
+    }
+    let mut records = Vec::new();
+    for topic in topics.iter().filter(|topic| !twice.contains(&*topic.name)) {
+        let result = grow_one(image, topic, draw).map(|more| records.extend(more));
+        if records.len() > RECORDS_PER_REQUEST_MAX {
+            return Err(too_large());
+        }
+        results.push((topic.name.clone(), result));
+    }
+    if mode == ExecutionMode::ValidateOnly {
+        records.clear();
+    }
+    Ok(MetadataDecision {
+        records,
+        outcome: results,
+    })
+}
+
+fn grow_one(
+    image: &MetadataImage,
+    increase: &PartitionIncrease,
+    draw: &mut dyn RandomSource,
+) -> Result<Vec<MetadataRecord>, ApiError> {
+    check_not_hashed(image, &increase.name)?;
+    if image.is_of_zookeeper() {
+        return grow_with_zookeeper(image, increase);
+    }
+    let topic = image
+        .topic(&increase.name)
+        .ok_or(ApiError::silent(ErrorCode::UnknownTopicOrPartition))?;
+    let present = topic.partitions.len();
+    let additional = check_count(increase, present)?;
+    if let Some(assignments) = &increase.assignments
+        && assignments.len() != additional
+    {
+        return Err(ApiError::new(
+            ErrorCode::InvalidReplicaAssignment,
+            format!(
+                "Attempted to add {additional} additional partition(s), but only {} \
+                 assignment(s) were specified.",
+                assignments.len()
+            ),
+        ));
+    }
+    if additional > RECORDS_PER_REQUEST_MAX {
+        return Err(too_large());
+    }
+    let factor = replication_factor(topic)?;
+    let placed = match &increase.assignments {
+        Some(assignments) => assigned(image, assignments, factor, present)?,
+        None => place(image, additional as i32, factor as i16, draw)
+            .map_err(|reason| ApiError::new(ErrorCode::InvalidReplicationFactor, reason))?,
+    };
+    let records = (present as i32..).zip(placed).map(|(index, replicas)| {
+        let isr = active(image, &replicas);
+        if isr.is_empty() {
+            return Err(all_fenced(factor as i16));
+        }
+        Ok(new_partition(image, topic.id, index, &replicas, &isr))
+    });
+    records.collect()
+}
+
+/// Kafka allows it, and hides the state of most keys from its next start on.
+fn check_not_hashed(image: &MetadataImage, name: &str) -> Result<(), ApiError> {
+    let (keys, state) = match name {
+        _ if image.topic(name).is_none() => return Ok(()),
+        CONSUMER_OFFSETS => ("groups", "committed offsets"),
+        TRANSACTION_STATE => ("transactional ids", "producer ids and open transactions"),
+        _ => return Ok(()),
+    };
+    let text = format!(
+        "Partitions cannot be added to the internal topic {name}: {keys} are mapped to its \
+         partitions by their number, and would lose their {state}."
+    );
+    Err(ApiError::new(ErrorCode::InvalidTopicException, text))
+}
+
+fn grow_with_zookeeper(
+    image: &MetadataImage,
+    increase: &PartitionIncrease,
+) -> Result<Vec<MetadataRecord>, ApiError> {
+    let Some(topic) = image.topic(&increase.name) else {
+        let text = format!("The topic '{}' does not exist.", increase.name);
+        return Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, text));
+    };
+    let placed = zk_assignment::of_increase(image, topic, increase)?;
+    let records = (topic.partitions.len() as i32..)
+        .zip(placed)
+        .map(|(index, replicas)| {
+            new_partition(image, topic.id, index, &replicas, &active(image, &replicas))
+        });
+    Ok(records.collect())
+}
+
+/// The number of partitions to add.
+fn check_count(increase: &PartitionIncrease, present: usize) -> Result<usize, ApiError> {
+    let reject = |text: String| Err(ApiError::new(ErrorCode::InvalidPartitions, text));
+    match usize::try_from(increase.count) {
+        Ok(count) if count == present => {
+            reject(format!("Topic already has {present} partition(s)."))
+        }
+        Ok(count) if count > present => Ok(count - present),
+        _ => reject(format!(
+            "The topic {} currently has {present} partition(s); {} would not be an increase.",
+            increase.name, increase.count
+        )),
+    }
+}
+
+fn replication_factor(topic: &TopicImage) -> Result<usize, ApiError> {
+    match topic.partitions.values().next() {
+        Some(first) => Ok(first.replicas.len()),
+        None => Err(ApiError::new(
+            ErrorCode::UnknownServerError,
+            format!(
+                "Invalid state: topic {} appears to have no partitions.",
+                topic.name
+            ),
+        )),
+    }
+}
+
+fn assigned(
+    image: &MetadataImage,
+    assignments: &[Vec<BrokerId>],
+    factor: usize,
+    present: usize,
+) -> Result<Vec<Vec<BrokerId>>, ApiError> {
+    for (index, replicas) in (present..).zip(assignments) {
+        check_assignment(image, replicas, Some(factor))?;
+        if active(image, replicas).is_empty() {
+            return Err(ApiError::new(
+                ErrorCode::InvalidReplicaAssignment,
+                format!(
+                    "All brokers specified in the manual partition assignment for partition \
+                     {index} are fenced or in controlled shutdown."
+                ),
+            ));
+        }
+    }
+    Ok(assignments.to_vec())
+}

@@ -1,0 +1,63 @@
+//! The decisions of the controller of a cluster with ZooKeeper: who leads each partition, which
+//! replicas are in sync, and what brokers are sent about it. The rules are Kafka 3.9's for
+//! ZooKeeper; those for KRaft are in [`crate::standalone_partition_change`], [`crate::standalone_elect_leaders`] and
+//! [`crate::standalone_reassignments`].
+//!
+//! A [`ControllerTerm`] lasts from the election of the controller to its resignation. It is given [`ControllerEvent`]s
+//! and returns [`ControllerAction`]s:
+//!
+//! ```text
+//! Brokers: 1 is gone        -> Write t-0: leader 2, ISR [2], if its znode has version 4
+//! Written t-0: version 5    -> Send to 2 and 3: LeaderAndIsr, UpdateMetadata
+//! Written t-0: rejected      -> Read t-0
+//! Read t-0: ..., version 6  -> Write t-0: ..., if its znode has version 6
+//! ```
+//!
+//! A leader fail-over: `live_brokers.rs` finds the broker that is gone, `term.rs` passes that to its partitions,
+//! `partition/next_leader_and_isr.rs` decides each new state with `leader_election.rs`, and after the write
+//! `request_batch.rs` collects the requests for the brokers.
+//!
+//! - A partition has at most one write in flight. What happens meanwhile is decided on what was
+//!   written.
+//! - Brokers are sent a partition's state once nothing about it remains to be written. A restarted
+//!   broker is therefore never sent a state from before its restart.
+//! - Each change by the controller raises the leader epoch, also when only the ISR shrinks. Changes
+//!   that leaders propose do not.
+//! - A replica that started uncleanly leads only after its log was compared with others.
+//! - Every write has to be fenced with the version of `/controller_epoch`. The term ends when that
+//!   check fails.
+
+mod event;
+mod isr_proposal;
+mod leader_election;
+mod live_brokers;
+mod partition;
+mod pending_responses;
+#[cfg(test)]
+mod random_tests;
+mod request_batch;
+mod state_machines;
+mod term;
+#[cfg(test)]
+mod tests;
+
+pub use event::{
+    ControllerAction, ControllerEvent, ControllerRequestId, DeletionSkipReason, IsrProposalRequest,
+    LogEndQuery, ReassignmentsSnapshot, ReplicaLogEnd, RequestedDeletions, StateWriteId,
+    StateWriteOutcome, TopicNameOrId, TopicSnapshot, VersionedPartitionState, ZkTopicPartition,
+};
+pub use isr_proposal::LeaderIsrProposal;
+pub use leader_election::{ElectedLeaderAndIsr, ElectionCandidates, ElectionStrategy, choose};
+pub use live_brokers::{LiveBroker, ReplicaOfflineReason};
+pub use partition::{ElectionType, LeaderlessReason};
+pub use request_batch::{
+    BrokerControlRequests, ControlPartitionState, DeletedPartition, LeaderAndIsrEntry,
+    StopReplicaEntry, UpdateMetadataContent,
+};
+pub use state_machines::{
+    PartitionPhase, PartitionTransitionEffect, ReplicaPhase, ReplicaTransitionEffect,
+};
+pub use term::{
+    ClusterSnapshot, ControllerLogEvent, ControllerTerm, ControllerTermSettings, LoggedStateChange,
+    StateChangeCause, UncleanElectionReason,
+};

@@ -1,0 +1,524 @@
+//! The controller's state of one partition: the stored leader and ISR, queued requests, and the write in flight.
+
+mod leaderless;
+mod longest_log_election;
+mod next_leader_and_isr;
+mod queued_requests;
+mod reassignment;
+mod replica_deletion;
+mod state_invariants;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use protocol::error::ErrorCode;
+use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
+
+use super::event::{StateWriteId, VersionedPartitionState, ZkTopicPartition};
+use super::isr_proposal::IsrProposalVerdict;
+use super::live_brokers::LiveBrokers;
+use super::pending_responses::{
+    AlterPartitionResult, AlterResultPosition, ElectionResult, ResultPosition,
+};
+use super::state_machines::{ReplicaPhase, ReplicaTransitionEffect};
+use crate::zookeeper::{ControllerEpoch, LogCondition, PartitionState, ReplicaAssignment};
+pub use leaderless::LeaderlessReason;
+use longest_log_election::LogEndQueryState;
+use queued_requests::QueuedPartitionRequests;
+use reassignment::ReassignmentProgress;
+
+/// A requested election. It has no effect if the partition does not need it, or if no replica is
+/// eligible.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ElectionType {
+    /// The first replica is to lead.
+    Preferred,
+    /// Any replica may lead if there is no leader. Records may be lost.
+    Unclean,
+}
+
+/// The cluster's state and the settings that a decision about one partition depends on.
+pub(super) struct DecisionContext<'a> {
+    pub name: &'a ZkTopicPartition,
+    pub live_brokers: &'a LiveBrokers,
+    pub controller_epoch: ControllerEpoch,
+    /// Whether a replica outside the ISR may be elected.
+    pub allows_unclean: bool,
+    /// Whether the state has a field for unclean elections.
+    pub has_recovery_state: bool,
+    /// `min.insync.replicas` of the topic.
+    pub min_insync_replicas: usize,
+    /// Whether a requested assignment is being written to the topic's znode.
+    pub awaits_assignment: bool,
+    /// The number of the next write.
+    pub attempt: StateWriteId,
+}
+
+impl DecisionContext<'_> {
+    fn is_online(&self, broker: BrokerId) -> bool {
+        self.live_brokers.is_online(broker, self.name)
+    }
+}
+
+pub(super) use queued_requests::{AbortedPartitionRequests, QueuedIsrProposal};
+
+/// The controller's state of one partition. It has at most one write in flight.
+#[derive(Debug)]
+pub(super) struct ControlledPartition {
+    pub assignment: ReplicaAssignment,
+    /// The last known content of the state's znode.
+    pub stored: Option<VersionedPartitionState>,
+    phases: BTreeMap<BrokerId, ReplicaPhase>,
+    pending: PendingReplicaEvents,
+    /// The ends of the candidates' logs, in the present leader epoch.
+    log_ends: BTreeMap<BrokerId, LogEndQueryState>,
+    /// Whether the end of a reassignment has had its first write.
+    is_handed_over: bool,
+    /// Replicas that have to be sent the state, and whether they may be new.
+    uninformed: BTreeMap<BrokerId, bool>,
+    /// Whether the brokers have `stored` in their metadata.
+    is_published: bool,
+    /// Whether the topic is being deleted.
+    is_deleted: bool,
+    write: Option<InFlightStateWrite>,
+    waiting: QueuedPartitionRequests,
+}
+
+/// What happened since the stored state was decided.
+#[derive(Debug, Default)]
+struct PendingReplicaEvents {
+    /// Replicas whose broker has stopped. They leave the ISR, also if their broker is back, unless the ISR
+    /// has no other member.
+    crashed: BTreeSet<BrokerId>,
+    /// Replicas whose broker started uncleanly.
+    unclean: BTreeSet<BrokerId>,
+    /// The replicas in `unclean` whose logs are incomplete.
+    incomplete: BTreeSet<BrokerId>,
+    /// Replicas whose broker may have restarted in this leader epoch. A proposal without broker epochs
+    /// may mean the earlier process (KIP-903).
+    unfenced: BTreeSet<BrokerId>,
+    /// Replicas that an earlier controller may have kept out of the ISR in this leader epoch, because of a
+    /// shutdown that only it knew of. After that rejection their leader stopped waiting for them, but a
+    /// duplicate of its proposal may still arrive.
+    maybe_rejected: BTreeSet<BrokerId>,
+    needs_epoch: bool,
+}
+
+impl PendingReplicaEvents {
+    fn extend(&mut self, other: PendingReplicaEvents) {
+        self.crashed.extend(other.crashed);
+        self.unclean.extend(other.unclean);
+        self.incomplete.extend(other.incomplete);
+        self.unfenced.extend(other.unfenced);
+        self.maybe_rejected.extend(other.maybe_rejected);
+        self.needs_epoch |= other.needs_epoch;
+    }
+}
+
+/// A write in flight.
+#[derive(Debug)]
+struct InFlightStateWrite {
+    attempt: StateWriteId,
+    state: PartitionState,
+    reason: StateWriteReason,
+}
+
+#[derive(Debug)]
+enum StateWriteReason {
+    /// The controller's own decision.
+    Change {
+        /// What it takes into account.
+        pending: PendingReplicaEvents,
+        progress: Option<ReassignmentProgress>,
+        recipients: Vec<BrokerId>,
+    },
+    Proposal(QueuedIsrProposal),
+}
+
+/// What to do next.
+pub(super) enum PartitionDecision {
+    /// Wait for the write in flight.
+    Wait,
+    /// Begin a write.
+    Write(PartitionState, Option<PartitionEpoch>),
+    /// Respond to a proposal.
+    Respond(AlterResultPosition, AlterPartitionResult),
+    /// Report the results of elections.
+    Elected(Vec<(ResultPosition, ElectionResult)>),
+    /// Nothing remains to be written.
+    Idle,
+}
+
+impl InFlightStateWrite {
+    /// The proposal that is written.
+    fn result_position(&self) -> Option<AlterResultPosition> {
+        match &self.reason {
+            StateWriteReason::Change { .. } => None,
+            StateWriteReason::Proposal(proposed) => Some(proposed.result_position),
+        }
+    }
+}
+
+impl ControlledPartition {
+    /// A partition that was created.
+    pub fn new(assignment: ReplicaAssignment) -> Self {
+        let mut partition = Self::with_phases(assignment, None, |_| ReplicaPhase::NonExistent);
+        for broker in partition.assignment.replicas.clone() {
+            partition.move_replica(broker, ReplicaPhase::New);
+        }
+        partition
+    }
+
+    /// A partition that an earlier controller left.
+    pub fn found(
+        assignment: ReplicaAssignment,
+        stored: Option<VersionedPartitionState>,
+        is_online: impl Fn(BrokerId) -> bool,
+    ) -> Self {
+        let phase = |id| match is_online(id) {
+            true => ReplicaPhase::Online,
+            false => ReplicaPhase::DeletionIneligible,
+        };
+        let mut partition = Self::with_phases(assignment, stored, phase);
+        for broker in partition.assignment.replicas.clone() {
+            let next = match is_online(broker) {
+                true => ReplicaPhase::Online,
+                false => ReplicaPhase::Offline,
+            };
+            partition.move_replica(broker, next);
+        }
+        // The leader may not know the added replicas, and ignores an epoch that it knows.
+        partition.pending.needs_epoch = partition.assignment.is_reassigning();
+        for broker in partition.assignment.adding.clone() {
+            let state = partition.stored.as_ref().map(|stored| &stored.state);
+            if !state.is_some_and(|state| state.is_candidate(broker)) {
+                partition.inform_new(broker);
+            }
+        }
+        partition
+    }
+
+    fn with_phases(
+        assignment: ReplicaAssignment,
+        stored: Option<VersionedPartitionState>,
+        phase: impl Fn(BrokerId) -> ReplicaPhase,
+    ) -> Self {
+        let phases = assignment.replicas.iter().map(|id| (*id, phase(*id)));
+        Self {
+            phases: phases.collect(),
+            assignment,
+            stored,
+            pending: PendingReplicaEvents::default(),
+            log_ends: BTreeMap::new(),
+            is_handed_over: false,
+            uninformed: BTreeMap::new(),
+            is_published: false,
+            is_deleted: false,
+            write: None,
+            waiting: QueuedPartitionRequests::default(),
+        }
+    }
+
+    /// Moves a replica to another phase. Returns what that requires of the caller, if it is valid.
+    pub fn move_replica(
+        &mut self,
+        broker: BrokerId,
+        next: ReplicaPhase,
+    ) -> Option<ReplicaTransitionEffect> {
+        let phase = self.phases.get_mut(&broker)?;
+        let step = phase.enter(next)?;
+        *phase = next;
+        match step {
+            ReplicaTransitionEffect::InformNew => self.inform_new(broker),
+            ReplicaTransitionEffect::Inform => self.inform(broker),
+            // The metadata lists offline replicas, also those outside the ISR.
+            ReplicaTransitionEffect::Stop if !self.is_being_removed(broker) => {
+                self.is_published = false
+            }
+            ReplicaTransitionEffect::Nothing
+            | ReplicaTransitionEffect::Stop
+            | ReplicaTransitionEffect::Delete
+            | ReplicaTransitionEffect::Forget => {}
+        }
+        Some(step)
+    }
+
+    /// Schedules sending the state to a replica.
+    pub fn inform(&mut self, broker: BrokerId) {
+        self.uninformed.entry(broker).or_insert(false);
+    }
+
+    /// Schedules sending the state to a replica that may have no log yet.
+    fn inform_new(&mut self, broker: BrokerId) {
+        self.uninformed.insert(broker, true);
+    }
+
+    /// The process of a broker ended, and perhaps another one has begun.
+    pub fn on_crash(&mut self, broker: BrokerId) {
+        self.pending.crashed.insert(broker);
+        self.pending.unfenced.insert(broker);
+        self.pending.maybe_rejected.remove(&broker);
+        self.log_ends.remove(&broker);
+        if self.move_replica(broker, ReplicaPhase::Offline).is_none() {
+            // Whether it was deleted is not known.
+            self.move_replica(broker, ReplicaPhase::DeletionIneligible);
+        }
+    }
+
+    /// A broker was registered.
+    pub fn on_arrival(&mut self, broker: BrokerId, log: LogCondition) {
+        self.pending.on_start(broker, log);
+        if !self.is_being_removed(broker) {
+            // A new replica may have been added while its broker was down, and was sent nothing then.
+            if self.move_replica(broker, ReplicaPhase::Online)
+                == Some(ReplicaTransitionEffect::Nothing)
+            {
+                self.inform_new(broker);
+            }
+        }
+    }
+
+    /// Notes the processes that ended before this controller was elected. `written_at` is the mzxid of
+    /// the state: a broker that registered later is another process. That is missed only if a write
+    /// was in flight while it restarted.
+    pub fn on_missed_crashes(
+        &mut self,
+        name: &ZkTopicPartition,
+        written_at: i64,
+        live_brokers: &LiveBrokers,
+    ) {
+        let Some(VersionedPartitionState { state, .. }) = &self.stored else {
+            return;
+        };
+        for id in state.isr.iter().chain(&state.eligible) {
+            let has_ended = live_brokers.epoch(*id).is_none_or(|it| it.0 > written_at);
+            let is_in_sync = state.isr.contains(id);
+            if has_ended && is_in_sync {
+                self.pending.crashed.insert(*id);
+            }
+            if has_ended || (is_in_sync && state.leader.is_none()) {
+                self.pending
+                    .on_start(*id, live_brokers.condition(*id, name));
+            }
+        }
+        // ZooKeeper does not say when the leader epoch began.
+        let outside = self.phases.keys().filter(|id| !state.isr.contains(id));
+        self.pending.unfenced.extend(outside.clone());
+        let registered = outside.filter(|id| live_brokers.epoch(**id).is_some());
+        self.pending.maybe_rejected.extend(registered);
+    }
+
+    /// Forces a new leader epoch, even if nothing else changes.
+    pub fn begin_epoch(&mut self) {
+        self.pending.needs_epoch = true;
+    }
+
+    /// The leader wrote this state. A write in flight finds it by itself.
+    pub fn on_changed(&mut self, found: VersionedPartitionState) {
+        let is_newer = self
+            .stored
+            .as_ref()
+            .is_some_and(|it| it.epoch < found.epoch);
+        if is_newer && self.is_idle() {
+            self.adopt(Some(found));
+        }
+    }
+
+    /// Whether no write is in flight.
+    pub fn is_idle(&self) -> bool {
+        self.write.is_none()
+    }
+
+    /// Whether this is the write in flight.
+    pub fn is_writing(&self, attempt: StateWriteId) -> bool {
+        let write = self.write.as_ref();
+        write.is_some_and(|write| write.attempt == attempt)
+    }
+
+    /// The write in flight succeeded. Returns the response to its proposal, if it has one.
+    pub fn on_written(
+        &mut self,
+        epoch: PartitionEpoch,
+    ) -> Option<(AlterResultPosition, AlterPartitionResult)> {
+        let InFlightStateWrite { state, reason, .. } = self.write.take()?;
+        let stored = VersionedPartitionState { state, epoch };
+        let is_new = self.stored.is_none();
+        self.adopt(Some(stored.clone()));
+        match reason {
+            StateWriteReason::Change {
+                recipients,
+                progress,
+                ..
+            } => {
+                if let Some(progress) = progress {
+                    self.on_progress(progress);
+                }
+                for broker in recipients {
+                    match is_new {
+                        true => self.inform_new(broker),
+                        false => self.inform(broker),
+                    }
+                }
+                None
+            }
+            StateWriteReason::Proposal(proposed) => Some((proposed.result_position, Ok(stored))),
+        }
+    }
+
+    /// The write in flight failed, or its response was lost, and this was read since. If it is what
+    /// was written, the write succeeded; otherwise it has to be decided again.
+    pub fn on_read(
+        &mut self,
+        found: Option<VersionedPartitionState>,
+    ) -> Option<(AlterResultPosition, AlterPartitionResult)> {
+        let written = self.write.as_ref().map(|write| &write.state);
+        if let Some(found) = &found
+            && Some(&found.state) == written
+        {
+            return self.on_written(found.epoch);
+        }
+        match self.write.take()?.reason {
+            StateWriteReason::Change { pending, .. } => self.pending.extend(pending),
+            StateWriteReason::Proposal(proposed) => self.waiting.proposals.push_front(proposed),
+        }
+        if found != self.stored {
+            self.adopt(found);
+            for broker in self.assignment.replicas.clone() {
+                self.inform(broker);
+            }
+        }
+        None
+    }
+
+    fn adopt(&mut self, stored: Option<VersionedPartitionState>) {
+        self.stored = stored;
+        self.log_ends.clear();
+        self.is_published = false;
+        for phase in self.phases.values_mut() {
+            if *phase == ReplicaPhase::New {
+                *phase = ReplicaPhase::Online;
+            }
+        }
+    }
+
+    /// The replicas that have to be sent the state, and whether they may be new. `None` if no
+    /// broker has to be sent anything.
+    pub fn take_uninformed(&mut self) -> Option<BTreeMap<BrokerId, bool>> {
+        let replicas = &self.assignment.replicas;
+        self.uninformed.retain(|id, _| replicas.contains(id));
+        let is_known = self.is_published && self.uninformed.is_empty();
+        if is_known || self.stored.is_none() || self.is_deleted {
+            return None;
+        }
+        self.is_published = true;
+        Some(std::mem::take(&mut self.uninformed))
+    }
+
+    /// Whether a broker has or had a replica.
+    pub fn involves(&self, broker: BrokerId) -> bool {
+        let stored = self.stored.as_ref();
+        self.phases.contains_key(&broker)
+            || stored.is_some_and(|stored| stored.state.isr.contains(&broker))
+    }
+
+    /// Whether another broker can take over the leadership some time.
+    pub fn can_move(&self) -> bool {
+        self.assignment.replicas.len() > 1 && !self.is_deleted
+    }
+
+    /// The leader, if there is one.
+    pub fn leader(&self) -> Option<BrokerId> {
+        self.stored.as_ref().and_then(|stored| stored.state.leader)
+    }
+
+    /// The leader epoch; -1 if the partition has no state.
+    pub fn leader_epoch(&self) -> LeaderEpoch {
+        let stored = self.stored.as_ref();
+        stored.map_or(LeaderEpoch::NONE, |stored| stored.state.leader_epoch)
+    }
+
+    /// Decides what to do next. The controller's own changes come before proposals.
+    pub fn next_step(&mut self, context: &DecisionContext<'_>) -> PartitionDecision {
+        if self.write.is_some() {
+            return PartitionDecision::Wait;
+        }
+        let change = match self.is_deleted {
+            true => self.last_state(context),
+            false => self.change(context),
+        };
+        if let Some(change) = change {
+            let reason = StateWriteReason::Change {
+                pending: std::mem::take(&mut self.pending),
+                recipients: change.recipients,
+                progress: change.progress,
+            };
+            return self.begin_write(context.attempt, change.state, reason);
+        }
+        if self.is_deleted {
+            return PartitionDecision::Idle;
+        }
+        // The state takes all of it into account, but no leader epoch has begun.
+        self.pending = PendingReplicaEvents {
+            unfenced: std::mem::take(&mut self.pending.unfenced),
+            maybe_rejected: std::mem::take(&mut self.pending.maybe_rejected),
+            ..PendingReplicaEvents::default()
+        };
+        if self.awaited_log_ends(context).is_empty() {
+            let elections = self.end_elections(|id| context.is_online(id));
+            if !elections.is_empty() {
+                return PartitionDecision::Elected(elections);
+            }
+        }
+        let Some(proposed) = self.waiting.proposals.pop_front() else {
+            return PartitionDecision::Idle;
+        };
+        let Some(now) = &self.stored else {
+            return PartitionDecision::Respond(
+                proposed.result_position,
+                Err(ErrorCode::UnknownTopicOrPartition),
+            );
+        };
+        self.is_published = false;
+        let QueuedIsrProposal { from, proposal, .. } = &proposed;
+        let epoch = context.controller_epoch;
+        let is_ambiguous = |(id, epoch): &(BrokerId, BrokerEpoch)| {
+            let is_unfenced = *epoch == BrokerEpoch::NONE && self.pending.unfenced.contains(id);
+            (is_unfenced || self.pending.maybe_rejected.contains(id)) && !now.state.isr.contains(id)
+        };
+        match proposal.check(*from, context.name, now, epoch, context.live_brokers) {
+            IsrProposalVerdict::Unchanged => {
+                PartitionDecision::Respond(proposed.result_position, Ok(now.clone()))
+            }
+            IsrProposalVerdict::Rejected(code) => {
+                PartitionDecision::Respond(proposed.result_position, Err(code))
+            }
+            IsrProposalVerdict::Accepted(_) if proposal.isr.iter().any(is_ambiguous) => {
+                self.begin_epoch();
+                // It is rejected only after that write. If this term ended in between, the leader would
+                // wait for an epoch that never begins.
+                self.waiting.proposals.push_front(proposed);
+                self.next_step(context)
+            }
+            IsrProposalVerdict::Accepted(mut state) => {
+                state.eligible =
+                    self.eligible(context, &now.state, &state.isr, &self.assignment.replicas);
+                self.begin_write(context.attempt, state, StateWriteReason::Proposal(proposed))
+            }
+        }
+    }
+
+    fn begin_write(
+        &mut self,
+        attempt: StateWriteId,
+        state: PartitionState,
+        reason: StateWriteReason,
+    ) -> PartitionDecision {
+        let before = self.stored.as_ref().map(|stored| &stored.state);
+        state_invariants::assert_valid(before, &state, &self.assignment.replicas);
+        self.write = Some(InFlightStateWrite {
+            attempt,
+            state: state.clone(),
+            reason,
+        });
+        PartitionDecision::Write(state, self.stored.as_ref().map(|stored| stored.epoch))
+    }
+}

@@ -1,0 +1,117 @@
+//! What is reported for the operator's log.
+
+use super::*;
+
+impl Cluster {
+    fn changes(&mut self) -> Vec<LoggedStateChange> {
+        let reports = self.term.take_reports().into_iter();
+        let changes = reports.filter_map(|report| match report {
+            ControllerLogEvent::State(_, _, change) => Some(change),
+            ControllerLogEvent::Reassigned(..) | ControllerLogEvent::DeletionBegan { .. } => None,
+        });
+        changes.collect()
+    }
+
+    fn causes(&mut self) -> Vec<StateChangeCause> {
+        let changes = self.changes();
+        assert!(changes.iter().all(|it| it.loss.is_none()), "{changes:?}");
+        changes.iter().map(|change| change.cause).collect()
+    }
+}
+
+#[test]
+fn each_change_is_reported_with_its_cause() {
+    let [one, two, three] = [1, 2, 3].map(BrokerId);
+    let mut cluster = Cluster::new(&[&[1, 2, 3]]);
+    assert_eq!(cluster.causes(), [StateChangeCause::Created]);
+    cluster.propose(&[1, 2], |_| ()).unwrap();
+    cluster.propose(&[1, 2, 3], |_| ()).unwrap();
+    assert_eq!(
+        cluster.causes(),
+        [
+            StateChangeCause::FollowersLag,
+            StateChangeCause::FollowersCaughtUp
+        ]
+    );
+    cluster.change_brokers(&[1], &[1]);
+    let restarted = LoggedStateChange {
+        loss: None,
+        cause: StateChangeCause::BrokerRestarted(one),
+        leader: [Some(one), Some(two)],
+        isr: [ids(&[1, 2, 3]), ids(&[2, 3])],
+    };
+    assert_eq!(cluster.changes(), [restarted]);
+    let epoch = cluster.brokers[&one];
+    cluster
+        .propose(&[2, 3, 1], |it| it.isr[2].1 = epoch)
+        .unwrap();
+    cluster.on(ControllerEvent::Elect(name(0), ElectionType::Preferred));
+    assert_eq!(
+        cluster.causes(),
+        [
+            StateChangeCause::FollowersCaughtUp,
+            StateChangeCause::PreferredElection
+        ]
+    );
+    cluster.change_brokers(&[3], &[]);
+    cluster.shut_down(1);
+    cluster.change_brokers(&[2], &[]);
+    cluster.change_brokers(&[], &[2]);
+    cluster.delete();
+    let expected = [
+        StateChangeCause::BrokerGone(three),
+        StateChangeCause::ControlledShutdown(one),
+        StateChangeCause::BrokerGone(two),
+        StateChangeCause::NoLeader,
+        StateChangeCause::Deleted,
+    ];
+    assert_eq!(cluster.causes(), expected);
+}
+
+#[test]
+fn a_change_is_reported_once_whatever_happens_to_its_write() {
+    for fault in [Fault::LostRequest, Fault::LostResponse, Fault::Resent] {
+        let mut cluster = Cluster::new(&[&[1, 2]]);
+        cluster.term.take_reports();
+        cluster.faults.push_back(fault);
+        cluster.change_brokers(&[1], &[]);
+        assert_eq!(
+            cluster.causes(),
+            [StateChangeCause::BrokerGone(BrokerId(1))]
+        );
+    }
+}
+
+#[test]
+fn unclean_elections_are_reported_as_losses() {
+    for (event, loss) in [
+        (
+            ControllerEvent::Elect(name(0), ElectionType::Unclean),
+            UncleanElectionReason::Requested,
+        ),
+        (
+            ControllerEvent::UncleanElection(true),
+            UncleanElectionReason::Enabled,
+        ),
+    ] {
+        let mut cluster = Cluster::new(&[&[1, 2]]);
+        cluster.propose(&[1], |_| ()).unwrap();
+        cluster.change_brokers(&[1], &[]);
+        cluster.causes();
+        cluster.on(event);
+        let losses: Vec<_> = cluster.changes().iter().map(|it| it.loss).collect();
+        assert_eq!(losses, [Some(loss)]);
+    }
+}
+
+#[test]
+fn a_deletion_reports_the_brokers_that_it_waits_for() {
+    let mut cluster = Cluster::new(&[&[1, 2]]);
+    cluster.change_brokers(&[2], &[]);
+    cluster.delete();
+    let began = ControllerLogEvent::DeletionBegan {
+        topic: "t".into(),
+        unavailable: ids(&[2]),
+    };
+    assert!(cluster.term.take_reports().contains(&began));
+}

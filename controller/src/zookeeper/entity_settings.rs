@@ -1,0 +1,58 @@
+//! The settings of an entity: `/config/<type>/<name>`.
+
+use serde::{Deserialize, Serialize};
+
+use super::content::{InvalidZnodeContent, OrderedJsonObject, ZnodeContent, from_json, to_json};
+use crate::image::ConfigOverrides;
+
+/// The settings of an entity. Those of users and clients are quotas and SCRAM credentials
+/// ([`quotas`](super::quotas), [`credential`](super::credential)).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct EntitySettings(pub Vec<(String, String)>);
+
+impl EntitySettings {
+    /// The value of a setting.
+    pub fn value(&self, key: &str) -> Option<&str> {
+        let mut settings = self.0.iter();
+        settings
+            .find(|(other, _)| other == key)
+            .map(|(_, value)| value.as_str())
+    }
+}
+
+impl From<EntitySettings> for ConfigOverrides {
+    fn from(settings: EntitySettings) -> Self {
+        settings.0.into_iter().collect()
+    }
+}
+
+impl From<ConfigOverrides> for EntitySettings {
+    fn from(overrides: ConfigOverrides) -> Self {
+        Self(overrides.into_iter().collect())
+    }
+}
+
+#[derive(Deserialize, Serialize)]
+struct EntitySettingsJson {
+    #[serde(skip_deserializing)]
+    version: i32,
+    config: Option<OrderedJsonObject<String>>,
+}
+
+impl ZnodeContent for EntitySettings {
+    /// An empty znode has no settings: `/config/users/ann` is empty if only her clients have some.
+    fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
+        if data.is_empty() {
+            return Ok(Self::default());
+        }
+        let json: EntitySettingsJson = from_json(data)?;
+        Ok(Self(json.config.unwrap_or_default().0))
+    }
+
+    fn to_bytes(&self) -> Vec<u8> {
+        to_json(&EntitySettingsJson {
+            version: 1,
+            config: Some(OrderedJsonObject(self.0.clone())),
+        })
+    }
+}

@@ -1,0 +1,463 @@
+//! Removes groups and offsets: on request, for deleted topics, when offsets are expired (KIP-211),
+//! and when a group is empty.
+//!
+//! Tombstones are appended first, and the state in memory is removed when they are in the log. So a
+//! removal whose append fails has no effect.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::rc::Rc;
+
+use protocol::error::ErrorCode;
+use protocol::ids::Offset;
+use protocol::messages::offset_delete::{
+    OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,
+    OffsetDeleteResponseTopic,
+};
+
+use super::context::{GroupEventContext, GroupTimerKey, millis};
+use super::membership::ConsumerGroup;
+use super::offsets::CommittedOffset;
+use super::pending_write::{AfterTombstoneWrite, PendingGroupWrite, TombstoneWrite, commit_error};
+use super::record::{self, group_key, offset_key};
+use super::request::GroupResponse;
+use super::retention_extension::extend;
+use super::state::GroupState;
+use super::{GroupActions, GroupCoordinator};
+use crate::state_machine::{CoordinatorRecord, CoordinatorRequestId};
+use crate::time::{CoordinatorTime, ElapsedVerdict, PastEventTime};
+
+/// The position of the check for expired offsets.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum OffsetRetentionCursor {
+    /// Continue with this topic and partition of the group.
+    Within(Rc<str>, (String, i32)),
+    /// Continue with the next group.
+    After(Rc<str>),
+}
+
+/// Maximum size of a batch of tombstones, far below any practical `max.message.bytes`.
+pub(super) const BATCH_BYTES_MAX: usize = 256 << 10;
+
+impl GroupCoordinator {
+    /// Handles the deletion of a group.
+    pub(super) fn delete(
+        &mut self,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
+        id: &str,
+        out: &mut GroupActions,
+    ) {
+        let (groups, mut context) = self.with_context(now, out);
+        let error = match super::entry(groups, id) {
+            None => ErrorCode::GroupIdNotFound,
+            Some((id, group)) => match group.state() {
+                GroupState::Dead => ErrorCode::GroupIdNotFound,
+                GroupState::Empty => return remove_group(&id, group, Some(token), &mut context),
+                GroupState::PreparingRebalance
+                | GroupState::CompletingRebalance
+                | GroupState::Stable => ErrorCode::NonEmptyGroup,
+            },
+        };
+        context.respond(token, GroupResponse::Delete(error));
+    }
+
+    /// Handles OffsetDelete. Offsets of topics that members subscribe to are kept.
+    pub(super) fn delete_offsets(
+        &mut self,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
+        request: &OffsetDeleteRequest<'static>,
+        out: &mut GroupActions,
+    ) {
+        let (groups, mut context) = self.with_context(now, out);
+        let found = super::entry(groups, &request.group_id);
+        let error = match &found {
+            None => ErrorCode::GroupIdNotFound,
+            Some((_, group)) => match group.state() {
+                GroupState::Dead => ErrorCode::GroupIdNotFound,
+                GroupState::Empty => ErrorCode::None,
+                _ if group.is_of_consumers() => ErrorCode::None,
+                _ => ErrorCode::NonEmptyGroup,
+            },
+        };
+        let mut response = OffsetDeleteResponse {
+            error_code: error.code(),
+            ..Default::default()
+        };
+        let (Some((id, group)), ErrorCode::None) = (found, error) else {
+            return context.respond(token, GroupResponse::DeleteOffsets(response));
+        };
+        let mut offsets = Vec::new();
+        for topic in &request.topics {
+            let in_use = group.state() != GroupState::Empty
+                && group
+                    .subscribed()
+                    .is_none_or(|topics| topics.contains(&*topic.name));
+            let error = match in_use {
+                true => ErrorCode::GroupSubscribedToTopic,
+                false => ErrorCode::None,
+            };
+            let mut partitions = Vec::with_capacity(topic.partitions.len());
+            for partition in &topic.partitions {
+                let index = partition.partition_index;
+                partitions.push(OffsetDeleteResponsePartition {
+                    partition_index: index,
+                    error_code: error.code(),
+                });
+                if !in_use && group.offsets.is_known(&topic.name, index) {
+                    offsets.push((topic.name.to_string(), index));
+                }
+            }
+            response.topics.push(OffsetDeleteResponseTopic {
+                name: topic.name.clone(),
+                partitions,
+            });
+        }
+        if offsets.is_empty() {
+            context.respond(token, GroupResponse::DeleteOffsets(response));
+        } else {
+            write_tombstones(
+                &id,
+                offsets,
+                None,
+                AfterTombstoneWrite::Respond(token, response),
+                &mut context,
+            );
+        }
+    }
+
+    /// Removes the offsets of deleted topics.
+    pub(super) fn topics_deleted(
+        &mut self,
+        now: CoordinatorTime,
+        topics: &[String],
+        out: &mut GroupActions,
+    ) {
+        let (groups, mut context) = self.with_context(now, out);
+        for (id, group) in groups.iter() {
+            let known = topics.iter().flat_map(|topic| {
+                let partitions = group.offsets.of_topic(topic).into_iter();
+                partitions.map(move |partition| (topic.clone(), partition))
+            });
+            let offsets: Vec<_> = known.collect();
+            if !offsets.is_empty() {
+                write_tombstones(
+                    id,
+                    offsets,
+                    None,
+                    AfterTombstoneWrite::Nothing,
+                    &mut context,
+                );
+            }
+        }
+    }
+
+    /// Checks for expired offsets and empty groups. Processes a limited number of offsets, and
+    /// continues after other requests were served.
+    pub(super) fn remove_expired(&mut self, now: CoordinatorTime, out: &mut GroupActions) {
+        let retention_ms = millis(self.settings.offsets_retention);
+        let mut left = self.settings.steps_max;
+        let mut at = self.retention_at.take();
+        while left > 0 {
+            let Some((id, (topic, partition))) = next_group(&self.groups, at.as_ref()) else {
+                let interval_ms = millis(self.settings.offsets_retention_check_interval).max(1);
+                let timer = GroupTimerKey::Retention;
+                return self
+                    .alarms
+                    .set(&mut self.retention, now.elapsed + interval_ms, timer);
+            };
+            let (groups, mut context) = self.with_context(now, out);
+            let group = groups.get_mut(&id).expect("just seen");
+            let scan = scan_offsets(group, (&topic, partition), left, (now, retention_ms));
+            extend(&id, group, scan.doubtful, &mut context);
+            match scan.expired.is_empty() {
+                true => self.remove_if_idle(now, &id, out),
+                false => write_tombstones(
+                    &id,
+                    scan.expired,
+                    None,
+                    AfterTombstoneWrite::Nothing,
+                    &mut context,
+                ),
+            }
+            // A group without offsets counts as one step.
+            left -= scan.steps.clamp(1, left);
+            at = Some(match scan.next {
+                Some(next) => OffsetRetentionCursor::Within(id, next),
+                None => OffsetRetentionCursor::After(id),
+            });
+        }
+        self.retention_at = at;
+        self.alarms.set(
+            &mut self.retention,
+            now.elapsed + 1,
+            GroupTimerKey::Retention,
+        );
+    }
+
+    /// Finishes a removal, whose append succeeded or failed.
+    pub(super) fn finish_removal(
+        &mut self,
+        now: CoordinatorTime,
+        removal: TombstoneWrite,
+        result: Result<Offset, ErrorCode>,
+        out: &mut GroupActions,
+    ) {
+        let id = removal.group;
+        if let (Ok(at), Some(group)) = (result, self.groups.get_mut(&id)) {
+            for (topic, partition) in &removal.offsets {
+                group.offsets.remove(topic, *partition, at);
+            }
+        }
+        let (groups, mut context) = self.with_context(now, out);
+        match removal.then {
+            AfterTombstoneWrite::Nothing => {}
+            AfterTombstoneWrite::Respond(token, mut response) => {
+                let topics = response.topics.iter_mut();
+                for partition in topics.flat_map(|topic| &mut topic.partitions) {
+                    if let (Err(error), 0) = (result, partition.error_code) {
+                        partition.error_code = commit_error(error).code();
+                    }
+                }
+                context.respond(token, GroupResponse::DeleteOffsets(response));
+            }
+            AfterTombstoneWrite::RemoveGroup(token) => {
+                let error = result.err().map_or(ErrorCode::None, commit_error);
+                if let Some(token) = token {
+                    context.respond(token, GroupResponse::Delete(error));
+                }
+                match (result, groups.get_mut(&id)) {
+                    (Ok(_), _) => self.drop_group(&id),
+                    (Err(_), Some(group)) => group.become_state(GroupState::Empty, now),
+                    (Err(_), None) => {}
+                }
+                return;
+            }
+            AfterTombstoneWrite::RemoveMore(token, next) => {
+                let group = groups
+                    .get_mut(&id)
+                    .expect("a dead group exists until its offsets are removed");
+                match result {
+                    Ok(_) => remove_from(&id, group, next, token, &mut context),
+                    Err(error) => {
+                        group.become_state(GroupState::Empty, now);
+                        if let Some(token) = token {
+                            context.respond(token, GroupResponse::Delete(commit_error(error)));
+                        }
+                    }
+                }
+                return;
+            }
+        }
+        if result.is_ok() {
+            self.remove_if_idle(now, &id, out);
+        }
+    }
+
+    /// Removes an empty group, with a tombstone if the log has a record of it.
+    fn remove_if_idle(&mut self, now: CoordinatorTime, id: &Rc<str>, out: &mut GroupActions) {
+        let (groups, mut context) = self.with_context(now, out);
+        let Some(group) = groups.get_mut(id).filter(|group| group.is_idle()) else {
+            return;
+        };
+        if group.generation > 0 {
+            remove_group(id, group, None, &mut context);
+        } else {
+            self.drop_group(id);
+        }
+    }
+
+    fn drop_group(&mut self, id: &Rc<str>) {
+        if let Some(group) = self.groups.remove(id) {
+            for (member, mut alarm) in group.pending {
+                let timer = GroupTimerKey::Pending(id.clone(), member);
+                self.alarms.forget(&mut alarm, timer);
+            }
+            for producer in group.offsets.producers() {
+                self.forget_producer(producer, id);
+            }
+        }
+    }
+}
+
+/// Removes a group without members, with all its offsets.
+fn remove_group(
+    id: &Rc<str>,
+    group: &mut ConsumerGroup,
+    token: Option<CoordinatorRequestId>,
+    context: &mut GroupEventContext<'_>,
+) {
+    group.become_state(GroupState::Dead, context.now);
+    remove_from(id, group, (String::new(), i32::MIN), token, context);
+}
+
+/// Removes a limited number of a dead group's offsets, starting at a partition. Continues after
+/// other requests were served, and finally removes the group.
+fn remove_from(
+    id: &Rc<str>,
+    group: &ConsumerGroup,
+    (topic, partition): (String, i32),
+    token: Option<CoordinatorRequestId>,
+    context: &mut GroupEventContext<'_>,
+) {
+    let count_max = context.settings.steps_max;
+    let (offsets, next) = group.offsets.known_from(&topic, partition, count_max);
+    if let Some(next) = next {
+        return write_tombstones(
+            id,
+            offsets,
+            None,
+            AfterTombstoneWrite::RemoveMore(token, next),
+            context,
+        );
+    }
+    // A group without generations has no record in the log. A tombstone is appended anyway, since
+    // the group is removed when an append has finished.
+    let last = (group.generation > 0 || offsets.is_empty()).then(|| group_key(id));
+    write_tombstones(
+        id,
+        offsets,
+        last,
+        AfterTombstoneWrite::RemoveGroup(token),
+        context,
+    );
+}
+
+/// Appends tombstones for these offsets and finally for the key `last`.
+fn write_tombstones(
+    id: &Rc<str>,
+    offsets: Vec<(String, i32)>,
+    last: Option<Vec<u8>>,
+    then: AfterTombstoneWrite,
+    context: &mut GroupEventContext<'_>,
+) {
+    let mut records: Vec<CoordinatorRecord> = Vec::new();
+    let mut batch: Vec<(String, i32)> = Vec::new();
+    let mut bytes = 0;
+    for (topic, partition) in offsets {
+        let key = offset_key(id, &topic, partition);
+        if bytes > 0 && bytes + key.len() > BATCH_BYTES_MAX {
+            let removal = TombstoneWrite {
+                group: id.clone(),
+                offsets: std::mem::take(&mut batch),
+                then: AfterTombstoneWrite::Nothing,
+            };
+            let write = context.writes.next_id();
+            let full = std::mem::take(&mut records);
+            context.append(write, full, None, PendingGroupWrite::Removal(removal));
+            bytes = 0;
+        }
+        bytes += key.len();
+        batch.push((topic, partition));
+        records.push(record::tombstone(key));
+    }
+    records.extend(last.map(record::tombstone));
+    let removal = TombstoneWrite {
+        group: id.clone(),
+        offsets: batch,
+        then,
+    };
+    let write = context.writes.next_id();
+    context.append(write, records, None, PendingGroupWrite::Removal(removal));
+}
+
+/// The next group to check, and its first topic and partition.
+fn next_group(
+    groups: &BTreeMap<Rc<str>, ConsumerGroup>,
+    at: Option<&OffsetRetentionCursor>,
+) -> Option<(Rc<str>, (String, i32))> {
+    let first = match at {
+        None => Bound::Unbounded,
+        Some(OffsetRetentionCursor::Within(id, _)) => Bound::Included(&**id),
+        Some(OffsetRetentionCursor::After(id)) => Bound::Excluded(&**id),
+    };
+    let (id, _) = groups.range::<str, _>((first, Bound::Unbounded)).next()?;
+    let from = match at {
+        Some(OffsetRetentionCursor::Within(within, from)) if within == id => from.clone(),
+        _ => (String::new(), i32::MIN),
+    };
+    Some((id.clone(), from))
+}
+
+/// The result of checking some of a group's offsets.
+struct OffsetExpiryScan {
+    expired: Vec<(String, i32)>,
+    /// Expired only by the wall clock, which may be wrong.
+    doubtful: Vec<(String, i32)>,
+    steps: usize,
+    /// The first offset that was not checked.
+    next: Option<(String, i32)>,
+}
+
+/// Checks up to `steps_max` offsets of a group for expiry, starting at a partition.
+fn scan_offsets(
+    group: &ConsumerGroup,
+    (topic, partition): (&str, i32),
+    steps_max: usize,
+    (now, retention_ms): (CoordinatorTime, i64),
+) -> OffsetExpiryScan {
+    let mut scan = OffsetExpiryScan {
+        expired: Vec::new(),
+        doubtful: Vec::new(),
+        steps: 0,
+        next: None,
+    };
+    let since_empty = match (&group.protocol_type, group.state()) {
+        (Some(_), GroupState::Empty) => group.state_since,
+        (Some(_), GroupState::Stable) if group.subscribed().is_some() => None,
+        (None, _) => None,
+        (Some(_), _) => return scan,
+    };
+    let in_use = |topic: &str| {
+        group.state() == GroupState::Stable
+            && group
+                .subscribed()
+                .is_some_and(|topics| topics.contains(topic))
+    };
+    for (topic, partition, committed) in group.offsets.all_from(topic, partition) {
+        if scan.steps == steps_max {
+            scan.next = Some((topic.to_owned(), partition));
+            break;
+        }
+        scan.steps += 1;
+        if in_use(topic) || group.offsets.is_pending(topic, partition) {
+            continue;
+        }
+        match is_old(committed, since_empty, retention_ms, now) {
+            ElapsedVerdict::No => {}
+            ElapsedVerdict::ByWallClock => scan.doubtful.push((topic.to_owned(), partition)),
+            ElapsedVerdict::Yes => scan.expired.push((topic.to_owned(), partition)),
+        }
+    }
+    scan
+}
+
+/// Whether an offset's retention time has passed.
+fn is_old(
+    committed: &CommittedOffset,
+    since_empty: Option<PastEventTime>,
+    retention_ms: i64,
+    now: CoordinatorTime,
+) -> ElapsedVerdict {
+    let since = committed.commit_timestamp;
+    let retained = since_empty.unwrap_or(since).passed(retention_ms, now);
+    let Some(at) = committed.expire_timestamp else {
+        return retained;
+    };
+    let own_ms = at.0.saturating_sub(since.wall.0);
+    if since.passed(own_ms, now) == ElapsedVerdict::No {
+        return ElapsedVerdict::No;
+    }
+    if own_ms <= retention_ms {
+        return ElapsedVerdict::Yes;
+    }
+    // It was extended, and its group may have been in use since then.
+    let given_at = at.0.saturating_sub(retention_ms);
+    match retained {
+        ElapsedVerdict::ByWallClock if since_empty.is_none_or(|since| since.wall.0 < given_at) => {
+            ElapsedVerdict::Yes
+        }
+        retained => retained,
+    }
+}

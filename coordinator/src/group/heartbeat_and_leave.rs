@@ -1,0 +1,187 @@
+//! Heartbeat, LeaveGroup, and the expiry of members.
+
+use std::borrow::Cow;
+use std::rc::Rc;
+
+use protocol::error::ErrorCode;
+use protocol::messages::heartbeat::HeartbeatRequest;
+use protocol::messages::leave_group::{
+    LeaveGroupRequest, LeaveGroupResponse, MemberIdentity, MemberResponse,
+};
+
+use super::context::{GroupEventContext, GroupTimerKey};
+use super::join::validate_member;
+use super::log_events::RebalanceCauseKind;
+use super::membership::ConsumerGroup;
+use super::rebalance::{complete_if_all_joined, leave};
+use super::request::GroupResponse;
+use super::state::GroupState;
+use super::{GroupActions, GroupCoordinator};
+use crate::state_machine::CoordinatorRequestId;
+use crate::time::{CoordinatorTime, ElapsedMs};
+
+impl GroupCoordinator {
+    pub(super) fn heartbeat(
+        &mut self,
+        now: CoordinatorTime,
+        request: &HeartbeatRequest<'_>,
+        out: &mut GroupActions,
+    ) -> ErrorCode {
+        let (groups, mut context) = self.with_context(now, out);
+        let Some((id, group)) = super::entry(groups, &request.group_id) else {
+            return ErrorCode::UnknownMemberId;
+        };
+        if group.state() == GroupState::Dead {
+            return ErrorCode::CoordinatorNotAvailable;
+        }
+        let instance = request.group_instance_id.as_deref();
+        if let Err(error) = validate_member(group, &request.member_id, instance) {
+            return error;
+        }
+        if request.generation_id != group.generation {
+            return ErrorCode::IllegalGeneration;
+        }
+        renew(&id, group, &request.member_id, &mut context);
+        match group.state() {
+            GroupState::PreparingRebalance => ErrorCode::RebalanceInProgress,
+            GroupState::CompletingRebalance | GroupState::Stable => ErrorCode::None,
+            GroupState::Empty | GroupState::Dead => ErrorCode::UnknownMemberId,
+        }
+    }
+
+    /// Removes members at their own request, or at an administrator's, who identifies static
+    /// members by their instance ids.
+    pub(super) fn leave(
+        &mut self,
+        now: CoordinatorTime,
+        token: CoordinatorRequestId,
+        request: LeaveGroupRequest<'static>,
+        out: &mut GroupActions,
+    ) {
+        let (groups, mut context) = self.with_context(now, out);
+        let mut found = super::entry(groups, &request.group_id);
+        if matches!(&found, Some((_, group)) if group.state() == GroupState::Dead) {
+            let response = LeaveGroupResponse {
+                error_code: ErrorCode::CoordinatorNotAvailable.code(),
+                ..Default::default()
+            };
+            return context.respond(token, GroupResponse::Leave(response));
+        }
+        let mut members = Vec::with_capacity(request.members.len());
+        for leaving in request.members {
+            let error = match &mut found {
+                None => ErrorCode::UnknownMemberId,
+                Some((id, group)) => leave_one(id, group, &leaving, &mut context),
+            };
+            members.push(MemberResponse {
+                member_id: leaving.member_id,
+                group_instance_id: leaving
+                    .group_instance_id
+                    .map(Cow::into_owned)
+                    .map(Cow::Owned),
+                error_code: error.code(),
+            });
+        }
+        let response = LeaveGroupResponse {
+            members,
+            ..Default::default()
+        };
+        context.respond(token, GroupResponse::Leave(response));
+    }
+
+    /// Removes a member whose session has expired.
+    pub(super) fn on_session_alarm(
+        &mut self,
+        entry: ElapsedMs,
+        now: CoordinatorTime,
+        (id, member): (Rc<str>, Rc<str>),
+        out: &mut GroupActions,
+    ) {
+        let (groups, mut context) = self.with_context(now, out);
+        let Some(group) = groups.get_mut(&id) else {
+            return;
+        };
+        let Some(state) = group.member_mut(&member) else {
+            return;
+        };
+        let timer = GroupTimerKey::Session(id.clone(), member.clone());
+        let is_due = context
+            .alarms
+            .is_due(&mut state.session, entry, now.elapsed, timer);
+        if is_due && !state.is_waiting() {
+            leave(
+                &id,
+                group,
+                RebalanceCauseKind::SessionExpired.by(&member),
+                &mut context,
+            );
+        }
+    }
+
+    /// Removes the id of a client that did not rejoin in time.
+    pub(super) fn on_pending_alarm(
+        &mut self,
+        entry: ElapsedMs,
+        now: CoordinatorTime,
+        (id, member): (Rc<str>, Rc<str>),
+        out: &mut GroupActions,
+    ) {
+        let (groups, mut context) = self.with_context(now, out);
+        let Some(group) = groups.get_mut(&id) else {
+            return;
+        };
+        let Some(alarm) = group.pending.get_mut(&member) else {
+            return;
+        };
+        let timer = GroupTimerKey::Pending(id.clone(), member.clone());
+        if context.alarms.is_due(alarm, entry, now.elapsed, timer) {
+            group.pending.remove(&member);
+            complete_if_all_joined(&id, group, &mut context);
+        }
+    }
+}
+
+/// Renews a member's session.
+pub fn renew(
+    id: &Rc<str>,
+    group: &mut ConsumerGroup,
+    member: &str,
+    context: &mut GroupEventContext<'_>,
+) {
+    let member_id: Rc<str> = member.into();
+    if let Some(member) = group.member_mut(member) {
+        context.renew_session(id, &member_id, member);
+    }
+}
+
+fn leave_one(
+    id: &Rc<str>,
+    group: &mut ConsumerGroup,
+    leaving: &MemberIdentity<'_>,
+    context: &mut GroupEventContext<'_>,
+) -> ErrorCode {
+    let (member, instance) = (&*leaving.member_id, leaving.group_instance_id.as_deref());
+    let cause =
+        |member: &str| RebalanceCauseKind::Left.explained_by(member, leaving.reason.as_deref());
+    if member.is_empty() {
+        let current = instance.and_then(|instance| group.member_of_instance(instance));
+        let Some(current) = current.cloned() else {
+            return ErrorCode::UnknownMemberId;
+        };
+        leave(id, group, cause(&current), context);
+        return ErrorCode::None;
+    }
+    let member_id: Rc<str> = member.into();
+    if let Some(mut pending) = group.pending.remove(member) {
+        context.forget_pending(id, &member_id, &mut pending);
+        complete_if_all_joined(id, group, context);
+        return ErrorCode::None;
+    }
+    match validate_member(group, member, instance) {
+        Err(error) => error,
+        Ok(()) => {
+            leave(id, group, cause(member), context);
+            ErrorCode::None
+        }
+    }
+}

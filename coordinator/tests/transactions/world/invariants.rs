@@ -1,0 +1,193 @@
+//! The invariants of the transaction coordinator.
+
+use super::*;
+
+impl World {
+    /// Checks a new record: its state may follow the previous one, and completed steps are done.
+    pub(super) fn learn(&mut self, record: &CoordinatorRecord) {
+        let id = key(&record.key);
+        let before = self.recorded.get(&id);
+        let Some(value) = &record.value else {
+            let may = before.is_none_or(|before| before.state.may_expire());
+            assert!(may, "{id} was forgotten in the midst of a transaction");
+            self.recorded.remove(&id);
+            self.newest.retain(|of, _| name(*of) != id);
+            self.fenced.retain(|(of, _)| *of != id);
+            self.note(Event::Expired);
+            return;
+        };
+        let after = recorded(value);
+        if before.is_none() {
+            assert_eq!(
+                after.state,
+                TransactionState::Empty,
+                "{id} is new: {after:?}"
+            );
+        }
+        if let Some(before) = before {
+            let repeats = after.state == before.state && after.producer == before.producer;
+            assert!(
+                repeats || after.state.may_follow(before.state),
+                "{id}: {before:?} was followed by {after:?}"
+            );
+            if before.state == TransactionState::Ongoing && after.state == TransactionState::Ongoing
+            {
+                assert!(
+                    before.partitions.is_subset(&after.partitions),
+                    "{id} lost partitions"
+                );
+            }
+            if before.state == TransactionState::Ongoing {
+                assert_eq!(before.started_ms, after.started_ms, "{id} began once");
+            }
+            if before.state == TransactionState::Ongoing && before.producer != after.producer {
+                let taken = after.producer.epoch.0 - before.producer.epoch.0;
+                assert_eq!(taken, 1, "{id} is fenced with one epoch: {after:?}");
+                self.fenced.push((id.clone(), before.producer));
+            }
+        }
+        self.recorded.insert(id, after);
+    }
+
+    /// Checks that a marker matches a recorded decision.
+    pub(super) fn require_a_recorded_decision(&self, markers: &TxnMarkers) {
+        let of = self.recorded.values();
+        let mut of = of.filter(|of| of.producer == markers.producer);
+        let decided = of.next().expect("a recorded producer");
+        let state = match markers.result {
+            TransactionResult::Commit => TransactionState::PrepareCommit,
+            TransactionResult::Abort => TransactionState::PrepareAbort,
+        };
+        assert_eq!(decided.state, state, "{markers:?}");
+        let mut partitions = markers.partitions.iter();
+        assert!(partitions.all(|partition| decided.partitions.contains(partition)));
+    }
+
+    /// Checks that an assigned producer is newer than all previous ones, or repeats its request.
+    pub(super) fn require_a_newer_producer(
+        &mut self,
+        id: usize,
+        ask: &Ask,
+        given: TxnBatchProducer,
+    ) {
+        let before = self.newest.insert(id, given);
+        if let Some(before) = before {
+            if given.id != before.id {
+                self.note(Event::NewProducerId);
+            }
+            let newer =
+                given.id > before.id || (given.id == before.id && given.epoch > before.epoch);
+            let again = given == before && matches!(ask, Ask::Init(Some(_)));
+            assert!(newer || again, "{ask:?} got {given:?} after {before:?}");
+            // A producer that continues must be the newest one, not a fenced one.
+            if let Ask::Init(Some(expected)) = ask {
+                let is_fenced = self.fenced.contains(&(name(id), *expected));
+                assert!(
+                    again || (before == *expected && !is_fenced),
+                    "{expected:?} was replaced by {before:?}, and goes on as {given:?}"
+                );
+            }
+        }
+        let recorded = &self.recorded[&name(id)];
+        assert_eq!(recorded.producer, given, "what is given is recorded");
+    }
+
+    /// Checks that a fenced producer is not served.
+    pub(super) fn require_the_newest_producer(&self, id: usize, ask: &Ask) {
+        let producer = match ask {
+            Ask::Init(_) => return,
+            Ask::Add(producer, _)
+            | Ask::Verify(producer, _)
+            | Ask::End(producer, _)
+            | Ask::EndOtherwise(producer, _) => producer,
+        };
+        assert!(
+            !self.fenced.contains(&(name(id), *producer)),
+            "a fenced producer was served: {ask:?}"
+        );
+        let newest = self.newest.get(&id);
+        assert!(
+            newest.is_none_or(|newest| newest == producer),
+            "{newest:?} has replaced who was served: {ask:?}"
+        );
+    }
+
+    /// Checks that a write goes only to a partition in the transaction, which will get a marker.
+    pub(super) fn require_an_open_transaction(&self, id: usize, write: &Verified) {
+        let recorded = &self.recorded[&name(id)];
+        let part = recorded
+            .partitions
+            .contains(&topic_partition(write.partition));
+        let open = matches!(
+            recorded.state,
+            TransactionState::Ongoing
+                | TransactionState::PrepareCommit
+                | TransactionState::PrepareAbort
+        );
+        assert!(part && open, "a write that would hang: {recorded:?}");
+    }
+
+    pub(super) fn require_that_no_request_waits(&self) {
+        assert!(self.asked.is_empty(), "unanswered: {:?}", self.asked);
+    }
+
+    pub(super) fn require_that_nothing_is_open(&self) {
+        for (at, partition) in self.partitions.iter().enumerate() {
+            assert!(!partition.has_open_transaction(), "partition {at} hangs");
+        }
+        for (id, of) in &self.recorded {
+            assert!(of.state.may_expire(), "{id} is stuck: {of:?}");
+        }
+    }
+
+    pub(super) fn require_that_every_id_can_be_used(&mut self) {
+        for client in 0..IDS {
+            let before = self.newest.get(&client).copied();
+            let token = CoordinatorRequestId(self.next_token);
+            self.next_token += 1;
+            let ask = Ask::Init(None);
+            self.asked
+                .insert(token, (client, ask.clone(), (client, u64::MAX)));
+            self.clients[client].waits_for = Some((token, ask));
+            let (now, transactional_id) = (self.clock(), name(client));
+            let request = TxnRequest::InitProducerId {
+                transactional_id,
+                timeout_ms: 1,
+                expected: None,
+            };
+            self.call(|machine, out| machine.on_request(now, token, request, out));
+            self.settle();
+            let given = self.clients[client].producer;
+            assert!(given.is_some() && given != before, "id {client} is stuck");
+        }
+    }
+
+    /// Checks that the results sent to clients match the data.
+    pub(super) fn require_that_what_was_told_is_so(&self) {
+        for partition in &self.partitions {
+            for (tag, outcome) in partition.outcomes() {
+                let outcome = outcome.expect("nothing is open");
+                if let Some(reported) = self.reported.get(&tag) {
+                    assert_eq!(outcome, *reported, "transaction {tag:?}");
+                }
+            }
+        }
+    }
+}
+
+fn recorded(bytes: &[u8]) -> Recorded {
+    let value = TransactionLogValue::decode(&mut Decoder::new(&bytes[2..]), 0).unwrap();
+    let topics = value.transaction_partitions.into_iter().flatten();
+    let indexes = topics.flat_map(|topic| topic.partition_ids);
+    Recorded {
+        producer: TxnBatchProducer {
+            id: value.producer_id.into(),
+            epoch: value.producer_epoch.into(),
+        },
+        state: TransactionState::of_id(value.transaction_status).unwrap(),
+        partitions: indexes
+            .map(|index| topic_partition(index as usize))
+            .collect(),
+        started_ms: value.transaction_start_timestamp_ms,
+    }
+}

@@ -1,0 +1,494 @@
+//! The second step of an append: everything queued becomes one write. Checks sequence numbers,
+//! assigns offsets and decides which segment to write to.
+//!
+//! Readers see no change before `finish`. Changes to producer states are staged until then.
+//! Invariant: a write goes to one segment; if a new segment is needed, the write begins by closing
+//! the old one.
+
+use crate::append::enqueue::{QueuedAppend, QueuedBatch, TimestampCheck};
+use crate::append::write::LogWrite;
+use crate::append::write_buffers::WriteBuffers;
+use crate::append::{AppendError, AppendOrigin, LogAppendInfo};
+use crate::config::{LogConfig, MessageTimestampType};
+use crate::index::entry::relative;
+use crate::index::indexing_rule::{IndexedBatch, IndexingRule};
+use crate::index::transactions;
+use crate::index::transactions::PendingTxnIndexEntries;
+use crate::leader_epochs::LeaderEpochCache;
+use crate::log::Log;
+use crate::producers::entry::{ProducerDataBatch, ProducerTxnMarker, ProducerValidation};
+use crate::segment::active::{SegmentAge, StoredBatch};
+use protocol::batch::control::TransactionResult;
+use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
+
+/// What `finish` needs to know of the write in flight.
+#[derive(Debug, Default)]
+pub(crate) struct InFlightWrite {
+    /// The result of each append if the write succeeds.
+    pub(crate) outcomes: Vec<(u64, Result<LogAppendInfo, AppendError>)>,
+    pub(crate) batches: Vec<StoredBatch>,
+    /// The log end when the write was started.
+    pub(crate) first_offset: Offset,
+    /// The log end after the write.
+    pub(crate) next_offset: Offset,
+    /// The leader epochs after the write, if they change.
+    pub(crate) epochs: Option<LeaderEpochCache>,
+    /// Base offset of the new segment, if the write begins with one.
+    pub(crate) rolls_to: Option<Offset>,
+    pub(crate) now: TimestampMs,
+    /// Number of bytes that the write adds to the index of aborted transactions.
+    pub(crate) aborted_bytes: usize,
+}
+
+/// The write under construction.
+struct WriteAssembler<'a> {
+    log: &'a mut Log,
+    in_flight: InFlightWrite,
+    pieces: WriteBuffers,
+    target: ProjectedSegmentEnd,
+}
+
+/// The end of the segment after all batches assembled so far.
+struct ProjectedSegmentEnd {
+    base_offset: Offset,
+    end: Position,
+    age: SegmentAge,
+    rule: IndexingRule,
+    offset_entries: usize,
+    time_entries: usize,
+}
+
+impl Log {
+    /// Takes up to `write_bytes_max` from the queue and makes one write of it. `None` if the queue
+    /// is empty or a write is in flight.
+    ///
+    /// The caller must run the write and pass it to [`Log::finish_write`], even if it writes
+    /// nothing: that call also returns the rejected appends.
+    pub fn start_write(&mut self, now: TimestampMs) -> Option<LogWrite> {
+        if self.in_flight.is_some() || self.queue.is_empty() {
+            return None;
+        }
+        let mut in_flight = std::mem::take(&mut self.spare);
+        in_flight.reset(self.log_end, now);
+        let target = ProjectedSegmentEnd::of(self);
+        let copied = self.queue.copied_bytes();
+        let mut assembly = WriteAssembler {
+            pieces: WriteBuffers::with_free_descriptor(copied.min(self.config.write_bytes_max)),
+            log: self,
+            in_flight,
+            target,
+        };
+        assembly.take_all();
+        let WriteAssembler {
+            log,
+            mut in_flight,
+            pieces,
+            target,
+        } = assembly;
+        let position = Position(target.end.0 - in_flight.bytes());
+        let write = LogWrite::new(log, &mut in_flight, pieces.finish(), position);
+        log.in_flight = Some(in_flight);
+        Some(write)
+    }
+}
+
+impl InFlightWrite {
+    pub(crate) fn reset(&mut self, log_end: Offset, now: TimestampMs) {
+        debug_assert!(self.outcomes.is_empty());
+        self.batches.clear();
+        self.first_offset = log_end;
+        self.next_offset = log_end;
+        self.epochs = None;
+        self.rolls_to = None;
+        self.now = now;
+        self.aborted_bytes = 0;
+    }
+
+    fn bytes(&self) -> u32 {
+        self.batches.iter().map(|b| b.bytes).sum()
+    }
+
+    /// The transactions that the write aborts, for their index.
+    pub(crate) fn aborted(&mut self, log: &Log) -> Option<PendingTxnIndexEntries> {
+        let bytes = transactions::encode_staged(&log.producers);
+        self.aborted_bytes = bytes.len();
+        let active = &log.segments.active;
+        let (base_offset, position) = match self.rolls_to {
+            Some(base_offset) => (base_offset, 0),
+            None => (active.base_offset, active.txn_index_bytes as u64),
+        };
+        (!bytes.is_empty()).then_some(PendingTxnIndexEntries {
+            base_offset,
+            position,
+            bytes,
+        })
+    }
+}
+
+impl ProjectedSegmentEnd {
+    fn of(log: &Log) -> Self {
+        let active = &log.segments.active;
+        Self {
+            base_offset: active.base_offset,
+            end: active.end,
+            age: active.age,
+            rule: active.rule.clone(),
+            offset_entries: active.offset_index.len(),
+            time_entries: active.time_index.len(),
+        }
+    }
+
+    fn add_batch(&mut self, batch: &StoredBatch) {
+        if self.end == Position::ZERO {
+            self.age.first_timestamp = Some(batch.max_timestamp);
+        }
+        let entries = self.rule.add_batch(&IndexedBatch {
+            position: batch.position,
+            bytes: batch.bytes,
+            last_offset: batch.last_offset,
+            max_timestamp: batch.max_timestamp,
+        });
+        self.offset_entries += usize::from(entries.offset.is_some());
+        self.time_entries += usize::from(entries.time.is_some());
+        self.end += batch.bytes;
+    }
+}
+
+impl WriteAssembler<'_> {
+    fn take_all(&mut self) {
+        let mut bytes = 0;
+        while let Some(append) = self.log.queue.front() {
+            if bytes > 0 && bytes + append.bytes.len() > self.log.config.write_bytes_max {
+                break;
+            }
+            let rolls = self.must_roll_for(append);
+            if rolls && !self.in_flight.batches.is_empty() {
+                break;
+            }
+            let append = self.log.queue.pop().expect("the queue has a front");
+            let token = append.token;
+            let outcome = match self.log.health.failure() {
+                Some(reason) => Err(AppendError::Offline(reason.to_string())),
+                None => self.take(append, rolls, &mut bytes),
+            };
+            self.in_flight.outcomes.push((token, outcome));
+        }
+    }
+
+    fn take(
+        &mut self,
+        append: QueuedAppend,
+        rolls: bool,
+        bytes: &mut usize,
+    ) -> Result<LogAppendInfo, AppendError> {
+        let first = self.first_offset(&append)?;
+        self.check_times(&append)?;
+        if let Some(duplicate) = self.duplicate(&append) {
+            return Ok(duplicate);
+        }
+        self.stage_producers(&append, first)?;
+        if rolls {
+            self.roll_to(self.segment_base(&append, first));
+        }
+        *bytes += append.bytes.len();
+        Ok(self.assign_offsets(&append, first))
+    }
+
+    /// The offset of the append's first record.
+    fn first_offset(&self, append: &QueuedAppend) -> Result<Offset, AppendError> {
+        if append.origin != AppendOrigin::Leader {
+            return Ok(self.in_flight.next_offset);
+        }
+        let found = append.first.header.base_offset;
+        if found < self.in_flight.next_offset {
+            let log_end = self.in_flight.next_offset;
+            return Err(AppendError::UnexpectedOffset { found, log_end });
+        }
+        Ok(found)
+    }
+
+    fn check_times(&self, append: &QueuedAppend) -> Result<(), AppendError> {
+        if !append.origin.is_client() {
+            return Ok(());
+        }
+        let config = &self.log.config;
+        let batch = &append.first;
+        let max = batch.header.max_timestamp;
+        let (min, max) = match batch.times {
+            TimestampCheck::Header => (max, max),
+            TimestampCheck::Seen(times) => (times.min, times.max),
+            TimestampCheck::Done => return Ok(()),
+        };
+        if config.timestamp_type == MessageTimestampType::LogAppendTime || max == TimestampMs::NONE
+        {
+            return Ok(());
+        }
+        let now = self.in_flight.now;
+        let earliest = TimestampMs(now.0.saturating_sub(config.timestamp_before_ms_max));
+        let latest = TimestampMs(now.0.saturating_add(config.timestamp_after_ms_max));
+        if min < earliest || max > latest {
+            let found = if min < earliest { min } else { max };
+            return Err(AppendError::InvalidTimestamp {
+                found,
+                earliest,
+                latest,
+            });
+        }
+        Ok(())
+    }
+
+    /// The original append, if a client's batch is already in the log or in this write.
+    fn duplicate(&self, append: &QueuedAppend) -> Option<LogAppendInfo> {
+        let header = &append.first.header;
+        if !append.origin.is_client() || !header.has_producer() {
+            return None;
+        }
+        let sequences = (header.base_sequence, header.last_sequence());
+        let producers = &self.log.producers;
+        let known = producers.duplicate_of(header.producer_id, header.producer_epoch, sequences)?;
+        Some(LogAppendInfo {
+            first_offset: known.first_offset(),
+            last_offset: known.last_offset,
+            log_append_time: known.timestamp,
+            log_start_offset: self.log.log_start,
+            duplicate: true,
+        })
+    }
+
+    fn stage_producers(&mut self, append: &QueuedAppend, first: Offset) -> Result<(), AppendError> {
+        let mark = self.log.producers.mark();
+        let mut next = first;
+        for batch in append.batches() {
+            let offset = if append.origin == AppendOrigin::Leader {
+                batch.header.base_offset
+            } else {
+                next
+            };
+            next = offset + i64::from(batch.header.last_offset_delta) + 1;
+            if !batch.header.has_producer() {
+                continue;
+            }
+            if let Err(error) = self.stage_producer(batch, append.origin, offset) {
+                self.log.producers.unstage(mark);
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    fn stage_producer(
+        &mut self,
+        batch: &QueuedBatch,
+        origin: AppendOrigin,
+        offset: Offset,
+    ) -> Result<(), AppendError> {
+        let header = &batch.header;
+        let rules = match origin {
+            AppendOrigin::Client | AppendOrigin::VerifiedClient | AppendOrigin::Guarded(_) => {
+                ProducerValidation::Client
+            }
+            AppendOrigin::Coordinator
+            | AppendOrigin::GuardedCoordinator(_)
+            | AppendOrigin::Raft => ProducerValidation::Coordinator,
+            AppendOrigin::Leader => ProducerValidation::Replica,
+        };
+        let max_timestamp = self.timestamp_of(batch, origin);
+        let producers = &mut self.log.producers;
+        if header.attributes.is_control() {
+            let Some(end) = batch.end else { return Ok(()) };
+            let marker = ProducerTxnMarker {
+                producer: header.producer_id,
+                epoch: header.producer_epoch,
+                coordinator_epoch: end.coordinator_epoch,
+                offset,
+                timestamp: max_timestamp,
+                aborts: end.result == TransactionResult::Abort,
+            };
+            return producers.stage_marker(&marker, rules);
+        }
+        let transactional = header.attributes.is_transactional();
+        if transactional && !producers.may_be_in_transaction(header.producer_id, origin) {
+            return Err(AppendError::InvalidTransaction(
+                "record was not part of an ongoing transaction",
+            ));
+        }
+        let data = ProducerDataBatch {
+            producer: header.producer_id,
+            epoch: header.producer_epoch,
+            first_sequence: header.base_sequence,
+            last_sequence: header.last_sequence(),
+            first_offset: offset,
+            last_offset: offset + i64::from(header.last_offset_delta),
+            max_timestamp,
+            transactional,
+        };
+        producers.stage_data(&data, rules)
+    }
+
+    /// Assigns offsets and positions to the append's batches.
+    fn assign_offsets(&mut self, append: &QueuedAppend, first: Offset) -> LogAppendInfo {
+        let stamps = append.origin != AppendOrigin::Leader;
+        let append_time = self
+            .sets_append_time(append.origin)
+            .then_some(self.in_flight.now);
+        let mut next = first;
+        for batch in append.batches() {
+            let header = &batch.header;
+            let base_offset = if stamps { next } else { header.base_offset };
+            let epoch = if stamps {
+                append.leader_epoch
+            } else {
+                header.leader_epoch
+            };
+            if stamps {
+                self.cut_stamped(append, batch, base_offset, append_time);
+            }
+            let stored = StoredBatch {
+                base_offset,
+                last_offset: base_offset + i64::from(header.last_offset_delta),
+                position: self.target.end,
+                bytes: header.size() as u32,
+                max_timestamp: self.timestamp_of(batch, append.origin),
+            };
+            match batch.is_legacy {
+                true => self.clear_epochs(),
+                false => self.assign_epoch(epoch, base_offset),
+            }
+            self.target.add_batch(&stored);
+            self.in_flight.batches.push(stored);
+            next = stored.last_offset.next();
+        }
+        if !stamps {
+            self.pieces.unchanged(append.bytes.clone());
+        }
+        self.in_flight.next_offset = next;
+        LogAppendInfo {
+            first_offset: first,
+            last_offset: next - 1,
+            log_append_time: append_time.unwrap_or(TimestampMs::NONE),
+            log_start_offset: self.log.log_start,
+            duplicate: false,
+        }
+    }
+
+    /// Writes a batch as a patched header prefix and the rest of the original bytes.
+    fn cut_stamped(
+        &mut self,
+        append: &QueuedAppend,
+        batch: &QueuedBatch,
+        base_offset: Offset,
+        append_time: Option<TimestampMs>,
+    ) {
+        let view = append.view(batch);
+        let epoch = append.leader_epoch;
+        let start = batch.start as usize;
+        let place = start..start + batch.header.size();
+        match append_time {
+            None => {
+                let head = view.patched_prefix(base_offset, epoch);
+                self.pieces.batch(&head, &append.bytes, place);
+            }
+            Some(time) => {
+                let head = view.patched_header_with_append_time(base_offset, epoch, time);
+                self.pieces.batch(&head, &append.bytes, place);
+            }
+        }
+    }
+
+    fn assign_epoch(&mut self, epoch: LeaderEpoch, base_offset: Offset) {
+        let known = self.in_flight.epochs.as_ref().unwrap_or(&self.log.epochs);
+        if epoch.0 < 0 || known.latest() == Some(epoch) {
+            return;
+        }
+        let mut changed = known.clone();
+        if changed.assign(epoch, base_offset) {
+            self.in_flight.epochs = Some(changed);
+        }
+    }
+
+    /// A message of format 0 or 1 has no epoch, and would count as one of the epoch before it.
+    fn clear_epochs(&mut self) {
+        let known = self.in_flight.epochs.as_ref().unwrap_or(&self.log.epochs);
+        if known.latest().is_some() {
+            self.in_flight.epochs = Some(LeaderEpochCache::default());
+        }
+    }
+
+    /// Whether the broker's time replaces the records' timestamps.
+    fn sets_append_time(&self, origin: AppendOrigin) -> bool {
+        let kept = matches!(origin, AppendOrigin::Leader | AppendOrigin::Raft);
+        self.log.config.timestamp_type == MessageTimestampType::LogAppendTime && !kept
+    }
+
+    fn timestamp_of(&self, batch: &QueuedBatch, origin: AppendOrigin) -> TimestampMs {
+        if self.sets_append_time(origin) {
+            self.in_flight.now
+        } else {
+            batch.header.max_timestamp
+        }
+    }
+
+    /// Whether the append needs a new segment.
+    fn must_roll_for(&self, append: &QueuedAppend) -> bool {
+        let LogConfig {
+            segment_bytes_max,
+            segment_age_ms_max,
+            ..
+        } = *self.log.config;
+        let target = &self.target;
+        let last_offset = self.last_offset(append);
+        if relative(last_offset, target.base_offset).is_none() {
+            return true;
+        }
+        if target.end == Position::ZERO {
+            return false;
+        }
+        let timestamp = append
+            .batches()
+            .map(|b| self.timestamp_of(b, append.origin))
+            .max();
+        let timestamp = timestamp.expect("an append has a batch");
+        let active = &self.log.segments.active;
+        target.end.0 as usize + append.bytes.len() > segment_bytes_max as usize
+            || target.age.waited_ms(self.in_flight.now, timestamp)
+                > segment_age_ms_max.saturating_sub(target.age.jitter_ms)
+            || target.offset_entries >= active.offset_index.entries_max()
+            || target.time_entries + 1 >= active.time_index.entries_max()
+    }
+
+    fn last_offset(&self, append: &QueuedAppend) -> Offset {
+        if append.origin == AppendOrigin::Leader {
+            return append
+                .rest
+                .last()
+                .unwrap_or(&append.first)
+                .header
+                .last_offset();
+        }
+        let records = |b: &QueuedBatch| i64::from(b.header.last_offset_delta) + 1;
+        self.in_flight.next_offset + append.batches().map(records).sum::<i64>() - 1
+    }
+
+    /// The base offset of a segment that begins with the append. A compressed message of format 0
+    /// or 1 has only its last offset in `first`, and may begin right at the log's end.
+    fn segment_base(&self, append: &QueuedAppend, first: Offset) -> Offset {
+        if !append.first.is_legacy {
+            return first;
+        }
+        let lowest = self.last_offset(append) - i64::from(i32::MAX);
+        self.in_flight.next_offset.max(lowest)
+    }
+
+    fn roll_to(&mut self, base_offset: Offset) {
+        let config = &self.log.config;
+        self.in_flight.rolls_to = Some(base_offset);
+        self.target = ProjectedSegmentEnd {
+            base_offset,
+            end: Position::ZERO,
+            age: SegmentAge::new(self.in_flight.now, config),
+            rule: IndexingRule::new(base_offset, config.index_interval_bytes),
+            offset_entries: 0,
+            time_entries: 0,
+        };
+    }
+}

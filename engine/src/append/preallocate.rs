@@ -1,0 +1,187 @@
+//! Space prepared ahead of the active segment's end, so that writes and flushes are cheaper.
+//!
+//! Blocks, for a log that grows fast: a 128 KiB append to ext4 into reserved blocks takes two
+//! thirds of the CPU time of one that must allocate them. They do not change the file's length.
+//!
+//! Zeroes, for a log that is flushed a little at a time: a sync that finds the file's length and
+//! blocks unchanged writes only the data, not the inode and its extents (8,000 bytes at the end of
+//! an ext4 file take 0.18 ms, over zeroes 0.10 ms). Meanwhile the file is longer than its batches.
+//!
+//! Closing the segment releases what is left of both, and so does recovery. Invariant: the unused
+//! prepared space is at most a quarter of what was written to the segment since it was opened, and
+//! at most [`BLOCKS_AHEAD_MAX`] or [`ZEROES_AHEAD_MAX`], plus one block.
+
+use bytes::Bytes;
+use std::ops::Range;
+
+/// Blocks are reserved only after this much was written.
+pub(crate) const WRITTEN_BYTES_MIN: u64 = 1 << 20;
+pub(crate) const BLOCKS_AHEAD_MAX: u64 = 16 << 20;
+/// For larger flushes, zeroes cost more than they save.
+pub(crate) const SMALL_FLUSH_BYTES_MAX: u64 = 32 << 10;
+pub(crate) const ZEROES_AHEAD_MAX: u64 = 256 << 10;
+/// Zeroes end at a block boundary of the file system: filling the last block costs nothing.
+const BLOCK_BYTES: u64 = 4096;
+
+/// The source of all writes of zeroes.
+pub(crate) static ZEROES: [u8; (ZEROES_AHEAD_MAX + BLOCK_BYTES) as usize] =
+    [0; (ZEROES_AHEAD_MAX + BLOCK_BYTES) as usize];
+
+/// A range of the file to prepare.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum PreallocationRange {
+    Blocks(Range<u64>),
+    Zeroes(Range<u64>),
+}
+
+/// How far the active segment is prepared.
+#[derive(Clone, Debug)]
+pub(crate) struct SegmentPreallocation {
+    opened_at: u64,
+    reserved_to: u64,
+    zeroed_to: u64,
+    flushed_to: u64,
+    /// What the last flush wrote; `None` before the first flush.
+    flush_bytes: Option<u64>,
+}
+
+impl SegmentPreallocation {
+    /// For a segment whose next write is at `end`.
+    pub(crate) fn new(end: u64) -> Self {
+        Self {
+            opened_at: end,
+            reserved_to: end,
+            zeroed_to: end,
+            flushed_to: end,
+            flush_bytes: None,
+        }
+    }
+
+    /// The range to prepare now that the segment ends at `end`; `None` if enough is left. `end_max`
+    /// is where the segment will be closed. The range counts as prepared from now on, even if the
+    /// file system then returns an error: writes succeed without it.
+    pub(crate) fn due(&mut self, end: u64, end_max: u64) -> Option<PreallocationRange> {
+        let written = end - self.opened_at;
+        if self
+            .flush_bytes
+            .is_some_and(|bytes| bytes <= SMALL_FLUSH_BYTES_MAX)
+        {
+            let ahead = (written / 4).min(ZEROES_AHEAD_MAX);
+            let from = end.max(self.zeroed_to);
+            let to = (end + ahead).next_multiple_of(BLOCK_BYTES).min(end_max);
+            if from - end > ahead / 2 || from >= to {
+                return None;
+            }
+            self.zeroed_to = to;
+            return Some(PreallocationRange::Zeroes(from..to));
+        }
+        let ahead = (written / 4).min(BLOCKS_AHEAD_MAX);
+        let from = end.max(self.reserved_to);
+        let to = (end + ahead).min(end_max);
+        if written < WRITTEN_BYTES_MIN || from - end > ahead / 2 || from >= to {
+            return None;
+        }
+        self.reserved_to = to;
+        Some(PreallocationRange::Blocks(from..to))
+    }
+
+    /// A flush of everything up to `end` is starting.
+    pub(crate) fn flushes(&mut self, end: u64) {
+        self.flush_bytes = Some(end - self.flushed_to);
+        self.flushed_to = end;
+    }
+
+    /// A write failed, and the file may have been truncated to `end`: nothing beyond it counts as
+    /// prepared.
+    pub(crate) fn cut_back(&mut self, end: u64) {
+        *self = Self::new(end);
+    }
+}
+
+/// The zeroes for a range returned by [`SegmentPreallocation::due`].
+pub(crate) fn zeroes(range: &Range<u64>) -> Bytes {
+    Bytes::from_static(&ZEROES[..(range.end - range.start) as usize])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reserved_blocks_are_limited_and_never_overlap() {
+        let (mut reserve, opened_at, end_max) =
+            (SegmentPreallocation::new(5_000_000), 5_000_000, 200_000_000);
+        let (mut reserved_to, mut times) = (opened_at, 0);
+        for end in (opened_at..=end_max).step_by(70_001) {
+            let written = end - opened_at;
+            if let Some(ahead) = reserve.due(end, end_max) {
+                let PreallocationRange::Blocks(range) = ahead else {
+                    panic!("nothing was flushed");
+                };
+                assert!(range.start >= reserved_to.min(end_max) && range.start >= end);
+                assert!(range.end <= end_max && range.end - end <= (written / 4).min(16 << 20));
+                (reserved_to, times) = (range.end, times + 1);
+            } else if written > 2 << 20 {
+                assert!(
+                    reserved_to > end || end_max - end < 70_001,
+                    "no gap at {end}"
+                );
+            }
+        }
+        assert!((20..100).contains(&times), "{times} calls of the kernel");
+    }
+
+    #[test]
+    fn zeroes_ahead_of_small_flushes_are_limited() {
+        let (opened_at, end_max) = (5_000, 20_000_000);
+        let mut reserve = SegmentPreallocation::new(opened_at);
+        let (mut zeroed_to, mut times, mut changes_length) = (opened_at, 0, 0);
+        for end in (opened_at + 1100..=end_max).step_by(1100) {
+            changes_length += u32::from(end > zeroed_to);
+            let written = end - opened_at;
+            if let Some(ahead) = reserve.due(end, end_max) {
+                let PreallocationRange::Zeroes(range) = ahead else {
+                    assert_eq!(end, opened_at + 1100, "nothing was flushed");
+                    continue;
+                };
+                assert!(range.start >= zeroed_to && range.start >= end && range.end <= end_max);
+                let ahead_max = (written / 4).min(ZEROES_AHEAD_MAX) + BLOCK_BYTES;
+                assert!(range.end - end <= ahead_max);
+                assert_eq!(zeroes(&range).len() as u64, range.end - range.start);
+                (zeroed_to, times) = (range.end, times + 1);
+            }
+            reserve.flushes(end);
+        }
+        assert!(changes_length < 5, "{changes_length} of 18,177 flushes");
+        assert!((100..250).contains(&times), "{times} writes of zeroes");
+    }
+
+    #[test]
+    fn large_flushes_get_no_zeroes_and_a_cut_discards_them() {
+        let mut reserve = SegmentPreallocation::new(0);
+        reserve.flushes(SMALL_FLUSH_BYTES_MAX + 1);
+        assert_eq!(reserve.due(SMALL_FLUSH_BYTES_MAX + 1, 1 << 30), None);
+        reserve.flushes(SMALL_FLUSH_BYTES_MAX + 1001);
+        let end = 40_000;
+        assert_eq!(
+            reserve.due(end, 1 << 30),
+            Some(PreallocationRange::Zeroes(end..53_248))
+        );
+        reserve.cut_back(end);
+        assert_eq!(reserve.due(end, 1 << 30), None);
+        reserve.flushes(end);
+        assert_eq!(
+            reserve.due(end, 1 << 30),
+            Some(PreallocationRange::Zeroes(end..40_960))
+        );
+    }
+
+    #[test]
+    fn a_segment_that_writes_little_reserves_nothing() {
+        let mut reserve = SegmentPreallocation::new(0);
+        assert_eq!(reserve.due(1_000_000, 1 << 30), None);
+        assert!(reserve.due(2_000_000, 1 << 30).is_some());
+        reserve.cut_back(2_000_000);
+        assert_eq!(reserve.due(2_000_000, 1 << 30), None);
+    }
+}

@@ -1,0 +1,223 @@
+//! Decides which records of a batch stay. Offsets, sequence numbers, the batch's last offset and
+//! its codec never change.
+//!
+//! Pure. A tombstone, or the marker of a transaction without remaining records, stays for
+//! `delete.retention.ms` after the first compaction that finds it: that compaction writes the
+//! delete horizon into the batch's header (KIP-534).
+
+use super::key_map::KeyOffsetMap;
+use super::transactions::CleanerTransactionTracker;
+use crate::append::record_check::DECOMPRESSED_BYTES_MAX;
+use crate::index::transactions::TxnIndexEntry;
+use protocol::batch::{
+    BatchAttributes, BatchBuilder, BatchHeader, BatchOptions, BatchView, Compression, NewRecord,
+    RecordIter, RecordView, TimestampType, encode_batch,
+};
+use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
+use std::collections::HashMap;
+use std::io;
+
+/// A producer's last batch, whose sequence numbers must survive.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ProducerLastRecord {
+    /// Last offset of its last data batch.
+    pub(crate) data: Option<Offset>,
+    pub(crate) epoch: ProducerEpoch,
+}
+
+/// The rules of one compaction.
+#[derive(Debug)]
+pub(crate) struct CompactionRules {
+    pub(crate) keys: KeyOffsetMap,
+    pub(crate) producers: HashMap<ProducerId, ProducerLastRecord>,
+    pub(crate) now: TimestampMs,
+    pub(crate) delete_retention_ms: i64,
+}
+
+/// What to keep of a batch.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum RetainedRecords {
+    Nothing,
+    /// The unchanged batch.
+    Whole,
+    /// This batch instead.
+    Rewritten(Vec<u8>),
+}
+
+/// The decision on a batch before its records are checked.
+struct BatchRetention {
+    /// All its records are removed.
+    discard: bool,
+    /// The batch stays even without records.
+    even_if_empty: bool,
+    /// It is a marker that is removed after its delete horizon.
+    is_removable_marker: bool,
+}
+
+impl CompactionRules {
+    /// Decides what to keep of the next batch. Adds its aborted transaction to `aborted` if that
+    /// stays in the index.
+    pub(crate) fn retain(
+        &self,
+        batch: &BatchView<'_>,
+        transactions: &mut CleanerTransactionTracker,
+        aborted: &mut Vec<TxnIndexEntry>,
+        scratch: &mut Vec<u8>,
+    ) -> io::Result<RetainedRecords> {
+        let header = &batch.header;
+        let verdict = self.batch_retention(batch, transactions, aborted)?;
+        if verdict.discard && !verdict.even_if_empty {
+            return Ok(RetainedRecords::Nothing);
+        }
+        if verdict.discard {
+            return Ok(RetainedRecords::Rewritten(emptied(header)));
+        }
+        let records = batch
+            .records_in(scratch, DECOMPRESSED_BYTES_MAX)
+            .map_err(damaged)?;
+        let (mut stay, mut tombstones) = (Vec::new(), false);
+        for record in records.clone() {
+            let record = record.map_err(damaged)?;
+            let stays = header.attributes.is_control() || self.stays(header, &record);
+            tombstones |= stays && record.value.is_none();
+            stay.push(stays);
+        }
+        if !stay.contains(&true) {
+            return Ok(match verdict.even_if_empty {
+                true => RetainedRecords::Rewritten(emptied(header)),
+                false => RetainedRecords::Nothing,
+            });
+        }
+        let horizon = header.delete_horizon();
+        let sets_horizon = horizon.is_none() && (tombstones || verdict.is_removable_marker);
+        if !stay.contains(&false) && !sets_horizon {
+            return Ok(RetainedRecords::Whole);
+        }
+        let horizon = match sets_horizon {
+            true => Some(TimestampMs(
+                self.now.0.saturating_add(self.delete_retention_ms),
+            )),
+            false => horizon,
+        };
+        rewritten(header, records, &stay, horizon).map(RetainedRecords::Rewritten)
+    }
+
+    fn batch_retention(
+        &self,
+        batch: &BatchView<'_>,
+        transactions: &mut CleanerTransactionTracker,
+        aborted: &mut Vec<TxnIndexEntry>,
+    ) -> io::Result<BatchRetention> {
+        let header = &batch.header;
+        let even_if_empty = header.has_producer() && self.is_last_of_producer(header);
+        if !header.attributes.is_control() {
+            return Ok(BatchRetention {
+                discard: transactions.on_data(batch),
+                even_if_empty,
+                is_removable_marker: false,
+            });
+        }
+        let marker = transactions.on_control(batch)?;
+        aborted.extend(marker.aborted);
+        let is_over = header.delete_horizon().is_some_and(|at| at <= self.now);
+        Ok(BatchRetention {
+            discard: marker.is_removable && is_over,
+            even_if_empty,
+            is_removable_marker: marker.is_removable,
+        })
+    }
+
+    fn is_last_of_producer(&self, header: &BatchHeader) -> bool {
+        let last = self.producers.get(&header.producer_id);
+        last.is_some_and(|last| match last.data {
+            Some(offset) => header.last_offset() == offset,
+            None => header.attributes.is_control() && header.producer_epoch == last.epoch,
+        })
+    }
+
+    fn stays(&self, header: &BatchHeader, record: &RecordView<'_>) -> bool {
+        if self.is_beyond_map(record.offset) {
+            return true;
+        }
+        let Some(key) = record.key else {
+            return false;
+        };
+        let is_over = header.delete_horizon().is_some_and(|at| at <= self.now);
+        self.is_newest(key, record.offset) && (record.value.is_some() || !is_over)
+    }
+
+    /// Whether an offset is above those that the key map covers.
+    pub(super) fn is_beyond_map(&self, offset: Offset) -> bool {
+        self.keys.latest().is_none_or(|latest| offset > latest)
+    }
+
+    pub(super) fn is_newest(&self, key: &[u8], offset: Offset) -> bool {
+        let newest = self.keys.newest(key);
+        newest.is_none_or(|newest| offset >= newest)
+    }
+}
+
+/// The batch without its records, which preserves the producer's state.
+fn emptied(header: &BatchHeader) -> Vec<u8> {
+    let mut attributes = BatchAttributes::default()
+        .with_compression(Compression::None)
+        .with_timestamp_type(header.attributes.timestamp_type());
+    if header.attributes.is_transactional() {
+        attributes = attributes.transactional();
+    }
+    if header.attributes.is_control() {
+        attributes = attributes.control();
+    }
+    let header = BatchHeader {
+        attributes,
+        base_timestamp: TimestampMs::NONE,
+        records_count: 0,
+        ..*header
+    };
+    encode_batch(&header, &[], Compression::None.into())
+}
+
+fn rewritten(
+    header: &BatchHeader,
+    records: RecordIter<'_>,
+    stay: &[bool],
+    delete_horizon: Option<TimestampMs>,
+) -> io::Result<Vec<u8>> {
+    let attributes = header.attributes;
+    let by_log = attributes.timestamp_type() == TimestampType::LogAppendTime;
+    let mut builder = BatchBuilder::new(BatchOptions {
+        base_offset: header.base_offset,
+        leader_epoch: header.leader_epoch,
+        compression: attributes.compression().map_err(damaged)?,
+        log_append_time: by_log.then_some(header.max_timestamp),
+        producer_id: header.producer_id,
+        producer_epoch: header.producer_epoch,
+        base_sequence: header.base_sequence,
+        transactional: attributes.is_transactional(),
+        control: attributes.is_control(),
+        delete_horizon,
+    });
+    for (record, _) in records.zip(stay).filter(|(_, stays)| **stays) {
+        let RecordView {
+            offset,
+            timestamp,
+            key,
+            value,
+            headers,
+        } = record.map_err(damaged)?;
+        let headers: Vec<_> = headers.collect();
+        let record = NewRecord {
+            timestamp,
+            key,
+            value,
+            headers: &headers,
+        };
+        builder.append_at(offset, &record);
+    }
+    builder.extend_to(header.last_offset());
+    Ok(builder.finish())
+}
+
+fn damaged(error: impl std::error::Error + Send + Sync + 'static) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, error)
+}

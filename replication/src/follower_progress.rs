@@ -1,0 +1,253 @@
+//! The progress of one follower, as its fetches show it to the leader: how far it has replicated the log, and
+//! when it last had all of it.
+//!
+//! A follower that is always a little behind a busy leader is caught up: it is enough that a fetch reaches
+//! the log end that the leader had at the previous fetch.
+
+use std::time::{Duration, Instant};
+
+use protocol::ids::{BrokerEpoch, BrokerId, Offset};
+
+/// A follower's fetch, which the leader found to be of its own epoch and log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FollowerFetch {
+    /// The follower.
+    pub broker: BrokerId,
+    /// The broker epoch in which it fetches.
+    pub broker_epoch: BrokerEpoch,
+    /// The beginning of the follower's log.
+    pub log_start: Offset,
+    /// The offset it fetches from: it has all records below.
+    pub log_end: Offset,
+    /// When the leader read its own log end for this fetch.
+    pub at: Instant,
+}
+
+/// What the leader knows about the follower's broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum FollowerLiveness {
+    /// Nothing yet: it may not join, but it is waited for.
+    Unknown,
+    Alive(BrokerEpoch),
+    Gone,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct FollowerProgress {
+    pub(crate) broker: BrokerId,
+    pub(crate) log_start: Offset,
+    pub(crate) log_end: Offset,
+    registration: FollowerLiveness,
+    /// The broker epoch of its last fetch.
+    fetched_as: BrokerEpoch,
+    /// When it fetched last, and the leader's log end at that time.
+    last_fetch: Option<(Instant, Offset)>,
+    /// When it last had the whole log; none if that is too long ago.
+    caught_up: Option<Instant>,
+}
+
+impl FollowerProgress {
+    /// A follower that has not fetched yet. If it is in sync, it was `caught_up` when the epoch began.
+    pub(crate) fn new(broker: BrokerId, caught_up: Option<Instant>) -> FollowerProgress {
+        FollowerProgress {
+            broker,
+            log_start: Offset::ZERO,
+            log_end: Offset::ZERO,
+            registration: FollowerLiveness::Unknown,
+            fetched_as: BrokerEpoch::NONE,
+            last_fetch: None,
+            caught_up,
+        }
+    }
+
+    /// The broker was registered again, or is not alive.
+    pub(crate) fn on_registration(&mut self, registered: Option<BrokerEpoch>) {
+        self.registration = registered.map_or(FollowerLiveness::Gone, FollowerLiveness::Alive);
+    }
+
+    /// Returns false for a fetch that the broker sent before it was last started: it may have lost its log
+    /// since then.
+    pub(crate) fn on_fetch(&mut self, fetch: &FollowerFetch, leader_end: Offset) -> bool {
+        let newest = self.fetched_as.max(self.registered());
+        if fetch.broker_epoch != BrokerEpoch::NONE && fetch.broker_epoch < newest {
+            return false;
+        }
+        if self.fetched_as != BrokerEpoch::NONE && fetch.broker_epoch > self.fetched_as {
+            (self.last_fetch, self.caught_up) = (None, None);
+        }
+        self.fetched_as = fetch.broker_epoch;
+        self.log_start = fetch.log_start;
+        self.log_end = fetch.log_end.min(leader_end);
+        if self.log_end == leader_end {
+            self.caught_up = Some(fetch.at);
+        } else if let Some((at, leader_end)) = self.last_fetch
+            && self.log_end >= leader_end
+        {
+            self.caught_up = self.caught_up.max(Some(at));
+        }
+        self.last_fetch = Some((fetch.at, leader_end));
+        true
+    }
+
+    /// The follower fetched again at `at`, and nothing had changed since its fetch before.
+    pub(crate) fn on_unchanged_fetch(&mut self, at: Instant) {
+        let Some((last, leader_end)) = &mut self.last_fetch else {
+            return;
+        };
+        if at > *last {
+            *last = at;
+            if self.log_end == *leader_end {
+                self.caught_up = Some(at);
+            }
+        }
+    }
+
+    /// The follower no longer counts as caught up if it has not been for `lag_max`.
+    pub(crate) fn expire(&mut self, now: Instant, lag_max: Duration, leader_end: Offset) {
+        let is_late = |at: &Instant| now.saturating_duration_since(*at) > lag_max;
+        if self.log_end < leader_end && self.caught_up.as_ref().is_some_and(is_late) {
+            self.caught_up = None;
+        }
+    }
+
+    pub(crate) fn is_caught_up(&self) -> bool {
+        self.caught_up.is_some()
+    }
+
+    /// When it last had the whole log; none if that is too long ago.
+    pub(crate) fn caught_up_at(&self) -> Option<Instant> {
+        self.caught_up
+    }
+
+    /// Whether a consumer at `offset` can continue at this follower. It may wait there for later records.
+    pub(crate) fn can_continue_at(&self, offset: Offset) -> bool {
+        let has_fetched = self.last_fetch.is_some();
+        has_fetched && !self.is_gone() && (self.log_start..=self.log_end).contains(&offset)
+    }
+
+    /// Whether the process that fetched is alive. It may be registered more recently than the leader knows.
+    pub(crate) fn is_alive(&self) -> bool {
+        match self.registration {
+            FollowerLiveness::Alive(epoch) => {
+                self.fetched_as >= epoch || self.fetched_as == BrokerEpoch::NONE
+            }
+            FollowerLiveness::Unknown | FollowerLiveness::Gone => false,
+        }
+    }
+
+    /// Whether the broker is known not to be alive.
+    pub(crate) fn is_gone(&self) -> bool {
+        self.registration == FollowerLiveness::Gone
+    }
+
+    /// The broker epoch that a proposal names.
+    pub(crate) fn broker_epoch(&self) -> BrokerEpoch {
+        match self.fetched_as {
+            BrokerEpoch::NONE => self.registered(),
+            fetched_as => fetched_as,
+        }
+    }
+
+    fn registered(&self) -> BrokerEpoch {
+        match self.registration {
+            FollowerLiveness::Alive(epoch) => epoch,
+            FollowerLiveness::Unknown | FollowerLiveness::Gone => BrokerEpoch::NONE,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LAG_MAX: Duration = Duration::from_secs(30);
+
+    struct Follower {
+        progress: FollowerProgress,
+        start: Instant,
+    }
+
+    impl Follower {
+        fn new() -> Follower {
+            let start = Instant::now();
+            let mut progress = FollowerProgress::new(BrokerId(1), Some(start));
+            progress.on_registration(Some(BrokerEpoch(7)));
+            Follower { progress, start }
+        }
+
+        fn fetch(&mut self, second: u64, epoch: i64, log_end: i64, leader_end: i64) -> bool {
+            let fetch = FollowerFetch {
+                broker: BrokerId(1),
+                broker_epoch: BrokerEpoch(epoch),
+                log_start: Offset::ZERO,
+                log_end: Offset(log_end),
+                at: self.start + Duration::from_secs(second),
+            };
+            self.progress.on_fetch(&fetch, Offset(leader_end))
+        }
+
+        fn is_caught_up(&mut self, second: u64, leader_end: i64) -> bool {
+            let now = self.start + Duration::from_secs(second);
+            self.progress.expire(now, LAG_MAX, Offset(leader_end));
+            self.progress.is_caught_up()
+        }
+    }
+
+    #[test]
+    fn a_follower_that_never_fetches_is_late_after_the_lag() {
+        let mut follower = Follower::new();
+        assert!(follower.is_caught_up(31, 0), "the log is empty");
+        assert!(follower.is_caught_up(30, 1));
+        assert!(!follower.is_caught_up(31, 1));
+    }
+
+    #[test]
+    fn a_follower_that_keeps_up_with_a_busy_leader_is_caught_up() {
+        let mut follower = Follower::new();
+        for second in 1..100 {
+            let end = second as i64 * 10;
+            follower.fetch(second, 7, end - 10, end);
+            assert!(follower.is_caught_up(second, end), "{second}");
+        }
+        for second in 100..140 {
+            follower.fetch(second, 7, 985, 2_000);
+        }
+        assert!(!follower.is_caught_up(140, 2_000));
+    }
+
+    #[test]
+    fn fetches_without_changes_count_as_caught_up() {
+        let mut follower = Follower::new();
+        let unchanged = |follower: &mut Follower, second| {
+            let at = follower.start + Duration::from_secs(second);
+            follower.progress.on_unchanged_fetch(at);
+        };
+        unchanged(&mut follower, 5);
+        assert!(!follower.is_caught_up(31, 10), "it has never fetched");
+        follower.fetch(40, 7, 10, 10);
+        unchanged(&mut follower, 100);
+        assert!(follower.is_caught_up(130, 11));
+        assert!(!follower.is_caught_up(131, 11));
+        follower.fetch(140, 7, 10, 11);
+        unchanged(&mut follower, 150);
+        assert!(!follower.is_caught_up(150, 11), "it lacks a record");
+    }
+
+    #[test]
+    fn a_restarted_follower_begins_again() {
+        let mut follower = Follower::new();
+        assert!(follower.fetch(1, 7, 10, 10));
+        follower.progress.on_registration(Some(BrokerEpoch(8)));
+        assert!(!follower.progress.is_alive());
+        assert!(!follower.fetch(2, 7, 10, 10), "sent before the restart");
+        assert!(follower.fetch(3, 8, 0, 10));
+        assert!(follower.progress.is_alive());
+        assert!(
+            follower.fetch(3, 9, 0, 10),
+            "its next registration is not known yet"
+        );
+        assert!(follower.progress.is_alive());
+        assert!(!follower.is_caught_up(3, 10));
+        assert_eq!(follower.progress.log_end, Offset::ZERO);
+    }
+}

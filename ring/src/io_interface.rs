@@ -1,0 +1,48 @@
+//! The kernel interface that a runtime uses.
+
+use crate::uring_setup::{self, UringSetupError};
+use std::sync::OnceLock;
+
+/// The kernel interface of a runtime.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IoInterface {
+    /// One io_uring per thread.
+    IoUring,
+    /// epoll for sockets, and helper threads for calls that may wait for a disk. For kernels and
+    /// sandboxes without io_uring; needs more system calls.
+    Epoll,
+}
+
+/// Environment variable with the default interface: `io_uring` or `epoll`.
+const VARIABLE: &str = "CHIPLOG_IO";
+
+impl IoInterface {
+    /// Checks whether an io_uring can be created, and returns the reason if not.
+    pub fn probe_io_uring() -> Result<(), UringSetupError> {
+        const ENTRIES: u32 = 8;
+        uring_setup::set_up(
+            ENTRIES,
+            ENTRIES,
+            uring_setup::UringTaskWorkMode::Cooperative,
+        )
+        .map(drop)
+    }
+}
+
+impl Default for IoInterface {
+    /// The interface named by the environment variable `CHIPLOG_IO`; otherwise io_uring if
+    /// available.
+    ///
+    /// # Panics
+    /// If the variable has another value.
+    fn default() -> Self {
+        static DEFAULT: OnceLock<IoInterface> = OnceLock::new();
+        *DEFAULT.get_or_init(|| match std::env::var(VARIABLE).as_deref() {
+            Ok("io_uring") => Self::IoUring,
+            Ok("epoll") => Self::Epoll,
+            Ok(other) => panic!("{VARIABLE}={other}: it must be io_uring or epoll"),
+            Err(_) if Self::probe_io_uring().is_ok() => Self::IoUring,
+            Err(_) => Self::Epoll,
+        })
+    }
+}

@@ -1,0 +1,180 @@
+//! Sends a list of bytes and file slices over a stream, in order.
+//!
+//! Bytes are sent by non-blocking `sendmsg(2)`, slices by non-blocking `sendfile(2)` without
+//! copying. Bytes before a slice are sent with MSG_MORE, so that they share a segment with it. If
+//! the socket is full, the ring waits until it is writable. Slices that are not in the page cache
+//! are loaded through the ring first, so that `sendfile` does not block the thread. For files that
+//! are never cached, slices are read through the ring and sent from a buffer.
+//!
+//! Small responses are also sent by system call and not by operations of the ring, since that was
+//! measured to be cheaper: the kernel does the same work, but entering it costs
+//! less than a completion and a second poll of the task, and the peer's next request often arrives
+//! before the following receive.
+//!
+//! Invariants: a stream sends at most [`BYTES_PER_POLL`] before other tasks run. After an error, an
+//! unknown part was sent, and the stream must be closed.
+
+use crate::buffer::PooledBuffer;
+use crate::executor::yield_now;
+use crate::file::File;
+use crate::in_flight::VectoredBuffers;
+use crate::net::TcpStream;
+use bytes::{Buf, Bytes};
+use std::io;
+
+/// Maximum number of bytes that one stream sends before other tasks run.
+const BYTES_PER_POLL: usize = 1 << 20;
+
+/// Size of a read from a file that is never cached.
+const COPY_BYTES: u64 = 128 << 10;
+
+/// A part of the data to send.
+#[derive(Clone, Debug)]
+pub enum OutgoingChunk {
+    /// Bytes that are sent from memory.
+    Bytes(Bytes),
+    /// A slice of a file, which must contain it completely.
+    File {
+        /// The file.
+        file: File,
+        /// Position of the slice in the file.
+        position: u64,
+        /// Its length in bytes.
+        len: u32,
+    },
+}
+
+/// What follows the bytes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FollowingChunk {
+    Nothing,
+    Slice,
+}
+
+impl TcpStream {
+    /// Sends all `pieces`, in order. One caller at a time.
+    pub async fn send_pieces(&self, pieces: Vec<OutgoingChunk>) -> io::Result<()> {
+        let mut run = Vec::new();
+        for piece in pieces {
+            match piece {
+                OutgoingChunk::Bytes(bytes) => run.push(bytes),
+                OutgoingChunk::File {
+                    file,
+                    position,
+                    len,
+                } => {
+                    self.send_gathered(std::mem::take(&mut run), FollowingChunk::Slice)
+                        .await?;
+                    self.send_slice(&file, position, u64::from(len)).await?;
+                }
+            }
+        }
+        match run.len() {
+            0 => Ok(()),
+            1 => self.send(run.swap_remove(0)).await,
+            _ => self.send_gathered(run, FollowingChunk::Nothing).await,
+        }
+    }
+
+    /// Sends all of `bytes`.
+    pub async fn send(&self, mut bytes: Bytes) -> io::Result<()> {
+        loop {
+            let len = bytes.len().min(BYTES_PER_POLL);
+            bytes.advance(self.sent_or_wait(self.send_now(&bytes[..len])).await?);
+            if bytes.is_empty() {
+                return Ok(());
+            }
+            yield_now().await;
+        }
+    }
+
+    fn send_now(&self, bytes: &[u8]) -> io::Result<usize> {
+        let (to, flags) = (
+            self.descriptor().raw(),
+            libc::MSG_NOSIGNAL | libc::MSG_DONTWAIT,
+        );
+        // SAFETY: the bytes are borrowed through the call.
+        bytes_or_errno(unsafe { libc::send(to, bytes.as_ptr().cast(), bytes.len(), flags) })
+    }
+
+    /// Sends all of `pieces`, in few system calls.
+    async fn send_gathered(&self, pieces: Vec<Bytes>, next: FollowingChunk) -> io::Result<()> {
+        let mut gather = VectoredBuffers::new(pieces);
+        let more = if next == FollowingChunk::Slice {
+            libc::MSG_MORE
+        } else {
+            0
+        };
+        let flags = libc::MSG_NOSIGNAL | libc::MSG_DONTWAIT | more;
+        while !gather.is_done() {
+            gather.prepare(BYTES_PER_POLL);
+            // SAFETY: header, vectors and pieces are behind the gather, which lives through it.
+            let sent = unsafe { libc::sendmsg(self.descriptor().raw(), &gather.header, flags) };
+            gather.advance(self.sent_or_wait(bytes_or_errno(sent)).await?);
+            if !gather.is_done() {
+                yield_now().await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn send_slice(&self, file: &File, mut position: u64, len: u64) -> io::Result<()> {
+        let end = position + len;
+        while position < end {
+            let bytes = (BYTES_PER_POLL as u64).min(end - position);
+            if !file.ensure_cached(position, bytes).await? {
+                position += self.send_copy(file, position, bytes).await?;
+                continue;
+            }
+            let piece_end = position + bytes;
+            while position < piece_end {
+                file.wait_for_read_lock(position).await?;
+                let sent = self.sendfile(file, position, piece_end - position);
+                if let Ok(0) = sent {
+                    return Err(io::ErrorKind::UnexpectedEof.into());
+                }
+                position += self.sent_or_wait(sent).await? as u64;
+            }
+            if position < end {
+                yield_now().await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the beginning of a slice from a buffer, and returns the number of bytes.
+    async fn send_copy(&self, file: &File, position: u64, bytes: u64) -> io::Result<u64> {
+        let len = COPY_BYTES.min(bytes) as usize;
+        let (read, buffer) = file.read_exact_at(PooledBuffer::new(), len, position).await;
+        read?;
+        let sent = self.send_now(&buffer);
+        // Free the memory before waiting for the peer.
+        drop(buffer);
+        Ok(self.sent_or_wait(sent).await? as u64)
+    }
+
+    /// Returns an error if the peer has closed the connection, since Rust programs ignore SIGPIPE.
+    fn sendfile(&self, file: &File, position: u64, bytes: u64) -> io::Result<usize> {
+        let mut offset = libc::off_t::try_from(position)
+            .map_err(|_| io::Error::from_raw_os_error(libc::EINVAL))?;
+        let (to, from) = (self.descriptor().raw(), file.descriptor.raw());
+        // SAFETY: the offset lives through the call; the socket does not block.
+        bytes_or_errno(unsafe { libc::sendfile(to, from, &mut offset, bytes as usize) })
+    }
+
+    /// The number of sent bytes. If the socket was full, waits until it is writable and returns 0.
+    async fn sent_or_wait(&self, sent: io::Result<usize>) -> io::Result<usize> {
+        match sent {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                self.ready(libc::POLLOUT).await?;
+                Ok(0)
+            }
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(0),
+            sent => sent,
+        }
+    }
+}
+
+fn bytes_or_errno(returned: libc::ssize_t) -> io::Result<usize> {
+    usize::try_from(returned).map_err(|_| io::Error::last_os_error())
+}

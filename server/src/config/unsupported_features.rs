@@ -1,0 +1,76 @@
+//! Rejects settings for unsupported features if starting without the feature would be unsafe.
+
+use super::load::reject;
+use super::{ConfigError, ConfigValues, zookeeper};
+
+/// Returns an error for a setting that must not be ignored.
+pub(super) fn check(values: &ConfigValues) -> Result<(), ConfigError> {
+    match values.text("zookeeper.connect") {
+        Some(_) => zookeeper::check(values)?,
+        None => check_stands_alone(values)?,
+    }
+    check_values_are_written_out(values)?;
+    if let Some(class) = values.text("authorizer.class.name") {
+        return reject(format!(
+            "authorizer.class.name={class}: this version has no authorizer yet and would let \
+             every client do everything; remove the key if that is meant"
+        ));
+    }
+    if values.flag("remote.log.storage.system.enable") {
+        return reject("remote.log.storage.system.enable: tiered storage is not supported");
+    }
+    for key in [
+        "create.topic.policy.class.name",
+        "alter.config.policy.class.name",
+    ] {
+        if let Some(class) = values.text(key) {
+            return reject(format!("{key}={class}: Java policies cannot be loaded"));
+        }
+    }
+    Ok(())
+}
+
+/// Rejects `${provider:name}` if config providers are set, since it would be used literally.
+fn check_values_are_written_out(values: &ConfigValues) -> Result<(), ConfigError> {
+    let mut given = values.given().iter();
+    match given.find(|(_, value)| value.contains("${")) {
+        Some((key, _)) if values.is_given("config.providers") => reject(format!(
+            "{key} has its value from config.providers, whose Java classes cannot be loaded: write \
+             the value itself, or give it with --override"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Rejects the role of a node in a larger cluster. The node would start a cluster of its own in
+/// directories that belong to the other one.
+fn check_stands_alone(values: &ConfigValues) -> Result<(), ConfigError> {
+    let roles = values.words("process.roles");
+    if !roles.is_empty() && !roles.iter().any(|role| role == "broker") {
+        return reject(format!(
+            "process.roles={}: this version is broker and controller in one and cannot be a \
+             controller alone yet; add broker to start a standalone node",
+            roles.join(",")
+        ));
+    }
+    let voters = values.words("controller.quorum.voters");
+    let controllers = values.words("controller.quorum.bootstrap.servers");
+    if roles == ["broker"] && !controllers.is_empty() {
+        return reject(format!(
+            "controller.quorum.bootstrap.servers={}: with process.roles=broker this is a broker of a \
+             KRaft cluster, which this version cannot join yet; remove the key to start a standalone node",
+            controllers.join(",")
+        ));
+    }
+    let this = values.whole("node.id").to_string();
+    let is_this = |voter: &String| voter.split('@').next() == Some(this.as_str());
+    if !voters.iter().all(is_this) {
+        return reject(format!(
+            "controller.quorum.voters={}: this version keeps its metadata itself and cannot join \
+             a quorum of other nodes yet; name node {this} alone, or remove the key, to start a \
+             standalone node",
+            voters.join(",")
+        ));
+    }
+    Ok(())
+}

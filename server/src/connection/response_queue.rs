@@ -1,0 +1,170 @@
+//! Sends the responses of a connection in the order of its requests.
+//!
+//! Invariant: a response is sent after all earlier requests have completed.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use ring::event::LocalNotify;
+
+use crate::request::RequestOutcome;
+
+/// The responses of one connection, with a slot for each request in flight.
+pub struct ResponseQueue {
+    slots: RefCell<VecDeque<Option<RequestOutcome>>>,
+    /// The number of the request at the front.
+    front: Cell<u64>,
+    changed: LocalNotify,
+    drained: LocalNotify,
+}
+
+/// The slot for one response. If it is dropped without one, the connection is closed.
+pub struct ResponseSlot {
+    queue: Rc<ResponseQueue>,
+    number: u64,
+    filled: bool,
+}
+
+impl ResponseQueue {
+    pub fn new() -> Rc<ResponseQueue> {
+        Rc::new(ResponseQueue {
+            slots: RefCell::new(VecDeque::new()),
+            front: Cell::new(0),
+            changed: LocalNotify::new(),
+            drained: LocalNotify::new(),
+        })
+    }
+
+    /// Reserves the slot for the next response.
+    pub fn reserve(self: &Rc<Self>) -> ResponseSlot {
+        let mut slots = self.slots.borrow_mut();
+        slots.push_back(None);
+        let number = self.front.get() + slots.len() as u64 - 1;
+        ResponseSlot {
+            queue: self.clone(),
+            number,
+            filled: false,
+        }
+    }
+
+    /// Whether no request is in flight.
+    pub fn is_empty(&self) -> bool {
+        self.slots.borrow().is_empty()
+    }
+
+    /// Waits until fewer than `requests` are in flight.
+    pub async fn wait_below(&self, requests: usize) {
+        while self.slots.borrow().len() >= requests {
+            self.drained.wait().await;
+        }
+    }
+
+    /// The number of requests so far.
+    pub fn begun(&self) -> u64 {
+        self.front.get() + self.slots.borrow().len() as u64
+    }
+
+    /// Waits until the first `requests` of the connection have completed.
+    pub async fn wait_for_responses(&self, requests: u64) {
+        while self.front.get() < requests {
+            self.drained.wait().await;
+        }
+    }
+
+    /// Waits for outcomes that can be sent, and returns them in order.
+    pub async fn ready(&self) -> Vec<RequestOutcome> {
+        loop {
+            let ready = self.take_ready();
+            if !ready.is_empty() {
+                self.drained.notify();
+                return ready;
+            }
+            self.changed.wait().await;
+        }
+    }
+
+    fn take_ready(&self) -> Vec<RequestOutcome> {
+        let mut ready = Vec::new();
+        let mut slots = self.slots.borrow_mut();
+        while let Some(Some(_)) = slots.front() {
+            ready.extend(slots.pop_front().flatten());
+            self.front.set(self.front.get() + 1);
+        }
+        ready
+    }
+
+    fn fill(&self, number: u64, outcome: RequestOutcome) {
+        let index = (number - self.front.get()) as usize;
+        let mut slots = self.slots.borrow_mut();
+        slots[index] = Some(outcome);
+        drop(slots);
+        if index == 0 {
+            self.changed.notify();
+        }
+    }
+}
+
+impl ResponseSlot {
+    /// Sets the outcome of the request.
+    pub fn fill(mut self, outcome: RequestOutcome) {
+        self.filled = true;
+        self.queue.fill(self.number, outcome);
+    }
+}
+
+impl Drop for ResponseSlot {
+    fn drop(&mut self) {
+        if !self.filled {
+            let reason = "its request was dropped unanswered".to_owned();
+            self.queue.fill(self.number, RequestOutcome::Close(reason));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ring::net::OutgoingChunk;
+
+    use super::*;
+
+    fn respond(text: &'static str) -> RequestOutcome {
+        RequestOutcome::Response(vec![OutgoingChunk::Bytes(bytes::Bytes::from_static(
+            text.as_bytes(),
+        ))])
+    }
+
+    fn texts(outcomes: &[RequestOutcome]) -> Vec<String> {
+        let text = |outcome: &RequestOutcome| match outcome {
+            RequestOutcome::Response(pieces) => match &pieces[0] {
+                OutgoingChunk::Bytes(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+                OutgoingChunk::File { .. } => "file".to_owned(),
+            },
+            RequestOutcome::NoResponse => "none".to_owned(),
+            RequestOutcome::Close(reason) => reason.clone(),
+        };
+        outcomes.iter().map(text).collect()
+    }
+
+    #[test]
+    fn replies_are_sent_in_request_order() {
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).expect("a ring");
+        runtime.block_on(async {
+            let queue = ResponseQueue::new();
+            let (first, second, third) = (queue.reserve(), queue.reserve(), queue.reserve());
+            third.fill(respond("3"));
+            first.fill(respond("1"));
+            assert_eq!(texts(&queue.ready().await), ["1"]);
+            second.fill(RequestOutcome::NoResponse);
+            assert_eq!(texts(&queue.ready().await), ["none", "3"]);
+            assert!(queue.is_empty());
+            drop(queue.reserve());
+            let closed = queue.ready().await;
+            assert!(
+                matches!(&closed[..], [RequestOutcome::Close(_)]),
+                "{:?}",
+                texts(&closed)
+            );
+        });
+    }
+}

@@ -1,0 +1,114 @@
+//! Appends the markers that end a transaction to its partitions.
+//!
+//! This is requested by the transaction coordinator and by WriteTxnMarkers. A marker in a partition
+//! of `__consumer_offsets` also ends the transaction for the group coordinator there.
+
+use std::rc::Rc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use coordinator::state_machine::TxnBatchProducer;
+use engine::append::AppendOrigin;
+use protocol::batch::control::{EndTransactionMarker, TransactionResult};
+use protocol::error::ErrorCode;
+use protocol::ids::PartitionIndex;
+
+use crate::clock;
+use crate::coordination::groups;
+use crate::partition::result_collector::ResultCollector;
+use crate::partition::{Acks, AppendOutcome, DelayedProduce, PartitionKey};
+use crate::routing::split_by_shard::PartitionsByShard;
+use crate::shard::Shard;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+
+/// The end of a producer's transaction.
+#[derive(Clone, Copy, Debug)]
+pub struct TxnMarker {
+    pub producer: TxnBatchProducer,
+    /// Whether the transaction was committed or aborted.
+    pub result: TransactionResult,
+    /// The epoch of the transaction coordinator.
+    pub coordinator_epoch: i32,
+}
+
+/// Appends markers to the partitions of one shard. Returns an error code for each.
+struct AppendTxnMarkers {
+    deadline: Instant,
+    markers: Vec<(TxnMarker, PartitionKey)>,
+}
+
+/// Appends markers, each to the partition of a topic with this name, and waits for all in-sync
+/// replicas. Returns an error code for each, UNKNOWN_TOPIC_OR_PARTITION if the partition does not
+/// exist. A partition whose replicas are slow does not delay the markers of the others.
+pub async fn write<'a>(
+    shard: &Rc<Shard>,
+    markers: impl Iterator<Item = (TxnMarker, &'a str, PartitionIndex)>,
+) -> Vec<ErrorCode> {
+    let deadline = ring::timer::now() + shard.config.request_timeout;
+    let image = shard.image();
+    let mut scatter = PartitionsByShard::new(shard.count());
+    for (marker, topic, partition) in markers {
+        let known = image.topic(topic);
+        match known.filter(|known| known.partition(partition).is_some()) {
+            None => scatter.add_result(ErrorCode::UnknownTopicOrPartition),
+            Some(known) => {
+                let key = PartitionKey {
+                    topic_id: known.id,
+                    partition,
+                };
+                scatter.add(shard.owner(&key), (marker, key));
+            }
+        }
+    }
+    let shard_request = |markers| AppendTxnMarkers { deadline, markers };
+    scatter.gather(shard, shard_request).await
+}
+
+impl ShardRequest for AppendTxnMarkers {
+    type Response = Vec<ErrorCode>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ErrorCode>>) {
+        let gather = ResultCollector::new(self.markers.len(), |errors| done.put(errors));
+        for (slot, (marker, key)) in self.markers.into_iter().enumerate() {
+            let ready = shard.hosted(&key).and_then(|partition| {
+                partition.require_in_sync()?;
+                Ok(partition)
+            });
+            match ready {
+                Err(error) => gather.put(slot, error),
+                Ok(partition) => {
+                    let (home, gather) = (shard.clone(), gather.clone());
+                    let written = move |outcomes: Vec<AppendOutcome>| {
+                        let outcome = &outcomes[0];
+                        if outcome.error == ErrorCode::None {
+                            let TxnMarker {
+                                producer, result, ..
+                            } = marker;
+                            let at = outcome.base_offset;
+                            groups::marker_appended(&home, &key, producer, result, at);
+                        }
+                        gather.put(slot, outcome.error);
+                    };
+                    let wait = DelayedProduce {
+                        acks: Acks::All,
+                        deadline: self.deadline,
+                        gather: ResultCollector::new(1, written),
+                        slot: 0,
+                    };
+                    partition.append(marker.batch(), AppendOrigin::Coordinator, wait);
+                }
+            }
+        }
+    }
+}
+
+impl TxnMarker {
+    fn batch(&self) -> Bytes {
+        let end = EndTransactionMarker {
+            result: self.result,
+            coordinator_epoch: self.coordinator_epoch,
+        };
+        let TxnBatchProducer { id, epoch } = self.producer;
+        Bytes::from(end.batch(id, epoch, clock::now_ms()))
+    }
+}

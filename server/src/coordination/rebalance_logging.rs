@@ -1,0 +1,77 @@
+//! Logs the rebalances of groups with their causes.
+
+use std::mem::discriminant;
+
+use coordinator::group::log_events::{
+    GroupLogEvent, RebalanceCause, RebalanceCauseKind, RebalanceEvent,
+};
+
+use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::text::QuotedText;
+
+/// A group that cannot become stable rebalances as fast as its members rejoin.
+static LINES: LogRateLimit = LogRateLimit::new(1000, 10);
+
+/// Logs what happened to a group.
+pub fn log(report: &GroupLogEvent) {
+    let (what, cause) = match &report.event {
+        RebalanceEvent::Rebalance(cause) => ("a group begins to rebalance", Some(cause)),
+        RebalanceEvent::Removed(cause) => (
+            "a group has lost a member during its rebalance",
+            Some(cause),
+        ),
+        RebalanceEvent::Replaced(cause) => ("a group continues without a rebalance", Some(cause)),
+        RebalanceEvent::Stable { .. } => ("a group is stable after its rebalance", None),
+        RebalanceEvent::Empty => ("a group is empty after its rebalance", None),
+    };
+    let subject = (&report.group, what, cause.map(|it| discriminant(&it.kind)));
+    let Some(more) = LINES.due(subject) else {
+        return;
+    };
+    let (group, generation) = (QuotedText(&report.group), report.generation);
+    match (cause, &report.event) {
+        (
+            Some(RebalanceCause {
+                kind,
+                member,
+                client_reason,
+            }),
+            _,
+        ) => tracing::info!(
+            %group,
+            generation,
+            member = %QuotedText(member),
+            client_reason = client_reason.as_deref().map(|it| tracing::field::display(QuotedText(it))),
+            "{what}, because {}{more}",
+            reason(*kind)
+        ),
+        (None, RebalanceEvent::Stable { members }) => {
+            tracing::info!(%group, generation, members, "{what}{more}")
+        }
+        (None, _) => tracing::info!(%group, generation, "{what}{more}"),
+    }
+}
+
+fn reason(kind: RebalanceCauseKind) -> String {
+    let text = match kind {
+        RebalanceCauseKind::Joined => "a new member has joined",
+        RebalanceCauseKind::MetadataChanged => "a member has changed its subscription or metadata",
+        RebalanceCauseKind::LeaderRejoined => "its leader has joined again",
+        RebalanceCauseKind::Restarted => "a static member has restarted",
+        RebalanceCauseKind::Left => "a member has left",
+        RebalanceCauseKind::SessionExpired => {
+            "a member's session has expired: no heartbeat within session.timeout.ms"
+        }
+        RebalanceCauseKind::JoinMissed => {
+            "the member did not join within its rebalance timeout (max.poll.interval.ms)"
+        }
+        RebalanceCauseKind::SyncMissed => {
+            "a member did not request its assignment within its rebalance timeout"
+        }
+        RebalanceCauseKind::TooManyMembers => "it has more than group.max.size members",
+        RebalanceCauseKind::NotStored(error) => {
+            return format!("its state could not be stored: {}", error.name());
+        }
+    };
+    text.to_owned()
+}

@@ -1,0 +1,96 @@
+//! Stores in each log directory what the broker last saw in ZooKeeper. Blocking.
+
+use std::path::Path;
+
+use controller::zk_broker::{LastSeenZkState, is_older_copy};
+use controller::zookeeper::MetadataChangeCount;
+use engine::ZooKeeperCheckpoint;
+use engine::directory::LogDirectory;
+use engine::log::Log;
+use protocol::ids::BrokerId;
+
+use super::LogDirectories;
+use crate::logging::repeated;
+
+/// Returns the latest that one of the directories has seen of this cluster.
+pub(super) fn read<'a>(
+    directories: impl Iterator<Item = &'a Path>,
+    cluster_id: &str,
+) -> Option<LastSeenZkState> {
+    let checkpoints = directories.filter_map(|path| {
+        ZooKeeperCheckpoint::read(path).unwrap_or_else(|error| {
+            let file = path.join(ZooKeeperCheckpoint::FILE);
+            tracing::warn!(file = %file.display(), %error, "ignoring a file that cannot be read");
+            None
+        })
+    });
+    let own = checkpoints.filter(|checkpoint| checkpoint.cluster_id == cluster_id);
+    let latest = own.max_by_key(|checkpoint| checkpoint.change_count)?;
+    Some(LastSeenZkState {
+        cluster_id: latest.cluster_id,
+        broker: latest.broker,
+        count: MetadataChangeCount(latest.change_count),
+    })
+}
+
+impl LogDirectories {
+    /// The number of directories, including those that have failed.
+    pub fn count(&self) -> usize {
+        self.all.len()
+    }
+
+    /// Whether each directory is older than this broker left it, given its stored count in ZooKeeper.
+    pub fn older_copies(
+        &self,
+        cluster_id: &str,
+        broker: BrokerId,
+        stored: Option<MetadataChangeCount>,
+    ) -> Vec<bool> {
+        let is_older = |directory: &LogDirectory| {
+            // The start has reported a file that cannot be read.
+            let found = ZooKeeperCheckpoint::read(directory.path()).ok().flatten();
+            let own = found.filter(|it| it.cluster_id == cluster_id && it.broker == broker);
+            is_older_copy(own.map(|it| it.change_count), stored.map(|it| it.0))
+        };
+        self.all.iter().map(is_older).collect()
+    }
+
+    /// Whether a log is in one of the directories that [`LogDirectories::older_copies`] has found.
+    pub fn is_in_older_copy(&self, log: &Log, older_copies: &[bool]) -> bool {
+        let mut directories = self.all.iter().zip(older_copies);
+        directories.any(|(it, is_older)| *is_older && Some(it.path()) == log.directory().parent())
+    }
+
+    /// Whether only Kafka, or a version without change counts, has used the directories.
+    pub(super) fn have_no_count(&self) -> bool {
+        let mut files = self
+            .all
+            .iter()
+            .map(|it| ZooKeeperCheckpoint::read(it.path()));
+        files.all(|file| matches!(file, Ok(None)))
+    }
+
+    /// Writes to the directory with this index, unless it has failed. Returns false after an error, which is logged.
+    pub fn write_last_seen(&self, directory: usize, seen: &LastSeenZkState) -> bool {
+        if !self.is_usable(directory) {
+            return true;
+        }
+        let directory = &self.all[directory];
+        let written = directory.write_zookeeper_checkpoint(&ZooKeeperCheckpoint {
+            cluster_id: seen.cluster_id.clone(),
+            broker: seen.broker,
+            change_count: seen.count.0,
+        });
+        let file = directory.path().join(ZooKeeperCheckpoint::FILE);
+        if let Err(error) = &written
+            && let Some(more) = repeated::due(file.display().to_string())
+        {
+            tracing::warn!(
+                file = %file.display(),
+                %error,
+                "could not write a checkpoint; retrying after the next change of metadata{more}"
+            );
+        }
+        written.is_ok()
+    }
+}

@@ -1,0 +1,173 @@
+//! Logs that could not be opened or created, and are retried.
+//!
+//! Invariant: a partition that may have a log in some directory never gets an empty one in another,
+//! as in Kafka's `LogManager.getOrCreateLog`.
+
+use std::collections::{HashMap, HashSet};
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use engine::config::LogConfig;
+use engine::log::Log;
+use engine::{LogOpenError, TopicPartition};
+use protocol::ids::Uuid;
+
+use super::LogDirectories;
+use crate::clock;
+
+/// The first and the longest pause before a log that could not be opened is retried. Opening may include a
+/// long recovery.
+const REOPEN_WAIT: Duration = Duration::from_secs(1);
+const REOPEN_WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// A log that could not be opened.
+pub(super) struct UnopenedLog {
+    /// The index of its directory.
+    directory: usize,
+    /// The time of the next attempt.
+    next: Instant,
+    /// The pause after that attempt.
+    wait: Duration,
+}
+
+/// The logs that are missing on this node.
+#[derive(Default)]
+pub(super) struct MissingLogs {
+    /// Logs that could not be opened.
+    unopened: Mutex<HashMap<TopicPartition, UnopenedLog>>,
+    /// Logs that could not be created, so no directory has them.
+    uncreated: Mutex<HashSet<(TopicPartition, Uuid)>>,
+}
+
+impl UnopenedLog {
+    /// Returns the directory, and whether the log is to be retried now.
+    fn begin_retry_if_due(&mut self) -> (usize, bool) {
+        let is_due = Instant::now() >= self.next;
+        if is_due {
+            self.next = Instant::now() + self.wait;
+            self.wait = (self.wait * 2).min(REOPEN_WAIT_MAX);
+        }
+        (self.directory, is_due)
+    }
+}
+
+impl MissingLogs {
+    /// Records that a log in the directory with this index could not be opened.
+    pub(super) fn add_unopened(&self, partition: TopicPartition, directory: usize) {
+        let log = UnopenedLog {
+            directory,
+            next: Instant::now() + REOPEN_WAIT,
+            wait: REOPEN_WAIT * 2,
+        };
+        self.unopened().insert(partition, log);
+    }
+
+    /// Removes a log that was renamed.
+    pub(super) fn forget(&self, partition: &TopicPartition) {
+        self.unopened().remove(partition);
+    }
+
+    /// Records whether the creation of a log failed.
+    pub(super) fn creation_ended(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        made: &Result<Log, LogOpenError>,
+    ) {
+        let log = (partition.clone(), topic_id);
+        match made {
+            Ok(_) => self.uncreated().remove(&log),
+            Err(_) => self.uncreated().insert(log),
+        };
+    }
+
+    /// Whether the directory with this index has logs that could not be opened.
+    pub(super) fn has_unopened(&self, directory: usize) -> bool {
+        self.unopened()
+            .values()
+            .any(|log| log.directory == directory)
+    }
+
+    /// Whether the log of a partition is in the directory with this index, and could not be opened.
+    pub(super) fn is_unopened_in(&self, partition: &TopicPartition, directory: usize) -> bool {
+        self.unopened()
+            .get(partition)
+            .is_some_and(|log| log.directory == directory)
+    }
+
+    /// Returns the logs in the directory with this index that could not be opened.
+    pub(super) fn unopened_in(&self, directory: usize) -> Vec<TopicPartition> {
+        let unopened = self.unopened();
+        let here = unopened
+            .iter()
+            .filter(|(_, log)| log.directory == directory);
+        here.map(|(partition, _)| partition.clone()).collect()
+    }
+
+    fn unopened(&self) -> MutexGuard<'_, HashMap<TopicPartition, UnopenedLog>> {
+        self.unopened.lock().expect("lock poisoned")
+    }
+
+    fn uncreated(&self) -> MutexGuard<'_, HashSet<(TopicPartition, Uuid)>> {
+        self.uncreated.lock().expect("lock poisoned")
+    }
+}
+
+impl LogDirectories {
+    /// Creates the log of a partition that exists in the metadata and was not found. Fails if the
+    /// log may be in a directory that is unavailable.
+    pub fn create_missing_log(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        config: Arc<LogConfig>,
+    ) -> Result<Log, LogOpenError> {
+        let is_unopened = self.missing.unopened().contains_key(partition);
+        let is_uncreated = self
+            .missing
+            .uncreated()
+            .contains(&(partition.clone(), topic_id));
+        let may_be_elsewhere = self.incomplete || self.failed_count() > 0;
+        if is_unopened || (may_be_elsewhere && !is_uncreated) {
+            let why = "its log cannot be opened, or may be in an unavailable directory";
+            return Err(unavailable(partition, why));
+        }
+        self.create_log(partition, topic_id, config)
+    }
+
+    /// Opens a log that could not be opened, if its pause is over, or creates a log that is
+    /// missing.
+    pub fn retry_log(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        config: Arc<LogConfig>,
+    ) -> Result<Log, LogOpenError> {
+        let unopened = self
+            .missing
+            .unopened()
+            .get_mut(partition)
+            .map(UnopenedLog::begin_retry_if_due);
+        let Some((n, is_due)) = unopened else {
+            return self.create_missing_log(partition, topic_id, config);
+        };
+        if !is_due || !self.is_usable(n) {
+            return Err(unavailable(partition, "its log cannot be opened"));
+        }
+        let log = self.all[n].open_log(partition, config, clock::now_ms())?;
+        let log = log.filter(|log| log.topic_id().is_none_or(|id| id == topic_id));
+        let mut log = log.ok_or_else(|| unavailable(partition, "its log no longer exists"))?;
+        self.restore_topic_id(&mut log, topic_id);
+        self.missing.unopened().remove(partition);
+        self.loads.lock().expect("lock poisoned")[n] += 1;
+        Ok(log)
+    }
+}
+
+fn unavailable(partition: &TopicPartition, why: &str) -> LogOpenError {
+    LogOpenError::Io {
+        path: partition.to_string().into(),
+        source: io::Error::other(why),
+    }
+}

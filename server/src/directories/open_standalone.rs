@@ -1,0 +1,356 @@
+//! Opens the directories of a standalone node at startup, in this order: read the contents of all
+//! (`locate_metadata_log`); open those that are not empty; replay the metadata log; find those that are
+//! missing (`missing_directories`); then open the empty ones, and write `meta.properties` where it is
+//! incomplete.
+//!
+//! All functions block on the disk. Invariant: a failed start creates no `meta.properties`, unless
+//! the metadata log exists.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+
+use controller::image::MetadataImage;
+use controller::replica_directories::directory_of;
+use controller::topic_name;
+use engine::config::LogConfig;
+use engine::directory::{LogDirectory, LogDirectoryError};
+use engine::log::Log;
+use engine::{
+    DirectoryContents, LogOpenError, MetaProperties, MetaPropertiesVersion, TopicPartition,
+    identity_file,
+};
+use protocol::ids::{PartitionIndex, Uuid};
+
+use super::locate_metadata_log::{
+    DirectoriesDescription, DirectoryLayoutError, DirectoryScan, MetadataLogLocation,
+    ScannedDirectory, summarize,
+};
+use super::missing_directories::{MissingDirectories, PresentDirectories, absent};
+use super::missing_logs::MissingLogs;
+use super::{LogDirectories, LogDirectoriesError};
+use crate::clock;
+use crate::config::ServerConfig;
+use crate::config::zk_mode_hints::ZkModeHints;
+use crate::entropy::random_uuid;
+
+/// Opens the directories of a starting standalone node, before its metadata is known.
+pub struct StandaloneDirectoryOpener {
+    survey: DirectoryScan,
+    decision: MetadataLogLocation,
+    cluster_id: String,
+    /// In the order of the scan; `None` if the directory is empty or unusable.
+    opened: Vec<Option<LogDirectory>>,
+}
+
+impl StandaloneDirectoryOpener {
+    /// Reads the contents of all directories, and opens and locks those that are not empty.
+    pub fn begin(config: &ServerConfig) -> Result<StandaloneDirectoryOpener, LogDirectoriesError> {
+        let mut survey = survey(config);
+        let decision = survey.decide()?;
+        survey.reject_zk_broker(&decision, &ZkModeHints::of(&config.values))?;
+        let metadata = survey.directories[decision.metadata].name();
+        let known = decision.cluster_id.clone();
+        let cluster_id = known.unwrap_or_else(|| random_uuid().to_string());
+        let message = match decision.is_new {
+            true => "creating the metadata log",
+            false => "opening the metadata log",
+        };
+        tracing::info!(
+            directory = metadata,
+            cluster = cluster_id,
+            found = %survey.describe(),
+            "{message}"
+        );
+        if let Some(wanted) = survey.metadata_log_dir.filter(|n| *n != decision.metadata) {
+            tracing::warn!(
+                "metadata.log.dir is {}, but the metadata log is in {metadata} and is used there; \
+                 to move it, stop the node and move the directory __cluster_metadata-0",
+                survey.directories[wanted].name()
+            );
+        }
+        if decision.metadata < survey.log_dirs {
+            survey.directories.truncate(survey.log_dirs);
+        }
+        let mut opening = StandaloneDirectoryOpener {
+            opened: survey.directories.iter().map(|_| None).collect(),
+            survey,
+            decision,
+            cluster_id,
+        };
+        for n in 0..opening.opened.len() {
+            if n == opening.decision.metadata || !opening.survey.directories[n].is_empty() {
+                opening.open(n)?;
+            }
+        }
+        Ok(opening)
+    }
+
+    /// The cluster id.
+    pub fn cluster_id(&self) -> &str {
+        &self.cluster_id
+    }
+
+    /// Opens the metadata log, or creates it.
+    pub fn open_metadata_log(&self, config: Arc<LogConfig>) -> Result<Log, LogOpenError> {
+        let partition = &TopicPartition::new(topic_name::CLUSTER_METADATA, PartitionIndex(0));
+        let directory = self.opened[self.decision.metadata].as_ref();
+        let directory = directory.expect("the node does not start without it");
+        match directory.open_log(partition, config.clone(), clock::now_ms())? {
+            Some(log) => Ok(log),
+            None => directory.create_log(partition, Uuid::METADATA_TOPIC, config, clock::now_ms()),
+        }
+    }
+
+    /// Opens the empty directories, unless a directory is missing that one of them may replace, and
+    /// writes `meta.properties` where it is incomplete.
+    pub fn finish(
+        mut self,
+        config: &ServerConfig,
+        image: &MetadataImage,
+    ) -> Result<LogDirectories, LogDirectoriesError> {
+        let mut ids = self.directory_ids(image)?;
+        let absent = self.absent(config, image, &ids);
+        if !absent.is_empty() {
+            let what = self.describe_absent(&absent);
+            let is_of_zookeeper = |one: &ScannedDirectory| {
+                let identity = one.identity();
+                identity.is_some_and(|identity| identity.version == MetaPropertiesVersion::V0)
+            };
+            if self.survey.directories.iter().any(is_of_zookeeper) {
+                // Only topics that are found are adopted: those in the missing directory would be
+                // deleted.
+                return Err(DirectoryLayoutError::Absent(what).into());
+            }
+            tracing::error!("{what}");
+        }
+        for n in 0..self.opened.len() {
+            if self.opened[n].is_none()
+                && self.survey.directories[n].is_empty()
+                && absent.is_empty()
+            {
+                self.open(n)?;
+                ids.insert(n, random_uuid());
+            }
+        }
+        if self.opened[..self.survey.log_dirs]
+            .iter()
+            .all(Option::is_none)
+        {
+            return Err(DirectoryLayoutError::NoneUsable(self.survey.describe()).into());
+        }
+        let metadata = self.decision.metadata;
+        let others = (0..self.opened.len()).filter(|n| *n != metadata);
+        for n in std::iter::once(metadata).chain(others) {
+            if let Some(directory) = &self.opened[n] {
+                self.claim(directory, config, ids[&n])?;
+            }
+        }
+        Ok(self.into_directories(&ids, absent))
+    }
+
+    fn into_directories(
+        self,
+        ids: &HashMap<usize, Uuid>,
+        absent: MissingDirectories,
+    ) -> LogDirectories {
+        let log_dirs = self.survey.log_dirs;
+        let usable: Vec<usize> = (0..self.opened.len())
+            .filter(|n| self.opened[*n].is_some())
+            .collect();
+        let for_partitions = usable.iter().filter(|n| **n < log_dirs).count();
+        let metadata = usable.iter().position(|n| *n == self.decision.metadata);
+        LogDirectories {
+            ids: usable.iter().map(|n| ids[n]).collect(),
+            loads: Mutex::new(vec![0; usable.len()]),
+            metadata: Some(metadata.expect("the node does not start without it")),
+            for_partitions,
+            incomplete: for_partitions < log_dirs || !absent.is_empty(),
+            absent: absent.ids,
+            missing: MissingLogs::default(),
+            replicas: Default::default(),
+            requested: Mutex::default(),
+            all: self.opened.into_iter().flatten().collect(),
+        }
+    }
+
+    /// Opens a directory. If it cannot be read or written it is skipped, unless it is the only one
+    /// or that of the metadata log.
+    fn open(&mut self, n: usize) -> Result<(), LogDirectoriesError> {
+        let is_needed = self.survey.log_dirs == 1 || n == self.decision.metadata;
+        match LogDirectory::open(&self.survey.directories[n].path) {
+            Ok(directory) => self.opened[n] = Some(directory),
+            Err(LogDirectoryError::Io { path, source }) if !is_needed => {
+                tracing::error!(
+                    directory = %path.display(),
+                    error = %source,
+                    "could not use a log directory; its partitions are offline"
+                );
+            }
+            Err(error) => return Err(error.into()),
+        }
+        Ok(())
+    }
+
+    /// Returns the id of each open directory: its own, or else the one that the metadata has for
+    /// its replicas. Fails if nothing shows that the logs belong to this cluster.
+    fn directory_ids(
+        &self,
+        image: &MetadataImage,
+    ) -> Result<HashMap<usize, Uuid>, LogDirectoriesError> {
+        let mut ids: HashMap<usize, Uuid> = HashMap::new();
+        let opened = || self.opened.iter().enumerate();
+        let opened = || opened().filter_map(|(n, directory)| Some((n, directory.as_ref()?)));
+        for (n, directory) in opened() {
+            let own = directory
+                .identity()
+                .and_then(|identity| identity.directory_id);
+            // A copied meta.properties has the id of the original.
+            if let Some(own) = own.filter(|own| !ids.values().any(|known| known == own)) {
+                ids.insert(n, own);
+            }
+        }
+        for (n, directory) in opened() {
+            if ids.contains_key(&n) {
+                continue;
+            }
+            let survey = directory.survey().map_err(at(directory.path()))?;
+            let of_cluster = survey.iter().filter_map(|found| {
+                let topic = image.topic(&found.partition.topic)?;
+                let state = topic.partition(found.partition.partition)?;
+                (found.topic_id == Some(topic.id)).then_some(directory_of(state, self.survey.node))
+            });
+            let of_cluster: Vec<Option<Uuid>> = of_cluster.collect();
+            let recorded = of_cluster.iter().flatten();
+            let mut free = recorded.filter(|id| !ids.values().any(|known| known == *id));
+            let id = free.next().copied().unwrap_or_else(random_uuid);
+            if directory.identity().is_none() && !self.decision.is_new {
+                let file = identity_file(directory.path()).display().to_string();
+                if n != self.decision.metadata && of_cluster.is_empty() {
+                    let found = self.survey.directories[n].describe();
+                    return Err(
+                        DirectoryLayoutError::UnknownLogs(DirectoriesDescription(found)).into(),
+                    );
+                }
+                tracing::warn!(
+                    %file,
+                    cluster = self.cluster_id,
+                    directory = %id,
+                    logs = of_cluster.len(),
+                    "creating a missing meta.properties: the directory has the metadata log, or \
+                     logs of this cluster's topics"
+                );
+            }
+            ids.insert(n, id);
+        }
+        Ok(ids)
+    }
+
+    fn absent(
+        &self,
+        config: &ServerConfig,
+        image: &MetadataImage,
+        ids: &HashMap<usize, Uuid>,
+    ) -> MissingDirectories {
+        let mut logs = HashSet::new();
+        for directory in self.opened.iter().flatten() {
+            // A directory that can no longer be read is handled when its logs are loaded.
+            let copies = directory.future_logs().unwrap_or_default();
+            logs.extend(copies.into_iter().map(|copy| copy.partition));
+            logs.extend(directory.partitions().unwrap_or_default());
+        }
+        let ids: Vec<Uuid> = ids.values().copied().collect();
+        let present = PresentDirectories {
+            ids: &ids,
+            logs: &logs,
+            one_is_unknown: self.opened.iter().any(Option::is_none),
+            lost: &config.lost_log_dirs,
+        };
+        absent(image, self.survey.node, &present)
+    }
+
+    fn describe_absent(&self, absent: &MissingDirectories) -> DirectoriesDescription {
+        let unused = self.survey.directories.iter().zip(&self.opened);
+        let unused = unused.filter(|(_, opened)| opened.is_none());
+        let unused: Vec<String> = unused.map(|(one, _)| one.describe()).collect();
+        let unused = match unused.is_empty() {
+            true => "the directory is not in log.dirs".to_owned(),
+            false => format!("not used until then: {}", unused.join("; ")),
+        };
+        let ids: Vec<String> = absent.ids.iter().map(Uuid::to_string).collect();
+        let lost = match ids.is_empty() {
+            true => "If the directory is new, copy meta.properties into it without the line \
+                 directory.id"
+                .to_owned(),
+            false => format!(
+                "If the directory and its records are lost, start once with \
+                 --override chiplog.lost.log.dirs={}",
+                ids.join(",")
+            ),
+        };
+        DirectoriesDescription(format!(
+            "a log directory is missing, and the partitions in it are offline: {} ({unused}). \
+             Mount its disk or name it in log.dirs, and start again. {lost}",
+            summarize(&absent.partitions)
+        ))
+    }
+
+    /// Writes the node's identity into a directory where it is missing or incomplete.
+    fn claim(
+        &self,
+        directory: &LogDirectory,
+        config: &ServerConfig,
+        id: Uuid,
+    ) -> Result<(), LogDirectoriesError> {
+        let identity = directory.identity();
+        let claimed = MetaProperties {
+            version: identity
+                .as_ref()
+                .map_or(MetaPropertiesVersion::V1, |found| found.version),
+            node_id: Some(config.node_id),
+            cluster_id: Some(self.cluster_id.clone()),
+            directory_id: Some(id),
+            others: identity
+                .as_ref()
+                .map_or_else(BTreeMap::new, |found| found.others.clone()),
+        };
+        if identity.as_ref() == Some(&claimed) {
+            return Ok(());
+        }
+        directory
+            .write_identity(&claimed)
+            .map_err(at(directory.path()))
+    }
+}
+
+/// Reads the contents of every configured directory.
+pub(super) fn survey(config: &ServerConfig) -> DirectoryScan {
+    let look = |path: &Path| ScannedDirectory {
+        path: path.to_owned(),
+        contents: DirectoryContents::read(path).map_err(|error| error.to_string()),
+    };
+    let mut directories: Vec<ScannedDirectory> =
+        config.log_dirs.iter().map(|path| look(path)).collect();
+    let metadata_log_dir = config.metadata_log_dir.as_ref().map(|path| {
+        let configured = look(path);
+        let listed = directories
+            .iter()
+            .position(|one| one.is_same_as(&configured));
+        listed.unwrap_or_else(|| {
+            directories.push(configured);
+            directories.len() - 1
+        })
+    });
+    DirectoryScan {
+        node: config.node_id,
+        directories,
+        log_dirs: config.log_dirs.len(),
+        metadata_log_dir,
+    }
+}
+
+pub(super) fn at(path: &Path) -> impl FnOnce(io::Error) -> LogDirectoriesError {
+    let path = path.to_owned();
+    move |source| LogDirectoriesError::Io { path, source }
+}

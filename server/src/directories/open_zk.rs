@@ -1,0 +1,283 @@
+//! Opens the log directories of a broker in ZooKeeper mode. They contain no metadata, and their
+//! `meta.properties` has version 0, as that of a Kafka broker with ZooKeeper.
+//!
+//! All functions block on the disk. Nothing is changed if the directories do not belong to the cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use controller::zk_broker::LastSeenZkState;
+use engine::directory::{LogDirectory, LogDirectoryError};
+use engine::{MetaProperties, MetaPropertiesVersion, MetadataLogFiles};
+use protocol::ids::{BrokerId, Uuid};
+
+use super::last_seen_zk_state;
+use super::locate_metadata_log::{DirectoryLayoutError, DirectoryScan, ScannedDirectory};
+use super::missing_logs::MissingLogs;
+use super::open_standalone::{at, survey};
+use super::{LogDirectories, LogDirectoriesError, StandaloneMetadataLog};
+use crate::config::ServerConfig;
+use crate::entropy::random_uuid;
+
+/// Opens the directories of a starting broker in ZooKeeper mode, before it has an id.
+pub struct ZkDirectoryOpener {
+    survey: DirectoryScan,
+    /// The id in `meta.properties`.
+    found: Option<BrokerId>,
+    /// The directories once they are locked.
+    locked: Vec<Result<LogDirectory, LogDirectoryError>>,
+}
+
+impl ZkDirectoryOpener {
+    /// Reads the contents of all directories, and checks that they belong to ZooKeeper's cluster. If it has none,
+    /// they must not belong to any.
+    pub fn begin(
+        config: &ServerConfig,
+        cluster_id: Option<&str>,
+    ) -> Result<Self, LogDirectoriesError> {
+        let survey = survey(config);
+        let configured = config.zookeeper.as_ref().and_then(|it| it.broker_id);
+        let found = survey.identity_in(cluster_id, configured)?;
+        Ok(ZkDirectoryOpener {
+            survey,
+            found,
+            locked: Vec::new(),
+        })
+    }
+
+    /// The cluster that the configured directories name, if one does.
+    pub fn cluster_id(config: &ServerConfig) -> Option<String> {
+        let survey = survey(config);
+        let found = survey
+            .directories
+            .iter()
+            .filter_map(ScannedDirectory::found);
+        let mut identities = found.filter_map(|found| found.identity.clone()?.ok());
+        identities.find_map(|identity| identity.cluster_id)
+    }
+
+    /// The id that the broker had before, if there is one.
+    pub fn broker_id(&self) -> Option<BrokerId> {
+        self.found
+    }
+
+    /// The metadata log, if the broker has run as a standalone node since it was last in the cluster.
+    pub fn standalone_metadata_log(&self, cluster_id: &str) -> Option<StandaloneMetadataLog> {
+        let directories = || self.survey.directories.iter();
+        let was_member = directories().any(|it| it.version() == Some(MetaPropertiesVersion::V0));
+        let mut of_cluster = directories().filter(|it| {
+            let own = it.identity().and_then(|found| found.cluster_id.as_ref());
+            was_member && own.is_none_or(|id| id == cluster_id)
+        });
+        of_cluster.find_map(StandaloneMetadataLog::of)
+    }
+
+    /// What the broker last saw in the ZooKeeper of this cluster.
+    pub fn last_seen(&self, cluster_id: &str) -> Option<LastSeenZkState> {
+        let directories = self.survey.directories[..self.survey.log_dirs].iter();
+        let existing = directories.filter(|directory| directory.found().is_some());
+        last_seen_zk_state::read(existing.map(|directory| &*directory.path), cluster_id)
+    }
+
+    /// Creates and locks the directories. Fails if another process uses one, or if none can be used.
+    pub fn lock(&mut self) -> Result<(), LogDirectoriesError> {
+        for found in &self.survey.directories[..self.survey.log_dirs] {
+            match LogDirectory::open(&found.path) {
+                Err(error @ LogDirectoryError::InUse { .. }) => return Err(error.into()),
+                Err(error) if self.survey.log_dirs == 1 => return Err(error.into()),
+                opened => self.locked.push(opened),
+            }
+        }
+        match self.locked.iter().any(Result::is_ok) {
+            true => Ok(()),
+            false => Err(DirectoryLayoutError::NoneUsable(self.survey.describe()).into()),
+        }
+    }
+
+    /// Writes `meta.properties` where it is missing in the locked directories. One that cannot be
+    /// used is skipped, unless it is the only one.
+    pub fn finish(
+        self,
+        cluster_id: &str,
+        id: BrokerId,
+    ) -> Result<LogDirectories, LogDirectoriesError> {
+        let mut all = Vec::new();
+        let mut ids = Vec::new();
+        for (found, opened) in self.survey.directories.iter().zip(self.locked) {
+            let claimed = opened
+                .map_err(LogDirectoriesError::from)
+                .and_then(|directory| {
+                    let directory_id = Self::claim(&directory, cluster_id, id)?;
+                    Ok((directory, directory_id))
+                });
+            match claimed {
+                Ok((directory, directory_id)) => {
+                    all.push(directory);
+                    ids.push(directory_id);
+                }
+                Err(
+                    error @ (LogDirectoriesError::Directory(LogDirectoryError::Io { .. })
+                    | LogDirectoriesError::Io { .. }),
+                ) if self.survey.log_dirs > 1 => tracing::error!(
+                    directory = found.name(),
+                    %error,
+                    "could not use a log directory; its partitions are offline"
+                ),
+                Err(error) => return Err(error),
+            }
+        }
+        if all.is_empty() {
+            return Err(DirectoryLayoutError::NoneUsable(self.survey.describe()).into());
+        }
+        Ok(LogDirectories {
+            ids,
+            loads: Mutex::new(vec![0; all.len()]),
+            metadata: None,
+            for_partitions: all.len(),
+            incomplete: all.len() < self.survey.log_dirs,
+            absent: Vec::new(),
+            missing: MissingLogs::default(),
+            replicas: Default::default(),
+            requested: Mutex::default(),
+            all,
+        })
+    }
+
+    /// Writes the broker's identity if it is missing. Returns the id of the directory, which is only
+    /// written if the file has one.
+    fn claim(
+        directory: &LogDirectory,
+        cluster_id: &str,
+        id: BrokerId,
+    ) -> Result<Uuid, LogDirectoriesError> {
+        let identity = directory.identity();
+        let directory_id = identity.as_ref().and_then(|found| found.directory_id);
+        let claimed = MetaProperties {
+            version: MetaPropertiesVersion::V0,
+            node_id: Some(id),
+            cluster_id: Some(cluster_id.to_owned()),
+            directory_id,
+            others: identity
+                .as_ref()
+                .map_or_else(BTreeMap::new, |found| found.others.clone()),
+        };
+        if identity.as_ref() != Some(&claimed) {
+            let written = directory.write_identity(&claimed);
+            written.map_err(at(directory.path()))?;
+        }
+        Ok(directory_id.unwrap_or_else(random_uuid))
+    }
+}
+
+impl DirectoryScan {
+    /// Returns the broker id in the directories, which must belong to the cluster, and to the broker
+    /// with the configured id if there is one.
+    fn identity_in(
+        &self,
+        cluster_id: Option<&str>,
+        configured: Option<BrokerId>,
+    ) -> Result<Option<BrokerId>, DirectoryLayoutError> {
+        self.reject_overlaps()?;
+        let mut known = configured;
+        // Such a node has kept the id of its cluster, and may return to it.
+        let mut directories = self.directories.iter();
+        let was_member = directories.any(|it| it.version() == Some(MetaPropertiesVersion::V0));
+        for directory in &self.directories[..self.log_dirs] {
+            let Some(found) = directory.found() else {
+                continue;
+            };
+            let identity = match &found.identity {
+                Some(Err(reason)) => {
+                    return Err(DirectoryLayoutError::DamagedIdentity(reason.clone()));
+                }
+                Some(Ok(identity)) => Some(identity),
+                None => None,
+            };
+            let is_standalone = identity.is_some_and(|it| it.version == MetaPropertiesVersion::V1)
+                || !matches!(found.metadata_log, MetadataLogFiles::None);
+            if is_standalone && !was_member {
+                return Err(DirectoryLayoutError::StandaloneNode(directory.name()));
+            }
+            let Some(identity) = identity else {
+                continue;
+            };
+            self.check_cluster(directory, identity, cluster_id)?;
+            match (identity.node_id, known) {
+                (Some(found), Some(node)) if found != node => {
+                    return Err(DirectoryLayoutError::OtherNode {
+                        path: directory.name(),
+                        found,
+                        cluster: cluster_id.unwrap_or("(new)").to_owned(),
+                        node,
+                    });
+                }
+                (found, _) => known = known.or(found),
+            }
+        }
+        Ok(known)
+    }
+
+    fn check_cluster(
+        &self,
+        directory: &ScannedDirectory,
+        identity: &MetaProperties,
+        cluster_id: Option<&str>,
+    ) -> Result<(), DirectoryLayoutError> {
+        match (identity.cluster_id.as_deref(), cluster_id) {
+            (Some(found), Some(cluster)) if found != cluster => {
+                Err(DirectoryLayoutError::OtherZooKeeperCluster {
+                    path: directory.name(),
+                    found: found.to_owned(),
+                    cluster: cluster.to_owned(),
+                })
+            }
+            (Some(found), None) => Err(DirectoryLayoutError::EmptyZooKeeper {
+                path: directory.name(),
+                found: found.to_owned(),
+            }),
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::locate_metadata_log::tests::survey;
+    use super::*;
+
+    #[test]
+    fn directories_of_others_are_refused() {
+        let identity = |directories: &[&str], configured: Option<i32>| {
+            let found = survey(directories).identity_in(Some("c"), configured.map(BrokerId));
+            found
+                .map(|id| id.map(|id| id.0))
+                .map_err(|rejection| rejection.to_string())
+        };
+        assert_eq!(identity(&["", "absent"], None), Ok(None));
+        assert_eq!(identity(&["", "lock zk t-0"], None), Ok(Some(1)));
+        assert_eq!(identity(&["t-0", "unreadable"], Some(1)), Ok(Some(1)));
+        assert_eq!(identity(&["id", "zk metadata"], None), Ok(Some(1)));
+        for (directories, configured, expected) in [
+            (&["id"][..], 1, "/a belongs to a standalone node"),
+            (&["", "id metadata"], 1, "/b belongs to a standalone node"),
+            (
+                &["zk"],
+                2,
+                "/a belongs to node 1 of cluster c, not to node 2",
+            ),
+            (&["damaged"], 1, "no version"),
+        ] {
+            let rejection = identity(directories, Some(configured)).unwrap_err();
+            assert!(rejection.contains(expected), "{rejection}");
+        }
+        let other = survey(&["zk"]).identity_in(Some("d"), None).unwrap_err();
+        let expected = "/a belongs to cluster c, but zookeeper.connect leads to cluster d";
+        assert!(other.to_string().contains(expected), "{other}");
+        let empty = survey(&["zk"]).identity_in(None, None).unwrap_err();
+        assert!(
+            matches!(empty, DirectoryLayoutError::EmptyZooKeeper { .. }),
+            "{empty}"
+        );
+        assert_eq!(survey(&["t-0"]).identity_in(None, None), Ok(None));
+    }
+}

@@ -1,0 +1,124 @@
+//! Walks through the topics and partitions of a request, and serves up to [`STEPS_MAX`] of them at
+//! a time, so that the memory for a request does not grow with their number.
+
+use std::rc::Rc;
+
+use protocol::wire::Elements;
+
+use crate::routing::split_by_shard::PartitionsByShard;
+use crate::shard::messaging::ShardRequest;
+use crate::shard::{STEPS_MAX, Shard};
+
+/// One step of the iteration over a request's topics and partitions.
+pub enum TopicPartitionStep<T, P> {
+    /// The next topic.
+    Topic(T),
+    /// The next partition of the topic.
+    Partition(P),
+    /// The end of the topic's partitions.
+    End,
+}
+
+/// Lets other tasks run after every [`STEPS_MAX`] steps.
+pub async fn yield_between_steps(step: usize) {
+    if step % STEPS_MAX == STEPS_MAX - 1 {
+        ring::yield_now().await;
+    }
+}
+
+/// Iterates over a request's topics and partitions.
+pub struct TopicPartitionWalker<'a, T, P> {
+    topics: protocol::wire::ElementIter<'a, T>,
+    partitions_of: fn(&T) -> Elements<'a, P>,
+    partitions: Option<protocol::wire::ElementIter<'a, P>>,
+}
+
+impl<'a, T, P> TopicPartitionWalker<'a, T, P> {
+    /// A walk through `topics` and their partitions.
+    pub fn new(topics: &Elements<'a, T>, partitions_of: fn(&T) -> Elements<'a, P>) -> Self {
+        TopicPartitionWalker {
+            topics: topics.iter(),
+            partitions_of,
+            partitions: None,
+        }
+    }
+
+    /// Sends requests to the owning shards and writes their results. For each partition `plan`
+    /// adds one request or one result to the scatter. `write` gets the same steps, with the result of
+    /// each partition.
+    pub async fn send_request<S, A, Q>(
+        self,
+        shard: &Rc<Shard>,
+        plan: impl FnMut(TopicPartitionStep<T, P>, &mut PartitionsByShard<S, A>),
+        mut shard_request: impl FnMut(Vec<S>) -> Q,
+        write: impl FnMut(TopicPartitionStep<T, (P, A)>),
+    ) where
+        Q: ShardRequest<Response = Vec<A>>,
+    {
+        let gather = async |scatter: PartitionsByShard<S, A>| {
+            scatter.gather(shard, &mut shard_request).await
+        };
+        self.send_request_with(shard, plan, gather, write).await;
+    }
+
+    /// The same, with `gather` in place of [`PartitionsByShard::gather`].
+    pub async fn send_request_with<S, A>(
+        mut self,
+        shard: &Rc<Shard>,
+        mut plan: impl FnMut(TopicPartitionStep<T, P>, &mut PartitionsByShard<S, A>),
+        mut gather: impl AsyncFnMut(PartitionsByShard<S, A>) -> Vec<A>,
+        mut write: impl FnMut(TopicPartitionStep<T, (P, A)>),
+    ) {
+        let mut written = self.clone();
+        loop {
+            let mut scatter = PartitionsByShard::new(shard.count());
+            let mut steps = 0;
+            for step in self.by_ref().take(STEPS_MAX) {
+                plan(step, &mut scatter);
+                steps += 1;
+            }
+            let mut responses = gather(scatter).await.into_iter();
+            for step in written.by_ref().take(steps) {
+                write(match step {
+                    TopicPartitionStep::Topic(topic) => TopicPartitionStep::Topic(topic),
+                    TopicPartitionStep::Partition(part) => TopicPartitionStep::Partition((
+                        part,
+                        responses.next().expect("one answer for each partition"),
+                    )),
+                    TopicPartitionStep::End => TopicPartitionStep::End,
+                });
+            }
+            if steps < STEPS_MAX {
+                return;
+            }
+            ring::yield_now().await;
+        }
+    }
+}
+
+impl<T, P> Clone for TopicPartitionWalker<'_, T, P> {
+    fn clone(&self) -> Self {
+        TopicPartitionWalker {
+            topics: self.topics.clone(),
+            partitions_of: self.partitions_of,
+            partitions: self.partitions.clone(),
+        }
+    }
+}
+
+impl<T, P> Iterator for TopicPartitionWalker<'_, T, P> {
+    type Item = TopicPartitionStep<T, P>;
+
+    fn next(&mut self) -> Option<TopicPartitionStep<T, P>> {
+        if let Some(partitions) = &mut self.partitions {
+            let part = partitions.next();
+            if part.is_none() {
+                self.partitions = None;
+            }
+            return Some(part.map_or(TopicPartitionStep::End, TopicPartitionStep::Partition));
+        }
+        let topic = self.topics.next()?;
+        self.partitions = Some((self.partitions_of)(&topic).iter());
+        Some(TopicPartitionStep::Topic(topic))
+    }
+}

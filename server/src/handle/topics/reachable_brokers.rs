@@ -1,0 +1,78 @@
+//! Which leaders and replicas clients of a listener can reach, for responses that describe partitions.
+
+use std::borrow::Cow;
+
+use controller::image::{MetadataImage, PartitionImage};
+use protocol::error::ErrorCode;
+use protocol::ids::BrokerId;
+
+use crate::node::BrokerAddress;
+use crate::partition::PartitionKey;
+use crate::shard::Shard;
+
+/// The brokers that clients can reach.
+pub struct ReachableBrokers<'a> {
+    shard: &'a Shard,
+    image: &'a MetadataImage,
+    /// Sorted by id.
+    brokers: &'a [BrokerAddress],
+}
+
+impl<'a> ReachableBrokers<'a> {
+    /// `brokers` are those of `image` that have an endpoint for the listener.
+    pub fn new(shard: &'a Shard, image: &'a MetadataImage, brokers: &'a [BrokerAddress]) -> Self {
+        ReachableBrokers {
+            shard,
+            image,
+            brokers,
+        }
+    }
+
+    /// The leader of a partition: LEADER_NOT_AVAILABLE if there is none, LISTENER_NOT_FOUND if it
+    /// has no such listener.
+    pub fn leader(
+        &self,
+        key: &PartitionKey,
+        partition: &PartitionImage,
+    ) -> Result<BrokerId, ErrorCode> {
+        let leader = partition.leader.ok_or(ErrorCode::LeaderNotAvailable)?;
+        let is_own = leader == self.shard.node.broker_id;
+        if is_own && self.shard.node.offline.contains(key) {
+            return Err(ErrorCode::LeaderNotAvailable);
+        }
+        if self.has(leader) {
+            return Ok(leader);
+        }
+        let broker = self.image.broker(leader);
+        Err(match broker.is_some_and(|broker| !broker.fenced) {
+            true => ErrorCode::ListenerNotFound,
+            false => ErrorCode::LeaderNotAvailable,
+        })
+    }
+
+    /// Those of the brokers that clients can reach.
+    pub fn only<'b>(&self, brokers: &'b [BrokerId]) -> Cow<'b, [BrokerId]> {
+        match brokers.iter().all(|broker| self.has(*broker)) {
+            true => Cow::Borrowed(brokers),
+            false => brokers.iter().copied().filter(|it| self.has(*it)).collect(),
+        }
+    }
+
+    /// The replicas of a partition that are offline.
+    pub fn offline_replicas(&self, key: &PartitionKey, partition: &PartitionImage) -> Vec<i32> {
+        let me = self.shard.node.broker_id;
+        let is_broken = self.shard.node.offline.contains(key);
+        let others = partition
+            .offline_replicas()
+            .filter(|id| !is_broken || *id != me);
+        let own = is_broken.then_some(me);
+        others.chain(own).map(|id| id.0).collect()
+    }
+
+    fn has(&self, broker: BrokerId) -> bool {
+        let found = self
+            .brokers
+            .binary_search_by_key(&broker, |address| address.id);
+        found.is_ok()
+    }
+}

@@ -1,0 +1,409 @@
+//! A client connection to another broker. Requests are sent without waiting for the responses to earlier
+//! ones; responses arrive in the order of the requests.
+//!
+//! Used on one shard. Invariant: the connection is closed as soon as one response is late, so a later
+//! response is never mistaken for it.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use controller::image::AdvertisedEndpoint;
+use protocol::api::ApiKey;
+use protocol::messages::header::{RequestHeader, ResponseHeader};
+use protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
+use ring::event::{FirstFinished, LocalNotify, OneshotReceiver, OneshotSender, first_of, oneshot};
+use ring::net::{OutgoingChunk, TcpStream};
+
+use crate::request::SIZE_PREFIX_BYTES;
+use crate::request::frame::{FrameError, FrameReader};
+
+/// Why a request to another broker failed.
+#[derive(Debug, thiserror::Error)]
+pub enum BrokerConnectionError {
+    /// The address cannot be resolved or connected to.
+    #[error("cannot connect: {0}")]
+    Connect(#[source] io::Error),
+    /// The connection was not established within this time.
+    #[error("cannot connect within {0:?}")]
+    ConnectTimeout(Duration),
+    /// No response arrived within this time.
+    #[error("no answer within {0:?}")]
+    ResponseTimeout(Duration),
+    /// The connection ended before the response.
+    #[error("the connection was closed")]
+    Closed,
+    /// The response cannot be decoded.
+    #[error("the answer is not valid: {0}")]
+    InvalidResponse(#[from] DecodeError),
+    /// The request cannot be encoded.
+    #[error("the request cannot be encoded: {0}")]
+    InvalidRequest(#[from] EncodeError),
+}
+
+/// A pipelined connection to another broker. Dropping it closes the connection.
+pub struct BrokerConnection {
+    shared: Rc<BrokerConnectionState>,
+}
+
+struct BrokerConnectionState {
+    stream: TcpStream,
+    client_id: String,
+    next_correlation_id: Cell<i32>,
+    unsent: RefCell<Vec<OutgoingChunk>>,
+    /// Notified when there is something to send.
+    queued: LocalNotify,
+    in_flight: RefCell<VecDeque<InFlightRequest>>,
+    is_closed: Cell<bool>,
+    /// Part of a response has arrived.
+    is_receiving: Cell<bool>,
+}
+
+struct InFlightRequest {
+    correlation_id: i32,
+    frame: OneshotSender<Bytes>,
+}
+
+/// Why a connection ends. The requests in flight get [`BrokerConnectionError::Closed`].
+#[derive(Debug, thiserror::Error)]
+enum DisconnectReason {
+    #[error("the broker closed it")]
+    ByPeer,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    #[error("an answer that no request waits for")]
+    Unexpected,
+}
+
+/// A response that is not decoded yet.
+pub struct ResponseFrame {
+    /// The frame without its size.
+    pub frame: Bytes,
+    api: ApiKey,
+    version: i16,
+}
+
+/// The response to a request that was sent.
+#[must_use]
+pub struct PendingResponse {
+    frame: OneshotReceiver<Bytes>,
+    connection: Rc<BrokerConnectionState>,
+    api: ApiKey,
+    version: i16,
+}
+
+impl PendingResponse {
+    /// Waits for the response. Closes the connection if it takes longer than `timeout`.
+    pub async fn response(self, timeout: Duration) -> Result<ResponseFrame, BrokerConnectionError> {
+        let Ok(frame) = ring::timer::timeout(timeout, self.frame).await else {
+            self.connection.stream.shutdown();
+            return Err(BrokerConnectionError::ResponseTimeout(timeout));
+        };
+        Ok(ResponseFrame {
+            frame: frame.ok_or(BrokerConnectionError::Closed)?,
+            api: self.api,
+            version: self.version,
+        })
+    }
+}
+
+impl ResponseFrame {
+    /// Decodes the response.
+    pub fn decode<'a, T>(
+        &'a self,
+        decode: impl FnOnce(&mut Decoder<'a>, i16) -> Result<T, DecodeError>,
+    ) -> Result<T, BrokerConnectionError> {
+        let mut decoder = Decoder::from_peer(&self.frame);
+        let header_version = self.api.spec().response_header_version(self.version);
+        ResponseHeader::decode(&mut decoder, header_version)?;
+        Ok(decode(&mut decoder, self.version)?)
+    }
+}
+
+impl BrokerConnection {
+    /// Connects to a broker. `client_id` names this node in its requests.
+    pub async fn open(
+        endpoint: &AdvertisedEndpoint,
+        client_id: String,
+        timeout: Duration,
+    ) -> Result<BrokerConnection, BrokerConnectionError> {
+        let stream = ring::timer::timeout(timeout, connect(endpoint, timeout)).await;
+        let stream = stream
+            .map_err(|_| BrokerConnectionError::ConnectTimeout(timeout))?
+            .map_err(BrokerConnectionError::Connect)?;
+        let shared = Rc::new(BrokerConnectionState {
+            stream,
+            client_id,
+            next_correlation_id: Cell::new(0),
+            unsent: RefCell::default(),
+            queued: LocalNotify::new(),
+            in_flight: RefCell::default(),
+            is_closed: Cell::new(false),
+            is_receiving: Cell::new(false),
+        });
+        ring::spawn(shared.clone().run());
+        Ok(BrokerConnection { shared })
+    }
+
+    /// Sends a request whose body `encode` writes. It is queued for sending when this returns.
+    pub fn send_request(
+        &self,
+        api: ApiKey,
+        version: i16,
+        encode: impl FnOnce(&mut Encoder, i16) -> Result<(), EncodeError>,
+    ) -> Result<PendingResponse, BrokerConnectionError> {
+        Ok(PendingResponse {
+            frame: self.shared.send(api, version, encode)?,
+            connection: self.shared.clone(),
+            api,
+            version,
+        })
+    }
+
+    /// Whether part of a response has arrived.
+    pub fn is_receiving(&self) -> bool {
+        self.shared.is_receiving.get()
+    }
+
+    /// Whether the connection has ended.
+    pub fn is_closed(&self) -> bool {
+        self.shared.is_closed.get()
+    }
+}
+
+impl Drop for BrokerConnection {
+    fn drop(&mut self) {
+        self.shared.stream.shutdown();
+    }
+}
+
+/// Tries the addresses of the host one after the other.
+async fn connect(endpoint: &AdvertisedEndpoint, timeout: Duration) -> io::Result<TcpStream> {
+    let addresses = ring::net::resolve(&endpoint.host, endpoint.port).await?;
+    let share = timeout / addresses.len() as u32;
+    let mut failure = None;
+    for address in addresses {
+        match ring::timer::timeout(share, ring::net::connect(address)).await {
+            Ok(Ok(stream)) => {
+                stream.set_nodelay()?;
+                return Ok(stream);
+            }
+            Ok(Err(error)) => failure = Some(error),
+            Err(_) => failure = Some(io::ErrorKind::TimedOut.into()),
+        }
+    }
+    Err(failure.expect("a host has an address"))
+}
+
+impl BrokerConnectionState {
+    fn send(
+        &self,
+        api: ApiKey,
+        version: i16,
+        encode: impl FnOnce(&mut Encoder, i16) -> Result<(), EncodeError>,
+    ) -> Result<OneshotReceiver<Bytes>, BrokerConnectionError> {
+        if self.is_closed.get() {
+            return Err(BrokerConnectionError::Closed);
+        }
+        let correlation_id = self.next_correlation_id.get();
+        let mut encoder = Encoder::new();
+        encoder.i32(0); // The size, set at the end.
+        let header = RequestHeader {
+            request_api_key: api.code(),
+            request_api_version: version,
+            correlation_id,
+            client_id: Some(self.client_id.as_str().into()),
+        };
+        header.encode(&mut encoder, api.spec().request_header_version(version))?;
+        encode(&mut encoder, version)?;
+        let size = i32::try_from(encoder.len() - SIZE_PREFIX_BYTES);
+        encoder.patch_i32(0, size.map_err(|_| EncodeError::TooLong)?);
+        self.next_correlation_id.set(correlation_id.wrapping_add(1));
+        let (frame, response) = oneshot();
+        let in_flight = InFlightRequest {
+            correlation_id,
+            frame,
+        };
+        self.in_flight.borrow_mut().push_back(in_flight);
+        let request = Bytes::from(encoder.finish().bytes);
+        self.unsent.borrow_mut().push(OutgoingChunk::Bytes(request));
+        self.queued.notify();
+        Ok(response)
+    }
+
+    async fn run(self: Rc<Self>) {
+        let (FirstFinished::A(ended) | FirstFinished::B(ended)) =
+            first_of(self.receive(), self.send_queued()).await;
+        if let Err(reason) = ended {
+            tracing::debug!(client_id = %self.client_id, %reason, "a connection to a broker ended");
+        }
+        self.is_closed.set(true);
+        self.stream.shutdown();
+        self.in_flight.borrow_mut().clear();
+    }
+
+    async fn receive(&self) -> Result<(), DisconnectReason> {
+        let mut reader = FrameReader::of_responses();
+        let mut frames = Vec::new();
+        loop {
+            let (buffer, limit) = reader.take_buffer();
+            let (received, buffer) = self.stream.recv_at_most(buffer, limit).await;
+            if received? == 0 {
+                return Err(DisconnectReason::ByPeer);
+            }
+            reader.put_buffer(buffer, &mut frames)?;
+            self.is_receiving.set(reader.partial_bytes() > 0);
+            for frame in frames.drain(..) {
+                self.on_response(frame)?;
+            }
+        }
+    }
+
+    fn on_response(&self, frame: Bytes) -> Result<(), DisconnectReason> {
+        let found = frame.first_chunk().copied().map(i32::from_be_bytes);
+        let first = self.in_flight.borrow_mut().pop_front();
+        match first {
+            Some(first) if Some(first.correlation_id) == found => {
+                first.frame.send(frame);
+                Ok(())
+            }
+            _ => Err(DisconnectReason::Unexpected),
+        }
+    }
+
+    async fn send_queued(&self) -> Result<(), DisconnectReason> {
+        loop {
+            let pieces = std::mem::take(&mut *self.unsent.borrow_mut());
+            match pieces.is_empty() {
+                true => self.queued.wait().await,
+                false => self.stream.send_pieces(pieces).await.map(drop)?,
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use protocol::messages::controlled_shutdown::{
+        ControlledShutdownRequest, ControlledShutdownResponse,
+    };
+    use ring::buffer::PooledBuffer;
+    use ring::net::{ReusePort, TcpListener};
+
+    use super::*;
+
+    const VERSION: i16 = 0;
+    const SOON: Duration = Duration::from_millis(20);
+    const LATE: Duration = Duration::from_secs(20);
+
+    fn run(test: impl AsyncFnOnce(BrokerConnection, TcpStream)) {
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
+        runtime.block_on(async {
+            let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
+            let listener = TcpListener::bind(any, ReusePort::No, 16).unwrap();
+            let endpoint = AdvertisedEndpoint {
+                name: "PLAINTEXT".into(),
+                host: "localhost".into(),
+                port: listener.local_addr().unwrap().port(),
+                security_protocol: 0,
+            };
+            let connection = BrokerConnection::open(&endpoint, "1".into(), LATE)
+                .await
+                .unwrap();
+            test(connection, listener.accept().await.unwrap().0).await;
+        });
+    }
+
+    fn send_request(
+        connection: &BrokerConnection,
+        broker_id: i32,
+    ) -> Result<PendingResponse, BrokerConnectionError> {
+        let request = ControlledShutdownRequest {
+            broker_id,
+            ..Default::default()
+        };
+        connection.send_request(ApiKey::ControlledShutdown, VERSION, |encoder, version| {
+            request.encode(encoder, version)
+        })
+    }
+
+    /// The response to a request, with an error code.
+    fn response(correlation_id: i32, error_code: i16) -> Vec<OutgoingChunk> {
+        let mut encoder = Encoder::new();
+        encoder.i32(0);
+        encoder.i32(correlation_id);
+        let response = ControlledShutdownResponse {
+            error_code,
+            ..Default::default()
+        };
+        response.encode(&mut encoder, VERSION).unwrap();
+        encoder.patch_i32(0, encoder.len() as i32 - 4);
+        vec![OutgoingChunk::Bytes(encoder.finish().bytes.into())]
+    }
+
+    async fn error_code(pending: PendingResponse) -> Result<i16, BrokerConnectionError> {
+        let response = pending.response(LATE).await?;
+        Ok(response
+            .decode(ControlledShutdownResponse::decode)?
+            .error_code)
+    }
+
+    #[test]
+    fn requests_are_sent_before_earlier_answers_arrive() {
+        run(async |connection, peer| {
+            let pending = [1, 2].map(|broker| send_request(&connection, broker).unwrap());
+            let mut received = PooledBuffer::new();
+            while received.len() < 2 * 16 {
+                received = peer.recv(received).await.1;
+            }
+            assert_eq!(received[..16], *b"\0\0\0\x0c\0\x07\0\0\0\0\0\0\0\0\0\x01");
+            assert_eq!(received[16..], *b"\0\0\0\x0c\0\x07\0\0\0\0\0\x01\0\0\0\x02");
+            for (id, code) in [(0, 5), (1, 6)] {
+                peer.send_pieces(response(id, code)).await.unwrap();
+            }
+            let [first, second] = pending;
+            assert_eq!(error_code(first).await.unwrap(), 5);
+            assert_eq!(error_code(second).await.unwrap(), 6);
+        });
+    }
+
+    #[test]
+    fn a_late_answer_ends_the_connection() {
+        run(async |connection, peer| {
+            let [late, next] = [1, 2].map(|broker| send_request(&connection, broker).unwrap());
+            let missed = late.response(SOON).await;
+            assert!(matches!(
+                missed,
+                Err(BrokerConnectionError::ResponseTimeout(SOON))
+            ));
+            let ended = error_code(next).await;
+            assert!(
+                matches!(ended, Err(BrokerConnectionError::Closed)),
+                "{ended:?}"
+            );
+            assert!(connection.is_closed());
+            assert!(send_request(&connection, 3).is_err());
+            drop(peer);
+        });
+    }
+
+    #[test]
+    fn an_answer_to_another_request_ends_the_connection() {
+        run(async |connection, peer| {
+            let pending = send_request(&connection, 1).unwrap();
+            peer.send_pieces(response(7, 0)).await.unwrap();
+            let ended = error_code(pending).await;
+            assert!(
+                matches!(ended, Err(BrokerConnectionError::Closed)),
+                "{ended:?}"
+            );
+        });
+    }
+}

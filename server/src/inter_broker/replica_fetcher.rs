@@ -1,0 +1,86 @@
+//! Replicates the logs of partitions that this shard follows. There is one fetcher, with one connection, for
+//! each leader.
+//!
+//! The steps of a follower's fetch, in `fetch_loop`:
+//! 1. Follower: `fetch_request` names the partitions whose log end has changed.
+//! 2. Leader: `handle/records/fetch/follower_session` finds the session, and `routing/follower_sessions` its
+//!    changed partitions.
+//! 3. Leader: `fetch_partition` in `routing/fetch_records` checks the epoch, compares the logs and plans the read.
+//!    Its step `commit_replicated` advances the high watermark to what the followers have.
+//! 4. Leader: without records the fetch waits in `partition/pending_fetches`, and is then read again.
+//! 5. Follower: `fetch_response` gets the next step from `Follower::after_fetch`.
+//!    `partition/append_as_follower` appends the batches and takes the leader's high watermark, or
+//!    `partition/truncate_log` cuts a log that diverges.
+//!
+//! Owned by one shard. Invariant: a partition is fetched from one leader at most.
+
+mod fetch_loop;
+mod fetch_request;
+mod fetch_response;
+mod fetch_state;
+mod follower_throttle;
+mod leader_offsets;
+mod topic_names;
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+
+use protocol::ids::BrokerId;
+
+use crate::inter_broker::replica_fetcher::fetch_loop::ReplicaFetcher;
+use crate::partition::{Partition, PartitionKey};
+use crate::shard::Shard;
+use crate::shard::partition_observer::PartitionObserver;
+use crate::shard::trusted_keys::TrustedKeyMap;
+
+/// The fetchers of a shard.
+#[derive(Default)]
+pub struct ReplicaFetcherManager {
+    by_leader: RefCell<HashMap<BrokerId, Rc<ReplicaFetcher>>>,
+    leaders: RefCell<TrustedKeyMap<PartitionKey, BrokerId>>,
+}
+
+/// Fetches partitions for as long as the shard follows their leaders.
+pub struct ReplicaFetcherStarter;
+
+impl PartitionObserver for ReplicaFetcherStarter {
+    fn following_began(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
+        if shard.node.zk_broker().is_none() {
+            // The metadata of a former cluster may name other brokers.
+            return;
+        }
+        let fetchers = shard.service::<ReplicaFetcherManager>();
+        fetchers.stop(&partition.key);
+        if let Some(leader) = partition.followed_leader() {
+            fetchers.start(shard, leader, partition);
+        }
+    }
+
+    fn following_ended(&self, shard: &Shard, partition: &Partition) {
+        shard
+            .service::<ReplicaFetcherManager>()
+            .stop(&partition.key);
+    }
+}
+
+impl ReplicaFetcherManager {
+    fn start(&self, shard: &Rc<Shard>, leader: BrokerId, partition: &Rc<Partition>) {
+        let mut by_leader = self.by_leader.borrow_mut();
+        let fetcher = by_leader.entry(leader).or_insert_with(|| {
+            let fetcher = ReplicaFetcher::new(leader);
+            ring::spawn(fetcher.clone().run(shard.clone()));
+            fetcher
+        });
+        self.leaders.borrow_mut().insert(partition.key, leader);
+        fetcher.add(partition.clone());
+    }
+
+    fn stop(&self, key: &PartitionKey) {
+        if let Some(leader) = self.leaders.borrow_mut().remove(key)
+            && let Some(fetcher) = self.by_leader.borrow().get(&leader)
+        {
+            fetcher.remove(key);
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Tracks the fetch state of each partition that a fetcher replicates.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Instant;
+
+use replication::FetchPosition;
+
+use crate::inter_broker::backoff::RetryBackoff;
+use crate::partition::Partition;
+
+/// A partition that this node follows, with its state in the fetcher.
+pub struct FollowerPartition {
+    pub partition: Rc<Partition>,
+    /// The position in the last request that named it.
+    pub requested: Cell<Option<FetchPosition>>,
+    pub activity: Cell<PartitionFetchState>,
+    /// The backoff after rejected fetches. It is short at first: a new leader may not know its epoch yet, and
+    /// producers wait for this follower.
+    pub retry: RefCell<RetryBackoff>,
+}
+
+/// The state of a followed partition. Only those in `Fetching` are in the fetch session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PartitionFetchState {
+    /// Its next records are fetched.
+    Fetching,
+    /// Its log is written or truncated.
+    Busy,
+    /// Not fetched until this time.
+    Paused(Instant),
+    /// The leader's log start and end offsets are being requested.
+    OutOfRange,
+    /// Not fetched until the next leader epoch.
+    Stopped,
+}
+
+impl FollowerPartition {
+    /// A replica that is fetched.
+    pub fn new(partition: Rc<Partition>) -> Rc<FollowerPartition> {
+        Rc::new(FollowerPartition {
+            partition,
+            requested: Cell::new(None),
+            activity: Cell::new(PartitionFetchState::Fetching),
+            retry: RefCell::default(),
+        })
+    }
+
+    /// The activity that begins in place of `wanted`. A log without leader epochs is not fetched before it
+    /// is truncated, which follows from the leader's range.
+    pub fn permitted(&self, wanted: PartitionFetchState) -> PartitionFetchState {
+        if wanted == PartitionFetchState::Fetching
+            && let Some(position) = self.partition.unconfirmed_position()
+        {
+            self.requested.set(Some(position));
+            return PartitionFetchState::OutOfRange;
+        }
+        wanted
+    }
+}

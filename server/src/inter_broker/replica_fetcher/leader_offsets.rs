@@ -1,0 +1,132 @@
+//! Requests the leader's log start and end offsets, after a fetch was out of range, and before a log without
+//! leader epochs is truncated.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashMap};
+use std::rc::Rc;
+
+use protocol::api::ApiKey;
+use protocol::error::ErrorCode;
+use protocol::ids::Offset;
+use protocol::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
+};
+use replication::LeaderFetchResult;
+
+use super::fetch_loop::{ReplicaFetchError, ReplicaFetcher};
+use super::fetch_state::FollowerPartition;
+use crate::inter_broker::broker_connection::{
+    BrokerConnection, BrokerConnectionError, PendingResponse, ResponseFrame,
+};
+use crate::shard::Shard;
+
+/// The requested offset, as its timestamp in ListOffsets.
+#[derive(Clone, Copy)]
+enum LogBoundary {
+    /// The end of the log, for followers.
+    End = -1,
+    /// The log start offset.
+    Start = -2,
+}
+
+/// An offset for each topic name and partition index.
+type OffsetsByPartition = HashMap<(String, i32), Result<Offset, ErrorCode>>;
+
+impl ReplicaFetcher {
+    /// Finds the ranges of the partitions that are out of range, and where to continue.
+    pub(super) async fn find_ranges(
+        self: &Rc<Self>,
+        shard: &Shard,
+        connection: &BrokerConnection,
+    ) -> Result<(), ReplicaFetchError> {
+        let replicas = std::mem::take(&mut *self.out_of_range.borrow_mut());
+        if replicas.is_empty() {
+            return Ok(());
+        }
+        let found = self.continue_in_range(shard, connection, &replicas).await;
+        if found.is_err() {
+            // The next connection repeats the request.
+            self.out_of_range.borrow_mut().extend(replicas);
+        }
+        found
+    }
+
+    async fn continue_in_range(
+        self: &Rc<Self>,
+        shard: &Shard,
+        connection: &BrokerConnection,
+        replicas: &[Rc<FollowerPartition>],
+    ) -> Result<(), ReplicaFetchError> {
+        let timeout = shard.config.replication.socket_timeout;
+        let ends = send_request(shard, connection, replicas, LogBoundary::End)?;
+        let starts = send_request(shard, connection, replicas, LogBoundary::Start)?;
+        let ends = offsets(&ends.response(timeout).await?)?;
+        let starts = offsets(&starts.response(timeout).await?)?;
+        let missing = Err(ErrorCode::UnknownServerError);
+        for replica in replicas {
+            let partition = &replica.partition;
+            let name = (partition.topic.to_string(), partition.key.partition.0);
+            let bound =
+                |offsets: &OffsetsByPartition| offsets.get(&name).copied().unwrap_or(missing);
+            let range = bound(&starts).and_then(|start| Ok(start..bound(&ends)?));
+            let requested = replica.requested.get().expect("a fetch was out of range");
+            let step = match range {
+                Ok(range) => partition.step_in_range(&requested, range),
+                Err(error) => {
+                    partition.step_after_fetch(&requested, LeaderFetchResult::Rejected(error))
+                }
+            };
+            self.take_step(shard, replica, step, None);
+        }
+        Ok(())
+    }
+}
+
+fn send_request(
+    shard: &Shard,
+    connection: &BrokerConnection,
+    replicas: &[Rc<FollowerPartition>],
+    bound: LogBoundary,
+) -> Result<PendingResponse, BrokerConnectionError> {
+    let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
+    for FollowerPartition { partition, .. } in replicas.iter().map(|replica| &**replica) {
+        let partitions = topics.entry(&partition.topic).or_default();
+        partitions.push(ListOffsetsPartition {
+            partition_index: partition.key.partition.0,
+            current_leader_epoch: partition.leader_epoch().0,
+            timestamp: bound as i64,
+            ..Default::default()
+        });
+    }
+    let topics = topics
+        .into_iter()
+        .map(|(name, partitions)| ListOffsetsTopic {
+            name: Cow::Borrowed(name),
+            partitions,
+        });
+    let request = ListOffsetsRequest {
+        replica_id: shard.node.broker_id.0,
+        topics: topics.collect(),
+        ..Default::default()
+    };
+    let version = shard.config.replication.request_versions.list_offsets;
+    connection.send_request(ApiKey::ListOffsets, version, |encoder, version| {
+        request.encode(encoder, version)
+    })
+}
+
+fn offsets(received: &ResponseFrame) -> Result<OffsetsByPartition, BrokerConnectionError> {
+    let response = received.decode(ListOffsetsResponse::decode)?;
+    let mut offsets = OffsetsByPartition::new();
+    for topic in &response.topics {
+        for partition in &topic.partitions {
+            let offset = match ErrorCode::from_code(partition.error_code) {
+                Some(ErrorCode::None) => Ok(Offset(partition.offset)),
+                error => Err(error.unwrap_or(ErrorCode::UnknownServerError)),
+            };
+            let name = (topic.name.to_string(), partition.partition_index);
+            offsets.insert(name, offset);
+        }
+    }
+    Ok(offsets)
+}

@@ -1,0 +1,116 @@
+//! Opens and closes listeners when `listeners` changes at run time (KIP-226). A listener with a new
+//! name is opened; one whose name was removed is closed with its connections.
+//!
+//! A broker in ZooKeeper mode also registers changed `advertised.listeners`, once they are open. If
+//! the port of an existing name changes, it listens on both until the next start, so that it is reached
+//! at whichever is advertised. On a standalone node that change has no effect, as in Kafka.
+//!
+//! This runs on the metadata shard, which accepts connections.
+
+use std::collections::HashSet;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::config::{ListenerEndpoint, ServerConfig};
+use crate::connection::registry::ConnectionRegistry;
+use crate::listeners::accept::{AcceptorHandle, BoundListener};
+use crate::listeners::{accept, advertised};
+use crate::shard::{Shard, ShardId};
+use crate::zk::endpoints;
+
+/// How often the settings are checked.
+const SETTINGS_INTERVAL: Duration = Duration::from_secs(1);
+
+struct OpenListener {
+    name: String,
+    /// The port that was bound.
+    port: u16,
+    number: usize,
+    accepting: AcceptorHandle,
+}
+
+/// Accepts connections on the bound listeners, and applies later changes.
+pub fn start(shard: &Rc<Shard>, bound: Vec<BoundListener>) {
+    let open = bound.into_iter().map(|bound| accept(shard, bound));
+    ring::spawn(follow(shard.clone(), open.collect(), shard.live()));
+}
+
+fn accept(shard: &Rc<Shard>, bound: BoundListener) -> OpenListener {
+    let (name, port) = bound.port();
+    if let Ok(address) = bound.socket.local_addr() {
+        tracing::info!("listening on {name}://{address}");
+    }
+    let number = shard.node.listener_names.number(&name);
+    OpenListener {
+        name,
+        port,
+        number,
+        accepting: accept::start_accepting(shard, number, bound.socket),
+    }
+}
+
+/// `advertising` is the configuration whose listeners are advertised.
+async fn follow(shard: Rc<Shard>, mut open: Vec<OpenListener>, mut advertising: Arc<ServerConfig>) {
+    let is_zk_broker = shard.node.zk_broker().is_some();
+    let is_open = |open: &[OpenListener], listener: &ListenerEndpoint| {
+        let has_port = |one: &OpenListener| !is_zk_broker || [0, one.port].contains(&listener.port);
+        open.iter()
+            .any(|one| one.name == listener.name && has_port(one))
+    };
+    let mut failed = HashSet::new();
+    let mut changed = None;
+    while !shard.is_stopping() {
+        let live = shard.live();
+        open.retain(|one| {
+            let stays = live.listeners.iter().any(|live| live.name == one.name);
+            if !stays {
+                close(&shard, one);
+            }
+            stays
+        });
+        failed.retain(|text: &String| live.listeners.iter().any(|live| live.to_string() == *text));
+        for listener in &live.listeners {
+            if is_open(&open, listener) {
+                continue;
+            }
+            let (config, added) = (live.clone(), listener.clone());
+            match on_own_thread(move || accept::bind_one(&added, &config)).await {
+                Ok(bound) => open.push(accept(&shard, bound)),
+                Err(error) if failed.insert(listener.to_string()) => {
+                    tracing::error!(%error, "could not open a listener; retrying");
+                }
+                Err(_) => {}
+            }
+        }
+        let are_open = live.listeners.iter().all(|it| is_open(&open, it));
+        if is_zk_broker && are_open && live.advertised_listeners != advertising.advertised_listeners
+        {
+            let ports = open.iter().map(|it| (it.name.clone(), it.port)).collect();
+            advertising = live.clone();
+            let found = on_own_thread(move || advertised::endpoints(&live, &ports)).await;
+            changed = Some(endpoints::ChangedEndpoints::new(found));
+        }
+        if let Some(changed) = &mut changed {
+            changed.register(&shard).await;
+        }
+        ring::timer::sleep(SETTINGS_INTERVAL).await;
+    }
+}
+
+/// Binding and resolving may block for seconds.
+async fn on_own_thread<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> T {
+    let thread = ring::BackgroundThreadPool::start("binding", 1);
+    thread.run(call).await
+}
+
+fn close(shard: &Rc<Shard>, closed: &OpenListener) {
+    tracing::info!(listener = closed.name, "closed a listener");
+    closed.accepting.end();
+    let number = closed.number;
+    for to in 0..shard.count() {
+        shard.post_to(ShardId(to), move |there| {
+            ConnectionRegistry::of(there).close_of_listener(number);
+        });
+    }
+}

@@ -1,0 +1,521 @@
+//! Runs one move. The copy is filled until it is close to the end of the log, the metadata records the new
+//! directory, and while writers wait the copy gets the rest and replaces the log.
+//!
+//! Data is copied in steps on a thread of the lowest priority; the shard only plans them. A failed
+//! step is retried, as a follower's fetch is. If the destination fails the move ends, if the source
+//! fails it waits.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use controller::replica_directories::AssignedDirectory;
+use controller::standalone_partition_change::TopicIdPartition;
+use controller::{ApiError, replica_directories};
+use engine::append::AppendError;
+use engine::log::Log;
+use engine::{
+    FutureLogChunk, FutureLogCopyError, FutureLogRead, FutureLogSwapError, LogRead, LogReadError,
+    LogReadRange,
+};
+use protocol::error::ErrorCode;
+use protocol::ids::{Offset, Uuid};
+
+use super::{LogDirMove, permit};
+use crate::clock;
+use crate::log_dir_moves::LogDirMoves;
+use crate::metadata::change::ChangeMetadata;
+use crate::partition::PartitionFilesGuard;
+use crate::shard::{METADATA_SHARD, Shard};
+
+/// If a step copies no more than this, the rest can be copied while writers wait.
+const CLOSE_BYTES: usize = 256 << 10;
+/// How often a throttled move checks the rate.
+const PACE_INTERVAL: Duration = Duration::from_millis(100);
+/// The size of a batch header. Batches with equal headers are taken as equal.
+const HEADER_BYTES: u32 = 61;
+
+/// Why a step of a move failed. The move is retried.
+#[derive(Debug, thiserror::Error)]
+enum LogDirMoveError {
+    #[error("the log cannot be read: {}", .0.name())]
+    Source(ErrorCode),
+    #[error(transparent)]
+    Copy(#[from] FutureLogCopyError),
+    #[error("the log has no records from offset {0} on")]
+    Gap(Offset),
+    #[error(transparent)]
+    Exchange(#[from] FutureLogSwapError),
+    #[error("its directory cannot be recorded in the metadata: {}", .0.code.name())]
+    Metadata(ApiError),
+}
+
+impl From<std::io::Error> for LogDirMoveError {
+    fn from(error: std::io::Error) -> LogDirMoveError {
+        LogDirMoveError::Copy(error.into())
+    }
+}
+
+impl From<AppendError> for LogDirMoveError {
+    fn from(error: AppendError) -> LogDirMoveError {
+        LogDirMoveError::Copy(error.into())
+    }
+}
+
+/// How close the copy is to its log after a step.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LogCopyProgress {
+    /// More has to be copied.
+    Behind,
+    /// Little or nothing is missing.
+    Close,
+    /// The move is over.
+    Over,
+}
+
+/// What a step did to the copy.
+enum LogCopyOutcome {
+    /// Appended this number of bytes.
+    Copied(usize),
+    /// Removed records. The copy continues at another offset.
+    Restarted,
+}
+
+/// The threads on which a step runs.
+#[derive(Clone, Copy)]
+enum LogCopyPriority {
+    /// In the background, at the configured rate.
+    Background,
+    /// Without delay, since writers wait.
+    WritersWait,
+}
+
+/// Runs a move until it is done or cancelled.
+pub(super) async fn run_move(
+    shard: Rc<Shard>,
+    log_move: Rc<LogDirMove>,
+    found_end: Option<Offset>,
+) {
+    let mut unchecked = found_end;
+    let mut last_error = String::new();
+    log_progress(&log_move, "moving a partition to another log directory");
+    log_move.partition.wait_for_cleaning().await;
+    if found_end.is_none() {
+        note_cleaned_to(&shard, &log_move);
+    }
+    while !log_move.is_over() && !end_if_destination_failed(&shard, &log_move) {
+        let slot = permit::take(&shard).await;
+        let result = advance(&shard, &log_move, &mut unchecked).await;
+        drop(slot);
+        if let Err(error) = result {
+            let text = error.to_string();
+            if text != last_error {
+                tracing::warn!(
+                    partition = %log_move.topic_partition(),
+                    error = %text,
+                    "could not continue moving a partition to another log directory; retrying"
+                );
+                last_error = text;
+            }
+            ring::timer::sleep(shard.live().replication.fetch_backoff.max(PACE_INTERVAL)).await;
+        }
+    }
+    LogDirMoves::of(&shard).forget(&log_move);
+    settle_assignment(&shard, &log_move).await;
+}
+
+/// The log is not compacted during the move, so the copy is as far compacted as the log is now.
+fn note_cleaned_to(shard: &Shard, log_move: &LogDirMove) {
+    if let Ok(cleaned_to) = log_move.partition.log().map(|log| log.cleaned_to())
+        && let Some(mut copy) = log_move.take()
+    {
+        copy.copy_cleaned_to(cleaned_to);
+        log_move.put_back(shard, copy);
+    }
+}
+
+fn log_progress(log_move: &LogDirMove, message: &str) {
+    tracing::info!(partition = %log_move.topic_partition(), directory = %log_move.to, "{message}");
+}
+
+/// Ends the move if the destination has failed. The copy is found again when the directory is back.
+fn end_if_destination_failed(shard: &Shard, log_move: &LogDirMove) -> bool {
+    if !shard.node.directories.has_failed(log_move.to) {
+        return false;
+    }
+    drop(log_move.take());
+    log_move.done();
+    log_progress(
+        log_move,
+        "cancelled the move of a partition: the log directory has failed",
+    );
+    true
+}
+
+async fn advance(
+    shard: &Rc<Shard>,
+    log_move: &LogDirMove,
+    unchecked: &mut Option<Offset>,
+) -> Result<(), LogDirMoveError> {
+    if let Some(end) = *unchecked {
+        check_found(shard, log_move, end).await?;
+        *unchecked = None;
+    }
+    copy_until_close(shard, log_move).await?;
+    let Some(mut copy) = log_move.take() else {
+        return Ok(());
+    };
+    let (copy, flushed) = LogDirMoves::of(shard)
+        .helpers(&shard.node)
+        .run(move || {
+            let flushed = copy.flush_blocking();
+            (copy, flushed)
+        })
+        .await;
+    log_move.put_back(shard, copy);
+    flushed?;
+    assign(shard, log_move, log_move.to)
+        .await
+        .map_err(LogDirMoveError::Metadata)?;
+    copy_until_close(shard, log_move).await?;
+    log_move.write_checkpoint(shard).await?;
+    put_in_place(shard, log_move).await
+}
+
+async fn copy_until_close(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<(), LogDirMoveError> {
+    loop {
+        wait_for_pace(shard, log_move).await;
+        match copy_step(shard, log_move, LogCopyPriority::Background).await? {
+            LogCopyProgress::Behind => {}
+            LogCopyProgress::Close | LogCopyProgress::Over => return Ok(()),
+        }
+    }
+}
+
+async fn wait_for_pace(shard: &Rc<Shard>, log_move: &LogDirMove) {
+    while !log_move.is_over() {
+        let rate = shard.live().replica_alter_log_dirs_io_max_bytes_per_second;
+        let (limiter, now) = (&shard.node.move_rate, ring::timer::now());
+        let wait = limiter
+            .lock()
+            .expect("lock poisoned")
+            .delay(rate as f64, now);
+        if wait.is_zero() {
+            return;
+        }
+        ring::timer::sleep(wait.min(PACE_INTERVAL)).await;
+    }
+}
+
+/// Copies the next batches, up to `replica.fetch.max.bytes` or one larger batch.
+async fn copy_step(
+    shard: &Rc<Shard>,
+    log_move: &LogDirMove,
+    priority: LogCopyPriority,
+) -> Result<LogCopyProgress, LogDirMoveError> {
+    let Some(mut copy) = log_move.take() else {
+        return Ok(LogCopyProgress::Over);
+    };
+    let goal = log_move
+        .partition
+        .log()
+        .ok()
+        .map(|log| log.log_end_offset());
+    let truncated_to = log_move.partition.take_truncated_to();
+    let planned = match truncated_to.filter(|end| *end < copy.log_end_offset()) {
+        Some(end) => Ok(LogCopyStep::Truncate(end)),
+        None => plan(shard, log_move, &mut copy),
+    };
+    let partition = log_move.topic_partition();
+    let next = match planned {
+        Ok(LogCopyStep::Read(read)) => read
+            .run()
+            .await
+            .map(LogCopyStep::Piece)
+            .map_err(LogDirMoveError::from),
+        other => other,
+    };
+    let log_start = match log_move.partition.log() {
+        Ok(log) => log.log_start_offset(),
+        Err(error) => {
+            log_move.put_back(shard, copy);
+            return Err(LogDirMoveError::Source(error));
+        }
+    };
+    let disk = copy.disk();
+    let work = move || {
+        let now = clock::now_ms();
+        let done = match next {
+            Err(error) => Err(error),
+            Ok(LogCopyStep::Piece(piece)) => match copy.copy_blocking(&piece, log_start, now) {
+                Err(FutureLogCopyError::DoesNotFit(at)) => {
+                    tracing::warn!(%partition, offset = at.0, "restarting the copy: it does not match the log");
+                    let begun = copy.restart_copy_at(log_start, now);
+                    begun
+                        .map(|()| LogCopyOutcome::Restarted)
+                        .map_err(LogDirMoveError::from)
+                }
+                other => other
+                    .map(LogCopyOutcome::Copied)
+                    .map_err(LogDirMoveError::from),
+            },
+            Ok(LogCopyStep::BeginAt(start)) => {
+                let begun = copy.restart_copy_at(start, now);
+                begun
+                    .map(|()| LogCopyOutcome::Restarted)
+                    .map_err(LogDirMoveError::from)
+            }
+            Ok(LogCopyStep::Truncate(end)) => {
+                let truncated = copy.truncate_copy_to(end, now);
+                truncated
+                    .map(|()| LogCopyOutcome::Restarted)
+                    .map_err(LogDirMoveError::from)
+            }
+            Ok(LogCopyStep::Nothing | LogCopyStep::Read(_)) => Ok(LogCopyOutcome::Copied(0)),
+        };
+        (copy, done)
+    };
+    let (copy, done) = match priority {
+        LogCopyPriority::Background => LogDirMoves::of(shard).helpers(&shard.node).run(work).await,
+        LogCopyPriority::WritersWait => disk.offload(ring::DiskCallKind::Change, work).await,
+    };
+    log_move.put_back(shard, copy);
+    match done? {
+        LogCopyOutcome::Restarted => Ok(LogCopyProgress::Behind),
+        LogCopyOutcome::Copied(bytes) => {
+            let limiter = &shard.node.move_rate;
+            limiter.lock().expect("lock poisoned").record(bytes as f64);
+            // A step may also copy little because steps or segments are small.
+            let is_complete = Some(log_move.seen.borrow().end) >= goal;
+            Ok(match bytes > CLOSE_BYTES || (bytes > 0 && !is_complete) {
+                true => LogCopyProgress::Behind,
+                false => LogCopyProgress::Close,
+            })
+        }
+    }
+}
+
+/// The next step of a copy.
+enum LogCopyStep {
+    /// Nothing: the copy is complete.
+    Nothing,
+    /// Read batches from the log's files.
+    Read(FutureLogRead),
+    /// Append these batches, or a gap at the end of the log.
+    Piece(FutureLogChunk),
+    /// Restart at this offset: the log now begins after the end of the copy.
+    BeginAt(Offset),
+    /// Remove the records from this offset on, as a follower did with its log.
+    Truncate(Offset),
+}
+
+fn plan(
+    shard: &Shard,
+    log_move: &LogDirMove,
+    copy: &mut Log,
+) -> Result<LogCopyStep, LogDirMoveError> {
+    let log = log_move.partition.log().map_err(LogDirMoveError::Source)?;
+    let end = copy.log_end_offset();
+    if !std::sync::Arc::ptr_eq(copy.config(), log.config()) {
+        copy.set_config(log.config().clone());
+    }
+    if end == log.log_end_offset() {
+        return Ok(LogCopyStep::Nothing);
+    }
+    let config = log.config();
+    let bytes_max = shard.live().replication.fetch_bytes_max as u32;
+    match log.read_for_copy(end, bytes_max.clamp(1, config.segment_bytes_max)) {
+        Ok(read) => Ok(LogCopyStep::Read(read)),
+        Err(LogReadError::OffsetOutOfRange { log_start, .. }) => {
+            Ok(LogCopyStep::BeginAt(log_start))
+        }
+    }
+}
+
+/// Compares the copy of an earlier process with the log as it was opened, and restarts the copy if
+/// they differ: the log may have lost its end in a power failure, or may have been compacted.
+async fn check_found(
+    shard: &Rc<Shard>,
+    log_move: &LogDirMove,
+    log_end: Offset,
+) -> Result<(), LogDirMoveError> {
+    let helpers = LogDirMoves::of(shard).helpers(&shard.node);
+    let Some(mut copy) = log_move.take() else {
+        return Ok(());
+    };
+    let truncated = move || {
+        let truncated = copy.truncate_copy_to(log_end, clock::now_ms());
+        (copy, truncated)
+    };
+    let (mut copy, truncated) = helpers.run(truncated).await;
+    let is_of_log = match truncated {
+        Ok(()) => is_of_log(log_move, &copy).await,
+        Err(error) => Err(error.into()),
+    };
+    let start = log_move.partition.log().map(|log| log.log_start_offset());
+    let done = match (is_of_log, start) {
+        (Ok(true), _) => Ok(()),
+        (Err(error), _) => Err(error),
+        (Ok(false), Err(error)) => Err(LogDirMoveError::Source(error)),
+        (Ok(false), Ok(start)) => {
+            log_progress(
+                log_move,
+                "restarting the copy of a partition: it does not match the log",
+            );
+            let begin = move || {
+                let begun = copy.restart_copy_at(start, clock::now_ms());
+                (copy, begun.map_err(LogDirMoveError::from))
+            };
+            let (back, begun) = helpers.run(begin).await;
+            copy = back;
+            begun
+        }
+    };
+    log_move.put_back(shard, copy);
+    done
+}
+
+/// Whether the log contains the copy's last batch and both are compacted up to the same offset.
+async fn is_of_log(log_move: &LogDirMove, copy: &Log) -> Result<bool, LogDirMoveError> {
+    let last = copy.log_end_offset() - 1;
+    let in_copy = header_of(copy, last);
+    let in_log = {
+        let log = log_move.partition.log().map_err(LogDirMoveError::Source)?;
+        let same = copy.cleaned_to() == log.cleaned_to();
+        header_of(&log, last).filter(|_| same)
+    };
+    let (Some(in_copy), Some(in_log)) = (in_copy, in_log) else {
+        return Ok(false);
+    };
+    let in_copy = in_copy.run().await?.bytes().await?;
+    let in_log = in_log.run().await?.bytes().await?;
+    Ok(in_copy.len() == HEADER_BYTES as usize && in_copy[..] == in_log[..])
+}
+
+fn header_of(log: &Log, offset: Offset) -> Option<LogRead> {
+    let from = LogReadRange {
+        offset,
+        upper_bound: log.log_end_offset(),
+        bytes_max: HEADER_BYTES,
+        min_one_batch: false,
+    };
+    log.read(from).ok()
+}
+
+/// Holds back the writers, completes the copy and replaces the log with it.
+async fn put_in_place(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<(), LogDirMoveError> {
+    let Some(held) = log_move.partition.hold().await else {
+        return Ok(()); // The partition is being removed, which also ends the move.
+    };
+    let began = ring::timer::now();
+    let end = held.log().log_end_offset();
+    loop {
+        let copied_to = log_move.seen.borrow().end;
+        let is_complete = copied_to == end;
+        if is_complete && !log_move.partition.is_truncated() {
+            break;
+        }
+        if copy_step(shard, log_move, LogCopyPriority::WritersWait).await? == LogCopyProgress::Over
+        {
+            return Ok(());
+        }
+        if !is_complete && log_move.seen.borrow().end == copied_to {
+            return Err(LogDirMoveError::Gap(copied_to));
+        }
+    }
+    let Some(copy) = log_move.take() else {
+        return Ok(());
+    };
+    let (copy, durable) = make_durable(&held, copy).await;
+    if let Err(error) = durable {
+        log_move.put_back(shard, copy);
+        return Err(error.into());
+    }
+    let from = shard.node.directories.id_of(&held.log());
+    let exchange = held.log().start_exchange(&copy);
+    // It needs both disks, so it must not hold up the threads of either.
+    match ring::offload_concurrent(move || exchange.run_blocking()).await {
+        Ok(exchanged) => {
+            let (old, removal) = held.put_in_place(copy, exchanged);
+            log_move.done();
+            let held_ms = (ring::timer::now() - began).as_secs_f64() * 1000.0;
+            tracing::info!(
+                partition = %log_move.topic_partition(),
+                directory = %log_move.to,
+                writers_waited_ms = format_args!("{held_ms:.1}"),
+                "moved a partition to another log directory"
+            );
+            shard.node.directories.forget(from);
+            ring::spawn(async move {
+                old.disk()
+                    .offload(ring::DiskCallKind::LowPriority, move || drop(old))
+                    .await;
+                removal.run().await;
+            });
+            Ok(())
+        }
+        Err(error) => {
+            if matches!(error, FutureLogSwapError::HalfDone(_)) {
+                held.log().fail_exchange(&error);
+            }
+            log_move.put_back(shard, copy);
+            Err(error.into())
+        }
+    }
+}
+
+/// Flushes the copy at least as far as the log is flushed.
+async fn make_durable(held: &PartitionFilesGuard, mut copy: Log) -> (Log, Result<(), AppendError>) {
+    if copy.recovery_point() >= held.log().recovery_point() {
+        return (copy, Ok(()));
+    }
+    copy.disk()
+        .offload(ring::DiskCallKind::Slow, move || {
+            let flushed = copy.flush_blocking();
+            (copy, flushed)
+        })
+        .await
+}
+
+/// Records in the metadata that the replica is in `directory`.
+async fn assign(shard: &Rc<Shard>, log_move: &LogDirMove, directory: Uuid) -> Result<(), ApiError> {
+    let broker = shard.node.broker_id;
+    let partition = TopicIdPartition {
+        topic: log_move.partition.key.topic_id,
+        index: log_move.partition.key.partition,
+    };
+    let assignment = [AssignedDirectory {
+        partition,
+        directory,
+    }];
+    let change = ChangeMetadata::new(move |image| {
+        Ok(replica_directories::assign(image, broker, &assignment))
+    });
+    shard.send_request(METADATA_SHARD, change).await
+}
+
+/// Corrects the directory in the metadata after a cancelled move.
+async fn settle_assignment(shard: &Rc<Shard>, log_move: &LogDirMove) {
+    let key = log_move.partition.key;
+    let image = shard.image();
+    let topic = image.topic_by_id(key.topic_id);
+    let partition = topic.and_then(|topic| topic.partition(key.partition));
+    let recorded =
+        partition.and_then(|found| replica_directories::directory_of(found, shard.node.broker_id));
+    let is_in = match log_move.partition.log() {
+        Ok(log) => shard.node.directories.id_of(&log),
+        Err(_) => return,
+    };
+    let is_moving_on = LogDirMoves::of(shard).find(&key).is_some();
+    if (recorded == Some(log_move.to) || is_in == log_move.to)
+        && recorded != Some(is_in)
+        && !is_moving_on
+        && let Err(rejection) = assign(shard, log_move, is_in).await
+    {
+        let reason = rejection.code.name();
+        tracing::warn!(
+            partition = %log_move.topic_partition(),
+            error = reason,
+            "could not record the log directory of a partition in the metadata; retrying at the next start"
+        );
+    }
+}

@@ -1,0 +1,27 @@
+//! Expires the delayed operations of partitions, and checks for failed directories and unwritable logs.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::maintenance::failed_directories;
+use crate::shard::Shard;
+use crate::zk::unwritable_partitions;
+
+/// How often deadlines are checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Checks the shard's partitions for as long as the shard runs.
+pub async fn expire_forever(shard: Rc<Shard>) {
+    let mut failed_directories = 0;
+    loop {
+        ring::timer::sleep(CHECK_INTERVAL).await;
+        failed_directories::check(&shard, &mut failed_directories);
+        let now = ring::timer::now();
+        for partition in shard.partitions() {
+            partition.expire(now);
+            partition.report_hanging(now);
+            unwritable_partitions::give_up(&shard, &partition);
+        }
+        unwritable_partitions::follow_next_leaders(&shard);
+    }
+}

@@ -1,0 +1,72 @@
+//! Retries logs that could not be created or opened, for example because the disk was full, no file
+//! descriptors were left, or a directory was not writable.
+//!
+//! Each shard retries its own partitions.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use engine::{LogOpenError, TopicPartition};
+
+use crate::metadata::assign_directories;
+use crate::partition::PartitionKey;
+use crate::shard::Shard;
+use crate::shard::hosted_partitions::MissingLogReason;
+
+/// The pause between two rounds.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The number of failures that end a round. The next round continues after them.
+const FAILURES_MAX: usize = 16;
+
+/// Retries for as long as the shard runs.
+pub async fn reopen_forever(shard: Rc<Shard>) {
+    let mut begin = 0;
+    loop {
+        ring::timer::sleep(INTERVAL).await;
+        let mut keys = shard.node.offline.keys();
+        keys.retain(|key| shard.owner(key) == shard.id && shard.partition(key).is_none());
+        if keys.is_empty() {
+            continue;
+        }
+        keys.sort_by_key(|key| (key.topic_id.0, key.partition));
+        begin %= keys.len();
+        keys.rotate_left(begin);
+        let mut failures = 0;
+        for key in keys {
+            let _lock = shard.log_creation.lock().await;
+            if shard.is_stopping() {
+                return;
+            }
+            if let Err(error) = reopen(&shard, key).await {
+                tracing::debug!(?key, %error, "could not open a partition; retrying");
+                failures += 1;
+                begin += 1;
+            }
+            if failures == FAILURES_MAX {
+                break;
+            }
+        }
+    }
+}
+
+/// Creates or opens the log of a partition, unless the partition was deleted.
+async fn reopen(shard: &Rc<Shard>, key: PartitionKey) -> Result<(), LogOpenError> {
+    let image = shard.image();
+    let Some(topic) = image.topic_by_id(key.topic_id) else {
+        return Ok(());
+    };
+    let Some(state) = topic.partition(key.partition) else {
+        return Ok(());
+    };
+    let settings = shard.node.topic_settings(&image, &topic.name);
+    let opening = shard.prepare_log(&topic.name, key, &settings, MissingLogReason::Failed);
+    let opening = opening.await?;
+    let (me, directories) = (shard.node.broker_id, &shard.node.directories);
+    let directory =
+        assign_directories::unreported_directory(me, directories, key, state, &opening.log);
+    assign_directories::report_directories(shard, directory.into_iter().collect());
+    shard.open_partition(opening, &shard.node.metadata_mode.initial_state(state));
+    shard.node.offline.remove(&key);
+    tracing::info!(partition = %TopicPartition::new(&topic.name, key.partition), "partition is online again");
+    Ok(())
+}

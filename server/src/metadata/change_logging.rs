@@ -1,0 +1,90 @@
+//! Logs the changes of topics and settings that take effect on this node, whichever broker got the request.
+
+use std::collections::BTreeSet;
+
+use controller::image::{ConfigOverrides, ConfigResourceType, MetadataDelta, MetadataImage};
+use controller::topic_config::topic_key;
+
+use crate::config::dynamic;
+use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::text::QuotedText;
+
+/// One request may change thousands of topics.
+static LINES: LogRateLimit = LogRateLimit::new(1000, 100);
+
+/// Logs the topics that a standalone node has created, grown or deleted. In a cluster the controller does.
+pub fn log_topics(differences: &MetadataDelta<'_>) {
+    for topic in &differences.topics {
+        let [before, after] =
+            [topic.before, topic.after].map(|it| it.map(|it| (it.id, it.partitions.len())));
+        let (what, partitions) = match (before, after) {
+            _ if before == after => continue,
+            (Some((old, _)), Some((new, count))) if old == new => ("added partitions to", count),
+            (_, Some((_, count))) => ("created", count),
+            (before, None) => ("deleted", before.map_or(0, |(_, count)| count)),
+        };
+        if let Some(more) = LINES.due(topic.key) {
+            tracing::info!(topic = %topic.key, partitions, "{what} a topic{more}");
+        }
+    }
+}
+
+/// Logs the settings that differ in `image`, except those that have ended with their topic.
+pub fn log_settings(differences: &MetadataDelta<'_>, image: &MetadataImage) {
+    let none = ConfigOverrides::new();
+    for config in &differences.configs {
+        let (kind, name) = config.key;
+        if *kind == ConfigResourceType::Topic
+            && config.after.is_none()
+            && image.topic(name).is_none()
+        {
+            continue;
+        }
+        if let Some(more) = LINES.due(config.key) {
+            let [before, after] =
+                [config.before, config.after].map(|it| it.map_or(&none, |it| &**it));
+            let changes = changes(*kind, before, after);
+            tracing::info!(resource = ?kind, name = %QuotedText(name), "settings were changed: {changes}{more}");
+        }
+    }
+}
+
+/// The values of keys that are secret or unknown are left out.
+fn changes(kind: ConfigResourceType, before: &ConfigOverrides, after: &ConfigOverrides) -> String {
+    let keys: BTreeSet<_> = before.keys().chain(after.keys()).collect();
+    let changed = keys
+        .into_iter()
+        .filter(|key| before.get(*key) != after.get(*key));
+    let texts = changed.map(|key| {
+        let is_public = match kind {
+            ConfigResourceType::Topic => topic_key(key).is_some(),
+            _ => dynamic::find(key).is_some_and(|it| !it.is_sensitive()),
+        };
+        match after.get(key) {
+            Some(value) if is_public => format!("{key}={}", QuotedText(value)),
+            Some(_) => format!("{} is set", QuotedText(key)),
+            None => format!("{} is removed", QuotedText(key)),
+        }
+    });
+    texts.collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_not_logged() {
+        let before = ConfigOverrides::from([("log.retention.ms".into(), "1".into())]);
+        let after = [
+            "listener.name.a.ssl.key.password",
+            "min.insync.replicas",
+            "ssl.key.password",
+        ];
+        let after = ConfigOverrides::from(after.map(|key| (key.into(), "2".into())));
+        assert_eq!(
+            changes(ConfigResourceType::Broker, &before, &after),
+            r#""listener.name.a.ssl.key.password" is set, "log.retention.ms" is removed, min.insync.replicas="2", "ssl.key.password" is set"#
+        );
+    }
+}

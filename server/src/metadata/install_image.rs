@@ -1,0 +1,186 @@
+//! Every shard takes over a new image in two steps: `PrepareImage` creates new partitions and applies
+//! changed topic settings, `InstallImage` makes the image current and removes deleted partitions. A new
+//! partition is a directory with an empty log (`engine/directory`), in the requested log directory or
+//! in the one with the fewest partitions. If it cannot be created, the partition is offline.
+//!
+//! Invariant: no shard uses an image before all shards are prepared, so that every topic in the
+//! current image has its partitions.
+//!
+//! A broker in ZooKeeper mode gets its partitions and their roles from the controller's requests
+//! (`zk/control_requests`). There an image only changes the metadata that clients get, and topic settings.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use controller::MetadataImage;
+use controller::image::TopicImage;
+use controller::replica_directories::AssignedDirectory;
+use engine::TopicPartition;
+use protocol::ids::{Offset, PartitionIndex, Uuid};
+
+use crate::config::ServerConfig;
+use crate::metadata::assign_directories;
+use crate::partition::PartitionKey;
+use crate::shard::Shard;
+use crate::shard::hosted_partitions::MissingLogReason;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+
+/// Prepares the shard for an image. The response has the directories of replicas that the image does not
+/// name.
+pub struct PrepareImage {
+    /// The new image.
+    pub image: Arc<MetadataImage>,
+    /// The partitions that are new or changed, or whose settings may have changed.
+    pub partitions: Arc<BTreeMap<Uuid, Vec<PartitionIndex>>>,
+}
+
+impl ShardRequest for PrepareImage {
+    type Response = Vec<AssignedDirectory>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<AssignedDirectory>>) {
+        if shard.node.zk_broker().is_some() {
+            configure_partitions(shard, &self.image, &self.partitions);
+            done.put(Vec::new());
+            return;
+        }
+        let shard = shard.clone();
+        ring::spawn(async move {
+            let _lock = shard.log_creation.lock().await;
+            let mut assigned = Vec::new();
+            for (topic, partitions) in self.partitions.iter() {
+                create_partitions(&shard, &self.image, *topic, partitions, &mut assigned).await;
+            }
+            done.put(assigned);
+        });
+    }
+}
+
+/// Makes an image current for which all shards are prepared.
+pub struct InstallImage {
+    /// The new image.
+    pub image: Arc<MetadataImage>,
+    /// The topics that were deleted.
+    pub deleted: Arc<[Arc<TopicImage>]>,
+    /// The effective configuration of the node.
+    pub live: Arc<ServerConfig>,
+    /// The offset of the last record in the image.
+    pub offset: Offset,
+}
+
+impl ShardRequest for InstallImage {
+    type Response = ();
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+        let shard = shard.clone();
+        ring::spawn(async move {
+            let _lock = shard.log_creation.lock().await;
+            shard.set_image(self.image, self.live);
+            if !self.deleted.is_empty() {
+                let names = self.deleted.iter().map(|topic| topic.name.to_string());
+                shard.topics_deleted(&names.collect::<Vec<_>>());
+            }
+            shard.metadata_offset.set(self.offset);
+            if shard.node.zk_broker().is_none() {
+                for topic in self.deleted.iter() {
+                    remove_partitions(&shard, topic).await;
+                }
+            }
+            done.put(());
+        });
+    }
+}
+
+/// Applies the settings of topics to their partitions on this shard.
+fn configure_partitions(
+    shard: &Shard,
+    image: &MetadataImage,
+    partitions: &BTreeMap<Uuid, Vec<PartitionIndex>>,
+) {
+    for (topic_id, indexes) in partitions {
+        let Some(topic) = image.topic_by_id(*topic_id) else {
+            continue;
+        };
+        let keys = indexes.iter().map(|partition| PartitionKey {
+            topic_id: *topic_id,
+            partition: *partition,
+        });
+        let open: Vec<_> = keys.filter_map(|key| shard.partition(&key)).collect();
+        if open.is_empty() {
+            continue;
+        }
+        let settings = shard.node.topic_settings(image, &topic.name);
+        for partition in open {
+            partition.configure(&settings);
+        }
+    }
+}
+
+async fn create_partitions(
+    shard: &Rc<Shard>,
+    image: &MetadataImage,
+    topic_id: Uuid,
+    partitions: &[PartitionIndex],
+    assigned: &mut Vec<AssignedDirectory>,
+) {
+    let Some(topic) = image.topic_by_id(topic_id) else {
+        return;
+    };
+    let settings = shard.node.topic_settings(image, &topic.name);
+    for index in partitions {
+        let Some(state) = topic.partition(*index) else {
+            continue;
+        };
+        let key = PartitionKey {
+            topic_id,
+            partition: *index,
+        };
+        if shard.owner(&key) != shard.id || !state.replicas.contains(&shard.node.broker_id) {
+            continue;
+        }
+        if let Some(partition) = shard.partition(&key) {
+            partition.configure(&settings);
+            shard.update_role(&partition, state).await;
+            continue;
+        }
+        if shard.node.offline.contains(&key) {
+            continue; // Its log, if it has one, cannot be used.
+        }
+        let absence = MissingLogReason::NewReplica(topic_id);
+        match shard
+            .prepare_log(&topic.name, key, &settings, absence)
+            .await
+        {
+            Ok(opening) => {
+                assigned.extend(assign_directories::unreported_directory(
+                    shard.node.broker_id,
+                    &shard.node.directories,
+                    key,
+                    state,
+                    &opening.log,
+                ));
+                shard.open_partition(opening, state);
+            }
+            Err(error) => {
+                tracing::error!(
+                    partition = %TopicPartition::new(&topic.name, *index),
+                    %error,
+                    "could not create the log of a partition; retrying"
+                );
+                shard.node.offline.add(key);
+            }
+        }
+    }
+}
+
+async fn remove_partitions(shard: &Rc<Shard>, topic: &TopicImage) {
+    shard.node.offline.remove_topic(topic.id);
+    for index in topic.partitions.keys() {
+        let key = PartitionKey {
+            topic_id: topic.id,
+            partition: *index,
+        };
+        // A failure is logged, and the next start renames the log.
+        let _ = shard.delete_partition(&key).await;
+    }
+}

@@ -1,0 +1,139 @@
+//! Whether the node is standalone or a broker in ZooKeeper mode, and its state as such a broker.
+
+use std::borrow::Cow;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, Ordering};
+
+use controller::image::{LeaderRecoveryState, PartitionEpoch, PartitionImage};
+use controller::zookeeper::LogConditions;
+use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
+
+/// Where the metadata is kept, and so who assigns the roles of this node's partitions.
+#[derive(Debug)]
+pub enum MetadataMode {
+    /// The node is a cluster of its own: its partitions have the roles that the image says.
+    Standalone,
+    /// The node is in a cluster with ZooKeeper: its partitions have the roles of
+    /// the controller's LeaderAndIsr requests, whatever the image says.
+    ZooKeeper(ZkBroker),
+}
+
+impl MetadataMode {
+    /// The state in which a partition is opened that is `recorded` in the image.
+    pub fn initial_state<'a>(&self, recorded: &'a PartitionImage) -> Cow<'a, PartitionImage> {
+        match self {
+            MetadataMode::Standalone => Cow::Borrowed(recorded),
+            MetadataMode::ZooKeeper(_) => Cow::Owned(unassigned_partition()),
+        }
+    }
+}
+
+/// The state of this broker in a ZooKeeper cluster: its epoch, the controller, and whether it is shutting
+/// down.
+#[derive(Debug)]
+pub struct ZkBroker {
+    epoch: AtomicI64,
+    controller: AtomicI32,
+    is_elected: AtomicBool,
+    is_leaving: AtomicBool,
+    /// The conditions of the logs, until a controller knows them.
+    unreported: Mutex<LogConditions>,
+}
+
+const NO_CONTROLLER: i32 = -1;
+
+impl ZkBroker {
+    /// A broker with the epoch of its first registration.
+    pub fn new(epoch: BrokerEpoch) -> ZkBroker {
+        ZkBroker {
+            epoch: AtomicI64::new(epoch.0),
+            controller: AtomicI32::new(NO_CONTROLLER),
+            is_elected: AtomicBool::new(false),
+            is_leaving: AtomicBool::new(false),
+            unreported: Mutex::default(),
+        }
+    }
+
+    /// The epoch of the newest registration, which the controller names in its requests.
+    pub fn epoch(&self) -> BrokerEpoch {
+        BrokerEpoch(self.epoch.load(Ordering::Acquire))
+    }
+
+    /// The node was registered again, because its session had expired.
+    pub fn registered(&self, epoch: BrokerEpoch) {
+        self.epoch.store(epoch.0, Ordering::Release);
+    }
+
+    /// The broker that is the controller, if it is known.
+    pub fn controller(&self) -> Option<BrokerId> {
+        let id = self.controller.load(Ordering::Relaxed);
+        (id != NO_CONTROLLER).then_some(BrokerId(id))
+    }
+
+    /// The logs were found in these conditions.
+    pub fn on_logs_assessed(&self, logs: LogConditions) {
+        *self.unreported.lock().expect("lock poisoned") = logs;
+    }
+
+    /// A controller has assigned roles to this process, and so knows how it has started.
+    pub fn on_roles(&self) {
+        self.on_logs_assessed(LogConditions::default());
+    }
+
+    /// Whether the next registration, also that of the next process, has to report an unclean start.
+    pub fn has_unreported_loss(&self) -> bool {
+        !self.unreported_logs().are_intact()
+    }
+
+    /// What the next registration of this process says about its logs.
+    pub fn unreported_logs(&self) -> LogConditions {
+        self.unreported.lock().expect("lock poisoned").clone()
+    }
+
+    /// The broker hands its leaderships over, and stops afterwards.
+    pub fn begin_leaving(&self) {
+        self.is_leaving.store(true, Ordering::Release);
+    }
+
+    /// Whether the broker is about to stop.
+    pub fn is_leaving(&self) -> bool {
+        self.is_leaving.load(Ordering::Acquire)
+    }
+
+    /// Whether this broker is the controller.
+    pub fn is_elected(&self) -> bool {
+        self.is_elected.load(Ordering::Acquire)
+    }
+
+    /// This broker is the controller.
+    pub fn begin_term(&self) {
+        self.is_elected.store(true, Ordering::Release);
+    }
+
+    /// This broker is no longer the controller.
+    pub fn end_term(&self) {
+        self.is_elected.store(false, Ordering::Release);
+    }
+
+    /// Records which broker is the controller.
+    pub fn follow_controller(&self, id: BrokerId) {
+        self.controller.store(id.0, Ordering::Relaxed);
+    }
+}
+
+/// A partition before the controller has assigned a role to this node. Every leader epoch is newer.
+pub fn unassigned_partition() -> PartitionImage {
+    PartitionImage {
+        replicas: Vec::new(),
+        directories: Vec::new(),
+        isr: Vec::new(),
+        removing: Vec::new(),
+        adding: Vec::new(),
+        leader: None,
+        recovery: LeaderRecoveryState::Recovered,
+        leader_epoch: LeaderEpoch(-1),
+        partition_epoch: PartitionEpoch(-1),
+        eligible_leaders: Vec::new(),
+        last_eligible_leaders: Vec::new(),
+    }
+}

@@ -1,0 +1,192 @@
+//! Checks a produced record set on the leader and queues it for the log. If the topic requires it, records
+//! are validated, recompressed or converted.
+//!
+//! Expensive work is done on another thread, for one append of a partition at a time. Invariant: appends
+//! reach the log in the order in which they arrived.
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use engine::append::{AppendError, AppendOrigin, AppendRequest};
+use engine::{AppendCheckOutcome, QueuedAppend, UnvalidatedAppend};
+use protocol::error::ErrorCode;
+use protocol::ids::LeaderEpoch;
+
+use super::{AppendOutcome, DelayedProduce, Partition};
+use crate::clock;
+use crate::partition::kafka_error;
+
+/// Appends that arrived while an earlier one is being prepared.
+#[derive(Default)]
+pub(super) struct IncomingAppends {
+    /// A task prepares an append or begins a leader epoch, and then handles those that wait.
+    is_preparing: bool,
+    /// Their bytes are in frames, which the shard's buffer budget limits.
+    waiting: VecDeque<IncomingAppend>,
+}
+
+struct IncomingAppend {
+    batches: Bytes,
+    origin: AppendOrigin,
+    wait: DelayedProduce,
+}
+
+/// An append that is prepared on another thread, because that takes long.
+struct ExpensiveAppend {
+    preparation: UnvalidatedAppend,
+    /// The leader epoch in which it was accepted.
+    epoch: LeaderEpoch,
+    wait: DelayedProduce,
+}
+
+impl IncomingAppends {
+    pub(super) fn is_busy(&self) -> bool {
+        self.is_preparing
+    }
+}
+
+impl Partition {
+    /// Appends one producer's batches. The outcome is put into `wait`. All batches that are ready for
+    /// this partition at the end of the shard's turn are written together.
+    pub fn append(self: &Rc<Self>, batches: Bytes, origin: AppendOrigin, wait: DelayedProduce) {
+        let arrival = IncomingAppend {
+            batches,
+            origin,
+            wait,
+        };
+        if self.state.borrow().arriving.is_preparing {
+            self.state.borrow_mut().arriving.waiting.push_back(arrival);
+        } else if let Some(large) = self.admit(arrival) {
+            self.state.borrow_mut().arriving.is_preparing = true;
+            ring::spawn(self.clone().prepare(large));
+        }
+    }
+
+    /// Makes new appends wait until [`Partition::admit_held_back`]. Returns whether the caller must call
+    /// that: they may already wait for one that is being prepared.
+    pub(super) fn hold_back_appends(&self) -> bool {
+        !std::mem::replace(&mut self.state.borrow_mut().arriving.is_preparing, true)
+    }
+
+    /// Handles the appends that were held back.
+    pub(super) fn admit_held_back(self: &Rc<Self>) {
+        match self.admit_waiting() {
+            Some(large) => ring::spawn(self.clone().prepare(large)),
+            None => {
+                self.state.borrow_mut().arriving.is_preparing = false;
+                self.task_ended.notify();
+            }
+        }
+    }
+
+    /// Prepares an append on another thread, then handles those that arrived meanwhile.
+    async fn prepare(self: Rc<Self>, first: ExpensiveAppend) {
+        let mut next = Some(first);
+        while let Some(large) = next {
+            let ExpensiveAppend {
+                preparation,
+                epoch,
+                wait,
+            } = large;
+            let now = clock::now_ms();
+            let prepared = ring::compute(move || preparation.run(Some(now))).await;
+            match prepared {
+                // It has stepped down meanwhile, which does not end the epoch.
+                Ok(_) if self.leader().is_err() => reject(wait),
+                Ok(queued) => self.enqueue(queued, epoch, wait),
+                Err(error) => fail(wait, &error),
+            }
+            next = self.admit_waiting();
+        }
+        self.state.borrow_mut().arriving.is_preparing = false;
+        self.task_ended.notify();
+    }
+
+    /// Handles waiting appends, and returns the first that takes long to prepare.
+    fn admit_waiting(self: &Rc<Self>) -> Option<ExpensiveAppend> {
+        loop {
+            let arrival = self.state.borrow_mut().arriving.waiting.pop_front()?;
+            if let Some(large) = self.admit(arrival) {
+                return Some(large);
+            }
+        }
+    }
+
+    /// Queues an append for the log or rejects it. Returns it if it takes long to prepare.
+    fn admit(self: &Rc<Self>, arrival: IncomingAppend) -> Option<ExpensiveAppend> {
+        let state = self.state.borrow();
+        let wait = arrival.wait;
+        let (Some(log), Some(leader)) = (state.log.get(), state.role.leader()) else {
+            drop(state);
+            reject(wait);
+            return None;
+        };
+        let epoch = leader.epoch();
+        let append = AppendRequest {
+            token: state.appends.next_token(),
+            batches: arrival.batches,
+            leader_epoch: epoch,
+            origin: arrival.origin,
+        };
+        let prepared = match log.check(append) {
+            Ok(AppendCheckOutcome::Ready(queued)) => Ok(queued),
+            Ok(AppendCheckOutcome::Unprepared(preparation)) => {
+                match preparation.run_if_small(Some(clock::now_ms())) {
+                    Some(prepared) => prepared,
+                    None => {
+                        return Some(ExpensiveAppend {
+                            preparation,
+                            epoch,
+                            wait,
+                        });
+                    }
+                }
+            }
+            Err(error) => Err(error),
+        };
+        drop(state);
+        match prepared {
+            Ok(queued) => self.enqueue(queued, epoch, wait),
+            Err(error) => fail(wait, &error),
+        }
+        None
+    }
+
+    /// Queues an append that was checked in the leader epoch `epoch`.
+    pub(super) fn enqueue(
+        self: &Rc<Self>,
+        queued: QueuedAppend,
+        epoch: LeaderEpoch,
+        wait: DelayedProduce,
+    ) {
+        let mut state = self.state.borrow_mut();
+        if state.log.get().is_none() || state.role.epoch() != epoch {
+            // The epoch ended while the append was prepared, and its batches are of that epoch.
+            drop(state);
+            reject(wait);
+            return;
+        }
+        let log = state.log.in_use();
+        if let Err(error) = log.enqueue_checked(queued) {
+            drop(state);
+            fail(wait, &error);
+            return;
+        }
+        state.appends.on_queued(wait);
+        let start = state.writer.try_begin();
+        drop(state);
+        if start {
+            ring::spawn(self.clone().write_queued());
+        }
+    }
+}
+
+fn fail(wait: DelayedProduce, error: &AppendError) {
+    wait.gather.put(wait.slot, kafka_error::of_append(error));
+}
+
+fn reject(wait: DelayedProduce) {
+    let rejected = AppendOutcome::rejected(ErrorCode::NotLeaderOrFollower);
+    wait.gather.put(wait.slot, rejected);
+}

@@ -1,0 +1,136 @@
+//! Compacts a partition. The records are read and written on a cleaner thread; the shard replaces each group
+//! of segments that is finished.
+//!
+//! Meanwhile no old segment is deleted and the partition is not closed: a task that needs the partition stops
+//! the compaction first.
+
+use std::io;
+use std::ops::ControlFlow;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use engine::compact::{
+    CleanableRange, Compaction, CompactionFailure, CompactionLimits, CompactionStep,
+    DirtyRangeCheck, SegmentSwap,
+};
+use protocol::ids::Offset;
+use ring::BackgroundThreadPool;
+
+use super::Partition;
+use super::file_tasks::CleanerTaskState;
+use crate::clock;
+
+impl Partition {
+    /// Plans a check of how dirty the log is, if it may be compacted.
+    pub fn check_dirty(&self) -> Option<DirtyRangeCheck> {
+        let state = self.state.borrow();
+        if !state.cleaner.is_idle() || state.moving {
+            return None;
+        }
+        let high_watermark: Offset = state.role.high_watermark();
+        state.log.get()?.check_dirty(high_watermark)
+    }
+
+    /// Compacts the log. Errors are logged and affect only this partition.
+    pub async fn compact(
+        self: &Rc<Self>,
+        helpers: &Arc<BackgroundThreadPool>,
+        cleanable: CleanableRange,
+        limits: CompactionLimits,
+    ) -> Result<(), CompactionFailure> {
+        let compaction = {
+            let mut state = self.state.borrow_mut();
+            let stop_signal = limits.stop_signal.clone();
+            let now = clock::now_ms();
+            let planned = match state.log.get() {
+                Some(log) if state.cleaner.is_idle() && !state.moving => {
+                    log.start_compaction(cleanable, limits, now)
+                }
+                _ => None,
+            };
+            // Since the check, another task has begun to change old segments.
+            let Some(planned) = planned else {
+                return Ok(());
+            };
+            state.cleaner = CleanerTaskState::Compacting(stop_signal);
+            planned
+        };
+        let (compaction, ended) = self.compact_groups(helpers, compaction).await;
+        // It may have the last descriptors of removed files. Closing them frees their blocks, which
+        // takes long.
+        helpers.run(move || drop(compaction)).await;
+        let mut state = self.state.borrow_mut();
+        let result = match ended {
+            Ok(()) => Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {
+                tracing::info!(partition = %self.name(), "compaction was stopped");
+                Ok(())
+            }
+            Err(error) => Err(state.log.in_use().fail_compaction(&error)),
+        };
+        state.cleaner = CleanerTaskState::Idle;
+        drop(state);
+        self.task_ended.notify();
+        result
+    }
+
+    async fn compact_groups(
+        &self,
+        helpers: &Arc<BackgroundThreadPool>,
+        mut compaction: Compaction,
+    ) -> (Compaction, io::Result<()>) {
+        loop {
+            let (back, step) = helpers
+                .run(move || {
+                    let step = compaction.step_blocking();
+                    (compaction, step)
+                })
+                .await;
+            compaction = back;
+            match self.take_step(helpers, step).await {
+                Ok(ControlFlow::Continue(())) => {}
+                Ok(ControlFlow::Break(())) => return (compaction, Ok(())),
+                Err(error) => return (compaction, Err(error)),
+            }
+        }
+    }
+
+    async fn take_step(
+        &self,
+        helpers: &Arc<BackgroundThreadPool>,
+        step: io::Result<CompactionStep>,
+    ) -> io::Result<ControlFlow<()>> {
+        match step? {
+            CompactionStep::Group(group) => {
+                let swap = self.state.borrow_mut().log.in_use().start_swap(group);
+                let swap = swap.ok_or(io::ErrorKind::Interrupted)?;
+                self.replace_segments(helpers, swap).await?;
+                Ok(ControlFlow::Continue(()))
+            }
+            CompactionStep::Finished(cleaned) => {
+                let mut state = self.state.borrow_mut();
+                state.log.in_use().finish_compaction(&cleaned);
+                Ok(ControlFlow::Break(()))
+            }
+        }
+    }
+
+    async fn replace_segments(
+        &self,
+        helpers: &Arc<BackgroundThreadPool>,
+        swap: SegmentSwap,
+    ) -> io::Result<()> {
+        let (swapped, removal) = helpers.run(move || swap.run_blocking()).await?;
+        self.state.borrow_mut().log.in_use().finish_swap(swapped);
+        let helpers = helpers.clone();
+        ring::spawn(async move { removal.run_on(&helpers).await });
+        Ok(())
+    }
+
+    /// Stops a running compaction. It ends after its current step.
+    pub(super) fn stop_compaction(&self) {
+        if let CleanerTaskState::Compacting(stop_signal) = &self.state.borrow().cleaner {
+            stop_signal.stop();
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! A fetch that waits for bytes on one shard. It is woken once the watched partitions have committed
+//! as many bytes as it still needs. A follower's fetch may also need a number of appends.
+//!
+//! Belongs to the shard that owns the partitions; the fetch may be on another one. Invariant: it is
+//! woken at most once.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+/// What a delayed fetch still needs from one shard, and the callback that wakes it.
+pub struct FetchWatcher {
+    needed_bytes: Cell<u64>,
+    needed_appends: Cell<u32>,
+    /// `None` once the fetch is woken or cancelled.
+    wake: Cell<Option<Box<dyn FnOnce()>>>,
+    is_over: Cell<bool>,
+}
+
+impl FetchWatcher {
+    /// A watch that calls `wake` after `needed_bytes` committed bytes.
+    pub fn new(needed_bytes: u64, wake: impl FnOnce() + 'static) -> Rc<FetchWatcher> {
+        Rc::new(FetchWatcher {
+            needed_bytes: Cell::new(needed_bytes),
+            needed_appends: Cell::new(0),
+            wake: Cell::new(Some(Box::new(wake))),
+            is_over: Cell::new(false),
+        })
+    }
+
+    /// A watched partition has `bytes` more for the fetcher.
+    pub fn on_more(&self, bytes: u64) {
+        let needed = self.needed_bytes.get().saturating_sub(bytes);
+        self.needed_bytes.set(needed);
+        if needed == 0 && self.needed_appends.get() == 0 {
+            self.wake();
+        }
+    }
+
+    /// Also waits for `appends` to watched partitions.
+    pub fn needs_appends(&self, appends: u32) {
+        self.needed_appends.set(appends);
+    }
+
+    /// A watched partition has grown by `appends` appends with `bytes` bytes.
+    pub fn on_appends(&self, appends: u32, bytes: u64) {
+        let needed = self.needed_appends.get().saturating_sub(appends);
+        self.needed_appends.set(needed);
+        self.on_more(bytes);
+    }
+
+    /// Wakes the fetch, regardless of the bytes that it still needs.
+    pub fn wake(&self) {
+        self.is_over.set(true);
+        if let Some(wake) = self.wake.take() {
+            wake();
+        }
+    }
+
+    /// Subtracts the bytes that the fetch has found. At least one more is needed.
+    pub fn found(&self, bytes: u64) {
+        self.needed_bytes
+            .set(self.needed_bytes.get().saturating_sub(bytes).max(1));
+    }
+
+    /// Ends the wait without waking the fetch.
+    pub fn cancel(&self) {
+        self.is_over.set(true);
+        self.wake.take();
+    }
+
+    /// Whether the fetch was woken or cancelled.
+    pub fn is_over(&self) -> bool {
+        self.is_over.get()
+    }
+}

@@ -1,0 +1,145 @@
+//! Measures how long a partition has been waiting for a disk that does not respond.
+//!
+//! A write that only waits behind others does not hang: its disk makes progress.
+
+use std::time::{Duration, Instant};
+
+use ring::Disk;
+
+use super::Partition;
+use crate::directories::disk_stalls::STALL;
+use crate::logging::repeated;
+
+/// A write that takes longer hangs even if others to its disk end.
+const WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// The write and the flush in progress.
+#[derive(Debug, Default)]
+pub(super) struct DiskWaits {
+    write: Option<DiskWait>,
+    /// Only if appends wait for it.
+    flush: Option<DiskWait>,
+    /// This wait has been logged.
+    is_reported: bool,
+    /// See [`Partition::decline_leadership`].
+    pub(super) declines_leadership: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct DiskWait {
+    disk: Disk,
+    since: Instant,
+}
+
+impl DiskWait {
+    fn hanging_for(self, now: Instant) -> Duration {
+        let waited = now.saturating_duration_since(self.since);
+        match waited < WAIT_MAX {
+            true => waited.min(self.disk.stalled_for(now)),
+            false => waited,
+        }
+    }
+}
+
+impl Partition {
+    /// Runs a write or a truncation.
+    pub(super) async fn watch_write<T>(&self, disk: Disk, write: impl Future<Output = T>) -> T {
+        self.watch_disk(|waits| &mut waits.write, disk, write).await
+    }
+
+    /// Runs a flush.
+    pub(super) async fn watch_flush<T>(&self, disk: Disk, flush: impl Future<Output = T>) -> T {
+        if self.state.borrow().unflushed.is_empty() {
+            return flush.await;
+        }
+        self.watch_disk(|waits| &mut waits.flush, disk, flush).await
+    }
+
+    async fn watch_disk<T>(
+        &self,
+        place: fn(&mut DiskWaits) -> &mut Option<DiskWait>,
+        disk: Disk,
+        work: impl Future<Output = T>,
+    ) -> T {
+        let since = ring::timer::now();
+        let _pending = disk.begin_write(since);
+        *place(&mut self.state.borrow_mut().disk_waits) = Some(DiskWait { disk, since });
+        let outcome = work.await;
+        let waits = &mut self.state.borrow_mut().disk_waits;
+        *place(waits) = None;
+        if std::mem::take(&mut waits.is_reported) {
+            let waited = ring::timer::now().saturating_duration_since(since);
+            tracing::info!(
+                partition = %self.name(),
+                waited_ms = waited.as_millis(),
+                "a write that hung has ended"
+            );
+        }
+        outcome
+    }
+
+    /// Whether a write is in progress, or a flush that appends wait for.
+    pub fn waits_for_disk(&self) -> bool {
+        let waits = &self.state.borrow().disk_waits;
+        waits.write.is_some() || waits.flush.is_some()
+    }
+
+    /// How long such a write or flush has been hanging.
+    pub fn hanging_for(&self, now: Instant) -> Duration {
+        let waits = &self.state.borrow().disk_waits;
+        let both = [waits.write, waits.flush].into_iter().flatten();
+        let hanging = both.map(|wait| wait.hanging_for(now));
+        hanging.max().unwrap_or_default()
+    }
+
+    /// Logs a write that hangs, at a limited rate for each log directory.
+    pub fn report_hanging(&self, now: Instant) {
+        let hanging_for = self.hanging_for(now);
+        if hanging_for < STALL {
+            return;
+        }
+        let state = &mut *self.state.borrow_mut();
+        let directory = state.log.get().and_then(|log| log.directory().parent());
+        let directory = directory.map(|path| path.display().to_string());
+        let directory = directory.unwrap_or_default();
+        // The count of suppressed lines would be that of the checks.
+        if repeated::due(format!("a write hangs in {directory}")).is_some() {
+            state.disk_waits.is_reported = true;
+            tracing::warn!(
+                directory,
+                partition = %self.name(),
+                hanging_for_s = hanging_for.as_secs(),
+                "a write hangs, and appends to this log directory wait: check whether its file \
+                 system is frozen or its disk fails"
+            );
+        }
+    }
+
+    /// How long the disk of the log has not completed any write.
+    pub fn disk_stalled_for(&self, now: Instant) -> Duration {
+        let log = self.log();
+        log.map_or(Duration::ZERO, |log| log.disk().stalled_for(now))
+    }
+
+    /// Responds to the appends that are not written yet, so that their producers turn to the next leader.
+    /// They are still written, and truncated when this replica follows.
+    pub fn reject_unwritten(&self) {
+        self.update(|state, completed| state.appends.reject_unwritten(completed));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_on_a_disk_that_makes_progress_hangs_late() {
+        // No test writes to this file system.
+        let (disk, since) = (Disk::holding("/proc".as_ref()), Instant::now());
+        let wait = DiskWait { disk, since };
+        let after = |seconds| wait.hanging_for(since + Duration::from_secs(seconds));
+        assert_eq!([after(29), after(30)], [Duration::ZERO, WAIT_MAX]);
+        let _pending = disk.begin_write(since + Duration::from_secs(3));
+        assert_eq!(after(5), Duration::from_secs(2));
+    }
+}

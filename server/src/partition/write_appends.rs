@@ -1,0 +1,101 @@
+//! Writes a partition's queued appends to its log, and acknowledges them: at once (acks=1), after a flush if
+//! one is required, or when the high watermark has passed them (acks=all; `advance_high_watermark`).
+//!
+//! All appends of one turn are coalesced into one write (`engine/append/assign_offsets`).
+
+use std::rc::Rc;
+
+use engine::append::AppendError;
+use engine::{CompletedWrite, FlushTarget};
+
+use super::Partition;
+use super::file_tasks::WriteTaskState;
+use crate::clock;
+use crate::partition::unflushed_writes::FinishedWrite;
+
+impl Partition {
+    /// Writes the queued appends, in one write for each turn.
+    pub(super) async fn write_queued(self: Rc<Self>) {
+        ring::yield_to_end_of_turn().await;
+        loop {
+            let write = {
+                let mut state = self.state.borrow_mut();
+                if state.writer.yield_to_hold() {
+                    self.task_ended.notify();
+                    return;
+                }
+                match state.log.in_use().start_write(clock::now_ms()) {
+                    Some(write) => write,
+                    None => {
+                        state.writer = WriteTaskState::Idle;
+                        self.task_ended.notify();
+                        return;
+                    }
+                }
+            };
+            let written = self.watch_write(write.disk(), write.run()).await;
+            let finished = self.take_back(written);
+            self.complete_or_await_flush(finished);
+        }
+    }
+
+    /// Returns a completed write to the log.
+    pub(super) fn take_back(&self, written: CompletedWrite) -> FinishedWrite {
+        let mut state = self.state.borrow_mut();
+        let log = state.log.in_use();
+        let mut done = Vec::new();
+        let size_before = log.size_bytes();
+        log.finish_write(written, &mut done);
+        FinishedWrite {
+            done,
+            bytes: log.size_bytes() - size_before,
+            log_end: log.log_end_offset(),
+            must_flush: log.flush_due() == Some(FlushTarget::LogEnd),
+        }
+    }
+
+    pub(super) fn complete_or_await_flush(self: &Rc<Self>, finished: FinishedWrite) {
+        let mut state = self.state.borrow_mut();
+        let answerable = state.unflushed.admit(finished);
+        if state.try_end_linger() {
+            self.linger_ended.notify();
+        }
+        let due = !state.unflushed.is_empty() || state.log.in_use().flush_due().is_some();
+        drop(state);
+        if let Some(finished) = answerable {
+            self.complete_write(finished, &Ok(()));
+        }
+        if due {
+            self.start_flushing();
+        }
+        self.start_flush_timer();
+    }
+
+    /// Completes the appends of a write, or lets them wait for the high watermark.
+    pub(super) fn complete_write(
+        &self,
+        finished: FinishedWrite,
+        flushed: &Result<(), AppendError>,
+    ) {
+        let now = ring::timer::now();
+        self.update(|state, completed| {
+            completed.appends.reserve(finished.done.len());
+            if flushed.is_ok() {
+                state.advance(finished.bytes, completed, |role| {
+                    if let Some(leader) = role.leader_mut() {
+                        // Writes before its election may be flushed after it.
+                        leader.on_append(finished.log_end.max(leader.log_end()));
+                    }
+                });
+                (state.fetches).on_appended(finished.done.len(), finished.bytes);
+            }
+            for (token, result) in finished.done {
+                state.on_written(&result, now);
+                let result = flushed.clone().and(result);
+                let result = result.map_err(|error| state.outcome_of(&error, now));
+                let leader = state.role.leader();
+                state.appends.on_written(token, result, leader, completed);
+            }
+        });
+    }
+}

@@ -1,0 +1,511 @@
+//! Reads partitions for a fetch on the shard that owns them. The results refer to slices of the logs. A fetch
+//! that has to wait leaves a watcher at each partition; `partition/pending_fetches` wakes it.
+//!
+//! A consumer reads below the high watermark, and with read_committed below the last stable offset; at a
+//! follower these are the ones that it knows. A follower reads everything, and its fetch offset reports to
+//! the leader what it has replicated.
+
+use std::io;
+use std::rc::Rc;
+
+use engine::log::Log;
+use engine::{AbortedTransaction, LogRead, LogReadRange, LogSlice, TxnIndexLookup};
+use protocol::error::ErrorCode;
+use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
+use replication::{EpochEnd, FetchPosition, FollowerFetch, diverging_end};
+
+use crate::config::topic_log::DownConversionSettings;
+use crate::partition::append_as_follower::end_of;
+use crate::partition::fetch_watcher::FetchWatcher;
+use crate::partition::{Partition, PartitionKey, kafka_error};
+use crate::routing::delayed_fetches::DelayedFetches;
+use crate::routing::fetch_watchers::{DelayedFetchId, FetchWatchers};
+use crate::routing::isr_changes::ProposedIsrChanges;
+use crate::routing::leader_throttle::is_held_back;
+use crate::routing::readable_replicas::ReadableReplicas;
+use crate::shard::Shard;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+
+/// The isolation level of a fetch (KIP-98).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FetchIsolation {
+    /// Below the high watermark.
+    ReadUncommitted,
+    /// Below the last stable offset.
+    ReadCommitted,
+    /// To the end of the leader's log: for followers.
+    LogEnd,
+    /// To the end of this replica's log, whichever broker leads: for tools that compare replicas.
+    OwnLogEnd,
+}
+
+/// The follower that sends a fetch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FetchingReplica {
+    pub broker: BrokerId,
+    /// The registration of the process that fetches; -1 if the request has none.
+    pub broker_epoch: BrokerEpoch,
+}
+
+/// A fetch may read several times until it has enough.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FetchAttempt {
+    /// The fetch has just arrived.
+    First,
+    /// The fetch has waited for more bytes.
+    Repeated,
+}
+
+/// One partition of a fetch.
+#[derive(Debug, Clone)]
+pub struct ReadPartition {
+    pub key: PartitionKey,
+    /// The first offset to return.
+    pub fetch_offset: Offset,
+    /// The client's current leader epoch, or -1 (KIP-320).
+    pub current_leader_epoch: LeaderEpoch,
+    /// The epoch of the record before `fetch_offset`, -1 for none (KIP-595).
+    pub last_fetched_epoch: LeaderEpoch,
+    /// The log start offset of the fetching follower; -1 for a consumer.
+    pub log_start_offset: Offset,
+    /// The byte limit of this partition.
+    pub max_bytes: usize,
+}
+
+/// Whether the first batch is returned although it exceeds the limits (KIP-74).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FirstBatchLimit {
+    /// It is returned whole, so that the client makes progress.
+    Whole,
+    /// It is truncated at the limits, as other batches are (fetch versions below 3).
+    Limited,
+}
+
+/// The formats and codecs that a client supports, by the version of its request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SupportedFormats {
+    /// Record batches. Other clients need down-conversion to older formats.
+    pub batches: bool,
+    /// Zstandard (KIP-110).
+    pub zstd: bool,
+}
+
+/// One fetch's partitions on one shard, in the order of the request.
+pub struct FetchShardRequest {
+    pub partitions: Vec<ReadPartition>,
+    pub isolation: FetchIsolation,
+    /// The follower that fetches; `None` for a consumer.
+    pub follower: Option<FetchingReplica>,
+    /// The replicas that may serve the fetch.
+    pub replicas: ReadableReplicas,
+    /// Whether the partitions are read again.
+    pub attempt: FetchAttempt,
+    /// The formats that the client supports.
+    pub supports: SupportedFormats,
+    /// The byte limit of the response. Each partition is read as if it were the only one.
+    pub max_bytes: usize,
+    /// Whether each partition's first batch ignores the limits.
+    pub first_batch: FirstBatchLimit,
+    /// The fetch to wake if fewer bytes are available now, after that number of new ones.
+    pub watch: Option<(DelayedFetchId, u64)>,
+}
+
+/// The result of reading a partition.
+#[derive(Debug)]
+pub struct LogReadResult {
+    /// NONE, or the reason why nothing is returned.
+    pub error: ErrorCode,
+    /// Offset bounds; -1 with an error.
+    pub high_watermark: Offset,
+    /// See [`Partition::last_stable_offset`].
+    pub last_stable_offset: Offset,
+    pub log_start_offset: Offset,
+    /// Later records are not returned.
+    pub upper_bound: Offset,
+    /// The largest epoch that the client's log shares with the leader's, and its end offset, if the
+    /// logs diverge.
+    pub diverging: Option<EpochEnd>,
+    /// The follower to read from instead.
+    pub nearer_replica: Option<BrokerId>,
+    /// With read_committed, the aborted transactions whose records the client has to skip.
+    pub aborted: Option<Vec<AbortedTransaction>>,
+    /// The bytes that count for `min.bytes`: those up to the partition's limit, also if they exceed the limit
+    /// of the response. The maximum if there are later segments.
+    pub available_bytes: u64,
+    /// Whether the records count for the limit of throttled partitions.
+    pub is_throttled: bool,
+    pub slice: Option<LogSlice>,
+    /// The records in the format of an old client, instead of the slice.
+    pub converted: Option<Vec<u8>>,
+}
+
+impl LogReadResult {
+    /// The result for a partition that cannot be read.
+    pub fn failed(error: ErrorCode) -> LogReadResult {
+        LogReadResult {
+            error,
+            high_watermark: Offset(-1),
+            last_stable_offset: Offset(-1),
+            log_start_offset: Offset(-1),
+            upper_bound: Offset(-1),
+            diverging: None,
+            nearer_replica: None,
+            aborted: None,
+            available_bytes: 0,
+            is_throttled: false,
+            slice: None,
+            converted: None,
+        }
+    }
+
+    /// Adds the records.
+    fn with(self, slice: LogSlice) -> LogReadResult {
+        LogReadResult {
+            slice: (!slice.is_empty()).then_some(slice),
+            ..self
+        }
+    }
+
+    /// The size of the records.
+    pub fn bytes(&self) -> usize {
+        self.slice.as_ref().map_or(0, |slice| slice.len as usize)
+    }
+
+    /// Whether the result is returned at once, without waiting for `max.wait.ms`.
+    pub fn is_urgent(&self) -> bool {
+        let is_sent_on = self.nearer_replica.is_some();
+        self.error != ErrorCode::None || self.diverging.is_some() || is_sent_on
+    }
+}
+
+impl ShardRequest for FetchShardRequest {
+    type Response = Vec<LogReadResult>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<LogReadResult>>) {
+        // The watcher is registered before the read, so that bytes which arrive during a read from disk are
+        // counted.
+        let watch = self.watch.map(|watch| self.begin_watch(shard, watch));
+        ShardFetchProgress::new(self, watch).run(shard, |_, reads| done.put(reads));
+    }
+}
+
+/// Wakes the fetch of `fetch_id` after `needed` more bytes.
+pub(super) fn watch_for(
+    shard: &Rc<Shard>,
+    (fetch_id, needed): (DelayedFetchId, u64),
+) -> Rc<FetchWatcher> {
+    let owner_shard = shard.clone();
+    FetchWatcher::new(needed, move || {
+        owner_shard.post_to(fetch_id.connection_shard, move |connection_shard| {
+            connection_shard
+                .service::<DelayedFetches>()
+                .wake(fetch_id.number)
+        });
+    })
+}
+
+impl FetchShardRequest {
+    fn begin_watch(
+        &self,
+        shard: &Rc<Shard>,
+        (fetch_id, needed): (DelayedFetchId, u64),
+    ) -> Rc<FetchWatcher> {
+        let watch = watch_for(shard, (fetch_id, needed));
+        for requested in &self.partitions {
+            match (shard.partition(&requested.key), self.isolation) {
+                (None, _) => {}
+                (Some(partition), _) if is_held_back(shard, &partition, self.follower) => {}
+                (Some(partition), FetchIsolation::LogEnd | FetchIsolation::OwnLogEnd) => {
+                    partition.watch_appends(watch.clone())
+                }
+                (Some(partition), _) => partition.watch(watch.clone()),
+            }
+        }
+        shard
+            .service::<FetchWatchers>()
+            .add(fetch_id, watch.clone());
+        watch
+    }
+}
+
+/// See [`LogReadResult::available_bytes`].
+fn available_in(requested: &ReadPartition, read: &LogReadResult) -> u64 {
+    match &read.slice {
+        None => 0,
+        Some(slice) if slice.segment_end < read.upper_bound => u64::MAX,
+        Some(slice) => u64::from(slice.available_bytes).min(requested.max_bytes as u64),
+    }
+}
+
+/// The sum over all partitions of a fetch, see [`LogReadResult::available_bytes`].
+pub fn available_bytes(reads: &[LogReadResult]) -> u64 {
+    let available = reads.iter().map(|read| read.available_bytes);
+    available.fold(0, u64::saturating_add)
+}
+
+/// The read of a partition: what is known from memory, and the lookups that need file access.
+struct PartitionReadPlan {
+    result: LogReadResult,
+    records: Option<LogRead>,
+    aborted: Option<TxnIndexLookup>,
+}
+
+/// A fetch in progress on one shard. Its partitions are read one after another.
+pub(super) struct ShardFetchProgress {
+    request: FetchShardRequest,
+    watch: Option<Rc<FetchWatcher>>,
+    reads: Vec<LogReadResult>,
+}
+
+impl ShardFetchProgress {
+    /// `watch` gets the number of bytes that are found.
+    pub(super) fn new(
+        request: FetchShardRequest,
+        watch: Option<Rc<FetchWatcher>>,
+    ) -> ShardFetchProgress {
+        ShardFetchProgress {
+            watch,
+            reads: Vec::with_capacity(request.partitions.len()),
+            request,
+        }
+    }
+
+    /// Reads all partitions, and passes them to `done` with their results.
+    pub(super) fn run(
+        mut self,
+        shard: &Rc<Shard>,
+        done: impl FnOnce(Vec<ReadPartition>, Vec<LogReadResult>) + 'static,
+    ) {
+        match self.read_warm(shard) {
+            None => self.finish(done),
+            Some(cold) => {
+                let shard = shard.clone();
+                ring::spawn(async move {
+                    self.read_rest(&shard, cold).await;
+                    self.finish(done);
+                });
+            }
+        }
+    }
+
+    /// Reads partitions until one needs file access, and returns that one.
+    fn read_warm(&mut self, shard: &Shard) -> Option<PartitionReadPlan> {
+        while let Some(requested) = self.request.partitions.get(self.reads.len()) {
+            match self.request.fetch_partition(shard, requested) {
+                Err(error) => self.push(LogReadResult::failed(error)),
+                Ok(planned) if planned.is_warm() => self.push(planned.result),
+                Ok(cold) => return Some(cold),
+            }
+        }
+        None
+    }
+
+    /// Reads a partition that needs file access, and all after it.
+    async fn read_rest(&mut self, shard: &Shard, cold: PartitionReadPlan) {
+        let mut next = Some(cold);
+        while let Some(cold) = next {
+            let read = cold.run().await;
+            self.push(
+                read.unwrap_or_else(|error| LogReadResult::failed(kafka_error::of_io(&error))),
+            );
+            next = self.read_warm(shard);
+        }
+    }
+
+    fn push(&mut self, read: LogReadResult) {
+        let requested = &self.request.partitions[self.reads.len()];
+        let available_bytes = available_in(requested, &read);
+        self.reads.push(LogReadResult {
+            available_bytes,
+            ..read
+        });
+    }
+
+    fn finish(self, done: impl FnOnce(Vec<ReadPartition>, Vec<LogReadResult>)) {
+        if let Some(watch) = self.watch {
+            match self.reads.iter().any(LogReadResult::is_urgent) {
+                true => watch.cancel(),
+                false => watch.found(available_bytes(&self.reads)),
+            }
+        }
+        done(self.request.partitions, self.reads);
+    }
+}
+
+impl FetchShardRequest {
+    /// The steps of a fetch of one partition. The records are included if their position is in memory.
+    fn fetch_partition(
+        &self,
+        shard: &Shard,
+        requested: &ReadPartition,
+    ) -> Result<PartitionReadPlan, ErrorCode> {
+        let partition = shard.hosted(&requested.key)?;
+        self.check_role(&partition, requested)?;
+        check_format(partition.conversion(), self.supports)?;
+        let mut result = bounds(&partition, self.isolation)?;
+        result.nearer_replica = self.nearer_replica(&partition, requested);
+        if result.nearer_replica.is_some() {
+            return Ok(PartitionReadPlan::warm(result));
+        }
+        let log = partition.log()?;
+        result.diverging = find_divergence(&log, requested)?;
+        if result.diverging.is_some() {
+            return Ok(PartitionReadPlan::warm(result));
+        }
+        let mut planned = self.plan_read(&log, requested, result)?;
+        drop(log);
+        match (self.follower, self.attempt) {
+            (None, _) => partition.on_sent(planned.result.upper_bound),
+            (Some(follower), FetchAttempt::First) => {
+                let log_start = planned.result.log_start_offset;
+                commit_replicated(shard, &partition, follower, requested, log_start);
+                // The high watermark may have moved just now.
+                planned.result = bounds(&partition, self.isolation)?;
+            }
+            (Some(_), FetchAttempt::Repeated) => {}
+        }
+        if is_held_back(shard, &partition, self.follower) {
+            return Ok(PartitionReadPlan::warm(planned.result));
+        }
+        planned.result.is_throttled = self.follower.is_some() && partition.is_throttled();
+        Ok(planned.skip_empty_lookup().use_ready_records())
+    }
+
+    fn plan_read(
+        &self,
+        log: &Log,
+        requested: &ReadPartition,
+        result: LogReadResult,
+    ) -> Result<PartitionReadPlan, ErrorCode> {
+        let from = LogReadRange {
+            offset: requested.fetch_offset,
+            upper_bound: result.upper_bound,
+            bytes_max: u32::try_from(requested.max_bytes.min(self.max_bytes)).unwrap_or(u32::MAX),
+            min_one_batch: self.first_batch == FirstBatchLimit::Whole,
+        };
+        let read = log.read(from);
+        Ok(PartitionReadPlan {
+            records: Some(read.map_err(|error| kafka_error::of_read(&error))?),
+            aborted: (self.isolation == FetchIsolation::ReadCommitted)
+                .then(|| log.aborted_transactions(requested.fetch_offset, result.upper_bound)),
+            result,
+        })
+    }
+}
+
+/// See [`LogReadResult::diverging`].
+fn find_divergence(log: &Log, requested: &ReadPartition) -> Result<Option<EpochEnd>, ErrorCode> {
+    let position = FetchPosition {
+        leader_epoch: requested.current_leader_epoch,
+        log_start: requested.log_start_offset,
+        start: requested.fetch_offset,
+        last_epoch: requested.last_fetched_epoch,
+    };
+    let range = log.log_start_offset()..log.log_end_offset();
+    diverging_end(&position, range, |epoch| end_of(log, epoch))
+}
+
+impl PartitionReadPlan {
+    fn warm(result: LogReadResult) -> PartitionReadPlan {
+        PartitionReadPlan {
+            result,
+            records: None,
+            aborted: None,
+        }
+    }
+
+    fn is_warm(&self) -> bool {
+        self.records.is_none() && self.aborted.is_none()
+    }
+
+    /// Skips the lookup of aborted transactions if there are none in this range, as in most logs.
+    fn skip_empty_lookup(mut self) -> PartitionReadPlan {
+        if self.aborted.take_if(|look_up| look_up.is_empty()).is_some() {
+            self.result.aborted = Some(Vec::new());
+        }
+        self
+    }
+
+    /// Completes the result if the records are found and no transactions have to be looked up.
+    fn use_ready_records(self) -> PartitionReadPlan {
+        match (self.records, &self.aborted) {
+            (Some(LogRead::Ready(slice)), None) => PartitionReadPlan::warm(self.result.with(slice)),
+            (records, _) => PartitionReadPlan { records, ..self },
+        }
+    }
+
+    async fn run(self) -> io::Result<LogReadResult> {
+        let mut result = self.result;
+        let Some(records) = self.records else {
+            return Ok(result);
+        };
+        let slice = records.run().await?;
+        if let Some(look_up) = self.aborted {
+            // If a segment was compacted, the records may come from a later one.
+            result.aborted = Some(look_up.below(slice.segment_end).run().await?);
+        }
+        Ok(result.with(slice))
+    }
+}
+
+/// The offsets of a partition, without records.
+fn bounds(partition: &Partition, isolation: FetchIsolation) -> Result<LogReadResult, ErrorCode> {
+    let high_watermark = partition.high_watermark();
+    let last_stable_offset = partition.last_stable_offset()?;
+    let log_start_offset = partition.log()?.log_start_offset();
+    Ok(LogReadResult {
+        error: ErrorCode::None,
+        high_watermark,
+        last_stable_offset,
+        log_start_offset,
+        upper_bound: match isolation {
+            FetchIsolation::ReadUncommitted => high_watermark,
+            FetchIsolation::ReadCommitted => last_stable_offset,
+            FetchIsolation::LogEnd | FetchIsolation::OwnLogEnd => partition.written_end()?,
+        },
+        diverging: None,
+        nearer_replica: None,
+        aborted: None,
+        available_bytes: 0,
+        is_throttled: false,
+        slice: None,
+        converted: None,
+    })
+}
+
+/// The follower has the records below the offset that it fetches from. That may advance the high watermark,
+/// acknowledge producers, and let the follower join the ISR. This log begins at `log_start`.
+fn commit_replicated(
+    shard: &Shard,
+    partition: &Partition,
+    follower: FetchingReplica,
+    requested: &ReadPartition,
+    log_start: Offset,
+) {
+    let fetch = FollowerFetch {
+        broker: follower.broker,
+        broker_epoch: follower.broker_epoch,
+        log_start: requested.log_start_offset,
+        log_end: requested.fetch_offset,
+        at: ring::timer::now(),
+    };
+    partition.on_replica_progress(|leader| {
+        leader.on_follower_fetch(&fetch, log_start);
+    });
+    shard.service::<ProposedIsrChanges>().collect(partition);
+}
+
+/// Checks that the client supports the topic's compression, and that records may be converted if it
+/// does not support batches.
+fn check_format(
+    conversion: DownConversionSettings,
+    supports: SupportedFormats,
+) -> Result<(), ErrorCode> {
+    if conversion.needs_zstd && !supports.zstd {
+        return Err(ErrorCode::UnsupportedCompressionType);
+    }
+    if !conversion.is_enabled && !supports.batches {
+        return Err(ErrorCode::UnsupportedVersion);
+    }
+    Ok(())
+}

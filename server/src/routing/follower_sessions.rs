@@ -1,0 +1,277 @@
+//! Serves the fetch sessions of followers on the shard that owns the partitions. A shard session keeps the
+//! follower's fetch offsets, and reads only the partitions that are named or have changed. The shard with the
+//! follower's connection merges the responses (`handle/records/fetch/follower_session`).
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::time::Instant;
+
+use protocol::error::ErrorCode;
+use protocol::ids::Offset;
+
+use crate::partition::PartitionKey;
+use crate::partition::changed_partitions::{PartitionChangeMark, SessionChangeMarks};
+use crate::routing::fetch_records::{
+    FetchAttempt, FetchIsolation, FetchShardRequest, FetchingReplica, FirstBatchLimit,
+    LogReadResult, ReadPartition, ShardFetchProgress, SupportedFormats, available_bytes, watch_for,
+};
+use crate::routing::fetch_watchers::DelayedFetchId;
+use crate::routing::readable_replicas::ReadableReplicas;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::trusted_keys::TrustedKeyMap;
+use crate::shard::{Shard, ShardId};
+
+/// Identifies a follower's session on all shards.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct FollowerSessionKey {
+    /// The shard of the follower's connection.
+    pub connection_shard: ShardId,
+    /// The number of the session on that shard.
+    pub number: u64,
+}
+
+/// A follower's fetch, for one shard of its session.
+pub struct FollowerFetchShardRequest {
+    pub session: FollowerSessionKey,
+    pub follower: FetchingReplica,
+    /// Whether the fetch has waited.
+    pub attempt: FetchAttempt,
+    /// The partitions that the request names. They must exist.
+    pub named: Vec<ReadPartition>,
+    /// The partitions that are removed from the session.
+    pub forgotten: Vec<PartitionKey>,
+    /// The byte limit of the response. Each partition is read as if it were the only one.
+    pub max_bytes: usize,
+    /// With this number of available bytes the fetch does not wait.
+    pub min_bytes: u64,
+    /// The fetch to wake if fewer bytes are available now, after that number of new ones.
+    pub watch: Option<(DelayedFetchId, u64)>,
+    /// If the fetch waits, it lingers briefly for this number of appends.
+    pub linger_appends: u32,
+}
+
+/// The result of a partition that has changed or has records for the follower.
+pub struct SessionReadResult {
+    pub key: PartitionKey,
+    /// Its byte limit.
+    pub max_bytes: usize,
+    /// It is in the response even without records.
+    pub has_changed: bool,
+    pub read: LogReadResult,
+}
+
+/// One shard's contribution to the response to a follower.
+#[derive(Default)]
+pub struct FollowerFetchShardResponse {
+    /// The partitions to return, in the order in which they get room in the response.
+    pub reads: Vec<SessionReadResult>,
+    /// The number of partitions in the shard session.
+    pub partitions: usize,
+    /// The number of appends since the last response, see [`replication::fetch_linger`].
+    pub appends: u32,
+}
+
+/// The followers' sessions on one shard.
+#[derive(Default)]
+pub struct ShardFetchSessions {
+    by_session: RefCell<HashMap<FollowerSessionKey, ShardFetchSession>>,
+}
+
+struct ShardFetchSession {
+    follower: FetchingReplica,
+    marks: Rc<SessionChangeMarks>,
+    partitions: TrustedKeyMap<PartitionKey, ShardSessionPartition>,
+    next_place: u64,
+}
+
+struct ShardSessionPartition {
+    requested: ReadPartition,
+    mark: Rc<PartitionChangeMark>,
+    /// The high watermark and the log start offset in the last response; `None` if the partition must be in
+    /// the next one.
+    sent: Option<(Offset, Offset)>,
+}
+
+impl ShardRequest for FollowerFetchShardRequest {
+    type Response = FollowerFetchShardResponse;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<FollowerFetchShardResponse>) {
+        let now = ring::timer::now();
+        let sessions = shard.service::<ShardFetchSessions>();
+        let mut by_session = sessions.by_session.borrow_mut();
+        if self.attempt == FetchAttempt::First {
+            let shard_session = by_session
+                .entry(self.session)
+                .or_insert_with(|| ShardFetchSession::new(self.follower));
+            shard_session.update(shard, &self, now);
+        }
+        let Some(shard_session) = by_session.get_mut(&self.session) else {
+            return done.put(FollowerFetchShardResponse::default()); // The session has ended meanwhile.
+        };
+        let appends = shard_session.marks.take_appends();
+        let needed = self.linger_appends.saturating_sub(appends);
+        let watch = self.watch.map(|watch| watch_for(shard, watch));
+        watch.iter().for_each(|watch| watch.needs_appends(needed));
+        shard_session.marks.wait(watch.clone());
+        let request = FetchShardRequest {
+            partitions: shard_session.take_marked(shard),
+            isolation: FetchIsolation::LogEnd,
+            follower: Some(self.follower),
+            replicas: ReadableReplicas::Leader,
+            attempt: self.attempt,
+            supports: SupportedFormats {
+                batches: true,
+                zstd: true,
+            },
+            max_bytes: self.max_bytes,
+            first_batch: FirstBatchLimit::Whole,
+            watch: None,
+        };
+        drop(by_session);
+        let owner_shard = shard.clone();
+        ShardFetchProgress::new(request, watch).run(shard, move |partitions, reads| {
+            let mut by_session = owner_shard
+                .service::<ShardFetchSessions>()
+                .by_session
+                .borrow_mut();
+            let response = match by_session.get_mut(&self.session) {
+                None => FollowerFetchShardResponse::default(),
+                Some(shard_session) => {
+                    if self.attempt == FetchAttempt::First {
+                        shard_session.marks.on_fetch(now);
+                    }
+                    if available_bytes(&reads) >= self.min_bytes && needed == 0 {
+                        shard_session.marks.wait(None);
+                    }
+                    shard_session.build_response(&owner_shard, partitions, reads)
+                }
+            };
+            drop(by_session);
+            done.put(FollowerFetchShardResponse {
+                appends,
+                ..response
+            });
+        });
+    }
+}
+
+impl ShardFetchSessions {
+    /// Ends a session.
+    pub fn end(&self, shard: &Shard, session: FollowerSessionKey) {
+        let Some(shard_session) = self.by_session.borrow_mut().remove(&session) else {
+            return;
+        };
+        for (key, requested) in &shard_session.partitions {
+            if let Some(partition) = shard.partition(key) {
+                partition.remove_mark(&requested.mark);
+            }
+        }
+    }
+}
+
+impl ShardFetchSession {
+    fn new(follower: FetchingReplica) -> ShardFetchSession {
+        ShardFetchSession {
+            follower,
+            marks: SessionChangeMarks::new(follower.broker),
+            partitions: TrustedKeyMap::default(),
+            next_place: 0,
+        }
+    }
+
+    /// Applies the changes in a request. Named partitions are read after all others, since their last
+    /// records were in a response.
+    fn update(&mut self, shard: &Shard, request: &FollowerFetchShardRequest, now: Instant) {
+        if self.follower != request.follower {
+            // The leaders have to know the broker's new registration.
+            self.follower = request.follower;
+            self.partitions
+                .values()
+                .for_each(|requested| requested.mark.set());
+        }
+        for requested in &request.named {
+            let place = self.next_place;
+            self.next_place += 1;
+            match self.partitions.get_mut(&requested.key) {
+                Some(known) => {
+                    known.requested = requested.clone();
+                    known.mark.set_at(place);
+                }
+                None => {
+                    let new = ShardSessionPartition {
+                        requested: requested.clone(),
+                        mark: PartitionChangeMark::new(&self.marks, requested.key, place, now),
+                        sent: None,
+                    };
+                    self.partitions.insert(requested.key, new);
+                }
+            }
+        }
+        for key in &request.forgotten {
+            if let Some(requested) = self.partitions.remove(key) {
+                requested.mark.clear();
+                if let Some(partition) = shard.partition(key) {
+                    partition.remove_mark(&requested.mark);
+                }
+            }
+        }
+    }
+
+    /// The partitions to read.
+    fn take_marked(&self, shard: &Shard) -> Vec<ReadPartition> {
+        let marked = self.marks.take().map(|key| {
+            let ShardSessionPartition {
+                requested, mark, ..
+            } = &self.partitions[&key];
+            mark.on_read();
+            if let Some(partition) = shard.partition(&key) {
+                partition.add_mark(mark);
+            }
+            requested.clone()
+        });
+        marked.collect()
+    }
+
+    fn build_response(
+        &mut self,
+        shard: &Shard,
+        partitions: Vec<ReadPartition>,
+        reads: Vec<LogReadResult>,
+    ) -> FollowerFetchShardResponse {
+        let reads = partitions
+            .into_iter()
+            .zip(reads)
+            .filter_map(|(requested, read)| self.record_result(shard, &requested, read));
+        FollowerFetchShardResponse {
+            reads: reads.collect(),
+            partitions: self.partitions.len(),
+            appends: 0,
+        }
+    }
+
+    /// Returns the result if it must be sent to the follower.
+    fn record_result(
+        &mut self,
+        shard: &Shard,
+        requested: &ReadPartition,
+        read: LogReadResult,
+    ) -> Option<SessionReadResult> {
+        let known = self.partitions.get_mut(&requested.key)?;
+        let bounds = (read.high_watermark, read.log_start_offset);
+        let has_changed = read.is_urgent() || known.sent != Some(bounds);
+        // After an error the partition is in the response again once the error ends.
+        known.sent = (read.error == ErrorCode::None).then_some(bounds);
+        if read.is_urgent() || requested.fetch_offset < read.upper_bound {
+            known.mark.set();
+        } else if let Some(partition) = shard.partition(&requested.key) {
+            partition.mark_for_joining();
+        }
+        (has_changed || read.bytes() > 0).then(|| SessionReadResult {
+            key: requested.key,
+            max_bytes: requested.max_bytes,
+            has_changed,
+            read,
+        })
+    }
+}

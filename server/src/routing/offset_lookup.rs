@@ -1,0 +1,144 @@
+//! Finds offsets by timestamp (ListOffsets) and the ends of leader epochs (OffsetForLeaderEpoch) on
+//! the shard that owns the partitions.
+
+use std::rc::Rc;
+
+use engine::log::Log;
+use engine::{LeaderEpochEnd, ListOffsetsQuery, TimestampAndOffset};
+use protocol::error::ErrorCode;
+use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
+
+use crate::partition::PartitionKey;
+use crate::partition::kafka_error;
+use crate::routing::fetch_records::FetchIsolation;
+use crate::shard::Shard;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+
+/// One partition of a ListOffsets request.
+pub struct OffsetLookupPartition {
+    pub key: PartitionKey,
+    /// The client's current leader epoch, or -1.
+    pub current_leader_epoch: LeaderEpoch,
+    pub query: ListOffsetsQuery,
+}
+
+/// One ListOffsets request's partitions on one shard.
+pub struct ListOffsetsShardRequest {
+    pub partitions: Vec<OffsetLookupPartition>,
+    /// Determines the latest offset.
+    pub isolation: FetchIsolation,
+}
+
+impl ShardRequest for ListOffsetsShardRequest {
+    type Response = Vec<Result<Option<TimestampAndOffset>, ErrorCode>>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+        let shard = shard.clone();
+        ring::spawn(async move {
+            let mut results = Vec::with_capacity(self.partitions.len());
+            for requested in &self.partitions {
+                results.push(find(&shard, requested, self.isolation).await);
+            }
+            done.put(results);
+        });
+    }
+}
+
+async fn find(
+    shard: &Shard,
+    requested: &OffsetLookupPartition,
+    isolation: FetchIsolation,
+) -> Result<Option<TimestampAndOffset>, ErrorCode> {
+    let partition = shard
+        .partition(&requested.key)
+        .ok_or(ErrorCode::NotLeaderOrFollower)?;
+    let is_final = match isolation {
+        FetchIsolation::OwnLogEnd => {
+            partition.check_epoch(requested.current_leader_epoch)?;
+            true
+        }
+        FetchIsolation::LogEnd => {
+            partition.leader_in(requested.current_leader_epoch)?;
+            true
+        }
+        // Otherwise a consumer could be sent back to records that it has read (KIP-207).
+        FetchIsolation::ReadUncommitted | FetchIsolation::ReadCommitted => {
+            let leader = partition.leader_in(requested.current_leader_epoch)?;
+            leader.knows_committed()
+        }
+    };
+    let has_leader = partition.leader().is_ok() || partition.followed_leader().is_some();
+    let epoch = match has_leader {
+        true => partition.leader_epoch(),
+        // The controller compares the logs of a partition without a leader by their last records.
+        false => epoch_of_last_record(&*partition.log()?).unwrap_or(LeaderEpoch::NONE),
+    };
+    let upper_bound = match isolation {
+        FetchIsolation::ReadUncommitted => partition.high_watermark(),
+        FetchIsolation::ReadCommitted => partition.last_stable_offset()?,
+        FetchIsolation::LogEnd | FetchIsolation::OwnLogEnd => partition.written_end()?,
+    };
+    let look_up = match requested.query {
+        ListOffsetsQuery::Latest if !is_final => return Err(ErrorCode::OffsetNotAvailable),
+        ListOffsetsQuery::Latest => {
+            let timestamp = TimestampMs::NONE;
+            return Ok(Some(TimestampAndOffset {
+                timestamp,
+                offset: upper_bound,
+                leader_epoch: epoch,
+            }));
+        }
+        query => partition.log()?.offset_for_timestamp(query),
+    };
+    let found = look_up
+        .run()
+        .await
+        .map_err(|error| kafka_error::of_io(&error))?;
+    // A record that consumers may not read yet is not returned; the log start offset always is.
+    match requested.query {
+        ListOffsetsQuery::At(_) | ListOffsetsQuery::MaxTimestamp => {
+            match found.filter(|found| found.offset < upper_bound) {
+                None if !is_final => Err(ErrorCode::OffsetNotAvailable),
+                found => Ok(found),
+            }
+        }
+        _ => Ok(found),
+    }
+}
+
+fn epoch_of_last_record(log: &Log) -> Option<LeaderEpoch> {
+    let last = Offset(log.log_end_offset().0 - 1);
+    log.epoch_of(last)
+        .filter(|_| last >= log.log_start_offset())
+}
+
+/// One partition of an OffsetForLeaderEpoch request.
+pub struct EpochLookupPartition {
+    pub key: PartitionKey,
+    /// The client's current leader epoch, or -1.
+    pub current_leader_epoch: LeaderEpoch,
+    /// The epoch whose end is requested.
+    pub leader_epoch: LeaderEpoch,
+}
+
+/// One OffsetForLeaderEpoch request's partitions on one shard.
+pub struct EpochEndsShardRequest {
+    pub partitions: Vec<EpochLookupPartition>,
+}
+
+impl ShardRequest for EpochEndsShardRequest {
+    type Response = Vec<Result<Option<LeaderEpochEnd>, ErrorCode>>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+        let results = self.partitions.iter().map(|requested| {
+            let partition = shard
+                .partition(&requested.key)
+                .ok_or(ErrorCode::NotLeaderOrFollower)?;
+            partition.leader_in(requested.current_leader_epoch)?;
+            Ok(partition
+                .log()?
+                .offset_for_leader_epoch(requested.leader_epoch))
+        });
+        done.put(results.collect());
+    }
+}

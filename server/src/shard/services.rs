@@ -1,0 +1,44 @@
+//! Holds the services that other modules of the server keep on each shard: one value of each type. This way
+//! the shard does not depend on them. `start/services` has the list.
+
+use std::any::{Any, type_name};
+
+/// A type of which every shard has a value in every mode. For what only some shards have it is an
+/// `Option`. Only the list in `start/services` implements it, so a request for another type does not compile.
+pub trait ShardService: 'static {}
+
+/// A shard's services, looked up by type.
+#[derive(Default)]
+pub struct Services(Vec<Box<dyn Any>>);
+
+impl Services {
+    /// Adds a service.
+    #[must_use]
+    pub fn with<T: ShardService>(mut self, service: T) -> Services {
+        self.0.push(Box::new(service));
+        self
+    }
+
+    /// Returns the service of a type. Panics if a test has built its shard without it.
+    pub fn get<T: ShardService>(&self) -> &T {
+        let found = self.0.iter().find_map(|service| service.downcast_ref());
+        found.unwrap_or_else(|| panic!("{} is missing on this shard", type_name::<T>()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl ShardService for u8 {}
+    impl ShardService for &'static str {}
+
+    #[test]
+    fn each_type_has_its_value() {
+        let services = Services::default().with(7_u8).with("text");
+        assert_eq!(
+            (services.get::<u8>(), services.get::<&str>()),
+            (&7, &"text")
+        );
+    }
+}

@@ -1,0 +1,285 @@
+//! Loads the logs of a starting node, and assigns them to the shards that own them.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use controller::image::MetadataImage;
+use controller::replica_directories::directory_of;
+use controller::zk_broker::{substitute_id, wire_topic_id};
+use controller::zookeeper::AdoptableLogs;
+use engine::TopicPartition;
+use engine::log::Log;
+use protocol::ids::{BrokerId, LeaderEpoch, Offset, Uuid};
+
+use crate::config::ServerConfig;
+use crate::config::describe::BrokerConfigDescriber;
+use crate::config::topic_log::topic_settings;
+use crate::directories::{LogDirectories, LogDirectoriesError};
+use crate::node::Node;
+use crate::partition::PartitionKey;
+use crate::shard::owner;
+
+/// The number of topics that a line of the log names.
+const NAMED_MAX: usize = 10;
+
+/// A log with its partition, for the shard that owns it.
+pub struct AssignedLog {
+    pub key: PartitionKey,
+    pub log: Log,
+    /// The copy in another directory, if the log is being moved, and the id of that directory.
+    pub copy: Option<(Log, Uuid)>,
+}
+
+/// The logs in the directories.
+pub struct LoadedLogs {
+    /// The logs by partition.
+    pub(super) logs: HashMap<TopicPartition, Log>,
+    /// The copies of logs that are being moved, with the ids of their directories.
+    pub(super) copies: HashMap<TopicPartition, (Log, Uuid)>,
+}
+
+/// Loads all logs. Those for which `is_own` returns false, given their topic id, are renamed.
+pub fn load(
+    config: &ServerConfig,
+    directories: &LogDirectories,
+    image: &MetadataImage,
+    is_own: &dyn Fn(&TopicPartition, Option<Uuid>) -> bool,
+) -> Result<LoadedLogs, LogDirectoriesError> {
+    let broker = BrokerConfigDescriber::new(config, image);
+    let log_config = |topic: &str| {
+        let overrides = image.topic_overrides(topic);
+        Arc::new(topic_settings(&broker, &overrides).log)
+    };
+    let is_stray = |partition: &TopicPartition, id: Option<Uuid>| !is_own(partition, id);
+    let recorded = |partition: &TopicPartition| {
+        let topic = image.topic(&partition.topic)?;
+        directory_of(topic.partition(partition.partition)?, config.node_id)
+    };
+    let copies = directories.resolve_futures(&is_stray, &recorded);
+    let live = config.with_dynamic(image);
+    let threads = live.num_recovery_threads_per_data_dir.max(1);
+    let logs = directories.load(threads, &is_stray, &log_config)?;
+    let copies = directories.open_futures(copies, &log_config);
+    let by_partition = |copy: (Log, Uuid)| (copy.0.topic_partition().clone(), copy);
+    Ok(LoadedLogs {
+        logs,
+        copies: copies.into_iter().map(by_partition).collect(),
+    })
+}
+
+impl LoadedLogs {
+    /// The log of a partition, if it was loaded.
+    pub fn get(&self, partition: &TopicPartition) -> Option<&Log> {
+        self.logs.get(partition)
+    }
+
+    /// Assigns the logs of this node's replicas in the image, and creates missing ones.
+    pub fn assign_replicas(mut self, node: &Node, image: &MetadataImage) -> Vec<Vec<AssignedLog>> {
+        let mut assigned = empty(node);
+        for topic in image.topics() {
+            for (index, state) in &topic.partitions {
+                if !state.replicas.contains(&node.broker_id) {
+                    continue;
+                }
+                let key = PartitionKey {
+                    topic_id: topic.id,
+                    partition: *index,
+                };
+                let partition = TopicPartition::new(&topic.name, *index);
+                let log = self.logs.remove(&partition).map_or_else(
+                    || {
+                        let settings = node.topic_settings(image, &topic.name);
+                        let config = Arc::new(settings.log);
+                        node.directories
+                            .create_missing_log(&partition, topic.id, config)
+                    },
+                    Ok,
+                );
+                match log {
+                    Ok(mut log) => {
+                        node.directories.restore_topic_id(&mut log, topic.id);
+                        let copy = self.copies.remove(&partition);
+                        assigned[owner(&key, node.shards).0].push(AssignedLog { key, log, copy });
+                    }
+                    Err(error) => {
+                        tracing::error!(
+                            %partition,
+                            %error,
+                            "could not create the log of a partition; retrying"
+                        );
+                        node.offline.add(key);
+                    }
+                }
+            }
+        }
+        assigned
+    }
+
+    /// The logs with records that a new partition would continue: those of partitions that their topic does not
+    /// have, and those of unknown topics unless they have an id.
+    pub fn adoptable(&self, image: &MetadataImage) -> Option<AdoptableLogs> {
+        let adoptable = self.logs.iter().filter(|(partition, log)| {
+            let is_unknown = match image.topic(&partition.topic) {
+                Some(topic) => topic.partition(partition.partition).is_none(),
+                None => log.topic_id().is_none(),
+            };
+            is_unknown && log.log_end_offset() > Offset::ZERO
+        });
+        let epochs = adoptable.map(|(partition, log)| {
+            (
+                &*partition.topic,
+                log.latest_epoch().unwrap_or(LeaderEpoch::NONE),
+            )
+        });
+        AdoptableLogs::of(&epochs.collect::<Vec<_>>())
+    }
+
+    /// All logs.
+    pub fn iter(&self) -> impl Iterator<Item = &Log> {
+        self.logs.values()
+    }
+
+    /// Assigns all logs in ZooKeeper mode. Missing ones are created when the controller assigns their replicas.
+    ///
+    /// Logs of topics that the image does not have are kept without a role: ZooKeeper may have lost the topic.
+    pub fn assign_all(mut self, node: &Node, image: &MetadataImage) -> Vec<Vec<AssignedLog>> {
+        let unknown = self.unknown_topics(image);
+        let mut assigned = empty(node);
+        for (partition, mut log) in self.logs {
+            let known = image.topic(&partition.topic).map(|topic| topic.id);
+            let own =
+                || unknown[&partition.topic].unwrap_or_else(|| substitute_id(&partition.topic));
+            let key = PartitionKey {
+                topic_id: known.unwrap_or_else(own),
+                partition: partition.partition,
+            };
+            let id = wire_topic_id(key.topic_id);
+            let (log, settled) = match log.topic_id() {
+                None if !id.is_zero() => {
+                    let written = log.restore_topic_id(id);
+                    (Some(log), written)
+                }
+                // Of two unknown topics with one name, only one can be kept under it.
+                Some(other) if other != key.topic_id => (None, node.directories.set_aside(log)),
+                _ => (Some(log), Ok(())),
+            };
+            if let Err(error) = settled {
+                tracing::error!(%partition, %error, "could not bring a log in line with its topic's id");
+            }
+            if let Some(log) = log {
+                let copy = self.copies.remove(&partition);
+                assigned[owner(&key, node.shards).0].push(AssignedLog { key, log, copy });
+            }
+        }
+        assigned
+    }
+
+    /// Reports the topics of logs that the image does not have, and returns them with their ids.
+    fn unknown_topics(&self, image: &MetadataImage) -> BTreeMap<Arc<str>, Option<Uuid>> {
+        let mut unknown = BTreeMap::new();
+        for (partition, log) in &self.logs {
+            if image.topic(&partition.topic).is_none() {
+                let id = unknown.entry(partition.topic.clone()).or_default();
+                *id = log.topic_id().max(*id);
+            }
+        }
+        if !unknown.is_empty() {
+            let names: Vec<_> = unknown.keys().take(NAMED_MAX).collect();
+            tracing::warn!(
+                topics = unknown.len(),
+                first = ?names,
+                "keeping logs of topics that ZooKeeper does not have. If the topics were deleted, remove the logs \
+                 while the broker is stopped. If ZooKeeper has lost them, stop all brokers and run \
+                 `chiplog recover-zookeeper` for each"
+            );
+        }
+        unknown
+    }
+}
+
+fn empty(node: &Node) -> Vec<Vec<AssignedLog>> {
+    let mut assigned = Vec::new();
+    assigned.resize_with(node.shards, Vec::new);
+    assigned
+}
+
+/// Whether a log belongs to a replica of this node. A log without a topic id is identified by name:
+/// Kafka before 2.8 wrote no ids, and a crash may have lost it.
+pub fn is_replica(
+    image: &MetadataImage,
+    me: BrokerId,
+    partition: &TopicPartition,
+    topic_id: Option<Uuid>,
+) -> bool {
+    let state = image
+        .topic(&partition.topic)
+        .and_then(|topic| topic.partition(partition.partition));
+    is_of_topic(image, partition, topic_id)
+        && state.is_some_and(|state| state.replicas.contains(&me))
+}
+
+/// Whether a broker keeps a log: unless ZooKeeper has another topic with its name. ZooKeeper may have lost
+/// the topic or the partition.
+pub fn is_kept_by_zk_broker(
+    image: &MetadataImage,
+    partition: &TopicPartition,
+    topic_id: Option<Uuid>,
+) -> bool {
+    let ids = image.topic(&partition.topic).zip(topic_id);
+    ids.is_none_or(|(topic, id)| topic.id == id)
+}
+
+/// Whether a log belongs to a topic that exists. A log without a topic id is identified by name.
+fn is_of_topic(image: &MetadataImage, partition: &TopicPartition, topic_id: Option<Uuid>) -> bool {
+    let topic = image.topic(&partition.topic);
+    topic.is_some_and(|topic| {
+        topic_id.is_none_or(|id| id == topic.id) && topic.partition(partition.partition).is_some()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use controller::MetadataRecord;
+    use controller::record::{PartitionRecord, TopicRecord};
+    use protocol::ids::PartitionIndex;
+
+    use super::*;
+
+    #[test]
+    fn logs_are_matched_by_topic_id_and_replicas() {
+        let topic_id = Uuid([3; 16]);
+        let partition = |partition_id, replicas: &[i32]| {
+            MetadataRecord::Partition(PartitionRecord {
+                partition_id,
+                topic_id,
+                replicas: replicas.to_vec(),
+                ..Default::default()
+            })
+        };
+        let topic = MetadataRecord::Topic(TopicRecord {
+            name: "t".into(),
+            topic_id,
+        });
+        let mut image = MetadataImage::new("cluster");
+        for record in [topic, partition(0, &[1, 2]), partition(1, &[2])] {
+            image.apply(&record).unwrap();
+        }
+        let is_own = |topic: &str, index, id| {
+            let partition = TopicPartition::new(topic, PartitionIndex(index));
+            let is_replica = is_replica(&image, BrokerId(1), &partition, id);
+            assert!(!is_replica || is_of_topic(&image, &partition, id));
+            is_replica
+        };
+        assert!(is_own("t", 0, Some(topic_id)));
+        assert!(
+            is_own("t", 0, None),
+            "a log without an id is identified by name"
+        );
+        assert!(!is_own("t", 0, Some(Uuid([4; 16]))), "of a deleted topic");
+        assert!(!is_own("t", 1, Some(topic_id)), "a replica of another node");
+        assert!(!is_own("t", 2, None));
+        assert!(!is_own("u", 0, None));
+        let moved = TopicPartition::new("t", PartitionIndex(1));
+        assert!(is_of_topic(&image, &moved, None));
+    }
+}

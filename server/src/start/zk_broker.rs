@@ -1,0 +1,129 @@
+//! Prepares a broker in ZooKeeper mode. As in Kafka the logs are loaded and the listeners bound
+//! before the broker is registered: from then on the controller connects to it.
+//!
+//! Nothing is written, to ZooKeeper or to the directories, before they are known to belong together.
+
+use std::sync::Arc;
+
+use controller::MetadataImage;
+use controller::image::AdvertisedEndpoint;
+use controller::zookeeper::{LogConditions, ZkBrokerRegistration};
+use engine::TopicPartition;
+use protocol::ids::Uuid;
+
+use super::load_logs::{self, is_kept_by_zk_broker};
+use super::rejoin_cluster::RejoiningBroker;
+use super::{PreparedNode, ServeError, log_loss_check};
+use crate::clock;
+use crate::config::{ConfigError, ServerConfig, ZooKeeperSettings};
+use crate::directories::ZkDirectoryOpener;
+use crate::listeners::accept::{self, BoundListener};
+use crate::listeners::advertised;
+use crate::node::Node;
+use crate::node::metadata_mode::{MetadataMode, ZkBroker};
+use crate::zk::join_cluster::ZkBrokerStartup;
+use crate::zk::lost_topic_ids::with_other_id;
+
+/// Joins the cluster, and opens everything that the shards need.
+pub fn prepare(
+    config: &ServerConfig,
+    settings: &ZooKeeperSettings,
+    interface: ring::IoInterface,
+) -> Result<(PreparedNode, Vec<BoundListener>), ServeError> {
+    let mut joining = ZkBrokerStartup::begin(settings, interface)?;
+    let mut opening = ZkDirectoryOpener::begin(config, joining.cluster_id())?;
+    joining.verify(joining.cluster_id().and_then(|id| opening.last_seen(id)))?;
+    opening.lock()?;
+    if joining.cluster_id().is_none() {
+        // A start that cannot listen creates no cluster.
+        drop(accept::bind(config)?);
+    }
+    let cluster_id = joining.create_znodes()?;
+    let id = joining.broker_id(opening.broker_id())?;
+    let config = config.with_broker_id(id);
+    let own_metadata = opening.standalone_metadata_log(&cluster_id);
+    let directories = opening.finish(&cluster_id, id)?;
+    let live = joining.read_metadata()?;
+    let (listeners, endpoints) = bind(&config, &live.newest())?;
+    let registration = first_registration(&config, endpoints);
+    let older_copies = directories.older_copies(&cluster_id, id, joining.stored_count(id)?);
+    let with_other_id = with_other_id(&live.newest(), directories.topic_ids(&older_copies));
+    if own_metadata.is_some() || !with_other_id.is_empty() {
+        joining.check_registration(id, registration.clone())?;
+    }
+    joining.restore_topic_ids(id, &live, with_other_id)?;
+    let image = live.newest();
+    let is_own = |partition: &TopicPartition, topic_id: Option<Uuid>| {
+        is_kept_by_zk_broker(&image, partition, topic_id)
+    };
+    let time_alone = own_metadata.map(|it| directories.standalone_period(it));
+    let time_alone = time_alone.transpose()?;
+    let mut found = load_logs::load(&config, &directories, &image, &is_own)?;
+    let back = RejoiningBroker {
+        me: id,
+        joining: &joining,
+        directories: &directories,
+        image: &image,
+        older_copies: &older_copies,
+    };
+    if let Some(time) = time_alone {
+        back.fit(time, &mut found)?;
+    }
+    let registration = ZkBrokerRegistration {
+        registered_at: clock::now_ms(),
+        logs: log_loss_check::judge(id, &image, &directories, &found, &older_copies),
+        adoptable_logs: found.adoptable(&image),
+        ..registration
+    };
+    let (mut joined, epoch, controller) = joining.register(&config, registration, live)?;
+    let member = ZkBroker::new(epoch);
+    member.on_logs_assessed(joined.registration.logs.clone());
+    if let Some(controller) = controller {
+        member.follow_controller(controller);
+    }
+    let node = Node::new(config, MetadataMode::ZooKeeper(member), directories, &image);
+    let logs = found.assign_all(&node, &image);
+    let node = Arc::new(node);
+    joined.stand_for_election(&node, interface)?;
+    let prepared = PreparedNode {
+        logs,
+        node,
+        store: Box::new(joined.store()),
+        joined: Some(joined),
+    };
+    Ok((prepared, listeners))
+}
+
+/// The registration before anything is known about the logs.
+fn first_registration(
+    config: &ServerConfig,
+    endpoints: Vec<AdvertisedEndpoint>,
+) -> ZkBrokerRegistration {
+    ZkBrokerRegistration {
+        endpoints,
+        rack: config.rack.clone(),
+        features: Vec::new(),
+        jmx_port: -1,
+        registered_at: clock::now_ms(),
+        logs: LogConditions::default(),
+        adoptable_logs: None,
+    }
+}
+
+/// Binds the listeners, and returns the endpoints to register. Those that were set at run time replace those
+/// of the file.
+fn bind(
+    config: &ServerConfig,
+    image: &MetadataImage,
+) -> Result<(Vec<BoundListener>, Vec<AdvertisedEndpoint>), ServeError> {
+    if let Err(error @ ConfigError::SecuredListener(_)) = config.try_with_dynamic(image) {
+        let broker = config.node_id;
+        return Err(ServeError::DynamicListener { broker, error });
+    }
+    config.report_ignored(image);
+    let live = config.with_dynamic(image);
+    let listeners = accept::bind(&live)?;
+    let endpoints =
+        advertised::endpoints(&live, &listeners.iter().map(BoundListener::port).collect());
+    Ok((listeners, endpoints))
+}

@@ -1,0 +1,75 @@
+//! ZooKeeper mode: this node as a broker of a Kafka cluster. It is used only if `zookeeper.connect` is set.
+//!
+//! `join_cluster` registers the broker, `watch_cluster` follows ZooKeeper afterwards, `store` writes to it.
+//! `connection_verifier` detects a wrong or outdated ZooKeeper, which `recovery` can rebuild.
+//! `control_requests` serves the controller's requests; `controller` sends them if this broker is elected.
+//!
+//! Invariant: roles of partitions come from the controller's LeaderAndIsr requests. The metadata in
+//! [`live_image`] is for clients and for settings.
+
+mod change_count;
+mod connection_verifier;
+pub(crate) mod control_requests;
+pub(crate) mod controller;
+pub(crate) mod endpoints;
+mod identity;
+mod internal_partition_count;
+pub(crate) mod isr_notification;
+pub(crate) mod join_cluster;
+pub(crate) mod live_image;
+pub(crate) mod lost_topic_ids;
+mod metadata_reader;
+mod offline_replicas;
+mod peer_registrations;
+pub(crate) mod recovery;
+mod registration;
+pub(crate) mod standalone_records;
+mod store;
+mod stored_change_count;
+mod unreadable_settings;
+pub(crate) mod unwritable_partitions;
+pub(crate) mod watch_cluster;
+mod zookeeper;
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::shard::Shard;
+
+/// The state of a broker in ZooKeeper mode, on the metadata shard.
+pub struct ZkBrokerState {
+    session: Arc<zookeeper::session::ZkSession>,
+    verifier: Arc<connection_verifier::ZkConnectionVerifier>,
+    stored_count: stored_change_count::StoredChangeCount,
+    /// `None` if the broker takes no part in the controller's election.
+    controller: Option<controller::ControllerThreadHandle>,
+}
+
+impl ZkBrokerState {
+    /// `None` on other shards and on a standalone node.
+    fn of(shard: &Shard) -> Option<&Rc<ZkBrokerState>> {
+        shard.service::<Option<Rc<ZkBrokerState>>>().as_ref()
+    }
+}
+
+/// Completes once the broker reaches a ZooKeeper of another cluster, or an outdated one.
+pub async fn wrong_zookeeper(shard: &Shard) {
+    const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+    let verifier = ZkBrokerState::of(shard).map(|broker| &broker.verifier);
+    while !verifier.is_some_and(|verifier| verifier.has_mismatch()) {
+        ring::timer::sleep(LOOK_INTERVAL).await;
+    }
+}
+
+/// Ends the session of a broker, and with it the registration: the last step of a shutdown, since the
+/// controller elects other leaders then.
+pub async fn leave(shard: &Rc<Shard>) {
+    if let Some(broker) = ZkBrokerState::of(shard) {
+        broker.stored_count.count_shutdown().await;
+        if let Some(thread) = &broker.controller {
+            thread.stop();
+        }
+        broker.session.close().await;
+    }
+}

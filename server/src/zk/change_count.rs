@@ -1,0 +1,129 @@
+//! Raises this broker's change count after its start and after each change of the cluster's metadata: first in
+//! ZooKeeper, then in the log directories. `connection_verifier` recognizes an older ZooKeeper by it.
+//!
+//! Runs on the metadata shard. Only a shutdown waits for it (`stored_change_count`).
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use controller::zk_broker::LastSeenZkState;
+use controller::zookeeper::{MetadataChangeCount, Znode, ZnodeContent};
+use ring::event::{LocalNotify, first_of};
+
+use super::live_image::LiveImage;
+use super::metadata_reader::ZkMetadataReader;
+use super::zookeeper::{ZkRejectionReason, ZkWriteOp, ZooKeeper, ZooKeeperError};
+use super::{ZkBrokerState, identity};
+use crate::logging::repeated;
+use crate::shard::Shard;
+
+/// The average time between counts while the metadata keeps changing. Changes in between share the next count.
+const INTERVAL: Duration = Duration::from_millis(100);
+/// The counts that may follow each other without a pause. One act of an operator causes several changes, and a backup
+/// that is taken right after it must have the count of the last one.
+const BURST: u32 = 20;
+/// The pause after an error.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// Counts until the node stops. The broker must be registered: another process may have its id until then.
+pub async fn count_forever(shard: Rc<Shard>, broker: Rc<ZkBrokerState>, live: Arc<LiveImage>) {
+    // A task for each directory: a disk that hangs does not hold up the others.
+    let raised = Rc::new(LocalNotify::default());
+    for directory in 0..shard.node.directories.count() {
+        let (shard, broker) = (shard.clone(), broker.clone());
+        ring::spawn(store_forever(shard, directory, broker, raised.clone()));
+    }
+    let (of_task, directories) = (broker.clone(), shard.node.directories.count());
+    ring::spawn(async move { of_task.stored_count.publish_forever(directories).await });
+    let (stored, verifier) = (&broker.stored_count, &broker.verifier);
+    // When the counts so far would have been done, at one for each `INTERVAL`.
+    let mut paced_until = ring::timer::now();
+    loop {
+        let (image, seen) = (live.newest(), stored.raised_from());
+        match raise(&*broker.session, &seen).await {
+            Ok(count) => {
+                verifier.on_counted(count, image.clone());
+                raised.notify();
+                let now = ring::timer::now();
+                paced_until = paced_until.clamp(now, now + INTERVAL * BURST) + INTERVAL;
+                let pause = (paced_until - now).saturating_sub(INTERVAL * BURST);
+                let changed = async {
+                    ring::timer::sleep(pause).await;
+                    live.changed_from(&image).await;
+                };
+                first_of(changed, stored.needs_count()).await;
+            }
+            Err(error) => {
+                if error.rejected().is_some() && repeated::due(error.to_string()).is_some() {
+                    tracing::error!(
+                        znode = %Znode::ChangeCount(seen.broker),
+                        %error,
+                        "could not write this broker's change count to ZooKeeper; retrying. Until then it would not \
+                         notice if ZooKeeper were restored from a backup"
+                    );
+                }
+                ring::timer::sleep(RETRY_AFTER).await;
+            }
+        }
+    }
+}
+
+/// Reads each new block of producer ids, which is a change that no request reports to the other brokers.
+pub async fn follow_producer_ids(reader: ZkMetadataReader<'_>) {
+    loop {
+        let watched = reader.zookeeper.watch(&Znode::ProducerIds).await;
+        match (watched, reader.read_producer_ids().await) {
+            (Ok((_, changed)), Ok(())) => changed.await,
+            _ => ring::timer::sleep(RETRY_AFTER).await,
+        }
+    }
+}
+
+async fn raise(
+    zookeeper: &dyn ZooKeeper,
+    seen: &LastSeenZkState,
+) -> Result<MetadataChangeCount, ZooKeeperError> {
+    let (znode, count) = (Znode::ChangeCount(seen.broker), seen.count.next());
+    let replace = ZkWriteOp::Replace {
+        znode: znode.clone(),
+        data: count.to_bytes(),
+        version: None,
+    };
+    let written = match zookeeper.write(vec![replace]).await {
+        // After the znodes of the whole cluster were deleted, the count must not suggest that they are complete.
+        Err(error)
+            if error.rejected() == Some(&ZkRejectionReason::Missing)
+                && identity::read_cluster_id(zookeeper).await?.as_ref()
+                    == Some(&seen.cluster_id) =>
+        {
+            zookeeper.create_parents(&znode).await?;
+            let create = ZkWriteOp::put(znode, count.to_bytes(), None);
+            zookeeper.write(vec![create]).await
+        }
+        written => written,
+    };
+    written.map(|_| count)
+}
+
+async fn store_forever(
+    shard: Rc<Shard>,
+    directory: usize,
+    broker: Rc<ZkBrokerState>,
+    raised: Rc<LocalNotify>,
+) {
+    let verifier = &broker.verifier;
+    let mut stored = verifier.last_seen();
+    loop {
+        while verifier.last_seen() == stored {
+            raised.wait().await;
+        }
+        stored = verifier.last_seen();
+        let (directories, seen) = (shard.node.directories.clone(), stored.clone());
+        let disk = directories.disk_at(directory);
+        let write = move || directories.write_last_seen(directory, &seen);
+        if disk.offload(ring::DiskCallKind::Sync, write).await {
+            broker.stored_count.on_stored(directory, stored.count);
+        }
+    }
+}

@@ -1,0 +1,302 @@
+//! Checks each connection to ZooKeeper before it is used: it must lead to the broker's own cluster, with every change
+//! that the broker has seen (`controller::zk_broker::LastSeenZkState`). Until then ZooKeeper counts as unavailable.
+//!
+//! Only reads. The checks run on the session's thread; `change_count` keeps up to date what they compare with.
+
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use controller::MetadataImage;
+use controller::zk_broker::{LastSeenZkState, ZkStateMismatch};
+use controller::zookeeper::{
+    MetadataChangeCount, ProducerIdBlock, TopicAssignment, Znode, ZnodeContent,
+};
+use protocol::ids::BrokerId;
+
+use super::identity;
+use super::live_image::LiveImage;
+use super::zookeeper::session::ZkSession;
+use super::zookeeper::{ZkConnectionGuard, ZooKeeper, ZooKeeperError};
+use crate::logging::repeated;
+
+/// What an operator can do about a [`ZkStateMismatch`].
+pub const ADVICE: &str = "Check zookeeper.connect with its path, and that ZooKeeper has its data directory. If ZooKeeper \
+    is lost or was restored from a backup, stop all brokers and run `chiplog recover-zookeeper` for each";
+
+/// The pause after an error.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// Checks that each connection leads to this broker's cluster, and not to an older state of it.
+pub struct ZkConnectionVerifier {
+    live: Arc<LiveImage>,
+    state: Mutex<ZkVerifierState>,
+}
+
+struct ZkVerifierState {
+    seen: LastSeenZkState,
+    /// The image of which all changes are in the count.
+    counted: Arc<MetadataImage>,
+    /// Whether the last check has failed.
+    has_mismatch: bool,
+}
+
+impl ZkConnectionVerifier {
+    /// For a broker that has just read `live` from a ZooKeeper with this count.
+    pub fn new(seen: LastSeenZkState, live: Arc<LiveImage>) -> ZkConnectionVerifier {
+        let state = ZkVerifierState {
+            seen,
+            counted: live.newest(),
+            has_mismatch: false,
+        };
+        ZkConnectionVerifier {
+            live,
+            state: Mutex::new(state),
+        }
+    }
+
+    /// What the broker has seen.
+    pub fn last_seen(&self) -> LastSeenZkState {
+        self.lock().seen.clone()
+    }
+
+    /// ZooKeeper has confirmed a count that was raised after `image`.
+    pub fn on_counted(&self, count: MetadataChangeCount, image: Arc<MetadataImage>) {
+        let mut state = self.lock();
+        state.seen.count = count;
+        state.counted = image;
+    }
+
+    /// Whether the ZooKeeper that was reached last is not the right one.
+    pub fn has_mismatch(&self) -> bool {
+        self.lock().has_mismatch
+    }
+
+    async fn check(&self, zookeeper: &dyn ZooKeeper) -> ZkVerificationResult {
+        if let Err(mismatch) = check(zookeeper, &self.last_seen()).await? {
+            return Ok(Err(mismatch));
+        }
+        let counted = self.lock().counted.clone();
+        check_uncounted(zookeeper, &counted, &self.live.newest()).await
+    }
+
+    fn lock(&self) -> MutexGuard<'_, ZkVerifierState> {
+        self.state.lock().expect("lock poisoned")
+    }
+}
+
+impl ZkConnectionGuard for ZkConnectionVerifier {
+    fn admits<'a>(
+        &'a self,
+        zookeeper: &'a dyn ZooKeeper,
+    ) -> Pin<Box<dyn Future<Output = Result<bool, ZooKeeperError>> + 'a>> {
+        Box::pin(async move {
+            let problem = match self.check(zookeeper).await {
+                Err(error @ ZooKeeperError::Unknown(_)) => return Err(error),
+                Err(error) => Some(error.to_string()),
+                Ok(checked) => checked.err().map(|mismatch| mismatch.to_string()),
+            };
+            let had_mismatch = std::mem::replace(&mut self.lock().has_mismatch, problem.is_some());
+            match &problem {
+                Some(problem) if repeated::due(problem.clone()).is_some() => tracing::error!(
+                    "{problem}. This broker does not use that ZooKeeper: it serves its partitions as they are, and \
+                     goes on when the right one is back. {ADVICE}"
+                ),
+                None if had_mismatch => tracing::info!("the right ZooKeeper is back"),
+                Some(_) | None => {}
+            }
+            Ok(problem.is_none())
+        })
+    }
+}
+
+/// Has the connection checked again whenever the cluster's id changes: its znodes may be deleted while it lasts.
+pub async fn watch_cluster_id(session: Arc<ZkSession>) {
+    loop {
+        let watched = session.watch(&Znode::ClusterId).await;
+        session.check_again().await;
+        match watched {
+            Ok((_, changed)) => changed.await,
+            Err(_) => ring::timer::sleep(RETRY_AFTER).await,
+        }
+    }
+}
+
+/// The result of a check, if ZooKeeper could be read.
+type ZkVerificationResult = Result<Result<(), ZkStateMismatch>, ZooKeeperError>;
+
+/// Checks that ZooKeeper has the cluster and the count that a broker has seen.
+pub async fn check(zookeeper: &dyn ZooKeeper, seen: &LastSeenZkState) -> ZkVerificationResult {
+    let cluster_id = identity::read_cluster_id(zookeeper).await?;
+    let count = read_count(zookeeper, seen.broker).await?;
+    Ok(seen.check(cluster_id.as_deref(), count))
+}
+
+/// Returns the count of a broker; zero if there is no valid one.
+pub async fn read_count(
+    zookeeper: &dyn ZooKeeper,
+    broker: BrokerId,
+) -> Result<MetadataChangeCount, ZooKeeperError> {
+    let count = read_valid(zookeeper, &Znode::ChangeCount(broker)).await?;
+    Ok(count.unwrap_or_default())
+}
+
+/// The connection may have been lost between a change and its count: checks the changes from `counted` to `newest`.
+/// A topic that is missing proves nothing, since it may have been deleted.
+async fn check_uncounted(
+    zookeeper: &dyn ZooKeeper,
+    counted: &MetadataImage,
+    newest: &MetadataImage,
+) -> ZkVerificationResult {
+    let next_id = newest.next_producer_id().0;
+    if next_id > counted.next_producer_id().0 {
+        let block = read_valid::<ProducerIdBlock>(zookeeper, &Znode::ProducerIds).await?;
+        let found = block.map_or(0, |block| block.ids.end);
+        if found < next_id {
+            return Ok(Err(ZkStateMismatch::older(
+                "the next producer id",
+                next_id,
+                found,
+            )));
+        }
+    }
+    for changed in newest.differences(counted).topics {
+        let (Some(before), Some(topic)) = (changed.before, changed.after) else {
+            continue;
+        };
+        let name = topic.name.to_string();
+        let partitions = topic.partitions.differences(&before.partitions);
+        let partitions = partitions
+            .iter()
+            .filter_map(|it| Some((*it.key, it.after?)));
+        let reads = partitions.map(|(index, partition)| {
+            let znode = Znode::PartitionState(name.clone(), index);
+            (index, partition.partition_epoch, zookeeper.read(&znode))
+        });
+        for (index, own, state) in reads.collect::<Vec<_>>() {
+            let Some(state) = state.await?.filter(|state| state.version < own.0) else {
+                continue;
+            };
+            let znode = Znode::Topic(name.clone());
+            let stored = read_valid::<TopicAssignment>(zookeeper, &znode);
+            if stored
+                .await?
+                .is_some_and(|it| it.topic_id == Some(topic.id))
+            {
+                let what = format!("the partition epoch of {name}-{index}");
+                return Ok(Err(ZkStateMismatch::older(
+                    what,
+                    own.0.into(),
+                    state.version.into(),
+                )));
+            }
+        }
+    }
+    Ok(Ok(()))
+}
+
+async fn read_valid<C: ZnodeContent>(
+    zookeeper: &dyn ZooKeeper,
+    znode: &Znode,
+) -> Result<Option<C>, ZooKeeperError> {
+    let stored = zookeeper.read(znode).await?;
+    Ok(stored.and_then(|stored| C::parse(&stored.data).ok()))
+}
+
+#[cfg(test)]
+mod tests {
+    use controller::MetadataRecord;
+    use controller::record::{PartitionRecord, ProducerIdsRecord, TopicRecord};
+    use controller::zookeeper::{ClusterId, ReplicaAssignment};
+    use protocol::ids::{PartitionIndex, Uuid};
+
+    use super::super::zookeeper::ZkWriteOp;
+    use super::super::zookeeper::in_memory::InMemoryZooKeeper;
+    use super::*;
+
+    const TOPIC_ID: Uuid = Uuid([3; 16]);
+
+    fn partition(partition_epoch: i32) -> MetadataRecord {
+        MetadataRecord::Partition(PartitionRecord {
+            topic_id: TOPIC_ID,
+            partition_id: 0,
+            replicas: vec![1],
+            partition_epoch,
+            ..PartitionRecord::default()
+        })
+    }
+
+    async fn put(zookeeper: &InMemoryZooKeeper, znode: Znode, data: Vec<u8>) {
+        let version = zookeeper.read(&znode).await.unwrap().map(|it| it.version);
+        let written = zookeeper.write(vec![ZkWriteOp::put(znode, data, version)]);
+        written.await.unwrap();
+    }
+
+    #[test]
+    fn changes_are_checked_before_and_after_they_are_counted() {
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
+        runtime.block_on(async {
+            let live = Arc::new(LiveImage::new(MetadataImage::new("a")));
+            let topic = MetadataRecord::Topic(TopicRecord {
+                name: "t".into(),
+                topic_id: TOPIC_ID,
+            });
+            live.change(|_| vec![topic, partition(0)]).unwrap();
+            let seen = LastSeenZkState {
+                cluster_id: "a".into(),
+                broker: BrokerId(1),
+                count: MetadataChangeCount(0),
+            };
+            let verifier = ZkConnectionVerifier::new(seen, live.clone());
+            let zookeeper = InMemoryZooKeeper::new();
+            let problem = async || match verifier.check(&zookeeper).await.unwrap() {
+                Ok(()) => String::new(),
+                Err(problem) => problem.to_string(),
+            };
+            assert_eq!(verifier.admits(&zookeeper).await, Ok(false));
+            assert!(verifier.has_mismatch());
+            let state = Znode::PartitionState("t".into(), PartitionIndex(0));
+            let replicas = ReplicaAssignment {
+                replicas: vec![BrokerId(1)],
+                ..ReplicaAssignment::default()
+            };
+            let assignment = |topic_id| TopicAssignment {
+                topic_id: Some(topic_id),
+                partitions: vec![(PartitionIndex(0), replicas.clone())],
+            };
+            let topic = Znode::Topic("t".into());
+            put(
+                &zookeeper,
+                Znode::ClusterId,
+                ClusterId("a".into()).to_bytes(),
+            )
+            .await;
+            put(&zookeeper, topic.clone(), assignment(TOPIC_ID).to_bytes()).await;
+            put(&zookeeper, state, Vec::new()).await;
+            assert_eq!(verifier.admits(&zookeeper).await, Ok(true));
+            assert!(!verifier.has_mismatch());
+
+            live.change(|_| vec![partition(1)]).unwrap();
+            assert!(problem().await.contains("0 as the partition epoch of t-0"));
+            put(&zookeeper, topic, assignment(Uuid([4; 16])).to_bytes()).await;
+            assert_eq!(problem().await, "", "the topic was created again");
+            let ids = ProducerIdsRecord {
+                broker_id: 1,
+                broker_epoch: 1,
+                next_producer_id: 1000,
+            };
+            live.change(|_| vec![MetadataRecord::ProducerIds(ids)])
+                .unwrap();
+            assert!(problem().await.contains("0 as the next producer id"));
+            verifier.on_counted(MetadataChangeCount(1), live.newest());
+            assert!(
+                problem()
+                    .await
+                    .contains("0 as the change count of broker 1")
+            );
+            let count = Znode::ChangeCount(BrokerId(1));
+            put(&zookeeper, count, MetadataChangeCount(1).to_bytes()).await;
+            assert_eq!(problem().await, "");
+        });
+    }
+}

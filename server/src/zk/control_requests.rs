@@ -1,0 +1,222 @@
+//! The control queue: serves the controller's requests LeaderAndIsr, StopReplica and UpdateMetadata one
+//! after another, whatever connection they come from. It runs on the metadata shard.
+//!
+//! LeaderAndIsr and StopReplica change the partitions of the node: the queue sends requests to the shards
+//! that own them, and each decides by the partition's epoch (`replication::control_request`). UpdateMetadata
+//! only changes the metadata that clients receive.
+//!
+//! Invariant: nothing here needs a response from ZooKeeper, which may be unavailable.
+
+mod leader_and_isr;
+mod local_topics;
+mod new_topic_settings;
+mod stop_replica;
+mod stray_logs;
+#[cfg(test)]
+mod tests;
+mod topic_ids;
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use controller::zk_broker::{
+    AssignedTopic, ControlRequestEpochs, ControllerFence, StoppedPartition, published_records,
+    wire_topic_id,
+};
+use controller::{MetadataImage, MetadataRecord};
+use protocol::error::ErrorCode;
+use protocol::ids::BrokerId;
+use protocol::messages::update_metadata::UpdateMetadataRequest;
+use replication::control_request::{LocalReplica, ReplicaLogState};
+use ring::event::LocalNotify;
+
+use crate::metadata::publish::publish;
+use crate::partition::PartitionKey;
+use crate::shard::Shard;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::task_queue::SerialTaskQueue;
+use crate::zk::connection_verifier::ZkConnectionVerifier;
+use crate::zk::live_image::LiveImage;
+use crate::zk::zookeeper::ZooKeeper;
+use local_topics::HostedTopics;
+
+/// Serves the controller's requests one at a time, on the metadata shard.
+pub struct ControlQueue {
+    queue: Rc<SerialTaskQueue>,
+    fence: RefCell<ControllerFence>,
+    topics: HostedTopics,
+    image: Arc<LiveImage>,
+    zookeeper: Arc<dyn ZooKeeper>,
+    requests_max: usize,
+    verifier: Arc<ZkConnectionVerifier>,
+    /// Notified when requests for the present registration are no longer admitted.
+    revoked: LocalNotify,
+}
+
+/// Assigns roles to partitions (LeaderAndIsr). Returns an error code for each partition, in the
+/// order of the request, or with one for the whole request.
+pub struct LeaderAndIsrShardRequest {
+    /// The epochs of the request.
+    pub epochs: ControlRequestEpochs,
+    /// The partitions by topic.
+    pub topics: Arc<[AssignedTopic]>,
+}
+
+/// Stops replicas, and deletes them if requested (StopReplica). The response is as for [`LeaderAndIsrShardRequest`].
+pub struct StopReplicaShardRequest {
+    /// The epochs of the request.
+    pub epochs: ControlRequestEpochs,
+    pub partitions: Arc<[StoppedPartition]>,
+}
+
+/// Replaces the live brokers and changes topics in the image (UpdateMetadata).
+pub struct UpdateMetadataShardRequest(pub UpdateMetadataRequest<'static>);
+
+impl ShardRequest for LeaderAndIsrShardRequest {
+    type Response = Result<Vec<ErrorCode>, ErrorCode>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+        ControlQueue::run(shard, done, async move |queue, shard| {
+            queue.admit(&shard, self.epochs)?;
+            if let Some(member) = shard.node.zk_broker() {
+                member.on_roles();
+            }
+            Ok(queue.assign(&shard, &self.topics).await)
+        });
+    }
+}
+
+impl ShardRequest for StopReplicaShardRequest {
+    type Response = Result<Vec<ErrorCode>, ErrorCode>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+        ControlQueue::run(shard, done, async move |queue, shard| {
+            queue.admit(&shard, self.epochs)?;
+            Ok(queue.stop(&shard, &self.partitions).await)
+        });
+    }
+}
+
+impl ShardRequest for UpdateMetadataShardRequest {
+    type Response = Result<(), ErrorCode>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+        ControlQueue::run(shard, done, async move |queue, shard| {
+            let UpdateMetadataShardRequest(request) = self;
+            queue.admit(&shard, ControlRequestEpochs::from(&request))?;
+            let (controller, me) = (request.controller_id, shard.node.broker_id);
+            if let Some(member) = shard.node.zk_broker() {
+                member.follow_controller(BrokerId(controller.max(BrokerId::NONE.0)));
+            }
+            let decide = move |image: &MetadataImage| published_records(image, me, &request);
+            queue.change_image(&shard, decide).await
+        });
+    }
+}
+
+impl ControlQueue {
+    /// Creates a queue that changes this image. `requests_max` limits the concurrent requests to ZooKeeper.
+    pub fn new(
+        image: Arc<LiveImage>,
+        zookeeper: Arc<dyn ZooKeeper>,
+        requests_max: usize,
+        fence: ControllerFence,
+        verifier: Arc<ZkConnectionVerifier>,
+    ) -> ControlQueue {
+        ControlQueue {
+            queue: Rc::default(),
+            fence: RefCell::new(fence),
+            topics: HostedTopics::default(),
+            image,
+            zookeeper,
+            requests_max,
+            verifier,
+            revoked: LocalNotify::new(),
+        }
+    }
+
+    /// Waits until a request was rejected because of a wrong ZooKeeper. The broker has to register again then.
+    pub async fn revoked(shard: &Shard) {
+        ControlQueue::of(shard).revoked.wait().await;
+    }
+
+    fn of(shard: &Shard) -> &ControlQueue {
+        let queue = shard.service::<Option<ControlQueue>>().as_ref();
+        queue.expect("the controller's requests go to the metadata shard of a member")
+    }
+
+    /// Serves a request after all earlier ones.
+    fn run<A: Send + 'static>(
+        shard: &Rc<Shard>,
+        done: ShardResponseSender<A>,
+        serve: impl AsyncFnOnce(&ControlQueue, Rc<Shard>) -> A + 'static,
+    ) {
+        let of_task = shard.clone();
+        ControlQueue::of(shard).queue.add(async move {
+            let queue = ControlQueue::of(&of_task);
+            done.put(serve(queue, of_task.clone()).await);
+        });
+    }
+
+    fn admit(&self, shard: &Shard, request: ControlRequestEpochs) -> Result<(), ErrorCode> {
+        let registered = shard.node.broker_epoch(&shard.image());
+        // The request may come from a controller that uses the same ZooKeeper.
+        if self.verifier.has_mismatch() {
+            self.fence.borrow_mut().revoke(registered);
+            self.revoked.notify();
+            tracing::info!(
+                "refused a request of a controller: this broker has not found the right ZooKeeper"
+            );
+            return Err(ErrorCode::StaleBrokerEpoch);
+        }
+        let admitted = self.fence.borrow_mut().admit(request, registered);
+        admitted.inspect_err(|error| {
+            tracing::info!(
+                controller_epoch = request.controller.0,
+                broker_epoch = %request.broker,
+                error = error.name(),
+                "refused an obsolete request of a controller"
+            );
+        })
+    }
+
+    /// Changes the image by the records that `decide` returns, and publishes it.
+    async fn change_image(
+        &self,
+        shard: &Rc<Shard>,
+        decide: impl FnOnce(&MetadataImage) -> Vec<MetadataRecord> + Send + 'static,
+    ) -> Result<(), ErrorCode> {
+        let image = self.image.clone();
+        // After a start or an election the request has every partition of the cluster.
+        match ring::compute(move || image.change(decide)).await {
+            Ok(()) => {
+                publish(shard).await;
+                Ok(())
+            }
+            Err(error) => {
+                tracing::error!(
+                    %error,
+                    "the controller's metadata does not apply to the node's image, which is not \
+                     changed: restart the node, and report this defect"
+                );
+                Err(ErrorCode::UnknownServerError)
+            }
+        }
+    }
+}
+
+/// What a shard has of a partition that it owns.
+fn replica(shard: &Shard, key: &PartitionKey) -> LocalReplica {
+    let id = wire_topic_id(key.topic_id);
+    let log = match shard.partition(key) {
+        _ if shard.node.offline.contains(key) => ReplicaLogState::Offline,
+        Some(partition) if partition.is_offline() => ReplicaLogState::Offline,
+        Some(partition) => ReplicaLogState::Online(partition.leader_epoch()),
+        None => ReplicaLogState::Missing,
+    };
+    LocalReplica {
+        topic_id: (!id.is_zero()).then_some(id),
+        log,
+    }
+}

@@ -1,0 +1,325 @@
+//! LeaderAndIsr: partitions take the roles that the controller assigns, and get a log if they are new.
+
+use std::collections::HashSet;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use controller::image::{self, MetadataImage};
+use controller::zk_broker::{
+    AssignedPartition, AssignedTopic, assigned_records, substitute_id, wire_topic_id,
+};
+use engine::TopicPartition;
+use protocol::error::ErrorCode;
+use protocol::ids::Uuid;
+use replication::control_request::{LeaderAndIsrEffect, RoleAssignment};
+
+use super::{ControlQueue, replica};
+use crate::directories::disk_stalls::STALL;
+use crate::logging::repeated;
+use crate::node::metadata_mode::ZkBroker;
+use crate::partition::result_collector::ResultCollector;
+use crate::partition::{Partition, PartitionKey};
+use crate::routing::split_by_shard::PartitionsByShard;
+use crate::shard::Shard;
+use crate::shard::hosted_partitions::MissingLogReason;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+
+impl ControlQueue {
+    /// Returns an error code for each partition.
+    pub(super) async fn assign(
+        &self,
+        shard: &Rc<Shard>,
+        topics: &Arc<[AssignedTopic]>,
+    ) -> Vec<ErrorCode> {
+        self.topics.load(shard).await;
+        self.read_settings(&self.image.newest(), topics).await;
+        let image = self.image.newest();
+        let mut keys = Vec::new();
+        let mut seen = HashSet::new();
+        let mut scatter = PartitionsByShard::new(shard.count());
+        for (at_topic, topic) in topics.iter().enumerate() {
+            let topic_id = self.id_for(shard, &image, topic).await;
+            for (at, assigned) in topic.partitions.iter().enumerate() {
+                let key = PartitionKey {
+                    topic_id,
+                    partition: assigned.index,
+                };
+                keys.push((&topic.name, key));
+                match seen.insert(key) {
+                    true => scatter.add(
+                        shard.owner(&key),
+                        AssignedPartitionRef { at_topic, at, key },
+                    ),
+                    // The same epoch again.
+                    false => scatter.add_result(ErrorCode::StaleControllerEpoch),
+                }
+            }
+        }
+        let shard_request = |roles| ApplyPartitionRoles {
+            topics: topics.clone(),
+            image: image.clone(),
+            roles,
+        };
+        let results = scatter.gather(shard, shard_request).await;
+        for ((topic, key), result) in keys.into_iter().zip(&results) {
+            // A log that could not be created is retried.
+            if matches!(result, ErrorCode::None | ErrorCode::KafkaStorageError) {
+                self.topics.add(topic, key);
+            }
+        }
+        if shard.node.directories.on_roles_taken() {
+            shard.node.directories.store_replica_checkpoints().await;
+        }
+        let taken = results.iter().filter(|result| **result == ErrorCode::None);
+        tracing::info!(
+            partitions = results.len(),
+            accepted = taken.count(),
+            topic = topics.first().map_or("", |topic| &topic.name),
+            "the controller assigned partitions"
+        );
+        let topics = topics.clone();
+        let decide = move |image: &MetadataImage| assigned_records(image, &topics);
+        // An error is logged; the roles are taken all the same.
+        let _ = self.change_image(shard, decide).await;
+        results
+    }
+
+    /// The id by which the node knows a topic, or will know it.
+    async fn id_for(
+        &self,
+        shard: &Rc<Shard>,
+        image: &MetadataImage,
+        topic: &AssignedTopic,
+    ) -> Uuid {
+        let own = self.topics.id_of(&topic.name);
+        match (own, topic.id) {
+            (Some(own), Some(assigned)) if wire_topic_id(own).is_zero() => {
+                self.assign_topic_id(shard, &topic.name, assigned).await;
+                assigned
+            }
+            (Some(own), Some(assigned)) if own != assigned => {
+                match self.set_aside(shard, &topic.name).await {
+                    true => assigned,
+                    false => own,
+                }
+            }
+            (Some(own), _) => own,
+            (None, Some(assigned)) => assigned,
+            (None, None) => match image.topic(&topic.name) {
+                Some(known) => known.id,
+                None => substitute_id(&topic.name),
+            },
+        }
+    }
+}
+
+/// Requests a shard to take roles for its partitions. Returns an error code for each, in order.
+struct ApplyPartitionRoles {
+    topics: Arc<[AssignedTopic]>,
+    image: Arc<MetadataImage>,
+    roles: Vec<AssignedPartitionRef>,
+}
+
+/// A partition in the request: the place of its topic, and its place there.
+struct AssignedPartitionRef {
+    at_topic: usize,
+    at: usize,
+    key: PartitionKey,
+}
+
+impl ShardRequest for ApplyPartitionRoles {
+    type Response = Vec<ErrorCode>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ErrorCode>>) {
+        let gather = ResultCollector::new(self.roles.len(), |results| done.put(results));
+        let shard = shard.clone();
+        ring::spawn(async move {
+            for (slot, role) in self.roles.iter().enumerate() {
+                let topic = &self.topics[role.at_topic];
+                let assigned = &topic.partitions[role.at];
+                let assignment = RoleAssignment {
+                    topic_id: topic.id,
+                    epoch: assigned.state.leader_epoch,
+                    is_replica: assigned.state.replicas.contains(&shard.node.broker_id),
+                    is_leader: assigned.state.leader == Some(shard.node.broker_id),
+                };
+                let result = match replica(&shard, &role.key).on_assignment(&assignment) {
+                    Err(error) => {
+                        if error == ErrorCode::InconsistentTopicId {
+                            report_other_id(topic, assigned, &role.key);
+                        }
+                        Err(error)
+                    }
+                    Ok(LeaderAndIsrEffect::None) => Ok(()),
+                    Ok(LeaderAndIsrEffect::Role) => match shard.partition(&role.key) {
+                        Some(partition) if is_stale(&shard, &partition, &assigned.state) => {
+                            delete_stale(&shard, &partition).await;
+                            self.create(&shard, role, MissingLogReason::NewReplica)
+                                .await
+                        }
+                        Some(partition) => {
+                            // Each may wait for a write. Together they wait as long as one.
+                            let (shard, gather) = (shard.clone(), gather.clone());
+                            let state = assigned.state.clone();
+                            ring::spawn(async move {
+                                let respond = |error| gather.put(slot, error);
+                                take_role_or_go_offline(&shard, &partition, &state, respond).await;
+                            });
+                            continue;
+                        }
+                        None if assigned.is_new => {
+                            self.create(&shard, role, MissingLogReason::NewReplica)
+                                .await
+                        }
+                        None => self.create(&shard, role, MissingLogReason::Missing).await,
+                    },
+                };
+                gather.put(slot, result.err().unwrap_or(ErrorCode::None));
+            }
+        });
+    }
+}
+
+impl ApplyPartitionRoles {
+    /// Creates the log of a partition and opens it in its role. If that fails, it is retried, and the
+    /// controller regards the replica as offline.
+    async fn create(
+        &self,
+        shard: &Rc<Shard>,
+        role: &AssignedPartitionRef,
+        absence: fn(Uuid) -> MissingLogReason,
+    ) -> Result<(), ErrorCode> {
+        let _lock = shard.log_creation.lock().await;
+        if shard.is_stopping() {
+            return Err(ErrorCode::KafkaStorageError);
+        }
+        let (node, key, topic) = (&shard.node, role.key, &self.topics[role.at_topic]);
+        let state = &topic.partitions[role.at].state;
+        let settings = node.topic_settings(&self.image, &topic.name);
+        let absence = absence(wire_topic_id(key.topic_id));
+        match shard
+            .prepare_log(&topic.name, key, &settings, absence)
+            .await
+        {
+            Ok(opening) => {
+                let name = opening.log.topic_partition();
+                node.directories.on_new_log(name, node.broker_id, state);
+                shard.open_partition(opening, state);
+                Ok(())
+            }
+            Err(error) => {
+                tracing::error!(
+                    partition = %TopicPartition::new(&topic.name, key.partition),
+                    %error,
+                    "could not create the log of a partition; retrying. Until then the controller \
+                     regards the replica as offline"
+                );
+                node.offline.add(key);
+                Err(ErrorCode::KafkaStorageError)
+            }
+        }
+    }
+}
+
+/// A role is taken when the write in progress has ended. If that hangs, the replica is offline until then, since
+/// all further requests of the controller wait for this response.
+async fn take_role_or_go_offline(
+    shard: &Rc<Shard>,
+    partition: &Rc<Partition>,
+    state: &image::PartitionImage,
+    respond: impl FnOnce(ErrorCode),
+) {
+    const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+    let was_leading = partition.leader().is_ok();
+    let mut taking = pin!(take_role(shard, partition, state));
+    loop {
+        if ring::timer::timeout(CHECK_INTERVAL, &mut taking)
+            .await
+            .is_ok()
+        {
+            return respond(ErrorCode::None);
+        }
+        if partition.hanging_for(ring::timer::now()) >= STALL {
+            break;
+        }
+    }
+    tracing::error!(
+        partition = %partition.name(),
+        "the replica cannot take its role while its write hangs, and is offline until that ends: check the disk"
+    );
+    shard.node.offline.add(partition.key);
+    // The controller elects another leader, which will not have the records that wait here.
+    if partition.leader().is_ok() {
+        shard.step_down(partition);
+    }
+    if was_leading {
+        partition.reject_unwritten();
+    }
+    respond(ErrorCode::KafkaStorageError);
+    partition.decline_leadership(taking).await;
+    if !partition.is_offline() {
+        shard.node.offline.remove(&partition.key);
+    }
+}
+
+/// A broker that is about to stop does not catch up: the leader's high watermark would wait for it while it
+/// closes its logs.
+async fn take_role(shard: &Rc<Shard>, partition: &Rc<Partition>, state: &image::PartitionImage) {
+    let is_behind = is_behind_log(partition, state);
+    shard.update_role(partition, state).await;
+    let is_leaving = shard.node.zk_broker().is_some_and(ZkBroker::is_leaving);
+    if is_behind || (is_leaving && !state.isr.contains(&shard.node.broker_id)) {
+        shard.stop_following(partition);
+    }
+}
+
+/// Whether the log has a later leader epoch than the controller. It would be cut to the leader's length.
+fn is_behind_log(partition: &Partition, state: &image::PartitionImage) -> bool {
+    let latest = partition.log().ok().and_then(|log| log.latest_epoch());
+    let Some(latest) = latest.filter(|latest| *latest > state.leader_epoch) else {
+        return false;
+    };
+    if let Some(more) = repeated::due(format!("earlier epoch {}", partition.topic)) {
+        tracing::error!(
+            partition = %partition.name(),
+            assigned_epoch = state.leader_epoch.0,
+            log_epoch = latest.0,
+            "ZooKeeper has lost the state of a partition: its log has a later leader epoch. This broker may lead it, \
+             but does not follow. Stop all brokers and run `chiplog recover-zookeeper` for each{more}"
+        );
+    }
+    true
+}
+
+fn is_stale(shard: &Shard, partition: &Partition, state: &image::PartitionImage) -> bool {
+    let node = &shard.node;
+    !is_behind_log(partition, state)
+        && node
+            .directories
+            .on_role(&partition.name(), node.broker_id, state)
+}
+
+async fn delete_stale(shard: &Rc<Shard>, partition: &Partition) {
+    tracing::warn!(
+        partition = %partition.name(),
+        "deleting a log from an earlier assignment or an older copy, and copying the leader's: it may have \
+         records that were deleted since"
+    );
+    let _lock = shard.log_creation.lock().await;
+    if !shard.is_stopping() {
+        // An error is logged, and the creation renames what is left.
+        let _ = shard.delete_partition(&partition.key).await;
+    }
+}
+
+fn report_other_id(topic: &AssignedTopic, assigned: &AssignedPartition, key: &PartitionKey) {
+    tracing::error!(
+        partition = %TopicPartition::new(&topic.name, assigned.index),
+        own_id = %key.topic_id,
+        assigned_id = %topic.id.unwrap_or(Uuid::ZERO),
+        "this node has a log of another topic with this name that is in use, and refuses the partition: if \
+         that topic was deleted, restart the node to rename the log to -stray"
+    );
+}

@@ -1,0 +1,119 @@
+//! The partitions that the node has, by the names of their topics. Requests to stop replicas have no
+//! topic ids, and come when the topic is no longer in the image.
+
+use std::cell::RefCell;
+use std::collections::{HashMap, HashSet};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use protocol::ids::{PartitionIndex, Uuid};
+
+use crate::partition::PartitionKey;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::{Shard, ShardId};
+
+/// The ids and partitions of the topics that have replicas on this node, by topic name.
+#[derive(Default)]
+pub struct HostedTopics(RefCell<Option<HashMap<Arc<str>, HostedTopic>>>);
+
+struct HostedTopic {
+    id: Uuid,
+    partitions: HashSet<PartitionIndex>,
+}
+
+/// Requests the list of a shard's partitions.
+struct ListPartitionsShardRequest;
+
+impl ShardRequest for ListPartitionsShardRequest {
+    type Response = Vec<(Arc<str>, PartitionKey)>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+        let partitions = shard.partitions().into_iter();
+        let names = partitions.map(|partition| (partition.topic.clone(), partition.key));
+        done.put(names.collect());
+    }
+}
+
+impl HostedTopics {
+    /// Collects the partitions of all shards, unless that is done. Later changes are reported to
+    /// [`HostedTopics::add`] and [`HostedTopics::remove`].
+    pub async fn load(&self, shard: &Rc<Shard>) {
+        if self.0.borrow().is_some() {
+            return;
+        }
+        let shards = (0..shard.count()).map(ShardId);
+        let pending: Vec<_> = shards
+            .map(|to| shard.send_request(to, ListPartitionsShardRequest))
+            .collect();
+        *self.0.borrow_mut() = Some(HashMap::new());
+        for partitions in pending {
+            for (name, key) in partitions.await {
+                self.add(&name, key);
+            }
+        }
+        let image = shard.image();
+        for key in shard.node.offline.keys() {
+            if let Some(topic) = image.topic_by_id(key.topic_id) {
+                self.add(&topic.name, key);
+            }
+        }
+    }
+
+    /// The id of a topic of which the node has partitions.
+    pub fn id_of(&self, topic: &str) -> Option<Uuid> {
+        self.with(|topics| topics.get(topic).map(|topic| topic.id))
+    }
+
+    /// A partition by name, if the node has it.
+    pub fn find(&self, topic: &str, partition: PartitionIndex) -> Option<PartitionKey> {
+        self.with(|topics| {
+            let topic = topics.get(topic)?;
+            let topic_id = topic.id;
+            let key = PartitionKey {
+                topic_id,
+                partition,
+            };
+            topic.partitions.contains(&partition).then_some(key)
+        })
+    }
+
+    /// The partitions of a topic that the node has.
+    pub fn partitions(&self, topic: &str) -> Vec<PartitionKey> {
+        let indexes: Vec<_> = self.with(|topics| {
+            let topic = topics.get(topic);
+            topic.map_or(Vec::new(), |topic| {
+                topic.partitions.iter().copied().collect()
+            })
+        });
+        let keys = indexes.into_iter();
+        keys.filter_map(|index| self.find(topic, index)).collect()
+    }
+
+    /// The node has this partition.
+    pub fn add(&self, topic: &Arc<str>, key: PartitionKey) {
+        self.with(|topics| {
+            let local = topics.entry(topic.clone()).or_insert_with(|| HostedTopic {
+                id: key.topic_id,
+                partitions: HashSet::new(),
+            });
+            local.partitions.insert(key.partition);
+        });
+    }
+
+    /// The node has this partition no longer.
+    pub fn remove(&self, topic: &str, partition: PartitionIndex) {
+        self.with(|topics| {
+            let Some(local) = topics.get_mut(topic) else {
+                return;
+            };
+            local.partitions.remove(&partition);
+            if local.partitions.is_empty() {
+                topics.remove(topic);
+            }
+        });
+    }
+
+    fn with<T>(&self, call: impl FnOnce(&mut HashMap<Arc<str>, HostedTopic>) -> T) -> T {
+        call(self.0.borrow_mut().as_mut().expect("it is loaded first"))
+    }
+}

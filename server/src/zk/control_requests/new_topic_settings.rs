@@ -1,0 +1,48 @@
+//! Reads the settings of topics that are new to the node, which are in ZooKeeper only: they hold from a
+//! topic's first record on.
+
+use std::time::Duration;
+
+use controller::MetadataImage;
+use controller::zk_broker::AssignedTopic;
+use controller::zookeeper::ConfigEntity;
+
+use super::ControlQueue;
+use crate::zk::metadata_reader::ZkMetadataReader;
+
+/// How long requests of the controller wait for ZooKeeper.
+const WITHIN: Duration = Duration::from_secs(1);
+
+impl ControlQueue {
+    /// Reads the settings of the topics that `image` does not have. If ZooKeeper does not respond soon,
+    /// they are read later (`zk/watch_cluster`).
+    pub(super) async fn read_settings(&self, image: &MetadataImage, topics: &[AssignedTopic]) {
+        let new = topics.iter().filter(|topic| {
+            let known = image.topic(&topic.name);
+            known.is_none_or(|known| topic.id.is_some_and(|id| id != known.id))
+        });
+        let new: Vec<_> = new
+            .map(|topic| ConfigEntity::Topic(topic.name.to_string()))
+            .collect();
+        if new.is_empty() {
+            return;
+        }
+        let reader = ZkMetadataReader {
+            zookeeper: &*self.zookeeper,
+            requests_max: self.requests_max,
+            live: &self.image,
+        };
+        let is_away = self.zookeeper.away_for() > Duration::ZERO;
+        let is_read = !is_away
+            && matches!(
+                ring::timer::timeout(WITHIN, reader.read_settings(new)).await,
+                Ok(Ok(()))
+            );
+        if !is_read {
+            tracing::warn!(
+                topics = topics.len(),
+                "ZooKeeper does not answer: new topics have the default settings until it does"
+            );
+        }
+    }
+}

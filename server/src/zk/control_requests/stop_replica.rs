@@ -1,0 +1,84 @@
+//! StopReplica: partitions fetch nothing more from their leader, or are deleted.
+
+use std::collections::HashSet;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use controller::zk_broker::StoppedPartition;
+use protocol::error::ErrorCode;
+
+use super::{ControlQueue, replica};
+use crate::partition::PartitionKey;
+use crate::routing::split_by_shard::PartitionsByShard;
+use crate::shard::Shard;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+
+impl ControlQueue {
+    /// Returns an error code for each partition.
+    pub(super) async fn stop(
+        &self,
+        shard: &Rc<Shard>,
+        partitions: &Arc<[StoppedPartition]>,
+    ) -> Vec<ErrorCode> {
+        self.topics.load(shard).await;
+        let mut seen = HashSet::new();
+        let mut scatter = PartitionsByShard::new(shard.count());
+        for (at, stopped) in partitions.iter().enumerate() {
+            let found = self.topics.find(&stopped.topic, stopped.index);
+            match found.filter(|key| seen.insert(*key)) {
+                Some(key) => scatter.add(shard.owner(&key), (at, key)),
+                None => scatter.add_result(ErrorCode::None),
+            }
+        }
+        let shard_request = |stopped| StopPartitionsShardRequest {
+            partitions: partitions.clone(),
+            stopped,
+        };
+        let results = scatter.gather(shard, shard_request).await;
+        for (stopped, result) in partitions.iter().zip(&results) {
+            if stopped.is_deleted && *result == ErrorCode::None {
+                self.topics.remove(&stopped.topic, stopped.index);
+            }
+        }
+        results
+    }
+}
+
+/// Requests a shard to stop its partitions. Returns an error code for each, in order.
+struct StopPartitionsShardRequest {
+    partitions: Arc<[StoppedPartition]>,
+    /// The places in the request, with the partitions there.
+    stopped: Vec<(usize, PartitionKey)>,
+}
+
+impl ShardRequest for StopPartitionsShardRequest {
+    type Response = Vec<ErrorCode>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ErrorCode>>) {
+        let shard = shard.clone();
+        ring::spawn(async move {
+            let _lock = shard.log_creation.lock().await;
+            let mut results = Vec::with_capacity(self.stopped.len());
+            for (at, key) in &self.stopped {
+                let stopped = stop(&shard, &self.partitions[*at], key).await;
+                results.push(stopped.err().unwrap_or(ErrorCode::None));
+            }
+            done.put(results);
+        });
+    }
+}
+
+async fn stop(
+    shard: &Rc<Shard>,
+    stopped: &StoppedPartition,
+    key: &PartitionKey,
+) -> Result<(), ErrorCode> {
+    replica(shard, key).on_stop(stopped.epoch)?;
+    if stopped.is_deleted {
+        return shard.delete_partition(key).await;
+    }
+    if let Some(partition) = shard.partition(key) {
+        shard.stop_following(&partition);
+    }
+    Ok(())
+}

@@ -1,0 +1,85 @@
+//! Sets logs aside that an earlier topic of the same name has left here: the assignment of the partition ended
+//! while this node was down, so it received no request to delete the log.
+//!
+//! They are renamed to `-stray` and never deleted. Logs whose partitions have got a role since the node
+//! started are kept: tools that write to ZooKeeper can change the id of a topic that is in use (KAFKA-14190).
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use protocol::ids::LeaderEpoch;
+use replication::control_request::ReplicaLogState;
+
+use super::{ControlQueue, replica};
+use crate::partition::PartitionKey;
+use crate::shard::Shard;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+
+impl ControlQueue {
+    /// Sets all logs of the topic aside that this node knows by this name. Returns false, and changes nothing,
+    /// if one of its partitions has a role or cannot be used.
+    pub(super) async fn set_aside(&self, shard: &Rc<Shard>, topic: &Arc<str>) -> bool {
+        let partitions = self.topics.partitions(topic);
+        for key in &partitions {
+            let shard_request = IsUnassignedShardRequest { key: *key };
+            if !shard.send_request(shard.owner(key), shard_request).await {
+                return false;
+            }
+        }
+        for key in partitions {
+            shard
+                .send_request(shard.owner(&key), MarkLogStray { key })
+                .await;
+            self.topics.remove(topic, key.partition);
+        }
+        true
+    }
+}
+
+/// Checks on a shard whether a partition can be used and has had no role since the node started.
+struct IsUnassignedShardRequest {
+    key: PartitionKey,
+}
+
+impl ShardRequest for IsUnassignedShardRequest {
+    type Response = bool;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<bool>) {
+        let log = replica(shard, &self.key).log;
+        done.put(log == ReplicaLogState::Online(LeaderEpoch::NONE));
+    }
+}
+
+/// Requests a shard to close the log of a partition and to rename it.
+struct MarkLogStray {
+    key: PartitionKey,
+}
+
+impl ShardRequest for MarkLogStray {
+    type Response = ();
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+        let shard = shard.clone();
+        ring::spawn(async move {
+            let _lock = shard.log_creation.lock().await;
+            set_aside(&shard, &self.key).await;
+            done.put(());
+        });
+    }
+}
+
+async fn set_aside(shard: &Rc<Shard>, key: &PartitionKey) {
+    let Some((log, _)) = shard.close_partition(key).await else {
+        return;
+    };
+    let partition = log.topic_partition().clone();
+    let directories = shard.node.directories.clone();
+    if let Err(error) = ring::offload(move || directories.set_aside(log)).await {
+        tracing::error!(
+            %partition,
+            %error,
+            "could not set aside the log of an earlier topic; it is renamed to -stray when the partition is \
+             created again, or at the next start"
+        );
+    }
+}

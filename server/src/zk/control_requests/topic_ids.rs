@@ -1,0 +1,103 @@
+//! Assigns an id to a topic that had none, after the controller was upgraded to a version with topic
+//! ids (KIP-516). A partition's shard depends on the id, so its log moves there.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use engine::TopicPartition;
+use engine::log::Log;
+use protocol::ids::{Offset, Uuid};
+
+use super::ControlQueue;
+use crate::node::metadata_mode::unassigned_partition;
+use crate::partition::{OpenPartitionArgs, PartitionKey};
+use crate::shard::Shard;
+use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+
+impl ControlQueue {
+    /// The partitions begin again without a role: the request that names the id assigns them one.
+    pub(super) async fn assign_topic_id(
+        &self,
+        shard: &Rc<Shard>,
+        topic: &Arc<str>,
+        topic_id: Uuid,
+    ) {
+        for before in self.topics.partitions(topic) {
+            let released =
+                shard.send_request(shard.owner(&before), ReleaseLogShardRequest { key: before });
+            let released = released.await;
+            self.topics.remove(topic, before.partition);
+            let key = PartitionKey { topic_id, ..before };
+            if let Some((log, high_watermark)) = released {
+                let opened = ReopenLogShardRequest {
+                    topic: topic.clone(),
+                    key,
+                    log,
+                    high_watermark,
+                };
+                shard.send_request(shard.owner(&key), opened).await;
+            }
+            self.topics.add(topic, key);
+        }
+        tracing::info!(%topic, %topic_id, "the controller gave an id to a topic");
+    }
+}
+
+/// Requests from a shard the log of a partition, and its high watermark.
+struct ReleaseLogShardRequest {
+    key: PartitionKey,
+}
+
+impl ShardRequest for ReleaseLogShardRequest {
+    type Response = Option<(Log, Offset)>;
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
+        let shard = shard.clone();
+        ring::spawn(async move {
+            let _lock = shard.log_creation.lock().await;
+            shard.node.offline.remove(&self.key);
+            done.put(shard.close_partition(&self.key).await);
+        });
+    }
+}
+
+/// Opens a log under its new id.
+struct ReopenLogShardRequest {
+    topic: Arc<str>,
+    key: PartitionKey,
+    log: Log,
+    high_watermark: Offset,
+}
+
+impl ShardRequest for ReopenLogShardRequest {
+    type Response = ();
+
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {
+        let shard = shard.clone();
+        ring::spawn(async move {
+            let (mut log, topic_id) = (self.log, self.key.topic_id);
+            let (log, written) = ring::offload(move || {
+                let written = log.restore_topic_id(topic_id);
+                (log, written)
+            })
+            .await;
+            if let Err(error) = written {
+                tracing::error!(
+                    partition = %TopicPartition::new(&self.topic, self.key.partition),
+                    %error,
+                    "could not write the topic id of a log; retrying at the next start"
+                );
+            }
+            let settings = shard.node.topic_settings(&shard.image(), &self.topic);
+            let opening = OpenPartitionArgs {
+                topic: self.topic,
+                key: self.key,
+                log,
+                high_watermark: Some(self.high_watermark),
+                settings: &settings,
+            };
+            shard.open_partition(opening, &unassigned_partition());
+            done.put(());
+        });
+    }
+}

@@ -1,0 +1,82 @@
+//! Passes requests of handlers on any shard to the controller. The error is NOT_CONTROLLER if this broker is
+//! not the controller or stops being it, and REQUEST_TIMED_OUT if ZooKeeper keeps the controller waiting.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use controller::zk_controller::{
+    ControllerAction, ControllerEvent, ControllerRequestId, ControllerTerm,
+};
+use protocol::error::ErrorCode;
+use ring::mailbox::{Sender, channel};
+
+use super::input::ControllerRequest;
+use crate::shard::{METADATA_SHARD, Shard};
+use crate::zk::ZkBrokerState;
+
+/// Less than the 30 s that brokers and clients wait by default.
+const CONTROLLER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// Has the controller decide on a request. Returns the action with its response.
+pub async fn decide(
+    shard: &Rc<Shard>,
+    event: impl FnOnce(ControllerRequestId) -> ControllerEvent + Send + 'static,
+) -> Result<ControllerAction, ErrorCode> {
+    send_request(shard, |response_sender| {
+        ControllerRequest::Decide(Box::new(event), response_sender)
+    })
+    .await
+}
+
+/// Returns what `look` finds in the controller's state.
+pub async fn inspect<T: Send + 'static>(
+    shard: &Rc<Shard>,
+    look: impl FnOnce(&ControllerTerm) -> T + Send + 'static,
+) -> Result<T, ErrorCode> {
+    let request = |response_sender: Sender<T>| {
+        ControllerRequest::Inspect(Box::new(move |term| {
+            drop(response_sender.try_send(look(term)))
+        }))
+    };
+    send_request(shard, request).await
+}
+
+/// Waits until the brokers of a cluster know what was just written to the znodes of these topics. It does not
+/// fail: the change is stored, and the next controller would carry it out. The image shows whether it is done.
+pub async fn publish(shard: &Rc<Shard>, topics: impl Iterator<Item = &str>) {
+    let topics: Vec<_> = topics.map(str::to_owned).collect();
+    if !topics.is_empty() {
+        let _ = send_request(shard, |response_sender| {
+            ControllerRequest::Publish(topics, response_sender)
+        })
+        .await;
+    }
+}
+
+async fn send_request<T: Send>(
+    shard: &Rc<Shard>,
+    request: impl FnOnce(Sender<T>) -> ControllerRequest,
+) -> Result<T, ErrorCode> {
+    if !shard
+        .node
+        .zk_broker()
+        .is_some_and(|member| member.is_elected())
+    {
+        return Err(ErrorCode::NotController);
+    }
+    let (response_sender, mut response_receiver) = channel(1);
+    let request = request(response_sender);
+    shard.post_to(METADATA_SHARD, |there| {
+        if let Some(thread) = ZkBrokerState::of(there).and_then(|it| it.controller.as_ref()) {
+            drop(thread.requests.try_send(request));
+        }
+    });
+    let mut responses = Vec::new();
+    let received = ring::timer::timeout(
+        CONTROLLER_RESPONSE_TIMEOUT,
+        response_receiver.recv_batch(&mut responses),
+    )
+    .await;
+    received.map_err(|_| ErrorCode::RequestTimedOut)?;
+    responses.pop().ok_or(ErrorCode::NotController)
+}

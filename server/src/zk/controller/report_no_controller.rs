@@ -1,0 +1,38 @@
+//! Logs that the cluster has no controller. Every broker watches for that, also one that is never elected.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use controller::zookeeper::Znode;
+
+use crate::zk::zookeeper::ZooKeeper;
+
+/// An election takes far less than this.
+const WARN_AFTER: Duration = Duration::from_secs(10);
+/// The pause after an error.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// Warns for as long as no broker is elected. The session reports when ZooKeeper is unavailable.
+pub async fn warn_forever(zookeeper: Arc<dyn ZooKeeper>) {
+    loop {
+        match zookeeper.watch(&Znode::Controller).await {
+            Ok((Some(_), changed)) => changed.await,
+            Ok((None, mut changed)) => {
+                while ring::timer::timeout(WARN_AFTER, &mut changed)
+                    .await
+                    .is_err()
+                {
+                    if !zookeeper.away_for().is_zero() {
+                        continue;
+                    }
+                    tracing::warn!(
+                        "the cluster has no controller: no leaders are elected, in-sync replicas do not \
+                         change, and topics cannot be changed. Start a broker that may be elected \
+                         (chiplog.controller.enable)"
+                    );
+                }
+            }
+            Err(_) => ring::timer::sleep(RETRY_AFTER).await,
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Removes the znodes of deleted topics, and requests for deletions that are not carried out.
+
+use controller::zk_controller::DeletionSkipReason;
+use controller::zookeeper::{ConfigEntity, Znode};
+
+use super::epoch_fence::{
+    ControllerEpochFence, ControllerLoopError, PARTITIONS_PER_WRITE_MAX, retry_until_response,
+};
+use crate::zk::zookeeper::ZkWriteOp;
+
+/// Removes the topic whose znode has this czxid. The last write removes its name, its settings and the
+/// request together, so a new topic of this name inherits nothing.
+pub async fn remove(
+    fence: &ControllerEpochFence<'_>,
+    topic: &str,
+    created_by: i64,
+) -> Result<(), ControllerLoopError> {
+    let name = || topic.to_owned();
+    retry_until_response(async || {
+        let found = fence.zookeeper.read(&Znode::Topic(name())).await?;
+        if found.is_none_or(|found| found.created_by != created_by) {
+            return Ok(());
+        }
+        let partitions = fence.zookeeper.children(&Znode::Partitions(name())).await?;
+        for partitions in partitions.chunks(PARTITIONS_PER_WRITE_MAX) {
+            let states = partitions
+                .iter()
+                .filter_map(|partition| partition.child("state"));
+            let mut znodes = fence.existing(states.collect()).await?;
+            znodes.extend_from_slice(partitions);
+            fence
+                .write(znodes.into_iter().map(ZkWriteOp::Delete))
+                .await?;
+        }
+        let last = vec![
+            Znode::Partitions(name()),
+            Znode::Topic(name()),
+            Znode::Config(ConfigEntity::Topic(name())),
+            Znode::DeletedTopic(name()),
+        ];
+        let last = fence.existing(last).await?;
+        fence
+            .write(last.into_iter().map(ZkWriteOp::Delete))
+            .await
+            .map(drop)
+    })
+    .await
+}
+
+/// Removes the request with this czxid to delete a topic.
+pub async fn drop_deletion(
+    fence: &ControllerEpochFence<'_>,
+    topic: &str,
+    requested_by: i64,
+    why: DeletionSkipReason,
+) -> Result<(), ControllerLoopError> {
+    let request = Znode::DeletedTopic(topic.to_owned());
+    let found = fence
+        .read_all(&[request.clone(), Znode::Topic(topic.to_owned())])
+        .await?;
+    let Some(same) = found[0].as_ref().filter(|it| it.created_by == requested_by) else {
+        return Ok(());
+    };
+    let reason = match why {
+        DeletionSkipReason::Unknown if found[1].is_some() => return Ok(()),
+        DeletionSkipReason::Unknown => "it does not exist",
+        DeletionSkipReason::Outdated => "it was created after the request",
+        DeletionSkipReason::Disabled => "delete.topic.enable is false",
+    };
+    tracing::warn!(topic, reason, "not deleting a topic");
+    fence.delete_watched(&request, same.version).await.map(drop)
+}

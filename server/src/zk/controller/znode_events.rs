@@ -1,0 +1,392 @@
+//! Reads the znodes that a controller depends on as events, and watches them. A watch only enqueues its
+//! znode; reading that again sets the next watch.
+//!
+//! A znode that cannot be understood is reported and left out, so that the rest of the cluster is controlled.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+
+use controller::zk_controller::{
+    ControllerEvent, ElectionType, LiveBroker, ReassignmentsSnapshot, RequestedDeletions,
+    TopicSnapshot, ZkTopicPartition,
+};
+use controller::zookeeper::{
+    AdminPreferredElections, ConfigEntity, EntitySettings, IsrChangeNotification,
+    LogDirFailureNotification, NotificationKind, TopicAssignment, Znode, ZnodeContent, read,
+};
+use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
+
+use super::epoch_fence::{ControllerEpochFence, ControllerLoopError, retry_until_response};
+use super::input::{ControllerInput, ControllerInputQueue, push_later};
+use super::partition_states::read_states;
+use super::scoped_task::ScopedTask;
+use crate::config::ServerConfig;
+use crate::entropy::random_uuid;
+use crate::zk::zookeeper::{VersionedZnode, ZkWriteOp, ZnodeChangeFuture};
+
+const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
+const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+
+/// The znodes whose children or content are tasks for the controller, which deletes them afterwards.
+pub const TASKS: [Znode; 3] = [
+    Znode::PreferredElections,
+    Znode::Notifications(NotificationKind::IsrChanges),
+    Znode::Notifications(NotificationKind::LogDirFailures),
+];
+
+/// The watches of a term.
+pub struct ControllerWatches<'a> {
+    config: &'a ServerConfig,
+    fence: ControllerEpochFence<'a>,
+    inbox: ControllerInputQueue,
+    waiting: HashMap<Znode, ScopedTask>,
+    /// The czxid and the id of each topic.
+    topics: HashMap<String, (i64, Uuid)>,
+    /// The tasks that were read, with their versions.
+    finishing: Vec<(Znode, i32)>,
+}
+
+impl<'a> ControllerWatches<'a> {
+    /// Nothing is watched before it is read. Changes are put into `inbox`.
+    pub fn new(
+        config: &'a ServerConfig,
+        fence: ControllerEpochFence<'a>,
+        inbox: ControllerInputQueue,
+    ) -> Self {
+        ControllerWatches {
+            config,
+            fence,
+            inbox,
+            waiting: HashMap::new(),
+            topics: HashMap::new(),
+            finishing: Vec::new(),
+        }
+    }
+
+    /// Reads what has changed. Brokers come first and topics next, since the other events refer to them.
+    pub async fn read(
+        &mut self,
+        changed: &HashSet<Znode>,
+    ) -> Result<Vec<ControllerEvent>, ControllerLoopError> {
+        let mut events = Vec::new();
+        // A leader may have added a broker whose registration was not reported yet.
+        let concerns_brokers = |it: &Znode| {
+            matches!(
+                it,
+                Znode::Brokers
+                    | Znode::Broker(_)
+                    | Znode::Notifications(NotificationKind::IsrChanges)
+            )
+        };
+        if changed.iter().any(concerns_brokers) {
+            events.push(ControllerEvent::Brokers(self.brokers().await?));
+        }
+        if changed
+            .iter()
+            .any(|it| matches!(it, Znode::Config(ConfigEntity::Broker(_))))
+        {
+            let (unclean, min_insync) = self.defaults().await?;
+            events.extend([
+                ControllerEvent::UncleanElection(unclean),
+                ControllerEvent::MinInsyncReplicas(min_insync),
+            ]);
+        }
+        let topics = changed.iter().filter_map(|znode| match znode {
+            Znode::Topic(name) | Znode::Config(ConfigEntity::Topic(name)) => Some(name.clone()),
+            _ => None,
+        });
+        let mut topics: BTreeSet<_> = topics.collect();
+        if changed.contains(&Znode::Topics) {
+            topics.extend(self.new_topics().await?);
+        }
+        for (name, found) in self.topics(topics.into_iter().collect()).await? {
+            match found {
+                Some(topic) => events.extend([
+                    ControllerEvent::TopicUncleanElection(name.clone(), topic.unclean_election),
+                    ControllerEvent::TopicMinInsyncReplicas(name, topic.min_insync_replicas),
+                    ControllerEvent::Topic(topic),
+                ]),
+                None => events.push(ControllerEvent::TopicGone(name)),
+            }
+        }
+        if changed.contains(&Znode::Reassignments) {
+            events.push(ControllerEvent::Reassignments(self.reassignments().await?));
+        }
+        if changed.contains(&Znode::DeletedTopics) {
+            events.push(ControllerEvent::Deletions(self.deletions().await?));
+        }
+        for znode in TASKS.iter().filter(|znode| changed.contains(znode)) {
+            events.extend(self.tasks(znode).await?);
+        }
+        Ok(events)
+    }
+
+    /// All registered brokers.
+    pub async fn brokers(&mut self) -> Result<Vec<LiveBroker>, ControllerLoopError> {
+        let znodes = self.watch_children(&Znode::Brokers).await?;
+        let found = self.watch(&znodes).await?;
+        let brokers = znodes.iter().zip(found).filter_map(|found| match found {
+            (znode @ Znode::Broker(id), Some(stored)) => Some(LiveBroker {
+                id: *id,
+                epoch: BrokerEpoch(stored.created_by),
+                registration: Arc::new(parse(znode, &stored)?),
+            }),
+            _ => None,
+        });
+        Ok(brokers.collect())
+    }
+
+    /// `unclean.leader.election.enable` and `min.insync.replicas` of this broker.
+    pub async fn defaults(&mut self) -> Result<(bool, usize), ControllerLoopError> {
+        let znodes =
+            [Some(self.config.node_id), None].map(|id| Znode::Config(ConfigEntity::Broker(id)));
+        let found = self.watch(&znodes).await?;
+        let [own, all] = [0, 1].map(|at| election_settings(&znodes[at], found[at].as_ref()));
+        let fixed = &self.config.values;
+        Ok((
+            own.0.or(all.0).unwrap_or(fixed.flag(UNCLEAN_ELECTION)),
+            own.1.or(all.1).unwrap_or(fixed.count(MIN_INSYNC_REPLICAS)),
+        ))
+    }
+
+    /// The names of the topics that were not read yet.
+    pub async fn new_topics(&mut self) -> Result<Vec<String>, ControllerLoopError> {
+        let mut znodes = self.watch_children(&Znode::Topics).await?;
+        znodes.retain(|znode| !self.waiting.contains_key(znode));
+        let names = znodes.into_iter().filter_map(|znode| match znode {
+            Znode::Topic(name) => Some(name),
+            _ => None,
+        });
+        Ok(names.collect())
+    }
+
+    /// Reads topics; `None` for those that do not exist.
+    pub async fn topics(
+        &mut self,
+        names: Vec<String>,
+    ) -> Result<Vec<(Arc<str>, Option<TopicSnapshot>)>, ControllerLoopError> {
+        let pair = |name: &String| {
+            [
+                Znode::Topic(name.clone()),
+                Znode::Config(ConfigEntity::Topic(name.clone())),
+            ]
+        };
+        let znodes: Vec<_> = names.iter().flat_map(pair).collect();
+        let found = self.watch(&znodes).await?;
+        let mut topics = Vec::new();
+        for (name, (znodes, found)) in names.into_iter().zip(znodes.chunks(2).zip(found.chunks(2)))
+        {
+            let Some(stored) = &found[0] else {
+                self.waiting.remove(&znodes[0]);
+                self.waiting.remove(&znodes[1]);
+                self.topics.remove(&name);
+                topics.push((name.into(), None));
+                continue;
+            };
+            let Some((assignment, stored)) = self.identified(&name, stored.clone()).await? else {
+                continue;
+            };
+            let (unclean_election, min_insync_replicas) =
+                election_settings(&znodes[1], found[1].as_ref());
+            let topic = TopicSnapshot {
+                name: name.into(),
+                assignment,
+                created_at: stored.created_by,
+                version: stored.version,
+                unclean_election,
+                min_insync_replicas,
+            };
+            topics.push((topic.name.clone(), Some(topic)));
+        }
+        Ok(topics)
+    }
+
+    /// Parses a topic, and writes an id if it has none. Old tools remove the id when they change a topic: it
+    /// gets the same one again, or its replicas would reject it (KAFKA-14190).
+    async fn identified(
+        &mut self,
+        name: &str,
+        mut stored: VersionedZnode,
+    ) -> Result<Option<(TopicAssignment, VersionedZnode)>, ControllerLoopError> {
+        let znode = Znode::Topic(name.to_owned());
+        while let Some(mut topic) = parse::<TopicAssignment>(&znode, &stored) {
+            if let Some(id) = topic.topic_id {
+                self.topics.insert(name.to_owned(), (stored.created_by, id));
+                return Ok(Some((topic, stored)));
+            }
+            let known = self
+                .topics
+                .get(name)
+                .filter(|known| known.0 == stored.created_by);
+            topic.topic_id = Some(known.map_or_else(random_uuid, |known| known.1));
+            let write = ZkWriteOp::put(znode.clone(), topic.to_bytes(), Some(stored.version));
+            if !self.fence.write_watched(&[write]).await? {
+                push_later(&self.inbox, ControllerInput::Changed(znode));
+                break;
+            }
+            match self.fence.read(&znode).await? {
+                Some(again) => stored = again,
+                None => break,
+            }
+        }
+        Ok(None)
+    }
+
+    /// The reassignments that a tool requests by znode.
+    pub async fn reassignments(
+        &mut self,
+    ) -> Result<Option<ReassignmentsSnapshot>, ControllerLoopError> {
+        let found = self.watch(&[Znode::Reassignments]).await?.remove(0);
+        Ok(found.map(|stored| ReassignmentsSnapshot {
+            requested: parse(&Znode::Reassignments, &stored).unwrap_or_default(),
+            created_at: stored.created_by,
+            version: stored.version,
+        }))
+    }
+
+    /// The topics to delete.
+    pub async fn deletions(&mut self) -> Result<RequestedDeletions, ControllerLoopError> {
+        let znodes = self.watch_children(&Znode::DeletedTopics).await?;
+        let found = self.fence.read_all(&znodes).await?;
+        let requested = znodes
+            .into_iter()
+            .zip(found)
+            .filter_map(|found| match found {
+                (Znode::DeletedTopic(name), Some(stored)) => Some((name.into(), stored.created_by)),
+                _ => None,
+            });
+        Ok(requested.collect())
+    }
+
+    /// Deletes the tasks that were read. Until then the next controller would find them.
+    pub async fn finish_tasks(&mut self) -> Result<(), ControllerLoopError> {
+        for (znode, version) in std::mem::take(&mut self.finishing) {
+            self.fence.delete_watched(&znode, version).await?;
+        }
+        Ok(())
+    }
+
+    /// The czxid of a topic that was read.
+    pub fn created_by(&self, topic: &str) -> Option<i64> {
+        self.topics.get(topic).map(|known| known.0)
+    }
+
+    async fn tasks(&mut self, source: &Znode) -> Result<Vec<ControllerEvent>, ControllerLoopError> {
+        let (found, znodes) = match source {
+            Znode::Notifications(_) => {
+                let znodes = self.watch_children(source).await?;
+                (self.fence.read_all(&znodes).await?, znodes)
+            }
+            _ => (
+                self.watch(std::slice::from_ref(source)).await?,
+                vec![source.clone()],
+            ),
+        };
+        let mut events = Vec::new();
+        for (znode, stored) in znodes.into_iter().zip(found) {
+            let Some(stored) = stored else { continue };
+            match znode {
+                Znode::Notification(NotificationKind::LogDirFailures, _) => {
+                    events.extend(
+                        parse(&znode, &stored).map(|LogDirFailureNotification(id)| {
+                            ControllerEvent::DirectoryFailed(id)
+                        }),
+                    );
+                }
+                Znode::Notification(..) => {
+                    let IsrChangeNotification(mut named) =
+                        parse(&znode, &stored).unwrap_or_default();
+                    named.retain(|(topic, _)| self.topics.contains_key(topic));
+                    let states = read_states(&self.fence, partitions(named).iter()).await?;
+                    events.extend(
+                        states
+                            .into_iter()
+                            .map(|(name, (state, _))| ControllerEvent::StateChanged(name, state)),
+                    );
+                }
+                _ => {
+                    let AdminPreferredElections(named) = parse(&znode, &stored).unwrap_or_default();
+                    let elect =
+                        |partition| ControllerEvent::Elect(partition, ElectionType::Preferred);
+                    events.extend(partitions(named).into_iter().map(elect));
+                }
+            }
+            self.finishing.push((znode, stored.version));
+        }
+        Ok(events)
+    }
+
+    async fn watch(
+        &mut self,
+        znodes: &[Znode],
+    ) -> Result<Vec<Option<VersionedZnode>>, ControllerLoopError> {
+        let fence = self.fence;
+        let found = fence
+            .request_all(znodes, |znode| fence.zookeeper.watch(znode))
+            .await?;
+        let found = znodes.iter().zip(found).map(|(znode, (stored, changed))| {
+            self.wait_for(znode, changed);
+            stored
+        });
+        Ok(found.collect())
+    }
+
+    /// An operator may have deleted the parent to get rid of its children: it is created again.
+    async fn watch_children(&mut self, parent: &Znode) -> Result<Vec<Znode>, ControllerLoopError> {
+        let fence = self.fence;
+        let watch = async || fence.zookeeper.watch_children(parent).await;
+        let (children, changed) = match retry_until_response(&watch).await {
+            Ok(found) => found,
+            Err(_) => {
+                retry_until_response(async || fence.zookeeper.create_parents(parent).await).await?;
+                fence
+                    .write_watched(&[ZkWriteOp::put(parent.clone(), Vec::new(), None)])
+                    .await?;
+                retry_until_response(&watch).await?
+            }
+        };
+        self.wait_for(parent, changed);
+        Ok(children)
+    }
+
+    fn wait_for(&mut self, znode: &Znode, changed: ZnodeChangeFuture) {
+        let (inbox, input) = (self.inbox.clone(), ControllerInput::Changed(znode.clone()));
+        let task = ScopedTask::spawn(async move {
+            changed.await;
+            inbox.push(input);
+        });
+        self.waiting.insert(znode.clone(), task);
+    }
+}
+
+fn parse<T: ZnodeContent>(znode: &Znode, stored: &VersionedZnode) -> Option<T> {
+    let content = read(znode, &stored.data);
+    content
+        .inspect_err(
+            |error| tracing::error!(%error, "the controller ignores a znode that is not valid"),
+        )
+        .ok()
+}
+
+/// `unclean.leader.election.enable` and `min.insync.replicas`, as far as these settings have them.
+fn election_settings(
+    znode: &Znode,
+    stored: Option<&VersionedZnode>,
+) -> (Option<bool>, Option<usize>) {
+    let settings: EntitySettings = stored.and_then(|it| parse(znode, it)).unwrap_or_default();
+    let value = |key| settings.value(key).map(str::trim);
+    (
+        value(UNCLEAN_ELECTION).map(|text| text.eq_ignore_ascii_case("true")),
+        value(MIN_INSYNC_REPLICAS).and_then(|text| text.parse().ok()),
+    )
+}
+
+fn partitions(named: Vec<(String, PartitionIndex)>) -> Vec<ZkTopicPartition> {
+    let named = named.into_iter();
+    named
+        .map(|(topic, index)| ZkTopicPartition {
+            topic: topic.into(),
+            index,
+        })
+        .collect()
+}

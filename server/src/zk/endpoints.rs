@@ -1,0 +1,82 @@
+//! Registers advertised listeners that were changed at run time. As in Kafka the registration keeps its
+//! epoch, so that the controller passes the addresses on and moves no leadership.
+
+use std::time::Duration;
+
+use controller::image::AdvertisedEndpoint;
+use controller::zookeeper::{ZkBrokerRegistration, Znode, ZnodeContent, read};
+use protocol::ids::{BrokerEpoch, BrokerId};
+
+use super::ZkBrokerState;
+use super::zookeeper::{ZkWriteOp, ZooKeeper, ZooKeeperError};
+use crate::logging::repeated;
+use crate::shard::Shard;
+
+/// How long one attempt waits for ZooKeeper.
+const WITHIN: Duration = Duration::from_secs(5);
+
+/// The endpoints of a broker that differ from those of its start.
+pub struct ChangedEndpoints {
+    endpoints: Vec<AdvertisedEndpoint>,
+    /// The registration that has them.
+    registered_in: Option<BrokerEpoch>,
+}
+
+impl ChangedEndpoints {
+    /// Endpoints that are not registered yet.
+    pub fn new(endpoints: Vec<AdvertisedEndpoint>) -> ChangedEndpoints {
+        ChangedEndpoints {
+            endpoints,
+            registered_in: None,
+        }
+    }
+
+    /// Writes the endpoints unless the newest registration has them. The caller repeats this, since
+    /// ZooKeeper may be unavailable, and a new session registers the endpoints of the start.
+    pub async fn register(&mut self, shard: &Shard) {
+        let epoch = shard.node.broker_epoch(&shard.image());
+        if self.registered_in == Some(epoch) {
+            return;
+        }
+        let Some(broker) = ZkBrokerState::of(shard) else {
+            return;
+        };
+        let replaced = replace(&*broker.session, shard.node.broker_id, &self.endpoints);
+        let reason = match ring::timer::timeout(WITHIN, replaced).await {
+            Ok(Ok(Some(epoch))) => {
+                tracing::info!(endpoints = ?self.endpoints, "registered changed advertised listeners");
+                self.registered_in = Some(epoch);
+                return;
+            }
+            Ok(Ok(None)) => "the broker is not registered".to_owned(),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "ZooKeeper does not respond".to_owned(),
+        };
+        if let Some(more) = repeated::due("changed endpoints".to_owned()) {
+            tracing::warn!(
+                reason,
+                "could not register changed advertised listeners; retrying{more}"
+            );
+        }
+    }
+}
+
+/// Returns the epoch of the registration; `None` if this session has none.
+async fn replace(
+    zookeeper: &dyn ZooKeeper,
+    id: BrokerId,
+    endpoints: &[AdvertisedEndpoint],
+) -> Result<Option<BrokerEpoch>, ZooKeeperError> {
+    let znode = Znode::Broker(id);
+    let stored = zookeeper.read(&znode).await?;
+    let Some(stored) = stored.filter(|it| it.owner == Some(zookeeper.session())) else {
+        return Ok(None);
+    };
+    let mut registration = read::<ZkBrokerRegistration>(&znode, &stored.data)?;
+    if registration.endpoints != endpoints {
+        registration.endpoints = endpoints.to_vec();
+        let step = ZkWriteOp::put(znode, registration.to_bytes(), Some(stored.version));
+        zookeeper.write(vec![step]).await?;
+    }
+    Ok(Some(BrokerEpoch(stored.created_by)))
+}

@@ -1,0 +1,26 @@
+//! Makes the controller read the state of partitions from ZooKeeper. It is needed where the controller
+//! has missed ZooKeeper's response to its own write: it would reject every change of their in-sync replicas.
+
+use std::sync::Arc;
+
+use controller::zookeeper::{IsrChangeNotification, NotificationKind, ZnodeContent};
+
+use super::zookeeper::session::ZkSession;
+use super::zookeeper::{ZkWriteOp, ZooKeeper};
+use crate::inter_broker::controller_client::alter_partition::IsrNotifier;
+
+/// Writes notifications in this session.
+pub fn notifier(session: Arc<ZkSession>) -> IsrNotifier {
+    IsrNotifier(Box::new(move |partitions| {
+        let content = IsrChangeNotification(partitions).to_bytes();
+        let notify = ZkWriteOp::Notify(NotificationKind::IsrChanges, content);
+        let written = session.write(vec![notify]);
+        Box::pin(async move {
+            if let Err(error) = written.await {
+                tracing::warn!(%error, "could not notify the controller of in-sync replicas; retrying");
+                return false;
+            }
+            true
+        })
+    }))
+}

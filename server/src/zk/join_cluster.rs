@@ -1,0 +1,426 @@
+//! Starts a broker in ZooKeeper mode, in the order of a Kafka broker: connect, check and read the
+//! identity and the metadata, and after the logs are loaded register.
+//!
+//! These functions block, since no shard runs yet. The session lives on its own thread meanwhile.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use controller::MetadataImage;
+use controller::zk_broker::{ControllerFence, LastSeenZkState, ZkStateMismatch};
+use controller::zookeeper::{
+    ActiveController, ControllerEpoch, MetadataChangeCount, ZkBrokerRegistration, Znode,
+    ZnodeContent, broker_record,
+};
+use protocol::ids::{BrokerEpoch, BrokerId};
+use ring::event::{FirstFinished, first_of};
+use ring::signal::TerminationSignal;
+
+use super::ZkBrokerState;
+use super::connection_verifier::{self, ADVICE, ZkConnectionVerifier};
+use super::control_requests::ControlQueue;
+use super::controller::ControllerThreadHandle;
+use super::identity;
+use super::live_image::LiveImage;
+use super::metadata_reader::ZkMetadataReader;
+use super::recovery::{self, ZkRecoveryError};
+use super::registration::{self, RegistrationError};
+use super::store::ZooKeeperStore;
+use super::stored_change_count::{self, StoredChangeCount};
+use super::zookeeper::control_thread::ControlThread;
+use super::zookeeper::session::{ZkConnectError, ZkSession};
+use super::zookeeper::{ZkSessionId, ZooKeeper, ZooKeeperError, retry_until_response};
+use crate::config::{ServerConfig, ZooKeeperSettings};
+use crate::node::Node;
+
+/// Why the node cannot join the cluster.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum JoinClusterError {
+    /// ZooKeeper cannot be reached.
+    #[error(transparent)]
+    Connect(#[from] ZkConnectError),
+    /// The metadata cannot be read.
+    #[error("the cluster's metadata cannot be read: {0}")]
+    Metadata(#[from] ZooKeeperError),
+    /// ZooKeeper is not the one that the log directories have seen.
+    #[error("{0}. Nothing was changed. {ADVICE}")]
+    Mismatch(#[from] ZkStateMismatch),
+    /// Topics may be missing until all brokers have reported their logs.
+    #[error(
+        "ZooKeeper is being recovered, and has the logs of the brokers {0:?} so far: run `chiplog recover-zookeeper` \
+         for the others. Nothing was changed"
+    )]
+    Recovering(Vec<i32>),
+    /// ZooKeeper cannot be recovered.
+    #[error(transparent)]
+    Recovery(#[from] ZkRecoveryError),
+    /// The node cannot be registered.
+    #[error(transparent)]
+    Registration(#[from] RegistrationError),
+    /// The control thread cannot run.
+    #[error("could not start the thread for ZooKeeper: {0}")]
+    Thread(String),
+    /// The process received a signal to stop.
+    #[error("{0:?} at the start")]
+    Ended(TerminationSignal),
+}
+
+/// The connection of a starting node to its cluster.
+pub struct ZkBrokerStartup {
+    control: ControlThread,
+    session: Arc<ZkSession>,
+    settings: ZooKeeperSettings,
+    /// `None` until the first broker of a cluster has created it.
+    cluster_id: Option<String>,
+    /// What the log directories have seen of ZooKeeper.
+    last_seen: Option<LastSeenZkState>,
+}
+
+/// A broker that has registered in ZooKeeper: what the metadata shard needs to keep it registered.
+pub struct RegisteredZkBroker {
+    /// The session with ZooKeeper.
+    pub session: Arc<ZkSession>,
+    /// The session in which the node is registered.
+    pub registered_in: ZkSessionId,
+    /// What is registered.
+    pub registration: ZkBrokerRegistration,
+    /// The newest metadata.
+    pub live: Arc<LiveImage>,
+    /// The checks of later connections to ZooKeeper.
+    pub verifier: Arc<ZkConnectionVerifier>,
+    /// The settings of the session.
+    pub settings: ZooKeeperSettings,
+    /// The thread that takes part in the controller's election.
+    pub controller: Option<ControllerThreadHandle>,
+    /// The epoch of the controller when the node was registered.
+    controller_epoch: ControllerEpoch,
+}
+
+impl ZkBrokerStartup {
+    /// Connects to ZooKeeper, and reads the id of the cluster. Writes nothing.
+    pub fn begin(
+        settings: &ZooKeeperSettings,
+        interface: ring::IoInterface,
+    ) -> Result<ZkBrokerStartup, JoinClusterError> {
+        let control = ControlThread::start("zookeeper", interface);
+        let control = control.map_err(|error| JoinClusterError::Thread(error.to_string()))?;
+        let of_session = settings.clone();
+        let (session, cluster_id) = run(&control, async move || {
+            let session = ZkSession::open(of_session).await?;
+            let cluster_id =
+                retry_until_response(async || identity::read_cluster_id(&*session).await).await?;
+            Ok((session, cluster_id))
+        })?;
+        Ok(ZkBrokerStartup {
+            control,
+            session,
+            settings: settings.clone(),
+            cluster_id,
+            last_seen: None,
+        })
+    }
+
+    /// The id of the cluster, if ZooKeeper has one.
+    pub fn cluster_id(&self) -> Option<&str> {
+        self.cluster_id.as_deref()
+    }
+
+    /// Rejects a ZooKeeper that is being recovered, or that is older than what the log directories have seen.
+    pub fn verify(&mut self, last_seen: Option<LastSeenZkState>) -> Result<(), JoinClusterError> {
+        self.last_seen.clone_from(&last_seen);
+        self.with_session(async move |session| {
+            if let Some(reported) =
+                retry_until_response(async || recovery::reported(session).await).await?
+            {
+                return Err(JoinClusterError::Recovering(
+                    reported.iter().map(|id| id.0).collect(),
+                ));
+            }
+            match last_seen {
+                Some(seen) => Ok(retry_until_response(async || {
+                    connection_verifier::check(session, &seen).await
+                })
+                .await??),
+                None => Ok(()),
+            }
+        })
+    }
+
+    /// Creates what is missing of the cluster's znodes. Returns the id of the cluster.
+    pub fn create_znodes(&mut self) -> Result<String, JoinClusterError> {
+        let known = self.cluster_id.clone();
+        let cluster_id = self.with_session(async move |session| {
+            let create = async || {
+                // The connection may have moved to another ZooKeeper since the directories were checked.
+                if known.is_some() && identity::read_cluster_id(session).await? != known {
+                    return Ok(None);
+                }
+                session.create_root().await?;
+                identity::create_znodes(session).await?;
+                identity::cluster_id(session).await.map(Some)
+            };
+            let created = retry_until_response(create).await?;
+            let own = known.unwrap_or_default();
+            Ok(created.ok_or(ZkStateMismatch::NoCluster { own })?)
+        })?;
+        self.cluster_id = Some(cluster_id.clone());
+        Ok(cluster_id)
+    }
+
+    /// Runs a step with the session.
+    pub fn with_session<T: Send + 'static>(
+        &self,
+        step: impl AsyncFnOnce(&ZkSession) -> Result<T, JoinClusterError> + Send + 'static,
+    ) -> Result<T, JoinClusterError> {
+        let session = self.session.clone();
+        run(&self.control, async move || step(&session).await)
+    }
+
+    /// Returns the id that this broker had before, or else a new one.
+    pub fn broker_id(&self, found: Option<BrokerId>) -> Result<BrokerId, JoinClusterError> {
+        let reserved_max = match (found, self.settings.generated_ids_above) {
+            (Some(id), _) => return Ok(id),
+            (None, reserved_max) => reserved_max.expect("the configuration was checked"),
+        };
+        let session = self.session.clone();
+        let id = run(&self.control, async move || {
+            let generate = async || identity::generate_broker_id(&*session, reserved_max).await;
+            Ok(retry_until_response(generate).await?)
+        })?;
+        tracing::info!(
+            broker = id.0,
+            "ZooKeeper has generated an id for this broker"
+        );
+        Ok(id)
+    }
+
+    /// The last change count that all log directories of a broker had on disk, if it is stored in ZooKeeper.
+    pub fn stored_count(
+        &self,
+        broker: BrokerId,
+    ) -> Result<Option<MetadataChangeCount>, JoinClusterError> {
+        self.with_session(async move |session| {
+            Ok(
+                retry_until_response(async || stored_change_count::read(session, broker).await)
+                    .await?,
+            )
+        })
+    }
+
+    /// Reads the metadata of the cluster.
+    pub fn read_metadata(&self) -> Result<Arc<LiveImage>, JoinClusterError> {
+        let (session, cluster_id) = (self.session.clone(), self.known_cluster_id());
+        let requests_max = self.settings.requests_max;
+        let image = run(&self.control, async move || {
+            let read = async || {
+                let live = LiveImage::new(MetadataImage::new(cluster_id.clone()));
+                let reader = ZkMetadataReader {
+                    zookeeper: &*session,
+                    requests_max,
+                    live: &live,
+                };
+                reader.read_all().await?;
+                Ok(live.newest())
+            };
+            Ok(retry_until_response(read).await?)
+        })?;
+        // From here on, new topics are those that the controller sends.
+        Ok(Arc::new(LiveImage::new(MetadataImage::clone(&image))))
+    }
+
+    /// Has every later connection checked, and checks the present one again.
+    fn guard(
+        &self,
+        broker: BrokerId,
+        live: Arc<LiveImage>,
+    ) -> Result<Arc<ZkConnectionVerifier>, JoinClusterError> {
+        let (cluster_id, last_seen) = (self.known_cluster_id(), self.last_seen.clone());
+        self.with_session(async move |session| {
+            let count = retry_until_response(async || {
+                connection_verifier::read_count(session, broker).await
+            })
+            .await?;
+            let seen = LastSeenZkState {
+                cluster_id,
+                broker,
+                count,
+            };
+            let verifier = Arc::new(ZkConnectionVerifier::new(seen.clone(), live));
+            session.set_guard(verifier.clone());
+            let seen = last_seen.unwrap_or(seen);
+            retry_until_response(async || connection_verifier::check(session, &seen).await)
+                .await??;
+            Ok(verifier)
+        })
+    }
+
+    fn known_cluster_id(&self) -> String {
+        self.cluster_id
+            .clone()
+            .expect("the znodes are created first")
+    }
+
+    /// Runs a step of the start that needs ZooKeeper, and repeats it until ZooKeeper responds.
+    pub(super) fn with_zookeeper<T: Send + 'static>(
+        &self,
+        step: impl AsyncFn(&dyn ZooKeeper) -> Result<T, ZooKeeperError> + Send + 'static,
+    ) -> Result<T, JoinClusterError> {
+        let session = self.session.clone();
+        run(&self.control, async move || {
+            Ok(retry_until_response(async || step(&*session).await).await?)
+        })
+    }
+
+    /// Rejects now what [`ZkBrokerStartup::register`] would reject, for a start that writes to ZooKeeper before that.
+    pub fn check_registration(
+        &self,
+        id: BrokerId,
+        mut registration: ZkBrokerRegistration,
+    ) -> Result<(), JoinClusterError> {
+        let (listener, registration_timeout) = (
+            self.settings.inter_broker_listener.clone(),
+            registration_timeout(&self.settings),
+        );
+        self.with_session(async move |session| {
+            registration::fit(session, id, &listener, &mut registration).await?;
+            Ok(registration::wait_until_free(session, id, registration_timeout).await?)
+        })
+    }
+
+    /// Registers the broker, whose listeners must be bound and whose logs must be loaded. Waits for the
+    /// registration of an earlier process to end. Returns the epoch, and the controller if there is one.
+    pub fn register(
+        self,
+        config: &ServerConfig,
+        mut registration: ZkBrokerRegistration,
+        live: Arc<LiveImage>,
+    ) -> Result<(RegisteredZkBroker, BrokerEpoch, Option<BrokerId>), JoinClusterError> {
+        let id = config.node_id;
+        let verifier = self.guard(id, live.clone())?;
+        let session = self.session.clone();
+        let registration_timeout = registration_timeout(&self.settings);
+        let listener = self.settings.inter_broker_listener.clone();
+        let (registration, epoch, registered_in, (controller, controller_epoch)) =
+            run(&self.control, async move || {
+                // All of it is repeated, since the session may have expired with the registration.
+                let register = async || {
+                    let fitted = registration::fit(&*session, id, &listener, &mut registration);
+                    let epoch = match fitted.await {
+                        Ok(()) => {
+                            registration::register(
+                                &*session,
+                                id,
+                                &registration,
+                                None,
+                                registration_timeout,
+                            )
+                            .await
+                        }
+                        Err(RegistrationError::ZooKeeper(error)) => return Err(error),
+                        Err(rejected) => Err(rejected),
+                    };
+                    Ok((epoch, session.session(), read_controller(&session).await?))
+                };
+                let (epoch, registered_in, controller) = retry_until_response(register).await?;
+                Ok((registration, epoch?, registered_in, controller))
+            })?;
+        let own = broker_record(id, epoch, registration.clone());
+        let changed = live.change(|_| vec![own]);
+        changed.expect("a broker can always register");
+        tracing::info!(
+            cluster = self.known_cluster_id(),
+            broker = id.0,
+            epoch = epoch.0,
+            "registered in ZooKeeper"
+        );
+        let joined = RegisteredZkBroker {
+            session: self.session,
+            registered_in,
+            registration,
+            live,
+            verifier,
+            settings: self.settings,
+            controller: None,
+            controller_epoch,
+        };
+        Ok((joined, epoch, controller))
+    }
+}
+
+impl RegisteredZkBroker {
+    /// Takes part in the controller's election from now on, unless the settings forbid it.
+    pub fn stand_for_election(
+        &mut self,
+        node: &Arc<Node>,
+        interface: ring::IoInterface,
+    ) -> Result<(), JoinClusterError> {
+        if node.config.controller.is_enabled {
+            let thread =
+                ControllerThreadHandle::start(node.clone(), self.session.clone(), interface);
+            self.controller =
+                Some(thread.map_err(|error| JoinClusterError::Thread(error.to_string()))?);
+        }
+        Ok(())
+    }
+
+    /// Creates the queue for the controller's requests.
+    pub fn control_queue(&self) -> ControlQueue {
+        let session = self.session.clone();
+        let fence = ControllerFence::new(self.controller_epoch);
+        ControlQueue::new(
+            self.live.clone(),
+            session,
+            self.settings.requests_max,
+            fence,
+            self.verifier.clone(),
+        )
+    }
+
+    /// The state for the metadata shard.
+    pub fn broker_state(&self) -> Rc<ZkBrokerState> {
+        Rc::new(ZkBrokerState {
+            session: self.session.clone(),
+            verifier: self.verifier.clone(),
+            stored_count: StoredChangeCount::new(self.session.clone(), self.verifier.clone()),
+            controller: self.controller.clone(),
+        })
+    }
+
+    /// The store for changes of the cluster's metadata.
+    pub fn store(&self) -> ZooKeeperStore {
+        let session = self.session.clone();
+        ZooKeeperStore::new(session, self.live.clone(), self.settings.requests_max)
+    }
+}
+
+/// The controller, if there is one, and the epoch of the last election.
+async fn read_controller(
+    session: &ZkSession,
+) -> Result<(Option<BrokerId>, ControllerEpoch), ZooKeeperError> {
+    let active = session.read(&Znode::Controller).await?;
+    let active = active.and_then(|it| ActiveController::parse(&it.data).ok());
+    let epoch = session.read(&Znode::ControllerEpoch).await?;
+    let epoch = epoch.and_then(|it| ControllerEpoch::parse(&it.data).ok());
+    Ok((active.map(|it| it.broker), epoch.unwrap_or_default()))
+}
+
+/// How long the registration of an earlier process is waited for. ZooKeeper ends a session up to one
+/// tick after its time-out, and gives all sessions their full time again when its leader changes.
+pub fn registration_timeout(settings: &ZooKeeperSettings) -> Duration {
+    settings.session_timeout * 3
+}
+
+/// Runs a step on the control thread, unless the process receives a signal to stop first.
+fn run<T: Send + 'static>(
+    control: &ControlThread,
+    step: impl AsyncFnOnce() -> Result<T, JoinClusterError> + Send + 'static,
+) -> Result<T, JoinClusterError> {
+    control.block_on(move || async move {
+        match first_of(step(), ring::signal::terminated()).await {
+            FirstFinished::A(result) => result,
+            FirstFinished::B(Ok(signal)) => Err(JoinClusterError::Ended(signal)),
+            FirstFinished::B(Err(error)) => Err(JoinClusterError::Thread(error.to_string())),
+        }
+    })
+}

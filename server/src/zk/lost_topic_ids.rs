@@ -1,0 +1,103 @@
+//! Gives topics whose znodes have lost their id, by hand or by an old tool, that of their logs again at the start.
+//! With another id, which a controller also gives a topic that has none, the logs would be taken for those of a
+//! deleted topic (KAFKA-14190).
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use controller::MetadataImage;
+use controller::zookeeper::{PartitionState, TopicAssignment, Znode, ZnodeContent};
+use engine::TopicPartition;
+use protocol::ids::{BrokerId, Uuid};
+
+use super::join_cluster::{JoinClusterError, ZkBrokerStartup};
+use super::live_image::LiveImage;
+use super::metadata_reader::ZkMetadataReader;
+use super::zookeeper::{ZkWriteOp, ZooKeeper, ZooKeeperError};
+
+/// The logs whose topic has another id in the image, unless one of its logs has that id.
+pub fn with_other_id(
+    image: &MetadataImage,
+    mut logs: Vec<(TopicPartition, Uuid)>,
+) -> Vec<(TopicPartition, Uuid)> {
+    let ids: HashSet<Uuid> = logs.iter().map(|(_, id)| *id).collect();
+    logs.retain(|(partition, _)| {
+        image
+            .topic(&partition.topic)
+            .is_some_and(|topic| !ids.contains(&topic.id))
+    });
+    logs
+}
+
+impl ZkBrokerStartup {
+    /// Writes the ids of `logs`, and reads these topics again.
+    pub fn restore_topic_ids(
+        &self,
+        me: BrokerId,
+        live: &Arc<LiveImage>,
+        logs: Vec<(TopicPartition, Uuid)>,
+    ) -> Result<(), JoinClusterError> {
+        let live = live.clone();
+        self.with_zookeeper(async move |zookeeper| {
+            let reader = ZkMetadataReader {
+                zookeeper,
+                requests_max: 1,
+                live: &live,
+            };
+            for (partition, id) in &logs {
+                if live.newest().topic_by_id(*id).is_none() {
+                    restore_id(zookeeper, me, partition, *id).await?;
+                    let name = partition.topic.to_string();
+                    reader.read_valid_topics([name].into_iter()).await?;
+                }
+            }
+            Ok(())
+        })
+    }
+}
+
+/// Writes the id of a log into the znode of its topic, unless that may be a new topic of the same name.
+async fn restore_id(
+    zookeeper: &dyn ZooKeeper,
+    me: BrokerId,
+    partition: &TopicPartition,
+    id: Uuid,
+) -> Result<(), ZooKeeperError> {
+    let name = partition.topic.to_string();
+    let state = Znode::PartitionState(name.clone(), partition.partition);
+    let znode = Znode::Topic(name);
+    let (Some(stored), Some(state)) =
+        (zookeeper.read(&znode).await?, zookeeper.read(&state).await?)
+    else {
+        return Ok(()); // No controller has seen the topic yet.
+    };
+    let (Ok(mut topic), Ok(state)) = (
+        TopicAssignment::parse(&stored.data),
+        PartitionState::parse(&state.data),
+    ) else {
+        return Ok(());
+    };
+    let found = topic.topic_id.replace(id);
+    if found.is_some() {
+        // A replica that is in sync with a new topic has no log of the former one.
+        let brokers = zookeeper.children(&Znode::Brokers).await?;
+        let runs = |other: &BrokerId| *other != me && brokers.contains(&Znode::Broker(*other));
+        let was_edited = stored.version > 0;
+        if !was_edited || !state.isr.contains(&me) || state.isr.iter().any(runs) {
+            return Ok(());
+        }
+    }
+    let step = ZkWriteOp::put(znode, topic.to_bytes(), Some(stored.version));
+    match zookeeper.write(vec![step]).await {
+        Ok(_) => tracing::warn!(
+            topic = &*partition.topic,
+            %id,
+            found = found.map_or("none".to_owned(), |id| id.to_string()),
+            "the znode of a topic had lost its id, and has that of its logs again"
+        ),
+        // Another broker has changed it, and the caller reads it again.
+        Err(error) if error.rejected().is_some() => {}
+        Err(error) => return Err(error),
+    }
+    Ok(())
+}

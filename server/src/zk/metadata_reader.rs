@@ -1,0 +1,401 @@
+//! Brings the live image up to date with what ZooKeeper has: everything at startup, later the settings
+//! of entities that were changed.
+//!
+//! What cannot be understood is reported. Such a topic is left out, and such settings are
+//! replaced (`unreadable_settings`). Leaders and in-sync replicas are not read: the controller sends them.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use controller::image::TopicImage;
+use controller::record::RemoveTopicRecord;
+use controller::topic_config::topic_key;
+use controller::zk_broker::substitute_id;
+use controller::zookeeper::{
+    ConfigEntity, ConfigEntityGroup, EntitySettings, InvalidZnode, InvalidZnodeContent,
+    ProducerIdBlock, TopicAssignment, ZkBrokerRegistration, Znode, broker_record,
+    entities_with_settings, producer_ids_record, read, setting_records, topic_records,
+};
+use controller::{MetadataImage, MetadataRecord};
+use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
+
+use super::live_image::LiveImage;
+use super::unreadable_settings;
+use super::zookeeper::{VersionedZnode, ZooKeeper, ZooKeeperError, read_all};
+use crate::logging::repeated;
+
+/// Reads the metadata of a ZooKeeper cluster.
+pub struct ZkMetadataReader<'a> {
+    /// Where it is read.
+    pub zookeeper: &'a dyn ZooKeeper,
+    /// The number of requests that may be unanswered.
+    pub requests_max: usize,
+    /// What is brought up to date.
+    pub live: &'a LiveImage,
+}
+
+impl ZkMetadataReader<'_> {
+    /// Reads everything. The live image must be empty.
+    pub async fn read_all(&self) -> Result<(), ZooKeeperError> {
+        self.read_children(&Znode::Brokers, |znode, stored| {
+            let Znode::Broker(id) = znode else {
+                return Ok(Vec::new());
+            };
+            let registration = read::<ZkBrokerRegistration>(znode, &stored.data)?;
+            let epoch = BrokerEpoch(stored.created_by);
+            Ok(vec![broker_record(*id, epoch, registration)])
+        })
+        .await?;
+        let topics = self.zookeeper.children(&Znode::Topics).await?;
+        let names = topics.into_iter().filter_map(|znode| match znode {
+            Znode::Topic(name) => Some(name),
+            _ => None,
+        });
+        self.read_valid_topics(names).await?;
+        super::internal_partition_count::read(self.zookeeper, self.live).await?;
+        self.read_producer_ids().await?;
+        self.read_all_settings().await
+    }
+
+    /// Reads topics. Partitions that the image has are not changed: the controller may have sent newer
+    /// assignments. If one is not valid, that is the error after all others were read.
+    pub async fn read_topics(
+        &self,
+        names: impl Iterator<Item = String>,
+    ) -> Result<(), ZooKeeperError> {
+        let znodes = names.map(Znode::Topic).collect();
+        let mut found = Vec::new();
+        let take = |znode: &Znode, stored| found.push((znode.clone(), stored));
+        read_all(self.zookeeper, self.requests_max, znodes, take).await?;
+        // Of two znodes with one id the later one is the copy.
+        found.sort_by_key(|(_, stored): &(Znode, VersionedZnode)| stored.created_by);
+        let mut result = Ok(());
+        for (znode, stored) in found {
+            if let Err(error) = self.take_topic(&znode, &stored) {
+                if let Some(more) = repeated::due(znode.to_string()) {
+                    tracing::error!(
+                        %error,
+                        "the znode of a topic is not valid: correct it. The topic's logs are kept, but \
+                         only a controller that has known it before assigns their leaders{more}"
+                    );
+                }
+                result = Err(error.into());
+            }
+        }
+        result
+    }
+
+    /// Like [`ZkMetadataReader::read_topics`], without an error for those that are not valid.
+    pub async fn read_valid_topics(
+        &self,
+        names: impl Iterator<Item = String>,
+    ) -> Result<(), ZooKeeperError> {
+        match self.read_topics(names).await {
+            Err(ZooKeeperError::Invalid(_)) => Ok(()),
+            result => result,
+        }
+    }
+
+    fn take_topic(&self, znode: &Znode, stored: &VersionedZnode) -> Result<(), InvalidZnode> {
+        let Znode::Topic(name) = znode else {
+            return Ok(());
+        };
+        let topic = read::<TopicAssignment>(znode, &stored.data)?;
+        let id = topic.topic_id.unwrap_or_else(|| substitute_id(name));
+        if let Some(other) = self.live.newest().topic_by_id(id)
+            && *other.name != **name
+        {
+            return Err(InvalidZnode {
+                znode: znode.clone(),
+                problem: InvalidZnodeContent(format!("it has the id of the topic {}", other.name)),
+            });
+        }
+        self.change(|image| {
+            let mut records = topic_records(name, id, &topic);
+            if let Some(known) = image.topic_by_id(id) {
+                let is_new = |index| known.partition(PartitionIndex(index)).is_none();
+                records.retain(
+                    |it| matches!(it, MetadataRecord::Partition(it) if is_new(it.partition_id)),
+                );
+            }
+            Ok(records)
+        });
+        Ok(())
+    }
+
+    /// Reads the newest block of producer ids.
+    pub async fn read_producer_ids(&self) -> Result<(), ZooKeeperError> {
+        let znode = Znode::ProducerIds;
+        if let Some(stored) = self.zookeeper.read(&znode).await? {
+            self.change(|image| {
+                let newest = read::<Option<ProducerIdBlock>>(&znode, &stored.data)?;
+                let record = newest.and_then(|newest| producer_ids_record(image, &newest));
+                Ok(record.into_iter().collect())
+            });
+        }
+        Ok(())
+    }
+
+    /// Reads the settings of all entities.
+    pub async fn read_all_settings(&self) -> Result<(), ZooKeeperError> {
+        let mut entities = Vec::new();
+        for group in ConfigEntityGroup::TOP {
+            entities.extend(self.entities(group).await?);
+        }
+        let users: Vec<_> = entities
+            .iter()
+            .filter_map(|entity| match entity {
+                ConfigEntity::User(user) => Some(ConfigEntityGroup::ClientsOf(user.clone())),
+                _ => None,
+            })
+            .collect();
+        for clients in users {
+            entities.extend(self.entities(clients).await?);
+        }
+        let found: HashSet<_> = entities.iter().cloned().collect();
+        for known in entities_with_settings(&self.live.newest()) {
+            if !found.contains(&known) {
+                entities.push(known);
+            }
+        }
+        self.read_settings(entities).await
+    }
+
+    /// Reads the settings of these entities. One without a znode has none.
+    pub async fn read_settings(&self, entities: Vec<ConfigEntity>) -> Result<(), ZooKeeperError> {
+        let mut deleted: HashSet<_> = entities.iter().cloned().collect();
+        let znodes = entities.into_iter().map(Znode::Config).collect();
+        read_all(
+            self.zookeeper,
+            self.requests_max,
+            znodes,
+            |znode, stored| {
+                let Znode::Config(entity) = znode else {
+                    return;
+                };
+                deleted.remove(entity);
+                self.change(|image| {
+                    let settings = match entity {
+                        ConfigEntity::Topic(_) | ConfigEntity::Broker(_) => {
+                            settings_of_logs(image, entity, &stored.data)
+                        }
+                        _ => read::<EntitySettings>(znode, &stored.data)?,
+                    };
+                    let records = setting_records(image, entity, &settings);
+                    records.map_err(|problem| InvalidZnode {
+                        znode: znode.clone(),
+                        problem,
+                    })
+                });
+            },
+        )
+        .await?;
+        for entity in deleted {
+            let none = EntitySettings::default();
+            self.change(|image| {
+                Ok(setting_records(image, &entity, &none).expect("no settings are valid"))
+            });
+        }
+        Ok(())
+    }
+
+    /// Removes topics that were deleted while the controller did not know this broker. `before` is an
+    /// earlier image.
+    pub async fn forget_deleted_topics(
+        &self,
+        before: &MetadataImage,
+    ) -> Result<(), ZooKeeperError> {
+        let known: Vec<Uuid> = before.topics().map(|topic| topic.id).collect();
+        let existing = self.zookeeper.children(&Znode::Topics).await?;
+        let existing: HashSet<Znode> = existing.into_iter().collect();
+        self.change(|image| {
+            let known = known.iter().filter_map(|id| image.topic_by_id(*id));
+            let deleted =
+                known.filter(|topic| !existing.contains(&Znode::Topic(topic.name.to_string())));
+            let record = |topic: &Arc<TopicImage>| {
+                MetadataRecord::RemoveTopic(RemoveTopicRecord { topic_id: topic.id })
+            };
+            Ok(deleted.map(record).collect())
+        });
+        Ok(())
+    }
+
+    async fn entities(
+        &self,
+        group: ConfigEntityGroup,
+    ) -> Result<Vec<ConfigEntity>, ZooKeeperError> {
+        let children = self
+            .zookeeper
+            .children(&Znode::ConfigEntities(group))
+            .await?;
+        let entities = children.into_iter().filter_map(|znode| match znode {
+            Znode::Config(entity) => Some(entity),
+            _ => None,
+        });
+        Ok(entities.collect())
+    }
+
+    async fn read_children(
+        &self,
+        parent: &Znode,
+        records: impl Fn(&Znode, &VersionedZnode) -> Result<Vec<MetadataRecord>, InvalidZnode>,
+    ) -> Result<(), ZooKeeperError> {
+        let children = self.zookeeper.children(parent).await?;
+        let take = |znode: &Znode, stored| self.change(|_| records(znode, &stored));
+        read_all(self.zookeeper, self.requests_max, children, take).await
+    }
+
+    fn change(
+        &self,
+        decide: impl FnOnce(&MetadataImage) -> Result<Vec<MetadataRecord>, InvalidZnode>,
+    ) {
+        let changed = self.live.change(|image| {
+            decide(image).unwrap_or_else(|invalid| {
+                tracing::error!(error = %invalid, "ignoring metadata that cannot be read");
+                Vec::new()
+            })
+        });
+        changed.expect("records that were decided on an image apply to it");
+    }
+}
+
+fn settings_of_logs(image: &MetadataImage, entity: &ConfigEntity, data: &[u8]) -> EntitySettings {
+    let (settings, problem) = unreadable_settings::usable(image, entity, data);
+    if let Some(problem) = problem {
+        tracing::error!(
+            znode = %Znode::Config(entity.clone()),
+            problem,
+            "settings in ZooKeeper are not valid: set them again. Until then the limits of retention that \
+             they may have had are taken as unlimited"
+        );
+    }
+    if let ConfigEntity::Topic(topic) = entity {
+        for (key, value) in &settings.0 {
+            if let Some(Err(error)) = topic_key(key).map(|row| row.key.parse(value)) {
+                tracing::error!(topic, %error, "ignoring a setting of a topic in ZooKeeper");
+            }
+        }
+    }
+    settings
+}
+
+#[cfg(test)]
+mod tests {
+    use controller::image::ConfigResourceType;
+    use controller::zookeeper::{ReplicaAssignment, ZnodeContent};
+    use protocol::ids::{BrokerId, PartitionIndex, ProducerId, TimestampMs};
+
+    use super::super::zookeeper::in_memory::InMemoryZooKeeper;
+    use super::super::zookeeper::{ZkWriteOp, ZnodeCreateMode};
+    use super::*;
+
+    async fn create(zookeeper: &InMemoryZooKeeper, znode: Znode, data: Vec<u8>) {
+        let lifetime = ZnodeCreateMode::Persistent;
+        let step = ZkWriteOp::Create {
+            znode,
+            data,
+            lifetime,
+        };
+        zookeeper.write(vec![step]).await.unwrap();
+    }
+
+    fn settings(key: &str, value: &str) -> Vec<u8> {
+        EntitySettings(vec![(key.to_owned(), value.to_owned())]).to_bytes()
+    }
+
+    #[test]
+    fn the_image_has_what_zookeeper_has() {
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
+        runtime.block_on(async {
+            let zookeeper = InMemoryZooKeeper::new();
+            let registration = ZkBrokerRegistration {
+                endpoints: Vec::new(),
+                rack: Some("r".into()),
+                features: Vec::new(),
+                jmx_port: -1,
+                registered_at: TimestampMs(0),
+                logs: Default::default(),
+                adoptable_logs: None,
+            };
+            create(
+                &zookeeper,
+                Znode::Broker(BrokerId(1)),
+                registration.to_bytes(),
+            )
+            .await;
+            for name in ["a", "b"] {
+                let replicas = ReplicaAssignment {
+                    replicas: vec![BrokerId(1)],
+                    ..ReplicaAssignment::default()
+                };
+                let topic = TopicAssignment {
+                    topic_id: Some(Uuid([name.as_bytes()[0]; 16])),
+                    partitions: vec![(PartitionIndex(0), replicas)],
+                };
+                create(&zookeeper, Znode::Topic(name.into()), topic.to_bytes()).await;
+            }
+            let block = ProducerIdBlock {
+                broker: BrokerId(1),
+                ids: 0..1000,
+            };
+            create(&zookeeper, Znode::ProducerIds, block.to_bytes()).await;
+            let topic = ConfigEntity::Topic("a".into());
+            let client = ConfigEntity::UserClient(Some("u".into()), None);
+            let user = ConfigEntity::User(Some("u".into()));
+            for (entity, data) in [
+                (&topic, settings("retention.ms", "5")),
+                (&user, Vec::new()),
+                (&client, settings("request_percentage", "5")),
+            ] {
+                create(&zookeeper, Znode::Config(entity.clone()), data).await;
+            }
+
+            let live = LiveImage::new(MetadataImage::new("cluster"));
+            let reader = ZkMetadataReader {
+                zookeeper: &zookeeper,
+                requests_max: 2,
+                live: &live,
+            };
+            reader.read_all().await.unwrap();
+            let image = live.newest();
+            assert_eq!(
+                image.broker(BrokerId(1)).unwrap().rack.as_deref(),
+                Some("r")
+            );
+            let names: Vec<_> = image.topics().map(|topic| &*topic.name).collect();
+            assert_eq!(names, ["a", "b"]);
+            assert_eq!(image.topic_overrides("a")["retention.ms"], "5");
+            assert_eq!(image.next_producer_id(), ProducerId(1000));
+            assert_eq!(image.quotas().count(), 1);
+
+            create(&zookeeper, Znode::Topic("damaged".into()), b"x".to_vec()).await;
+            let original = zookeeper.read(&Znode::Topic("a".into())).await.unwrap();
+            create(&zookeeper, Znode::Topic("A".into()), original.unwrap().data).await;
+            reader.read_all().await.unwrap();
+            assert_eq!(live.newest().topics().len(), 2);
+            for (name, expected) in [("damaged", "a JSON object"), ("A", "id of the topic a")] {
+                let rejected = reader.read_topics([name.to_owned()].into_iter()).await;
+                let rejected = rejected.unwrap_err().to_string();
+                assert!(rejected.contains(expected), "{rejected}");
+            }
+
+            for znode in [Znode::Config(topic), Znode::Topic("b".into())] {
+                zookeeper
+                    .write(vec![ZkWriteOp::Delete(znode)])
+                    .await
+                    .unwrap();
+            }
+            reader.read_all_settings().await.unwrap();
+            reader.forget_deleted_topics(&image).await.unwrap();
+            let image = live.newest();
+            assert_eq!(
+                image
+                    .resources_with_overrides(ConfigResourceType::Topic)
+                    .count(),
+                0
+            );
+            let names: Vec<_> = image.topics().map(|topic| &*topic.name).collect();
+            assert_eq!(names, ["a"]);
+        });
+    }
+}

@@ -1,0 +1,91 @@
+//! Notifies the controller when replicas of this node go offline or come back: a log directory failed, or
+//! a log that could not be opened can be used again. The controller then assigns all partitions of the
+//! broker once more, and the responses report which replicas are offline.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use controller::zookeeper::{LogDirFailureNotification, NotificationKind, ZnodeContent};
+use protocol::ids::BrokerId;
+
+use super::zookeeper::{ZkWriteOp, ZooKeeper};
+use crate::partition::offline::OfflinePartitions;
+use crate::shard::Shard;
+
+/// How often the replicas are checked for changes.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Notifies the controller until the node stops.
+pub async fn report_forever(shard: Rc<Shard>, zookeeper: Arc<dyn ZooKeeper>) {
+    let mut reported = 0;
+    while !shard.is_stopping() {
+        ring::timer::sleep(INTERVAL).await;
+        report(
+            shard.node.broker_id,
+            &shard.node.offline,
+            &*zookeeper,
+            &mut reported,
+        )
+        .await;
+    }
+}
+
+/// A replica that went offline and came back since the last call is reported too: the controller may have
+/// assigned it in between, and then regards it as offline.
+async fn report(
+    me: BrokerId,
+    offline: &OfflinePartitions,
+    zookeeper: &dyn ZooKeeper,
+    reported: &mut u64,
+) {
+    let changes = offline.changes();
+    if changes == *reported {
+        return;
+    }
+    let notification = LogDirFailureNotification(me).to_bytes();
+    let step = ZkWriteOp::Notify(NotificationKind::LogDirFailures, notification);
+    match zookeeper.write(vec![step]).await {
+        Ok(_) => {
+            tracing::info!(
+                offline = offline.keys().len(),
+                "the controller is asked to assign the partitions of this broker again"
+            );
+            *reported = changes;
+        }
+        Err(error) => tracing::warn!(
+            %error,
+            "could not notify the controller of replicas that are offline or back; retrying"
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::ids::{PartitionIndex, Uuid};
+
+    use super::*;
+    use crate::partition::PartitionKey;
+    use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
+
+    #[test]
+    fn a_replica_that_was_offline_briefly_is_reported_once() {
+        let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
+        runtime.block_on(async {
+            let (offline, zookeeper) = (OfflinePartitions::default(), InMemoryZooKeeper::new());
+            let key = PartitionKey {
+                topic_id: Uuid([7; 16]),
+                partition: PartitionIndex(0),
+            };
+            let mut reported = 0;
+            report(BrokerId(1), &offline, &zookeeper, &mut reported).await;
+            assert!(zookeeper.contents().is_empty());
+            offline.add(key);
+            offline.remove(&key);
+            for _ in 0..2 {
+                report(BrokerId(1), &offline, &zookeeper, &mut reported).await;
+                assert_eq!(zookeeper.contents().len(), 1);
+            }
+        });
+    }
+}

@@ -1,0 +1,293 @@
+//! Keeps a running node in its cluster: registers it again when its session has expired, and reads
+//! settings that other brokers have changed. Brokers are notified of changed settings, but not of those
+//! with which a topic is created: they are read when the controller sends the topic.
+//!
+//! Runs on the metadata shard. While ZooKeeper is unavailable it waits, and clients are served as before.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use controller::MetadataImage;
+use controller::zookeeper::{
+    ConfigChangeNotification, ConfigEntity, LogCondition, LogConditions, NotificationKind,
+    ZkBrokerRegistration, Znode, ZnodeContent, read,
+};
+use protocol::ids::TimestampMs;
+use ring::event::{FirstFinished, first_of};
+
+use super::ZkBrokerState;
+use super::change_count::{count_forever, follow_producer_ids};
+use super::connection_verifier::watch_cluster_id;
+use super::control_requests::ControlQueue;
+use super::join_cluster::{RegisteredZkBroker, registration_timeout};
+use super::live_image::LiveImage;
+use super::metadata_reader::ZkMetadataReader;
+use super::offline_replicas;
+use super::peer_registrations;
+use super::registration::{RegistrationError, register, replace};
+use super::zookeeper::session::ZkSession;
+use super::zookeeper::{
+    ZkSessionId, ZkWriteOp, ZnodeChangeFuture, ZooKeeper, ZooKeeperError, read_all,
+};
+use crate::clock;
+use crate::config::ZooKeeperSettings;
+use crate::metadata::publish::publish;
+use crate::node::metadata_mode::{MetadataMode, ZkBroker};
+use crate::shard::Shard;
+
+/// The pause after an error.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// The controller sends new topics and deletions only to the brokers that it knows. One that has just
+/// registered looks once more after this time for topics that were deleted.
+const KNOWN_WITHIN: Duration = Duration::from_secs(30);
+/// The age at which brokers delete notifications, as in Kafka.
+const NOTIFICATION_AGE_MAX_MS: i64 = 15 * 60 * 1000;
+
+/// Keeps this broker registered and follows changes in ZooKeeper, on the metadata shard.
+pub struct ZkClusterWatcher {
+    session: Arc<ZkSession>,
+    registration: ZkBrokerRegistration,
+    live: Arc<LiveImage>,
+    settings: ZooKeeperSettings,
+    broker: Rc<ZkBrokerState>,
+}
+
+/// Stays in the cluster until the node stops.
+pub async fn watch_cluster(shard: Rc<Shard>, joined: RegisteredZkBroker) {
+    let broker = ZkBrokerState::of(&shard).expect("it is built from `joined`");
+    let mut registered_in = joined.registered_in;
+    let of_reports = joined.session.clone();
+    ring::spawn(offline_replicas::report_forever(shard.clone(), of_reports));
+    ring::spawn(super::controller::report_no_controller::warn_forever(
+        joined.session.clone(),
+    ));
+    super::internal_partition_count::follow(&shard, joined.session.clone(), &joined.live);
+    let watcher = Rc::new(ZkClusterWatcher {
+        session: joined.session,
+        registration: joined.registration,
+        live: joined.live,
+        broker: broker.clone(),
+        settings: joined.settings,
+    });
+    ring::spawn(count_forever(
+        shard.clone(),
+        broker.clone(),
+        watcher.live.clone(),
+    ));
+    ring::spawn(watcher.clone().replace_revoked(shard.clone()));
+    ring::spawn(watch_cluster_id(watcher.session.clone()));
+    let of_ids = watcher.clone();
+    ring::spawn(async move { follow_producer_ids(of_ids.reader()).await });
+    // Topics may have been deleted since the start read them.
+    let mut before = watcher.live.newest();
+    while !shard.is_stopping() {
+        let session = watcher.session.session();
+        if session != registered_in {
+            match watcher.register_again(&shard, registered_in).await {
+                Ok(()) => registered_in = session,
+                Err(error) => {
+                    tracing::error!(%error, "could not register this broker again; retrying");
+                    ring::timer::sleep(RETRY_AFTER).await;
+                    continue;
+                }
+            }
+        }
+        // Its end is an error: the connection was lost, or there is a new session.
+        if let Err(error) = watcher.follow(&shard, registered_in, &before).await {
+            tracing::debug!(%error, "reading the cluster's metadata again");
+            ring::timer::sleep(RETRY_AFTER).await;
+        }
+        before = watcher.live.newest();
+    }
+}
+
+impl ZkClusterWatcher {
+    async fn register_again(
+        &self,
+        shard: &Shard,
+        former: ZkSessionId,
+    ) -> Result<(), RegistrationError> {
+        let MetadataMode::ZooKeeper(member) = &shard.node.metadata_mode else {
+            unreachable!("only members stay in a cluster");
+        };
+        if self.broker.stored_count.is_resumed_copy().await? {
+            member.on_logs_assessed(LogConditions::all(LogCondition::Incomplete));
+        }
+        let registration = renewed(member, self.registration.clone());
+        let id = shard.node.broker_id;
+        let registration_timeout = registration_timeout(&self.settings);
+        let epoch = register(
+            &*self.session,
+            id,
+            &registration,
+            Some(former),
+            registration_timeout,
+        )
+        .await?;
+        member.registered(epoch);
+        tracing::info!(epoch = epoch.0, "registered in ZooKeeper again");
+        Ok(())
+    }
+
+    /// Replaces a registration for which requests were rejected, so that the controller sends everything again.
+    async fn replace_revoked(self: Rc<Self>, shard: Rc<Shard>) {
+        let member = shard
+            .node
+            .zk_broker()
+            .expect("only members stay in a cluster");
+        let id = shard.node.broker_id;
+        loop {
+            ControlQueue::revoked(&shard).await;
+            let revoked = member.epoch();
+            while member.epoch() == revoked {
+                // If the session has expired, `watcher` registers the broker.
+                if let Ok(Some(found)) = self.session.read(&Znode::Broker(id)).await
+                    && found.owner == Some(self.session.session())
+                    && found.created_by == revoked.0
+                    && let Ok(registered) = ZkBrokerRegistration::parse(&found.data)
+                    && let Ok(epoch) =
+                        replace(&*self.session, id, &renewed(member, registered)).await
+                {
+                    member.registered(epoch);
+                    tracing::info!(epoch = epoch.0, "registered in ZooKeeper again");
+                } else {
+                    ring::timer::sleep(RETRY_AFTER).await;
+                }
+            }
+        }
+    }
+
+    /// Follows the changes of settings until the session changes.
+    async fn follow(
+        &self,
+        shard: &Rc<Shard>,
+        session: ZkSessionId,
+        before: &MetadataImage,
+    ) -> Result<(), ZooKeeperError> {
+        let mut registrations = self.take_registrations(shard).await?;
+        let notifications = Znode::Notifications(NotificationKind::ConfigChanges);
+        let (found, mut changed) = self.session.watch_children(&notifications).await?;
+        let mut seen = newest(&found);
+        // What was changed before the watch was set does not end it.
+        self.reader().read_all_settings().await?;
+        self.reader().forget_deleted_topics(before).await?;
+        let known_at = ring::timer::now() + KNOWN_WITHIN;
+        let mut is_known = false;
+        while self.session.session() == session {
+            publish(shard).await;
+            let wait = match is_known {
+                false => known_at.saturating_duration_since(ring::timer::now()),
+                true => Duration::MAX,
+            };
+            let watched = first_of(&mut changed, &mut registrations);
+            let next = first_of(watched, self.live.new_topics());
+            match ring::timer::timeout(wait, next).await {
+                Ok(FirstFinished::A(FirstFinished::B(()))) => {
+                    registrations = self.take_registrations(shard).await?;
+                }
+                Ok(FirstFinished::A(FirstFinished::A(()))) => {
+                    let (found, next) = self.session.watch_children(&notifications).await?;
+                    changed = next;
+                    self.take(&found, seen).await?;
+                    seen = seen.max(newest(&found));
+                }
+                Ok(FirstFinished::B(topics)) => {
+                    let entities = topics.into_iter().map(ConfigEntity::Topic);
+                    self.reader().read_settings(entities.collect()).await?;
+                }
+                Err(_) => {
+                    is_known = true;
+                    self.reader().forget_deleted_topics(before).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the registrations of all brokers. Returns a future that ends when brokers come or go.
+    async fn take_registrations(&self, shard: &Shard) -> Result<ZnodeChangeFuture, ZooKeeperError> {
+        let (found, changed) = self.session.watch_children(&Znode::Brokers).await?;
+        let (me, rack) = (shard.node.broker_id, shard.config.rack.as_deref());
+        let logs = shard
+            .node
+            .zk_broker()
+            .map(|member| member.unreported_logs());
+        let reader = self.reader();
+        let own =
+            peer_registrations::take(&reader, me, rack, logs.unwrap_or_default(), found).await?;
+        if let (Some(member), Some(epoch)) = (shard.node.zk_broker(), own)
+            && epoch > member.epoch()
+        {
+            member.registered(epoch);
+            tracing::info!(epoch = epoch.0, "registered in ZooKeeper with another rack");
+        }
+        Ok(changed)
+    }
+
+    /// Reads the settings that notifications after `seen` name, and deletes old notifications.
+    async fn take(&self, found: &[Znode], seen: Option<i32>) -> Result<(), ZooKeeperError> {
+        let mut entities: Vec<ConfigEntity> = Vec::new();
+        let mut old = Vec::new();
+        let now = clock::now_ms();
+        let requests_max = self.settings.requests_max;
+        read_all(
+            &*self.session,
+            requests_max,
+            found.to_vec(),
+            |znode, stored| {
+                if is_old(stored.created_at, now) {
+                    old.push(ZkWriteOp::Delete(znode.clone()));
+                }
+                if number(znode) <= seen {
+                    return;
+                }
+                match read::<ConfigChangeNotification>(znode, &stored.data) {
+                    Ok(ConfigChangeNotification(entity)) if !entities.contains(&entity) => {
+                        entities.push(entity)
+                    }
+                    Ok(_) => {}
+                    Err(error) => tracing::error!(%error, "ignoring a change of settings"),
+                }
+            },
+        )
+        .await?;
+        for step in old {
+            // Another broker may have deleted it.
+            let _ = self.session.write(vec![step]).await;
+        }
+        self.reader().read_settings(entities).await
+    }
+
+    fn reader(&self) -> ZkMetadataReader<'_> {
+        ZkMetadataReader {
+            zookeeper: &*self.session,
+            requests_max: self.settings.requests_max,
+            live: &self.live,
+        }
+    }
+}
+
+/// What a later registration of this process has in place of `registration`.
+fn renewed(member: &ZkBroker, registration: ZkBrokerRegistration) -> ZkBrokerRegistration {
+    ZkBrokerRegistration {
+        registered_at: clock::now_ms(),
+        logs: member.unreported_logs(),
+        ..registration
+    }
+}
+
+fn is_old(created_at: TimestampMs, now: TimestampMs) -> bool {
+    now.0 - created_at.0 > NOTIFICATION_AGE_MAX_MS
+}
+
+fn number(notification: &Znode) -> Option<i32> {
+    match notification {
+        Znode::Notification(_, number) => Some(*number),
+        _ => None,
+    }
+}
+
+fn newest(notifications: &[Znode]) -> Option<i32> {
+    notifications.iter().filter_map(number).max()
+}

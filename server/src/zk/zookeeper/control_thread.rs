@@ -1,0 +1,80 @@
+//! A thread with one job beside the shards. The session with ZooKeeper has one, so that it is kept alive
+//! while logs are recovered and while shards are busy. The controller has another.
+
+use std::future::Future;
+use std::sync::mpsc;
+use std::{io, thread};
+
+use ring::mailbox::{Sender, channel};
+
+type ControlThreadJob = Box<dyn FnOnce() + Send>;
+
+const JOBS_MAX: usize = 16;
+/// Little is read and written here.
+const BUFFER_BYTES_MAX: usize = 1 << 20;
+
+/// The thread. It ends with the process.
+pub struct ControlThread {
+    jobs: Sender<ControlThreadJob>,
+}
+
+impl ControlThread {
+    /// Starts the thread.
+    pub fn start(name: &str, interface: ring::IoInterface) -> io::Result<ControlThread> {
+        let (jobs, mut received) = channel::<ControlThreadJob>(JOBS_MAX);
+        let (started, start) = mpsc::channel();
+        let run = move || {
+            let runtime = ring::Runtime::new(ring::RuntimeOptions {
+                interface,
+                entries: 64,
+                buffer_bytes_max: BUFFER_BYTES_MAX,
+                buffer_bytes_cached_max: BUFFER_BYTES_MAX,
+                ..ring::RuntimeOptions::default()
+            });
+            let (result, runtime) = match runtime {
+                Ok(runtime) => (Ok(()), Some(runtime)),
+                Err(error) => (Err(io::Error::other(error)), None),
+            };
+            // The receiver waits for it.
+            let _ = started.send(result);
+            let Some(mut runtime) = runtime else {
+                return;
+            };
+            runtime.block_on(async move {
+                let mut waiting = Vec::new();
+                while received.recv_batch(&mut waiting).await > 0 {
+                    waiting.drain(..).for_each(|job| job());
+                }
+                // The node has started. The tasks go on.
+                std::future::pending::<()>().await;
+            });
+        };
+        let thread = thread::Builder::new().name(name.into());
+        thread.spawn(run)?;
+        start.recv().expect("the thread reports its start")?;
+        Ok(ControlThread { jobs })
+    }
+
+    /// Runs a future on the thread.
+    pub fn spawn<F>(&self, create: impl FnOnce() -> F + Send + 'static)
+    where
+        F: Future<Output = ()> + 'static,
+    {
+        let sent = self.jobs.try_send(Box::new(move || ring::spawn(create())));
+        assert!(sent.is_ok(), "few jobs run at the same time");
+    }
+
+    /// Runs a future on the thread, and blocks until it has ended.
+    pub fn block_on<T, F>(&self, create: impl FnOnce() -> F + Send + 'static) -> T
+    where
+        T: Send + 'static,
+        F: Future<Output = T> + 'static,
+    {
+        let (ended, end) = mpsc::channel();
+        self.spawn(async move || {
+            // The receiver waits for it.
+            let _ = ended.send(create().await);
+        });
+        end.recv().expect("the thread runs each job to its end")
+    }
+}

@@ -1,0 +1,251 @@
+//! The broker's user at ZooKeeper, from the JAAS file of a Kafka broker.
+//!
+//! `server.properties` has no setting for it. Kafka gets the file's name as an option of its JVM, in the
+//! environment variable KAFKA_OPTS, and so does this node: who replaces the program keeps both.
+
+use std::collections::BTreeMap;
+
+use text::jaas::{self, LoginModule};
+
+use crate::config::secret::Secret;
+
+/// A user with a password.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ZkSaslLogin {
+    pub user: String,
+    pub password: Secret,
+    /// The file that has them, for messages.
+    pub file: String,
+}
+
+/// The options of Kafka's JVM that concern the login: `-Dname=value` in KAFKA_OPTS.
+pub struct JavaOptions(BTreeMap<String, String>);
+
+const FILE: &str = "java.security.auth.login.config";
+const SECTION: &str = "zookeeper.sasl.clientconfig";
+const IS_USED: &str = "zookeeper.sasl.client";
+
+/// The login modules that have a user and a password.
+const WITH_PASSWORD: [&str; 3] = [
+    "org.apache.zookeeper.server.auth.DigestLoginModule",
+    "org.apache.kafka.common.security.plain.PlainLoginModule",
+    "org.apache.kafka.common.security.scram.ScramLoginModule",
+];
+const KERBEROS: &str = "com.sun.security.auth.module.Krb5LoginModule";
+
+impl JavaOptions {
+    /// The options in the value of KAFKA_OPTS. Kafka's scripts separate them at white space, whatever
+    /// quotes are around it. The last one of a name counts.
+    pub fn parse(options: &str) -> Self {
+        let options = options.split_whitespace();
+        let properties = options.filter_map(|option| option.strip_prefix("-D"));
+        let pairs = properties.map(|option| option.split_once('=').unwrap_or((option, "")));
+        Self(
+            pairs
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .collect(),
+        )
+    }
+
+    /// The JAAS file, if one is named. The name may be a URL, and have a second equals sign before it.
+    pub fn file(&self) -> Option<&str> {
+        let file = self.0.get(FILE)?.trim_start_matches('=');
+        let path = file.strip_prefix("file:").unwrap_or(file);
+        let path = path.strip_prefix("//").unwrap_or(path);
+        Some(path).filter(|path| !path.is_empty())
+    }
+
+    /// Whether they encrypt connections to ZooKeeper, which `server.properties` can do too.
+    pub fn enable_tls(&self) -> bool {
+        let value = self.0.get("zookeeper.client.secure");
+        value.is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+
+    /// The login that the content of the file has for ZooKeeper. A file without one is for other uses.
+    pub fn login(&self, file: &str, content: &[u8]) -> Result<Option<ZkSaslLogin>, String> {
+        let reject = |reason: String| Err(format!("{file}, named by KAFKA_OPTS: {reason}"));
+        let sections = match text::decode(content).and_then(|text| jaas::parse(&text)) {
+            Ok(sections) => sections,
+            Err(reason) => return reject(reason),
+        };
+        let name = self.0.get(SECTION).map_or("Client", String::as_str);
+        let Some(section) = sections.into_iter().find(|section| section.name == name) else {
+            return Ok(None);
+        };
+        let is_used = self.0.get(IS_USED);
+        if is_used.is_some_and(|value| !value.eq_ignore_ascii_case("true")) {
+            return reject(format!(
+                "section {name} has a login for ZooKeeper, but KAFKA_OPTS has -D{IS_USED}=false: remove \
+                 one of them"
+            ));
+        }
+        let Some(module) = section.modules.into_iter().next() else {
+            return reject(format!("section {name} has no login module"));
+        };
+        match self.of_module(&module) {
+            Ok((user, password)) => Ok(Some(ZkSaslLogin {
+                user,
+                password: Secret(password),
+                file: file.to_owned(),
+            })),
+            Err(reason) => reject(format!("section {name}: {reason}")),
+        }
+    }
+
+    fn of_module(&self, module: &LoginModule) -> Result<(String, String), String> {
+        if module.class == KERBEROS {
+            return Err(format!(
+                "{KERBEROS}: Kerberos is not supported; use {} with a user and a password",
+                WITH_PASSWORD[0]
+            ));
+        }
+        if !WITH_PASSWORD.contains(&module.class.as_str()) {
+            return Err(format!(
+                "{} is not supported, use {}",
+                module.class, WITH_PASSWORD[0]
+            ));
+        }
+        let value = |name: &str| -> Result<String, String> {
+            let Some(value) = module.options.get(name) else {
+                return Err(format!("the login module has no {name}"));
+            };
+            let value = self.with_properties(value)?;
+            check_can_be_sent(name, &value).map(|()| value)
+        };
+        let user = value("username")?;
+        if user.contains(['"', '\\']) {
+            return Err("username has a quote or a backslash".to_owned());
+        }
+        Ok((user, value("password")?))
+    }
+
+    /// Replaces `${name}` by the JVM's option of that name.
+    fn with_properties(&self, value: &str) -> Result<String, String> {
+        let mut replaced = String::new();
+        let mut rest = value;
+        while let Some((before, after)) = rest.split_once("${") {
+            let Some((name, after)) = after.split_once('}') else {
+                break;
+            };
+            let Some(value) = self.0.get(name) else {
+                return Err(format!(
+                    "${{{name}}} has no value: add -D{name}=... to KAFKA_OPTS"
+                ));
+            };
+            replaced.extend([before, value]);
+            rest = after;
+        }
+        replaced.push_str(rest);
+        Ok(replaced)
+    }
+}
+
+/// ZooKeeper expects a text with the characters of ISO-8859-1 in that encoding, and other texts in UTF-8,
+/// which is what the client sends.
+fn check_can_be_sent(name: &str, value: &str) -> Result<(), String> {
+    let is_latin1 = value.chars().all(|letter| letter <= '\u{ff}');
+    match value.is_ascii() || !is_latin1 {
+        true => Ok(()),
+        false => Err(format!(
+            "{name} has letters with accents, which are not supported"
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FILE_NAME: &str = "/etc/kafka/jaas.conf";
+    const CLIENT: &str = "KafkaServer { a.B required; };\r\nClient {\r\n  \
+        org.apache.zookeeper.server.auth.DigestLoginModule required\r\n  \
+        username=\"kafka\" password=\"a b ${x}\"; };\r\nOther { \
+        org.apache.kafka.common.security.plain.PlainLoginModule required username=b password=c; };";
+
+    fn find(options: &str, content: &str) -> Result<Option<(String, String)>, String> {
+        let login = JavaOptions::parse(options).login(FILE_NAME, content.as_bytes())?;
+        Ok(login.map(|login| (login.user, login.password.0)))
+    }
+
+    #[test]
+    fn the_file_is_named_as_for_a_jvm() {
+        for (options, expected) in [
+            (
+                "-Xmx1g -Djava.security.auth.login.config=/a -Dx",
+                Some("/a"),
+            ),
+            (
+                "-Djava.security.auth.login.config=/a -Djava.security.auth.login.config==/b",
+                Some("/b"),
+            ),
+            (
+                "-Djava.security.auth.login.config=file:///etc/a",
+                Some("/etc/a"),
+            ),
+            (
+                "-Djava.security.auth.login.config=file:etc/a",
+                Some("etc/a"),
+            ),
+            ("-Dzookeeper.sasl.client=true", None),
+            ("", None),
+        ] {
+            assert_eq!(JavaOptions::parse(options).file(), expected, "{options}");
+        }
+    }
+
+    #[test]
+    fn the_section_has_user_and_password() {
+        let pair = |user: &str, password: &str| Ok(Some((user.to_owned(), password.to_owned())));
+        assert_eq!(find("-Dx=1$", CLIENT), pair("kafka", "a b 1$"));
+        assert_eq!(
+            find("-Dzookeeper.sasl.clientconfig=Other", CLIENT),
+            pair("b", "c")
+        );
+        assert_eq!(find("-Dzookeeper.sasl.clientconfig=None", CLIENT), Ok(None));
+        let with_mark = format!("\u{feff}{CLIENT}");
+        assert_eq!(find("-Dx=1", &with_mark), pair("kafka", "a b 1"));
+    }
+
+    #[test]
+    fn errors_name_the_file_and_the_reason() {
+        let digest = "Client { org.apache.zookeeper.server.auth.DigestLoginModule required";
+        for (options, content, expected) in [
+            ("", CLIENT, "${x} has no value: add -Dx=... to KAFKA_OPTS"),
+            (
+                "-Dzookeeper.sasl.client=false",
+                CLIENT,
+                "remove one of them",
+            ),
+            ("", "Client {", "line 1: expected"),
+            ("", "Client { };", "section Client has no login module"),
+            (
+                "",
+                &format!("{digest}; }};"),
+                "section Client: the login module has no username",
+            ),
+            (
+                "",
+                &format!("{digest} username=a password=é; }};"),
+                "password has letters with accents",
+            ),
+            (
+                "",
+                &format!("{digest} username=\"a\\\"\" password=b; }};"),
+                "username has a quote",
+            ),
+            (
+                "",
+                &format!("Client {{ {KERBEROS} required useKeyTab=true; }};"),
+                "Kerberos is not supported",
+            ),
+            ("", "Client { a.B required; };", "a.B is not supported"),
+        ] {
+            let error = find(options, content).unwrap_err();
+            assert!(
+                error.starts_with("/etc/kafka/jaas.conf, named by KAFKA_OPTS: "),
+                "{error}"
+            );
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}

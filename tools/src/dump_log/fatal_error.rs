@@ -1,0 +1,86 @@
+//! Errors for which Kafka's tool ends with an exception. They are printed like the first line of
+//! the exception, without the stack trace.
+
+use std::fmt;
+use std::io;
+use std::path::Path;
+
+/// An error that ends the tool.
+#[derive(Debug, PartialEq, Eq)]
+pub struct FatalDumpError {
+    class: &'static str,
+    message: Option<String>,
+    /// Whether the reader of the output has closed it, as `head` does.
+    pub is_broken_pipe: bool,
+}
+
+impl FatalDumpError {
+    /// Creates an error with the class and message of an exception.
+    pub fn new(class: &'static str, message: impl Into<String>) -> Self {
+        Self {
+            class,
+            message: Some(message.into()),
+            is_broken_pipe: false,
+        }
+    }
+
+    /// Creates an error without a message.
+    pub fn bare(class: &'static str) -> Self {
+        Self {
+            class,
+            message: None,
+            is_broken_pipe: false,
+        }
+    }
+
+    /// Creates the error for a file that cannot be opened or read.
+    pub fn file(path: &Path, error: &io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::NotFound => Self::new(
+                "java.nio.file.NoSuchFileException",
+                path.display().to_string(),
+            ),
+            io::ErrorKind::PermissionDenied => Self::new(
+                "java.nio.file.AccessDeniedException",
+                path.display().to_string(),
+            ),
+            _ => Self::new(
+                "java.io.IOException",
+                format!("{}: {error}", path.display()),
+            ),
+        }
+    }
+
+    /// Creates the error for records that do not match their batch.
+    pub fn invalid_record(message: impl Into<String>) -> Self {
+        Self::new("org.apache.kafka.common.InvalidRecordException", message)
+    }
+
+    /// Creates the error for a malformed batch.
+    pub fn corrupt_record(message: impl Into<String>) -> Self {
+        Self::new(
+            "org.apache.kafka.common.errors.CorruptRecordException",
+            message,
+        )
+    }
+}
+
+impl fmt::Display for FatalDumpError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Exception in thread \"main\" {}", self.class)?;
+        match &self.message {
+            Some(message) => write!(f, ": {message}"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl From<io::Error> for FatalDumpError {
+    /// Creates the error for a failed write to standard output.
+    fn from(error: io::Error) -> Self {
+        Self {
+            is_broken_pipe: error.kind() == io::ErrorKind::BrokenPipe,
+            ..Self::new("java.io.IOException", error.to_string())
+        }
+    }
+}
