@@ -268,14 +268,6 @@ fn groups_survive_migration() {
 }
 
 #[test]
-fn groups_survive_migration_with_zookeeper() {
-    let zookeeper = ZooKeeper::start();
-    migrate_groups(Target::KafkaWithZooKeeper {
-        port: zookeeper.port(),
-    });
-}
-
-#[test]
 fn deleting_a_topic_deletes_its_committed_offsets() {
     let mut node = Node::start();
     node.create_topic("source", 2);
@@ -309,4 +301,16 @@ fn deleting_a_topic_deletes_its_committed_offsets() {
         (Offset::Offset(2), String::new()),
     ];
     assert_eq!(committed(&client, "other", 2), kept);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn groups_survive_migration_with_zookeeper() {
+        let zookeeper = ZooKeeper::start();
+        migrate_groups(Target::KafkaWithZooKeeper {
+            port: zookeeper.port(),
+        });
+    }
 }

@@ -309,7 +309,7 @@ fn concurrent_large_requests_wait_for_memory() -> io::Result<()> {
     }
     let frame = fetch(0, "unknown");
     let count = FRAME_BYTES / 16 / 4;
-    let head = frame.body.0.len() - 16 * (FRAME_BYTES / 16);
+    let head = frame.body.0.len() - 16 * (frame_bytes() / 16);
     let mut body = Body(frame.body.0[..head + 16 * count].to_vec());
     body.0[head - 4..head].copy_from_slice(&(count as i32).to_be_bytes());
     let before = node.reset_peak_bytes();

@@ -89,10 +89,14 @@ fn transactions_survive_migration() {
     migrate_transactions(Target::Kafka);
 }
 
-#[test]
-fn transactions_survive_migration_with_zookeeper() {
-    let zookeeper = ZooKeeper::start();
-    migrate_transactions(Target::KafkaWithZooKeeper {
-        port: zookeeper.port(),
-    });
+mod long {
+    use super::*;
+
+    #[test]
+    fn transactions_survive_migration_with_zookeeper() {
+        let zookeeper = ZooKeeper::start();
+        migrate_transactions(Target::KafkaWithZooKeeper {
+            port: zookeeper.port(),
+        });
+    }
 }

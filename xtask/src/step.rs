@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Instant;
 
 /// The variable with the number of tests that a test program runs at once.
-const TEST_THREADS: &str = "RUST_TEST_THREADS";
+pub const TEST_THREADS: &str = "RUST_TEST_THREADS";
 
 /// The reason why a task failed, as a message for its user.
 #[derive(Debug)]
@@ -100,7 +100,7 @@ pub fn succeed(command: &mut Command) -> Result<(), XtaskError> {
 }
 
 /// Lets twice as many tests as cores run at once, since most of them wait for servers.
-pub fn set_test_threads(command: &mut Command) -> &mut Command {
+fn set_test_threads(command: &mut Command) -> &mut Command {
     if std::env::var_os(TEST_THREADS).is_none() {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         command.env(TEST_THREADS, (2 * cores).to_string());

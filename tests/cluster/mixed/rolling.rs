@@ -35,7 +35,7 @@ fn kafka_brokers_become_chiplog_and_return() {
     let mut properties = include_str!("server.properties").to_owned();
     if rounds.is_none() {
         // Beside other tests Kafka's session could expire while it starts.
-        properties += "zookeeper.session.timeout.ms=6000\n";
+        properties += "zookeeper.session.timeout.ms=10000\n";
     }
     let cluster = Cluster::start(ClusterOptions {
         brokers: Kafka.with_ids(1..=3),

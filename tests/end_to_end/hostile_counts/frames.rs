@@ -1,4 +1,4 @@
-//! Creates frames of 16 MiB with the maximum number of elements for an API.
+//! Creates large frames with the maximum number of elements for an API.
 
 use chiplog_tests::raw::{
     Body, CREATE_TOPICS, DELETE_TOPICS, FETCH, FIND_COORDINATOR, LIST_OFFSETS, METADATA,
@@ -13,6 +13,14 @@ const DESCRIBE_CONFIGS: i16 = 32;
 pub const ALTER_CONFIGS: i16 = 33;
 const CREATE_PARTITIONS: i16 = 37;
 pub const INCREMENTAL_ALTER_CONFIGS: i16 = 44;
+
+/// The size of the frames below.
+pub fn frame_bytes() -> usize {
+    match chiplog_tests::is_full_check() {
+        true => FRAME_BYTES,
+        false => FRAME_BYTES / 4,
+    }
+}
 
 /// A frame with many elements.
 pub struct Case {
@@ -35,7 +43,7 @@ pub fn fixed(around: usize, each: usize, count: usize) -> Option<usize> {
 }
 
 pub fn produce(topic: &str) -> Case {
-    let count = FRAME_BYTES / 6;
+    let count = frame_bytes() / 6;
     let head = Body::new().raw(&[0, 0]).i16(-1).i32(1000);
     let topics = head
         .varint_unsigned(2)
@@ -58,7 +66,7 @@ pub fn produce(topic: &str) -> Case {
 }
 
 pub fn fetch(version: i16, topic: &str) -> Case {
-    let count = FRAME_BYTES / 16;
+    let count = frame_bytes() / 16;
     let head = Body::new().i32(-1).i32(500).i32(1);
     let head = match version {
         ..3 => head,
@@ -87,7 +95,7 @@ pub fn fetch(version: i16, topic: &str) -> Case {
 
 /// Creates the first fetch of a session, with unknown partitions.
 pub fn fetch_session() -> Case {
-    let count = FRAME_BYTES / 33;
+    let count = frame_bytes() / 33;
     let head = Body::new().raw(&[0]).i32(-1).i32(500).i32(1).i32(1 << 20);
     let head = head.i8(0).i32(0).i32(0).varint_unsigned(2);
     let head = head
@@ -107,7 +115,7 @@ pub fn fetch_session() -> Case {
 }
 
 pub fn list_offsets(topic: &str) -> Case {
-    let count = FRAME_BYTES / 12;
+    let count = frame_bytes() / 12;
     let head = Body::new()
         .i32(-1)
         .i8(0)
@@ -127,7 +135,7 @@ pub fn list_offsets(topic: &str) -> Case {
 }
 
 pub fn offset_for_leader_epoch(topic: &str) -> Case {
-    let count = FRAME_BYTES / 12;
+    let count = frame_bytes() / 12;
     let head = Body::new().i32(1).string(topic).i32(count as i32);
     let each = many(count, |body, n| {
         body.i32(if topic == TOPIC { 0 } else { n }).i32(-1).i32(0)
@@ -142,7 +150,7 @@ pub fn offset_for_leader_epoch(topic: &str) -> Case {
 }
 
 pub fn delete_records(topic: &str) -> Case {
-    let count = FRAME_BYTES / 12;
+    let count = frame_bytes() / 12;
     let head = Body::new().i32(1).string(topic).i32(count as i32);
     let each = many(count, |body, n| {
         body.i32(if topic == TOPIC { 0 } else { n }).i64(0)
@@ -169,7 +177,7 @@ pub fn name(n: i32) -> [u8; 5] {
 }
 
 pub fn metadata_of_names() -> Case {
-    let count = FRAME_BYTES / 7;
+    let count = frame_bytes() / 7;
     let each = many(count, |body, n| body.i16(5).raw(&name(n)));
     Case {
         what: "names of Metadata 4",
@@ -181,7 +189,7 @@ pub fn metadata_of_names() -> Case {
 }
 
 pub fn metadata_of_one_name() -> Case {
-    let count = FRAME_BYTES / 7;
+    let count = frame_bytes() / 7;
     let each = many(count, |body, _| body.i16(5).raw(TOPIC.as_bytes()));
     Case {
         what: "times the same name of Metadata 4",
@@ -193,7 +201,7 @@ pub fn metadata_of_one_name() -> Case {
 }
 
 pub fn metadata_of_ids() -> Case {
-    let count = FRAME_BYTES / 18;
+    let count = frame_bytes() / 18;
     let each = many(count, |body, n| body.i64(1).i64(i64::from(n)).raw(&[0, 0]));
     let head = Body::new().raw(&[0]).varint_unsigned(1 + count as u32);
     Case {
@@ -206,7 +214,7 @@ pub fn metadata_of_ids() -> Case {
 }
 
 pub fn describe_configs(name: &str) -> Case {
-    let count = FRAME_BYTES / (7 + name.len());
+    let count = frame_bytes() / (7 + name.len());
     let each = many(count, |body, _| body.i8(2).string(name).i32(-1));
     Case {
         what: "resources of DescribeConfigs 1",
@@ -218,7 +226,7 @@ pub fn describe_configs(name: &str) -> Case {
 }
 
 pub fn describe_configs_of_keys() -> Case {
-    let count = FRAME_BYTES / 7;
+    let count = frame_bytes() / 7;
     let each = many(count, |body, n| body.i16(5).raw(&name(n)));
     let head = Body::new().i32(1).i8(2).string(TOPIC).i32(count as i32);
     Case {
@@ -231,7 +239,7 @@ pub fn describe_configs_of_keys() -> Case {
 }
 
 pub fn find_coordinator(same: bool) -> Case {
-    let count = FRAME_BYTES / 6;
+    let count = frame_bytes() / 6;
     let each = many(count, |body, n| {
         body.raw(&[6]).raw(&name(if same { 0 } else { n }))
     });
@@ -249,7 +257,7 @@ pub fn find_coordinator(same: bool) -> Case {
 }
 
 pub fn create_topics() -> Case {
-    let count = FRAME_BYTES / 21;
+    let count = frame_bytes() / 21;
     let each = many(count, |body, n| {
         let topic = body.i16(5).raw(&name(n));
         topic.i32(1).i16(1).i32(0).i32(0)
@@ -264,7 +272,7 @@ pub fn create_topics() -> Case {
 }
 
 pub fn create_topics_with_settings() -> Case {
-    let count = FRAME_BYTES / 9;
+    let count = frame_bytes() / 9;
     let each = many(count, |body, n| body.i16(5).raw(&name(n)).i16(-1));
     let topic = Body::new().i32(1).string("t").i32(1).i16(1).i32(0);
     Case {
@@ -277,7 +285,7 @@ pub fn create_topics_with_settings() -> Case {
 }
 
 pub fn delete_topics() -> Case {
-    let count = FRAME_BYTES / 7;
+    let count = frame_bytes() / 7;
     let each = many(count, |body, n| body.i16(5).raw(&name(n)));
     Case {
         what: "names of DeleteTopics 1",
@@ -289,7 +297,7 @@ pub fn delete_topics() -> Case {
 }
 
 pub fn create_partitions() -> Case {
-    let count = FRAME_BYTES / 15;
+    let count = frame_bytes() / 15;
     let each = many(count, |body, n| body.i16(5).raw(&name(n)).i32(2).i32(-1));
     Case {
         what: "topics of CreatePartitions 0",
@@ -301,7 +309,7 @@ pub fn create_partitions() -> Case {
 }
 
 pub fn alter_configs(api_key: i16) -> Case {
-    let count = FRAME_BYTES / 12;
+    let count = frame_bytes() / 12;
     let each = many(count, |body, n| body.i8(2).i16(5).raw(&name(n)).i32(0));
     Case {
         what: "resources of AlterConfigs 0 or IncrementalAlterConfigs 0",
@@ -313,7 +321,7 @@ pub fn alter_configs(api_key: i16) -> Case {
 }
 
 pub fn alter_configs_of_keys() -> Case {
-    let count = FRAME_BYTES / 9;
+    let count = frame_bytes() / 9;
     let each = many(count, |body, n| body.i16(5).raw(&name(n)).i16(0));
     let head = Body::new().i32(1).i8(2).string(TOPIC).i32(count as i32);
     Case {

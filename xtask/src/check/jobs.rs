@@ -12,10 +12,10 @@ use std::time::Instant;
 
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
-use crate::step::{XtaskError, set_test_threads, target_directory};
+use crate::step::{TEST_THREADS, XtaskError, target_directory};
 
-/// The number of test programs at a time: while one waits for its servers, the other one uses the
-/// cores. Each runs more tests at a time on a larger machine.
+/// The number of test programs at a time, each with one test for each core. Most tests wait for
+/// servers. With more at a time, sessions expire, and cleaners, which use only idle time, starve.
 const PROGRAMS_AT_A_TIME: usize = 2;
 
 /// The unit of the times in /proc.
@@ -39,8 +39,6 @@ pub struct Schedule {
     pub exclusive: Vec<Job>,
     /// These start in this order, [`PROGRAMS_AT_A_TIME`] at a time.
     pub queued: Vec<Job>,
-    /// These run one by one beside the queued jobs, with the lowest priority.
-    pub background: Vec<Job>,
 }
 
 /// Runs all jobs. The failure lists those that failed.
@@ -65,13 +63,6 @@ fn run_in(outputs: &Path, schedule: Schedule) -> Result<(), XtaskError> {
         for _ in 0..PROGRAMS_AT_A_TIME {
             scope.spawn(|| std::iter::from_fn(next).for_each(run_job));
         }
-        scope.spawn(|| {
-            // On Linux this applies to the calling thread and to the processes that it starts.
-            if let Err(error) = rustix::process::nice(19) {
-                eprintln!("cannot lower the priority of background jobs: {error}");
-            }
-            schedule.background.into_iter().for_each(run_job);
-        });
     });
     let failures = failures.into_inner().expect("lock poisoned");
     if failures.is_empty() {
@@ -103,7 +94,11 @@ fn run_and_report(mut job: Job, outputs: &Path) -> Result<(), XtaskError> {
 /// outlives a failed test would keep a pipe open.
 fn run_to_file(command: &mut Command, path: &Path) -> io::Result<(ExitStatus, f64)> {
     let output = File::create(path)?;
-    let mut child = set_test_threads(command)
+    if std::env::var_os(TEST_THREADS).is_none() {
+        let cores = thread::available_parallelism().map_or(1, usize::from);
+        command.env(TEST_THREADS, cores.max(2).to_string());
+    }
+    let mut child = command
         .stdin(Stdio::null())
         .stdout(output.try_clone()?)
         .stderr(output)
@@ -149,18 +144,13 @@ mod tests {
                 job("c", "kill -9 $$"),
                 job("d/e", "echo out; echo error >&2"),
             ],
-            background: vec![job("f", "nice; exit 3")],
         };
         let failure = run_in(outputs.path(), schedule).expect_err("jobs fail");
         let failure = failure.to_string();
         let listed = |name: &&str| failure.contains(&format!("repeat {name}"));
-        let failed: Vec<_> = ["a", "b", "c", "d/e", "f"]
-            .into_iter()
-            .filter(listed)
-            .collect();
-        assert_eq!(failed, ["a", "b", "c", "f"]);
+        let failed: Vec<_> = ["a", "b", "c", "d/e"].into_iter().filter(listed).collect();
+        assert_eq!(failed, ["a", "b", "c"]);
         let output = |name| fs::read_to_string(outputs.path().join(name)).expect("it is kept");
         assert_eq!(output("d-e.log"), "out\nerror\n");
-        assert_eq!(output("f.log"), "19\n");
     }
 }

@@ -19,9 +19,9 @@ const LONGEST_FIRST: &[&str] = &[
     END_TO_END,
     "tests/cluster:cluster",
     CLIENTS,
-    "engine",
     "tests/crowd:crowd",
     CHAOS,
+    "engine",
 ];
 
 /// The end-to-end tests that every check repeats with epoll, one group for each use of the ring:
@@ -88,25 +88,22 @@ pub fn schedule(programs: &[TestProgram], coverage: Coverage) -> Result<Schedule
         runs.push(first_run(program, coverage));
         runs.extend(epoll_run(program, coverage));
     }
-    let (exclusive, queued) = runs.into_iter().partition(|job| job.name == TIDY);
-    let mut background = vec![cargo_job("lints", LINTS, &[])];
+    let (exclusive, mut queued): (_, Vec<_>) = runs.into_iter().partition(|job| job.name == TIDY);
+    // Compilers use all cores, so they follow the tests that start servers.
+    queued.push(cargo_job("lints", LINTS, &[]));
     if programs.iter().any(|program| program.has_doc_tests) {
         let arguments = ["test", "--workspace", "--doc", "--locked"];
-        background.push(cargo_job("doc tests", &arguments, &[]));
+        queued.push(cargo_job("doc tests", &arguments, &[]));
     }
     if coverage == Coverage::Full {
         let name = "long simulation of replication";
-        background.push(cargo_job(
+        queued.push(cargo_job(
             name,
             REPLICATION_SIMULATION,
             &[REPLICATION_SEEDS],
         ));
     }
-    Ok(Schedule {
-        exclusive,
-        queued,
-        background,
-    })
+    Ok(Schedule { exclusive, queued })
 }
 
 fn first_run(program: &TestProgram, coverage: Coverage) -> Job {
