@@ -6,7 +6,7 @@
 //! The caller commits the records to the metadata log, applies them to the image, and then sends the
 //! response. A broker in ZooKeeper mode applies what its controller publishes ([`zk_broker`]).
 //!
-//! `zookeeper` reads and writes the metadata of a Kafka cluster with ZooKeeper; [`zk_controller`]
+//! `zookeeper` reads and writes the metadata of a Kafka cluster with ZooKeeper; [`zk_control`]
 //! decides as the controller of such a cluster, which includes every leader fail-over.
 //!
 //! This crate reads no clock and does no I/O; randomness is passed in as `RandomSource`. Records have
@@ -40,7 +40,7 @@ pub mod topic_config;
 pub mod topic_name;
 pub mod topics;
 pub mod zk_broker;
-pub mod zk_controller;
+pub mod zk_control;
 pub mod zookeeper;
 
 #[cfg(test)]

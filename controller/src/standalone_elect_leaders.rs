@@ -1,5 +1,5 @@
 //! ElectLeaders in standalone mode: elects the preferred replica, or as a last resort any replica (KIP-183,
-//! KIP-460). In ZooKeeper mode, [`crate::zk_controller`] elects leaders.
+//! KIP-460). In ZooKeeper mode, [`crate::zk_control`] elects leaders.
 
 use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;

@@ -1,5 +1,5 @@
 //! Changes of a partition's replicas, ISR and leader in standalone mode. In ZooKeeper mode,
-//! [`crate::zk_controller`] decides them.
+//! [`crate::zk_control`] decides them.
 //!
 //! The reasons for a change are in [`crate::standalone_elect_leaders`], [`crate::standalone_reassignments`] and
 //! [`crate::standalone_unregister_broker`]. Invariants: a leader is active and, unless elected uncleanly, in sync; a

@@ -3,7 +3,7 @@
 //! The controller publishes changes, not records: they are converted to records here, so that a
 //! broker's image is only ever changed by records.
 
-mod controller_fence;
+mod epoch_fence;
 mod leader_and_isr;
 mod startup_log_check;
 mod stop_replica;
@@ -11,7 +11,7 @@ mod substitute_topic_id;
 mod update_metadata;
 mod zookeeper_identity;
 
-pub use controller_fence::{ControlRequestEpochs, ControllerFence};
+pub use epoch_fence::{ControlRequestEpochs, ControllerFence};
 pub use leader_and_isr::{AssignedPartition, AssignedTopic, assigned_topics};
 pub use startup_log_check::{LogAtStartup, StartupLogVerdict, is_older_copy};
 pub use stop_replica::{StoppedPartition, stopped_partitions};

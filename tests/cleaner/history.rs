@@ -202,12 +202,12 @@ impl Writer {
 
     /// Writes a batch of a random producer, or ends its transaction.
     fn step(&mut self) {
-        self.now_ms += i64::try_from(self.rng.below(200)).expect("small");
+        self.now_ms += self.rng.below(200);
         if self.rng.permille(2) {
             self.leader_epoch += 1;
         }
         if self.rng.permille(30) {
-            self.next_offset += i64::try_from(1 + self.rng.below(20)).expect("small");
+            self.next_offset += 1 + self.rng.below(20);
         }
         let at = self.rng.below(PRODUCERS);
         let ends = match &self.producers[at].open {
@@ -240,7 +240,7 @@ impl Writer {
         let mut offset = options.base_offset.0;
         for _ in 0..count {
             if has_gaps {
-                offset += i64::try_from(self.rng.below(3)).expect("small");
+                offset += self.rng.below(3);
             }
             let record = self.append_record(&mut builder, offset);
             self.records.push(Written {
@@ -292,7 +292,7 @@ impl Writer {
 
     fn append_record(&mut self, builder: &mut BatchBuilder, offset: i64) -> Written {
         let rng = &mut self.rng;
-        let timestamp = self.now_ms - i64::try_from(rng.below(1_000)).expect("small");
+        let timestamp = self.now_ms - rng.below(1_000);
         let (key, value) = key_and_value(rng);
         let name = rng.bits().to_le_bytes();
         let headers = [("name", Some(&name[..])), ("nothing", None)];

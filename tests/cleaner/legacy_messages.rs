@@ -50,7 +50,7 @@ fn set(rng: &mut Rng, magic: LegacyMagic, offset: &mut i64, written: &mut Vec<Wr
         let (key, value) = key_and_value(rng);
         let time = match magic {
             LegacyMagic::V0 => TimestampMs::NONE,
-            LegacyMagic::V1 => TimestampMs(now_ms - i64::try_from(rng.below(500)).expect("small")),
+            LegacyMagic::V1 => TimestampMs(now_ms - rng.below(500)),
         };
         set.append(Offset(*offset), time, key.as_deref(), value.as_deref());
         written.push(Written {

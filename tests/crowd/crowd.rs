@@ -175,7 +175,7 @@ impl<'a> Crowd<'a> {
         while begin.elapsed() < time {
             self.produce();
             self.change_members();
-            let wanted = i64::try_from(self.rng.below(400)).expect("few records");
+            let wanted = self.rng.below(400);
             self.reach_committed(self.committed.iter().sum::<i64>() + wanted + 1);
         }
     }

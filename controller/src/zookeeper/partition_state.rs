@@ -4,10 +4,10 @@
 use protocol::ids::{BrokerId, LeaderEpoch};
 use serde::{Deserialize, Serialize};
 
-use super::active_controller::ControllerEpoch;
 use super::content::{
     InvalidZnodeContent, ZnodeContent, broker_ids, from_json, invalid, raw_ids, to_json,
 };
+use super::election::ControllerEpoch;
 use crate::image::LeaderRecoveryState;
 
 /// The leader and the in-sync replicas of a partition. The partition's epoch is the version of the

@@ -1,5 +1,5 @@
 //! What a broker writes to ZooKeeper for the records of a decision. Leaders and in-sync replicas are
-//! written by [`crate::zk_controller`].
+//! written by [`crate::zk_control`].
 
 use std::collections::BTreeMap;
 

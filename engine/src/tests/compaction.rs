@@ -115,7 +115,7 @@ fn random_history(rng: &mut Rng, log: &mut Log, batches: i64) {
             options.producer_id = ProducerId(producer);
             options.producer_epoch = ProducerEpoch(0);
             options.base_sequence = *sequence;
-            *sequence += records as i32;
+            *sequence += records;
             // Producer 1 is idempotent, but not transactional.
             options.transactional = producer > 1;
             if options.transactional {

@@ -225,11 +225,11 @@ impl Model {
         if self.rng.one_in(2) {
             let id = self.rng.below(3);
             let known = self.next_sequence(id);
-            let (previous, next) = known.unwrap_or((-1, self.rng.below(50) as i32));
+            let (previous, next) = known.unwrap_or((-1, self.rng.below(50)));
             let mut sequence = next;
             match self.rng.below(8) {
                 0 if known.is_some() => {
-                    sequence = next + 1 + self.rng.below(5) as i32;
+                    sequence = next + 1 + self.rng.below(5);
                     outcome = Err(ErrorCode::OutOfOrderSequenceNumber);
                 }
                 1 if known.is_some() => {
@@ -414,7 +414,7 @@ impl Model {
     }
 
     fn next_leader(&mut self, log: &mut Log) {
-        self.epoch += 1 + self.rng.below(2) as i32;
+        self.epoch += 1 + self.rng.below(2);
         log.begin_leader_epoch(LeaderEpoch(self.epoch));
         assert_eq!(log.latest_epoch(), Some(LeaderEpoch(self.epoch)));
     }

@@ -1,6 +1,6 @@
 //! What the cluster needs of its controller, which is a model of Kafka's (`model`) or chiplog's own (`real`).
 
-use controller::zk_controller::VersionedPartitionState;
+use controller::zk_control::VersionedPartitionState;
 use controller::zookeeper::ReplicaAssignment;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
 

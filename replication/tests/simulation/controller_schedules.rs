@@ -3,7 +3,7 @@
 use std::panic::catch_unwind;
 
 use controller::image::LeaderRecoveryState;
-use controller::zk_controller::{ControllerEvent, ElectionType};
+use controller::zk_control::{ControllerEvent, ElectionType};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Offset};
 

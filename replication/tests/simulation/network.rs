@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use controller::zk_controller::ControllerEvent;
+use controller::zk_control::ControllerEvent;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::CommittedIsr;

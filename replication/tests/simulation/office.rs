@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use controller::image::LeaderRecoveryState;
-use controller::zk_controller::{
+use controller::zk_control::{
     self, BrokerControlRequests, ControllerAction, ControllerEvent, ControllerRequestId,
     ControllerTerm, ControllerTermSettings, IsrProposalRequest, LogEndQuery, TopicNameOrId,
 };
@@ -107,7 +107,7 @@ impl Office {
 
     pub fn on_proposal(&mut self, proposal: Proposal) {
         let request = self.request_id();
-        let proposed = zk_controller::LeaderIsrProposal {
+        let proposed = zk_control::LeaderIsrProposal {
             leader_epoch: proposal.sent.leader_epoch,
             partition_epoch: proposal.sent.partition_epoch,
             isr: proposal.sent.isr.clone(),

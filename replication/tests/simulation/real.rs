@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use controller::zk_controller::{ControllerEvent, ControllerTermSettings, ElectionType};
+use controller::zk_control::{ControllerEvent, ControllerTermSettings, ElectionType};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
 use crate::control::{Controller, Link, Responding, Start, State, Work};

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use controller::zk_controller::{
+use controller::zk_control::{
     ClusterSnapshot, ControllerAction, ControllerEvent, LiveBroker, StateWriteOutcome,
     TopicSnapshot, VersionedPartitionState, ZkTopicPartition,
 };

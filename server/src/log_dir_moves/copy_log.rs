@@ -5,6 +5,8 @@
 //! step is retried, as a follower's fetch is. If the destination fails the move ends, if the source
 //! fails it waits.
 
+mod error;
+
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -17,7 +19,6 @@ use engine::{
     FutureLogChunk, FutureLogCopyError, FutureLogRead, FutureLogSwapError, LogRead, LogReadError,
     LogReadRange,
 };
-use protocol::error::ErrorCode;
 use protocol::ids::{Offset, Uuid};
 
 use super::{LogDirMove, permit};
@@ -26,6 +27,7 @@ use crate::log_dir_moves::LogDirMoves;
 use crate::metadata::change::ChangeMetadata;
 use crate::partition::PartitionFilesGuard;
 use crate::shard::{METADATA_SHARD, Shard};
+use error::LogDirMoveError;
 
 /// If a step copies no more than this, the rest can be copied while writers wait.
 const CLOSE_BYTES: usize = 256 << 10;
@@ -33,33 +35,6 @@ const CLOSE_BYTES: usize = 256 << 10;
 const PACE_INTERVAL: Duration = Duration::from_millis(100);
 /// The size of a batch header. Batches with equal headers are taken as equal.
 const HEADER_BYTES: u32 = 61;
-
-/// Why a step of a move failed. The move is retried.
-#[derive(Debug, thiserror::Error)]
-enum LogDirMoveError {
-    #[error("the log cannot be read: {}", .0.name())]
-    Source(ErrorCode),
-    #[error(transparent)]
-    Copy(#[from] FutureLogCopyError),
-    #[error("the log has no records from offset {0} on")]
-    Gap(Offset),
-    #[error(transparent)]
-    Exchange(#[from] FutureLogSwapError),
-    #[error("its directory cannot be recorded in the metadata: {}", .0.code.name())]
-    Metadata(ApiError),
-}
-
-impl From<std::io::Error> for LogDirMoveError {
-    fn from(error: std::io::Error) -> LogDirMoveError {
-        LogDirMoveError::Copy(error.into())
-    }
-}
-
-impl From<AppendError> for LogDirMoveError {
-    fn from(error: AppendError) -> LogDirMoveError {
-        LogDirMoveError::Copy(error.into())
-    }
-}
 
 /// How close the copy is to its log after a step.
 #[derive(Clone, Copy, PartialEq, Eq)]

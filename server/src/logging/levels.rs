@@ -199,6 +199,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_modules_of_loggers_exist() {
+        for (_, module) in MODULES {
+            let file = module.replacen("server", "src", 1).replace("::", "/") + ".rs";
+            let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
+            assert!(path.exists(), "{module}");
+        }
+    }
+
+    #[test]
     fn loggers_of_crates_without_lines_stand_for_modules() {
         assert_eq!(with_modules("warn,engine=debug"), "warn,engine=debug");
         assert_eq!(

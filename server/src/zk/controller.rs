@@ -1,4 +1,4 @@
-//! This broker as the controller of its cluster: carries out what `controller::zk_controller` decides.
+//! This broker as the controller of its cluster: carries out what `controller::zk_control` decides.
 //!
 //! `election` waits until this broker is elected. `event_loop` runs one term: `znode_events` turns changed
 //! znodes into events, `partition_states` and `topic_removal` write the decisions behind an `epoch_fence`,
@@ -7,7 +7,7 @@
 //!
 //! The steps of a fail-over:
 //! 1. The leader's session expires. `znode_events` reads the registrations; `event_loop` passes them on.
-//! 2. `controller::zk_controller` elects a leader and shrinks the ISR, in its `partition/next_state`.
+//! 2. `controller::zk_control` elects a leader and shrinks the ISR, in its `partition/next_state`.
 //! 3. `partition_states` writes the new states to ZooKeeper, and the `ControllerTerm` learns the outcome.
 //! 4. `broker_channels` sends LeaderAndIsr to the replicas, and UpdateMetadata to all brokers.
 //! 5. On each broker `control_requests/leader_and_isr` checks the epoch and calls `Shard::update_role`.

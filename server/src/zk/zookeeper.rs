@@ -1,12 +1,13 @@
 //! ZooKeeper as the node uses it: [`ZooKeeper`] has the operations, [`session`] carries them out,
 //! `security` has what encryption and access need, and tests have a server in memory.
 //!
-//! A session has one `connection` at a time, which `server_selection` finds among the `addresses` of the
+//! A session has one `connection` at a time, which `address_selection` finds among the `addresses` of the
 //! servers in the `connect_string`. `current_connection` shares it with `requests`, and `watches` outlive it.
 //!
 //! An operation whose response was lost may have been carried out. A caller that gets
 //! [`ZooKeeperError::Unknown`] must read the znodes before deciding what to do next.
 
+mod address_selection;
 mod addresses;
 mod connect_string;
 mod connection;
@@ -16,7 +17,6 @@ mod current_connection;
 pub mod in_memory;
 mod requests;
 mod security;
-mod server_selection;
 pub mod session;
 mod watches;
 

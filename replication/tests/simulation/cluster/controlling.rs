@@ -1,6 +1,6 @@
 //! What passes between the brokers and their controller.
 
-use controller::zk_controller::{self, ReplicaLogEnd};
+use controller::zk_control::{self, ReplicaLogEnd};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId};
 
@@ -83,7 +83,7 @@ impl Cluster {
         process.last_request = Some(request.order);
         let response = match &request.command {
             Command::TakeRole(_) if is_offline => {
-                Some(zk_controller::ControllerEvent::LeaderAndIsrResponse {
+                Some(zk_control::ControllerEvent::LeaderAndIsrResponse {
                     broker: request.to,
                     broker_epoch: request.registration,
                     results: vec![(partition(), ErrorCode::KafkaStorageError)],
@@ -110,7 +110,7 @@ impl Cluster {
                     false if is_offline => ErrorCode::KafkaStorageError,
                     false => ErrorCode::FencedLeaderEpoch,
                 };
-                Some(zk_controller::ControllerEvent::ReplicasDeleted {
+                Some(zk_control::ControllerEvent::ReplicasDeleted {
                     broker: request.to,
                     broker_epoch: request.registration,
                     results: vec![(partition(), code)],
@@ -131,7 +131,7 @@ impl Cluster {
                 {
                     self.note(Event::OtherLogCompared);
                 }
-                Some(zk_controller::ControllerEvent::LogEnds(query.clone(), ends))
+                Some(zk_control::ControllerEvent::LogEnds(query.clone(), ends))
             }
         };
         Some(Message::Responded(request, response))

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use controller::image::LeaderRecoveryState;
 use controller::producer_ids::next_block;
-use controller::zk_controller::{
+use controller::zk_control::{
     ControllerAction, ControllerEvent, IsrProposalRequest, LeaderIsrProposal, TopicNameOrId,
     VersionedPartitionState,
 };

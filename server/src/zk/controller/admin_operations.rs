@@ -9,9 +9,7 @@ use controller::standalone_elect_leaders::{
     ElectLeadersResults, ElectLeadersType, PartitionsToElect,
 };
 use controller::standalone_reassignments::RequestedReplicas;
-use controller::zk_controller::{
-    ControllerAction, ControllerEvent, ElectionType, ZkTopicPartition,
-};
+use controller::zk_control::{ControllerAction, ControllerEvent, ElectionType, ZkTopicPartition};
 use controller::zookeeper::ReplicaAssignment;
 use controller::{ApiError, ErrorMessageBudget};
 use protocol::error::ErrorCode;

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::zk_controller::{BrokerControlRequests, ControllerEvent, LiveBroker, LogEndQuery};
+use controller::zk_control::{BrokerControlRequests, ControllerEvent, LiveBroker, LogEndQuery};
 use controller::zookeeper::ControllerEpoch;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;

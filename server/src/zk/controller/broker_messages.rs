@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use controller::zk_controller::{
+use controller::zk_control::{
     BrokerControlRequests, ControlPartitionState, LeaderAndIsrEntry, LiveBroker, LogEndQuery,
     ReplicaLogEnd, UpdateMetadataContent, ZkTopicPartition,
 };

@@ -9,7 +9,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::zk_controller::{
+use controller::zk_control::{
     ClusterSnapshot, ControllerAction, ControllerEvent, ControllerRequestId, ControllerTerm,
     ControllerTermSettings, StateWriteId, ZkTopicPartition,
 };

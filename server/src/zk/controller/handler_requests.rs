@@ -4,7 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use controller::zk_controller::{
+use controller::zk_control::{
     ControllerAction, ControllerEvent, ControllerRequestId, ControllerTerm,
 };
 use protocol::error::ErrorCode;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use controller::zk_controller::{
+use controller::zk_control::{
     ControllerEvent, StateWriteId, StateWriteOutcome, VersionedPartitionState, ZkTopicPartition,
 };
 use controller::zookeeper::{PartitionState, Znode, ZnodeContent, read};

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use controller::zk_controller::{
+use controller::zk_control::{
     ControllerLogEvent, LoggedStateChange, StateChangeCause, UncleanElectionReason,
 };
 use controller::zookeeper::ReplicaAssignment;

@@ -1,7 +1,7 @@
 //! Logs which partitions have no leader, for which brokers they wait, and what the operator can do. A partition
 //! is logged when it begins to wait, and when the reason changes.
 
-use controller::zk_controller::{ControllerTerm, LeaderlessReason, ReplicaOfflineReason};
+use controller::zk_control::{ControllerTerm, LeaderlessReason, ReplicaOfflineReason};
 use protocol::ids::BrokerId;
 
 /// The partitions in one log line.

@@ -1,6 +1,6 @@
 //! Removes the znodes of deleted topics, and requests for deletions that are not carried out.
 
-use controller::zk_controller::DeletionSkipReason;
+use controller::zk_control::DeletionSkipReason;
 use controller::zookeeper::{ConfigEntity, Znode};
 
 use super::epoch_fence::{

@@ -6,7 +6,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-use controller::zk_controller::{
+use controller::zk_control::{
     ControllerEvent, ElectionType, LiveBroker, ReassignmentsSnapshot, RequestedDeletions,
     TopicSnapshot, ZkTopicPartition,
 };

@@ -16,12 +16,12 @@ use controller::zookeeper::Znode;
 use ring::event::{FirstFinished, first_of};
 use zookeeper_client::{Client, SessionInfo};
 
+use super::address_selection::{AcceptedZkConnection, AlternativeZkServer, ZkServerSelector};
 use super::connect_string::ZkConnectString;
 use super::connection::ZkConnection;
 use super::current_connection::{CurrentZkConnection, ZkRetryPolicy};
 use super::requests::ZkRequestSender;
 use super::security::ZkClientSecurity;
-use super::server_selection::{AcceptedZkConnection, AlternativeZkServer, ZkServerSelector};
 use super::watches::{ZkConnectionNumber, ZkWatchManager};
 use super::{
     VersionedZnode, ZkConnectionGuard, ZkResponseFuture, ZkSessionId, ZkWriteOp, ZnodeChangeFuture,

@@ -6,8 +6,8 @@ use protocol::ids::{BrokerId, LeaderEpoch};
 
 use super::ControllerTerm;
 use crate::image::LeaderRecoveryState;
-use crate::zk_controller::event::ZkTopicPartition;
-use crate::zk_controller::partition::ControlledPartition;
+use crate::zk_control::event::ZkTopicPartition;
+use crate::zk_control::partition::ControlledPartition;
 use crate::zookeeper::{PartitionState, ReplicaAssignment};
 
 /// Something that an operator may want to know.

@@ -7,14 +7,14 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId};
 
 use super::{ControllerTerm, PendingActions};
-use crate::zk_controller::event::{
+use crate::zk_control::event::{
     ControllerAction, ControllerRequestId, IsrProposalRequest, LogEndQuery, ReplicaLogEnd,
     TopicNameOrId, ZkTopicPartition,
 };
-use crate::zk_controller::partition::QueuedIsrProposal;
-use crate::zk_controller::pending_responses::{AlterResultPosition, ResultPosition};
-use crate::zk_controller::request_batch::{ControlRequestBatch, StopReplicaEntry};
-use crate::zk_controller::state_machines::{ReplicaPhase, ReplicaTransitionEffect};
+use crate::zk_control::partition::QueuedIsrProposal;
+use crate::zk_control::pending_responses::{AlterResultPosition, ResultPosition};
+use crate::zk_control::request_batch::{ControlRequestBatch, StopReplicaEntry};
+use crate::zk_control::state_machines::{ReplicaPhase, ReplicaTransitionEffect};
 
 impl ControllerTerm {
     pub(super) fn on_alter_partition(

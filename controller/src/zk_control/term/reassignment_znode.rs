@@ -7,7 +7,7 @@ use protocol::ids::BrokerId;
 
 use super::reassignments::{RequestedReassignment, check_replicas};
 use super::{ControllerTerm, PendingActions};
-use crate::zk_controller::event::{ControllerAction, ReassignmentsSnapshot, ZkTopicPartition};
+use crate::zk_control::event::{ControllerAction, ReassignmentsSnapshot, ZkTopicPartition};
 use crate::zookeeper::{AdminReassignments, PartitionReassignment};
 
 /// What is known about the znode.

@@ -6,14 +6,12 @@ use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use super::{ControlledPartition, ElectionType, InFlightStateWrite};
-use crate::zk_controller::isr_proposal::LeaderIsrProposal;
-use crate::zk_controller::pending_responses::{
-    AlterResultPosition, ElectionResult, ResultPosition,
-};
+use crate::zk_control::isr_proposal::LeaderIsrProposal;
+use crate::zk_control::pending_responses::{AlterResultPosition, ElectionResult, ResultPosition};
 
 /// What was requested since the write in flight began.
 #[derive(Debug, Default)]
-pub(in crate::zk_controller) struct QueuedPartitionRequests {
+pub(in crate::zk_control) struct QueuedPartitionRequests {
     pub proposals: VecDeque<QueuedIsrProposal>,
     /// Elections that are to follow, each with the place of its result.
     pub elections: Vec<(ElectionType, Option<ResultPosition>)>,
@@ -21,14 +19,14 @@ pub(in crate::zk_controller) struct QueuedPartitionRequests {
 
 /// The positions of the results of requests that were aborted.
 #[derive(Debug)]
-pub(in crate::zk_controller) struct AbortedPartitionRequests {
+pub(in crate::zk_control) struct AbortedPartitionRequests {
     pub proposals: Vec<AlterResultPosition>,
     pub elections: Vec<ResultPosition>,
 }
 
 /// A proposal with its origin.
 #[derive(Debug)]
-pub(in crate::zk_controller) struct QueuedIsrProposal {
+pub(in crate::zk_control) struct QueuedIsrProposal {
     pub result_position: AlterResultPosition,
     pub from: BrokerId,
     pub proposal: LeaderIsrProposal,

@@ -28,8 +28,8 @@ use std::cmp::Reverse;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
 use super::{ControlledPartition, DecisionContext, PendingReplicaEvents};
-use crate::zk_controller::event::ReplicaLogEnd;
-use crate::zk_controller::leader_election::ElectedLeaderAndIsr;
+use crate::zk_control::event::ReplicaLogEnd;
+use crate::zk_control::leader_election::ElectedLeaderAndIsr;
 use crate::zookeeper::{LogCondition, PartitionState};
 
 /// What is known about the end of a replica's log.

@@ -6,9 +6,9 @@ use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use super::{ControllerTerm, PendingActions};
-use crate::zk_controller::event::{ControllerRequestId, ZkTopicPartition};
-use crate::zk_controller::partition::{ControlledPartition, ElectionType, LeaderlessReason};
-use crate::zk_controller::pending_responses::ResultPosition;
+use crate::zk_control::event::{ControllerRequestId, ZkTopicPartition};
+use crate::zk_control::partition::{ControlledPartition, ElectionType, LeaderlessReason};
+use crate::zk_control::pending_responses::ResultPosition;
 
 impl ControllerTerm {
     /// The partitions that have begun to wait for a leader since the last call, or wait for another reason.

@@ -3,7 +3,7 @@
 use protocol::ids::BrokerId;
 
 use super::{ControlledPartition, DecisionContext};
-use crate::zk_controller::live_brokers::ReplicaOfflineReason;
+use crate::zk_control::live_brokers::ReplicaOfflineReason;
 
 /// Why a partition has no leader. Each variant has the replicas that it waits for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

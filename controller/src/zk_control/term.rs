@@ -2,6 +2,7 @@
 //! and collects the resulting actions.
 
 mod broker_requests;
+mod cluster_snapshot;
 mod reassignment_znode;
 mod reassignments;
 mod requested_elections;
@@ -15,8 +16,8 @@ use std::sync::Arc;
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
 use super::event::{
-    ControllerAction, ControllerEvent, ReassignmentsSnapshot, RequestedDeletions, StateWriteId,
-    StateWriteOutcome, TopicSnapshot, VersionedPartitionState, ZkTopicPartition,
+    ControllerAction, ControllerEvent, RequestedDeletions, StateWriteId, StateWriteOutcome,
+    VersionedPartitionState, ZkTopicPartition,
 };
 use super::live_brokers::{LiveBroker, LiveBrokers};
 use super::partition::{ControlledPartition, DecisionContext, LeaderlessReason, PartitionDecision};
@@ -25,6 +26,7 @@ use super::request_batch::{
     BrokerControlRequests, ControlPartitionState, ControlRequestBatch, UpdateMetadataContent,
 };
 use crate::zookeeper::ControllerEpoch;
+pub use cluster_snapshot::ClusterSnapshot;
 use reassignment_znode::ReassignmentZnode;
 use reassignments::TopicZnode;
 pub use state_change_log::{
@@ -44,21 +46,6 @@ pub struct ControllerTermSettings {
     pub deletes_topics: bool,
     /// `min.insync.replicas` of this broker.
     pub min_insync_replicas: usize,
-}
-
-/// The cluster's state, as a newly elected controller reads it from ZooKeeper.
-#[derive(Clone, Debug, Default)]
-pub struct ClusterSnapshot {
-    /// The registered brokers.
-    pub brokers: Vec<LiveBroker>,
-    /// All topics.
-    pub topics: Vec<TopicSnapshot>,
-    /// The states of all partitions that have one, each with the mzxid of its znode.
-    pub states: Vec<(ZkTopicPartition, VersionedPartitionState, i64)>,
-    /// The topics to delete.
-    pub deletions: RequestedDeletions,
-    /// `/admin/reassign_partitions`, if it exists.
-    pub reassignments: Option<ReassignmentsSnapshot>,
 }
 
 /// The term of a controller.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::{ControlledTopic, ControllerTerm, PendingActions};
-use crate::zk_controller::event::{TopicSnapshot, ZkTopicPartition};
-use crate::zk_controller::partition::ControlledPartition;
+use crate::zk_control::event::{TopicSnapshot, ZkTopicPartition};
+use crate::zk_control::partition::ControlledPartition;
 
 impl ControllerTerm {
     pub(super) fn on_topic(&mut self, topic: TopicSnapshot, next: &mut PendingActions) {

@@ -14,10 +14,10 @@ use protocol::ids::{BrokerId, PartitionIndex};
 
 use super::{ControllerLogEvent, ControllerTerm, PendingActions};
 use crate::decision::{ApiError, ErrorMessageBudget, listed};
-use crate::zk_controller::event::{
+use crate::zk_control::event::{
     ControllerAction, ControllerRequestId, TopicSnapshot, ZkTopicPartition,
 };
-use crate::zk_controller::pending_responses::ResultPosition;
+use crate::zk_control::pending_responses::ResultPosition;
 use crate::zookeeper::{ReplicaAssignment, TopicAssignment};
 
 /// A topic's znode, and the changes of it.

@@ -5,7 +5,7 @@ use protocol::ids::BrokerId;
 
 use super::next_leader_and_isr::LeaderAndIsrChange;
 use super::{ControlledPartition, DecisionContext};
-use crate::zk_controller::state_machines::{ReplicaPhase, ReplicaTransitionEffect};
+use crate::zk_control::state_machines::{ReplicaPhase, ReplicaTransitionEffect};
 
 impl ControlledPartition {
     /// The topic is deleted. The partition loses its leader, and nothing else is decided from now on.

@@ -6,10 +6,10 @@ use protocol::ids::{BrokerId, LeaderEpoch};
 use super::reassignment::ReassignmentProgress;
 use super::{ControlledPartition, DecisionContext, ElectionType};
 use crate::image::LeaderRecoveryState;
-use crate::zk_controller::leader_election::{
+use crate::zk_control::leader_election::{
     ElectedLeaderAndIsr, ElectionCandidates, ElectionStrategy, choose,
 };
-use crate::zk_controller::state_machines::{PartitionPhase, PartitionTransitionEffect};
+use crate::zk_control::state_machines::{PartitionPhase, PartitionTransitionEffect};
 use crate::zookeeper::PartitionState;
 
 /// A new state with the replicas that are sent it.

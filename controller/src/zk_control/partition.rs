@@ -6,9 +6,10 @@ mod next_leader_and_isr;
 mod queued_requests;
 mod reassignment;
 mod replica_deletion;
+mod replica_events;
 mod state_invariants;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
@@ -25,6 +26,7 @@ pub use leaderless::LeaderlessReason;
 use longest_log_election::LogEndQueryState;
 use queued_requests::QueuedPartitionRequests;
 use reassignment::ReassignmentProgress;
+use replica_events::PendingReplicaEvents;
 
 /// A requested election. It has no effect if the partition does not need it, or if no replica is
 /// eligible.
@@ -81,37 +83,6 @@ pub(super) struct ControlledPartition {
     is_deleted: bool,
     write: Option<InFlightStateWrite>,
     waiting: QueuedPartitionRequests,
-}
-
-/// What happened since the stored state was decided.
-#[derive(Debug, Default)]
-struct PendingReplicaEvents {
-    /// Replicas whose broker has stopped. They leave the ISR, also if their broker is back, unless the ISR
-    /// has no other member.
-    crashed: BTreeSet<BrokerId>,
-    /// Replicas whose broker started uncleanly.
-    unclean: BTreeSet<BrokerId>,
-    /// The replicas in `unclean` whose logs are incomplete.
-    incomplete: BTreeSet<BrokerId>,
-    /// Replicas whose broker may have restarted in this leader epoch. A proposal without broker epochs
-    /// may mean the earlier process (KIP-903).
-    unfenced: BTreeSet<BrokerId>,
-    /// Replicas that an earlier controller may have kept out of the ISR in this leader epoch, because of a
-    /// shutdown that only it knew of. After that rejection their leader stopped waiting for them, but a
-    /// duplicate of its proposal may still arrive.
-    maybe_rejected: BTreeSet<BrokerId>,
-    needs_epoch: bool,
-}
-
-impl PendingReplicaEvents {
-    fn extend(&mut self, other: PendingReplicaEvents) {
-        self.crashed.extend(other.crashed);
-        self.unclean.extend(other.unclean);
-        self.incomplete.extend(other.incomplete);
-        self.unfenced.extend(other.unfenced);
-        self.maybe_rejected.extend(other.maybe_rejected);
-        self.needs_epoch |= other.needs_epoch;
-    }
 }
 
 /// A write in flight.

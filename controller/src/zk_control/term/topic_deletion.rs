@@ -10,12 +10,10 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex};
 
 use super::{ControllerLogEvent, ControllerTerm, PendingActions};
-use crate::zk_controller::event::{
+use crate::zk_control::event::{
     ControllerAction, DeletionSkipReason, RequestedDeletions, ZkTopicPartition,
 };
-use crate::zk_controller::request_batch::{
-    ControlRequestBatch, DeletedPartition, StopReplicaEntry,
-};
+use crate::zk_control::request_batch::{ControlRequestBatch, DeletedPartition, StopReplicaEntry};
 
 /// The leader epoch in StopReplica requests for a topic that is being deleted.
 const DELETED: LeaderEpoch = LeaderEpoch(-2);

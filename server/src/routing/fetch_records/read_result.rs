@@ -1,0 +1,74 @@
+//! What a fetch has read of one partition.
+
+use engine::{AbortedTransaction, LogSlice};
+use protocol::error::ErrorCode;
+use protocol::ids::{BrokerId, Offset};
+use replication::EpochEnd;
+
+/// The result of reading a partition.
+#[derive(Debug)]
+pub struct LogReadResult {
+    /// NONE, or the reason why nothing is returned.
+    pub error: ErrorCode,
+    /// Offset bounds; -1 with an error.
+    pub high_watermark: Offset,
+    /// See [`crate::partition::Partition::last_stable_offset`].
+    pub last_stable_offset: Offset,
+    pub log_start_offset: Offset,
+    /// Later records are not returned.
+    pub upper_bound: Offset,
+    /// The largest epoch that the client's log shares with the leader's, and its end offset, if the
+    /// logs diverge.
+    pub diverging: Option<EpochEnd>,
+    /// The follower to read from instead.
+    pub nearer_replica: Option<BrokerId>,
+    /// With read_committed, the aborted transactions whose records the client has to skip.
+    pub aborted: Option<Vec<AbortedTransaction>>,
+    /// The bytes that count for `min.bytes`: those up to the partition's limit, also if they exceed the limit
+    /// of the response. The maximum if there are later segments.
+    pub available_bytes: u64,
+    /// Whether the records count for the limit of throttled partitions.
+    pub is_throttled: bool,
+    pub slice: Option<LogSlice>,
+    /// The records in the format of an old client, instead of the slice.
+    pub converted: Option<Vec<u8>>,
+}
+
+impl LogReadResult {
+    /// The result for a partition that cannot be read.
+    pub fn failed(error: ErrorCode) -> LogReadResult {
+        LogReadResult {
+            error,
+            high_watermark: Offset(-1),
+            last_stable_offset: Offset(-1),
+            log_start_offset: Offset(-1),
+            upper_bound: Offset(-1),
+            diverging: None,
+            nearer_replica: None,
+            aborted: None,
+            available_bytes: 0,
+            is_throttled: false,
+            slice: None,
+            converted: None,
+        }
+    }
+
+    /// Adds the records.
+    pub(super) fn with(self, slice: LogSlice) -> LogReadResult {
+        LogReadResult {
+            slice: (!slice.is_empty()).then_some(slice),
+            ..self
+        }
+    }
+
+    /// The size of the records.
+    pub fn bytes(&self) -> usize {
+        self.slice.as_ref().map_or(0, |slice| slice.len as usize)
+    }
+
+    /// Whether the result is returned at once, without waiting for `max.wait.ms`.
+    pub fn is_urgent(&self) -> bool {
+        let is_sent_on = self.nearer_replica.is_some();
+        self.error != ErrorCode::None || self.diverging.is_some() || is_sent_on
+    }
+}
