@@ -2,7 +2,7 @@
 //!
 //! Replicas are spread over racks, and the first one is on an unfenced broker. The first partition
 //! starts at a random broker and each next one at the following broker, so that leaders are spread
-//! evenly. Clusters with ZooKeeper have their own pattern, in `planner`.
+//! evenly. Clusters with ZooKeeper have their own pattern, in `zk_planner`.
 
 mod zk_planner;
 

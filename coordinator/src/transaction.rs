@@ -16,7 +16,7 @@
 //! | `requests` | the requests of producers and brokers |
 //! | `markers` | transaction markers, from the decision to the end |
 //! | `timers` | timeouts, expired ids, retries |
-//! | `report` | lists and descriptions for tools |
+//! | `describe` | lists and descriptions for tools |
 
 mod describe;
 mod markers;

@@ -1,5 +1,5 @@
 //! Measures the cost of an append compared with a bare write: CPU seconds per GB of `enqueue`,
-//! `start_write`, `Write::run` and `finish_write`, and of a loop of CRC-32C and `pwritev` with the
+//! `start_write`, `LogWrite::run` and `finish_write`, and of a loop of CRC-32C and `pwritev` with the
 //! same buffers. Both run alternately in one process.
 //!
 //! `cargo run --release -p chiplog-engine --example append_cost -- <directory> [batch bytes]

@@ -28,7 +28,7 @@ fn runtime() -> ring::Runtime {
     ring::Runtime::new(ring::RuntimeOptions::default()).expect("io_uring")
 }
 
-/// One write of `batches` batches with `records` records: `enqueue`, `start_write`, `Write::run`,
+/// One write of `batches` batches with `records` records: `enqueue`, `start_write`, `LogWrite::run`,
 /// `finish_write`.
 fn append(criterion: &mut Criterion) {
     let mut runtime = runtime();

@@ -13,22 +13,22 @@ pub enum Znode {
     Consumers,
     /// The parent of all registrations.
     Brokers,
-    /// The [`Registration`](super::Registration) of a broker. It is ephemeral, and its czxid is the
+    /// A broker's [`ZkBrokerRegistration`](super::ZkBrokerRegistration). It is ephemeral, and its czxid is the
     /// broker's epoch.
     Broker(BrokerId),
     /// Its version generates ids for brokers without a configured id.
     BrokerSequence,
     /// The parent of the brokers' change counts. Kafka does not have it.
     ChangeCounts,
-    /// The [`MetadataChangeCount`](super::ChangeCount) of a broker.
+    /// The [`MetadataChangeCount`](super::MetadataChangeCount) of a broker.
     ChangeCount(BrokerId),
     /// The parent of the stored counts. Kafka does not read it.
     StoredCounts,
-    /// The last [`MetadataChangeCount`](super::ChangeCount) that all log directories of a broker had on disk.
+    /// A broker's last [`MetadataChangeCount`](super::MetadataChangeCount) that all its log directories stored.
     StoredCount(BrokerId),
     /// Exists while ZooKeeper is being recovered from the brokers' logs. Kafka does not have it.
     Recovery,
-    /// The [`RecoveryLogReport`](super::LogReport) of a broker, in numbered parts.
+    /// The [`RecoveryLogReport`](super::RecoveryLogReport) of a broker, in numbered parts.
     LogReport(BrokerId, i32),
     /// The parent of all topics.
     Topics,
@@ -47,7 +47,7 @@ pub enum Znode {
     ControllerEpoch,
     /// The parent of configured entities.
     ConfigEntities(ConfigEntityGroup),
-    /// The [`Settings`](super::Settings) of an entity.
+    /// The [`EntitySettings`](super::EntitySettings) of an entity.
     Config(ConfigEntity),
     /// The parent of notifications.
     Notifications(NotificationKind),
@@ -57,9 +57,9 @@ pub enum Znode {
     DeletedTopics,
     /// A topic to delete. The znode is empty.
     DeletedTopic(String),
-    /// The [`Reassignments`](super::Reassignments) that a tool requests.
+    /// The [`AdminReassignments`](super::AdminReassignments) that a tool requests.
     Reassignments,
-    /// The [`AdminPreferredElections`](super::PreferredElections) that a tool requests.
+    /// The [`AdminPreferredElections`](super::AdminPreferredElections) that a tool requests.
     PreferredElections,
     /// The newest [`ProducerIdBlock`](super::ProducerIdBlock); empty before the first one.
     ProducerIds,
@@ -76,11 +76,11 @@ pub enum Znode {
 /// The kinds of notifications: sequential znodes, which their receivers delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum NotificationKind {
-    /// A [`ConfigChangeNotification`](super::ConfigChange), for all brokers.
+    /// A [`ConfigChangeNotification`](super::ConfigChangeNotification), for all brokers.
     ConfigChanges,
-    /// An [`IsrChange`](super::IsrChange), for the controller.
+    /// An [`IsrChangeNotification`](super::IsrChangeNotification), for the controller.
     IsrChanges,
-    /// A [`LogDirFailureNotification`](super::LogDirFailure), for the controller.
+    /// A [`LogDirFailureNotification`](super::LogDirFailureNotification), for the controller.
     LogDirFailures,
 }
 

@@ -3,7 +3,7 @@
 //! Without a file the node is local: it listens on 127.0.0.1, stores its data in `./data`, and its
 //! internal topics have one replica. With a file, Kafka's defaults apply, except that the internal
 //! topics of a standalone node have one replica too. If ignoring an
-//! unsupported feature would be unsafe, the node does not start (`supported`): security, a quorum of
+//! unsupported feature would be unsafe, the node does not start (`unsupported_features`): security, a quorum of
 //! several nodes, tiered storage.
 
 use std::collections::{BTreeMap, BTreeSet};

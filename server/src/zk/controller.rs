@@ -7,12 +7,12 @@
 //!
 //! The steps of a fail-over:
 //! 1. The leader's session expires. `znode_events` reads the registrations; `event_loop` passes them on.
-//! 2. `controller::zk_control` elects a leader and shrinks the ISR, in its `partition/next_state`.
+//! 2. `controller::zk_control` elects a leader and shrinks the ISR, in `partition/next_leader_and_isr`.
 //! 3. `partition_states` writes the new states to ZooKeeper, and the `ControllerTerm` learns the outcome.
 //! 4. `broker_channels` sends LeaderAndIsr to the replicas, and UpdateMetadata to all brokers.
 //! 5. On each broker `control_requests/leader_and_isr` checks the epoch and calls `Shard::update_role`.
 //!    `partition/role` begins the epoch, and the shard's observers start fetchers and load coordinators.
-//! 6. Followers truncate and fetch from the new leader (`inter_broker/fetcher`). Clients find it in the
+//! 6. Followers truncate and fetch from the new leader (`inter_broker/replica_fetcher`). Clients find it in the
 //!    published image.
 //!
 //! It has a thread of its own: deciding about all partitions of a cluster takes longer than a shard or the

@@ -1,6 +1,6 @@
 //! AlterReplicaLogDirs: moves a replica to another log directory of the node (KIP-113).
 //!
-//! It completes when the move has started (see `moving`). If the partition does not exist yet,
+//! It completes when the move has started (see `log_dir_moves`). If the partition does not exist yet,
 //! the directory is stored, and used when the partition is created.
 
 use std::path::Path;
