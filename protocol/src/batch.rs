@@ -23,7 +23,7 @@ pub use header::{
     PRODUCER_EPOCH_AT, PRODUCER_ID_AT, RECORDS_AT, RECORDS_COUNT_AT, TimestampType,
 };
 pub use record::{RecordHeaders, RecordIter, RecordView};
-pub use sequence::{last_sequence, next_sequence, sequence_after, sequence_distance};
+pub use sequence::{last_sequence, sequence_after};
 pub use view::{BatchIter, BatchView};
 
 use crate::compression::DecompressError;

@@ -321,7 +321,7 @@ impl Drop for RuntimeEnterGuard {
 mod tests {
     use super::*;
     use crate::buffer::PooledBuffer;
-    use crate::net::{ReusePort, TcpListener, connect};
+    use crate::net::{TcpListener, connect};
     use crate::timer::{sleep, timeout};
 
     /// The second mode is for kernels before 5.19.
@@ -335,7 +335,7 @@ mod tests {
             let mut runtime = Runtime::in_mode(options, mode).expect("a ring");
             runtime.block_on(async {
                 let address = "127.0.0.1:0".parse().expect("an address");
-                let listener = TcpListener::bind(address, ReusePort::No, 1).expect("a port");
+                let listener = TcpListener::bind(address, 1).expect("a port");
                 let address = listener.local_addr().expect("a port");
                 spawn(async move {
                     let (stream, _) = listener.accept().await.expect("a client");

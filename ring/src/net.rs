@@ -15,16 +15,6 @@ use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 
 pub use crate::send_chunks::OutgoingChunk;
 
-/// Whether several listeners may share one address; the kernel then distributes connections among
-/// them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReusePort {
-    /// Each shard listens on the same address.
-    Yes,
-    /// The address is used by this listener only.
-    No,
-}
-
 /// A listening TCP socket.
 #[derive(Clone, Debug)]
 pub struct TcpListener {
@@ -34,14 +24,11 @@ pub struct TcpListener {
 impl TcpListener {
     /// Listens on `address` with a queue of up to `backlog` unaccepted connections. The IPv6
     /// wildcard address (`::`) includes IPv4.
-    pub fn bind(address: SocketAddr, reuse_port: ReusePort, backlog: u32) -> io::Result<Self> {
+    pub fn bind(address: SocketAddr, backlog: u32) -> io::Result<Self> {
         let descriptor = new_socket(address)?;
         set_option(&descriptor, libc::SOL_SOCKET, libc::SO_REUSEADDR, 1)?;
         if address.is_ipv6() {
             set_option(&descriptor, libc::IPPROTO_IPV6, libc::IPV6_V6ONLY, 0)?;
-        }
-        if reuse_port == ReusePort::Yes {
-            set_option(&descriptor, libc::SOL_SOCKET, libc::SO_REUSEPORT, 1)?;
         }
         let name = RawSocketAddress::from(address);
         // SAFETY: the name is valid for its length and only read during the call.

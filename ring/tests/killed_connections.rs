@@ -8,7 +8,7 @@ use bytes::Bytes;
 use ring::buffer::{POISON, PooledBuffer, pool};
 use ring::event::oneshot;
 use ring::file::{File, FileWritePath};
-use ring::net::{self, OutgoingChunk, ReusePort, TcpListener, TcpStream};
+use ring::net::{self, OutgoingChunk, TcpListener, TcpStream};
 use ring::{Runtime, RuntimeOptions, spawn, timer, yield_now};
 use std::fs::OpenOptions;
 use std::future::{Future, poll_fn};
@@ -163,7 +163,7 @@ fn kill_after(polls: usize, kill: Kill) -> bool {
         let file =
             File::from_std(options.open(&path).unwrap()).with_write_path(FileWritePath::Ring);
         let local = "127.0.0.1:0".parse().unwrap();
-        let listener = TcpListener::bind(local, ReusePort::No, 4).unwrap();
+        let listener = TcpListener::bind(local, 4).unwrap();
         let (finished, client_finished) = oneshot();
         let address = listener.local_addr().unwrap();
         spawn(async move {
@@ -218,7 +218,7 @@ fn an_ending_runtime_waits_for_its_buffers() {
     let mut runtime = Runtime::new(RuntimeOptions::default()).unwrap();
     runtime.block_on(async {
         let local = "127.0.0.1:0".parse().unwrap();
-        let listener = TcpListener::bind(local, ReusePort::No, 4).unwrap();
+        let listener = TcpListener::bind(local, 4).unwrap();
         let client = net::connect(listener.local_addr().unwrap()).await.unwrap();
         let (server, _) = listener.accept().await.unwrap();
         for stream in [client, server] {

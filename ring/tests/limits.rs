@@ -4,7 +4,7 @@ use bytes::Bytes;
 use ring::buffer::PooledBuffer;
 use ring::event::{LocalNotify, oneshot};
 use ring::file::{File, FileWritePath};
-use ring::net::{self, OutgoingChunk, ReusePort, TcpListener, TcpStream};
+use ring::net::{self, OutgoingChunk, TcpListener, TcpStream};
 use ring::{Runtime, RuntimeOptions, spawn, timer};
 use std::cell::Cell;
 use std::fs::OpenOptions;
@@ -24,7 +24,7 @@ fn local() -> std::net::SocketAddr {
 }
 
 async fn pair() -> (TcpStream, TcpStream) {
-    let listener = TcpListener::bind(local(), ReusePort::No, 16).unwrap();
+    let listener = TcpListener::bind(local(), 16).unwrap();
     let client = net::connect(listener.local_addr().unwrap()).await.unwrap();
     (listener.accept().await.unwrap().0, client)
 }
@@ -191,10 +191,10 @@ fn shutdown_ends_a_receive_in_flight() {
 #[test]
 fn an_abandoned_accept_closes_its_connection() {
     run(async {
-        let unused = TcpListener::bind(local(), ReusePort::No, 16).unwrap();
+        let unused = TcpListener::bind(local(), 16).unwrap();
         let accepting = timer::timeout(Duration::from_micros(200), unused.accept());
         assert!(accepting.await.is_err(), "nobody connects");
-        let listener = TcpListener::bind(local(), ReusePort::No, 16).unwrap();
+        let listener = TcpListener::bind(local(), 16).unwrap();
         // Dropped after the kernel has completed the accept, before the future is polled again.
         let mut accepting = Box::pin(listener.accept());
         std::future::poll_fn(|cx| {
@@ -217,43 +217,14 @@ fn an_abandoned_accept_closes_its_connection() {
 #[test]
 fn connecting_without_a_listener_is_refused() {
     run(async {
-        let listener = TcpListener::bind(local(), ReusePort::No, 1).unwrap();
+        let listener = TcpListener::bind(local(), 1).unwrap();
         let address = listener.local_addr().unwrap();
         assert_eq!(
-            TcpListener::bind(address, ReusePort::No, 1)
-                .unwrap_err()
-                .kind(),
+            TcpListener::bind(address, 1).unwrap_err().kind(),
             io::ErrorKind::AddrInUse
         );
         drop(listener);
         let rejected = net::connect(address).await.unwrap_err();
         assert_eq!(rejected.kind(), io::ErrorKind::ConnectionRefused);
-    });
-}
-
-#[test]
-fn several_shards_listen_on_one_address() {
-    run(async {
-        let first = TcpListener::bind(local(), ReusePort::Yes, 16).unwrap();
-        let address = first.local_addr().unwrap();
-        let second = TcpListener::bind(address, ReusePort::Yes, 16).unwrap();
-        let accepted = Rc::new(Cell::new(0));
-        let all = Rc::new(LocalNotify::new());
-        for listener in [first, second] {
-            let (accepted, all) = (accepted.clone(), all.clone());
-            spawn(async move {
-                loop {
-                    listener.accept().await.unwrap();
-                    accepted.set(accepted.get() + 1);
-                    all.notify();
-                }
-            });
-        }
-        for _ in 0..16 {
-            net::connect(address).await.unwrap();
-        }
-        while accepted.get() < 16 {
-            all.wait().await;
-        }
     });
 }

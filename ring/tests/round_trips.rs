@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use ring::buffer::PooledBuffer;
 use ring::file::{FallocateMode, File, FileWritePath};
-use ring::net::{self, OutgoingChunk, ReusePort, TcpListener, TcpStream};
+use ring::net::{self, OutgoingChunk, TcpListener, TcpStream};
 use ring::{Runtime, RuntimeOptions, spawn};
 use std::fs::OpenOptions;
 use std::future::Future;
@@ -17,7 +17,7 @@ fn run<F: Future>(future: F) -> F::Output {
 }
 
 fn listen() -> (TcpListener, SocketAddr) {
-    let listener = TcpListener::bind("127.0.0.1:0".parse().unwrap(), ReusePort::No, 16).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0".parse().unwrap(), 16).unwrap();
     let address = listener.local_addr().unwrap();
     (listener, address)
 }

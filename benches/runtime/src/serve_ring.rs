@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ring::buffer::PooledBuffer;
 use ring::event::LocalNotify;
 use ring::file::{File, FileWritePath};
-use ring::net::{ReusePort, TcpListener, TcpStream};
+use ring::net::{TcpListener, TcpStream};
 use std::cell::{Cell, RefCell};
 use std::error::Error;
 use std::net::SocketAddr;
@@ -36,7 +36,7 @@ pub fn serve(
     }
     let receive_bytes = (options.frame_bytes * 4).max(4096);
     runtime.block_on(async move {
-        let listener = TcpListener::bind("127.0.0.1:0".parse()?, ReusePort::No, 1024)?;
+        let listener = TcpListener::bind("127.0.0.1:0".parse()?, 1024)?;
         announce(listener.local_addr()?);
         let appends = Rc::new(RingAppendQueue::default());
         ring::spawn(write(file, appends.clone()));

@@ -295,7 +295,7 @@ mod tests {
         ControlledShutdownRequest, ControlledShutdownResponse,
     };
     use ring::buffer::PooledBuffer;
-    use ring::net::{ReusePort, TcpListener};
+    use ring::net::TcpListener;
 
     use super::*;
 
@@ -307,7 +307,7 @@ mod tests {
         let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
         runtime.block_on(async {
             let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
-            let listener = TcpListener::bind(any, ReusePort::No, 16).unwrap();
+            let listener = TcpListener::bind(any, 16).unwrap();
             let endpoint = AdvertisedEndpoint {
                 name: "PLAINTEXT".into(),
                 host: "localhost".into(),

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use ring::net::{ReusePort, TcpStream};
+use ring::net::TcpStream;
 
 use crate::config::{ListenerEndpoint, ServerConfig};
 use crate::connection::ClientConnection;
@@ -136,7 +136,7 @@ fn bind_address(
     deadline: Instant,
 ) -> io::Result<ring::net::TcpListener> {
     loop {
-        match ring::net::TcpListener::bind(address, ReusePort::No, backlog) {
+        match ring::net::TcpListener::bind(address, backlog) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < deadline => {
                 thread::park_timeout(ADDRESS_TRY_INTERVAL);
             }

@@ -41,7 +41,7 @@ use protocol::messages::controlled_shutdown::{
 };
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::wire::{Decoder, Encoder};
-use ring::net::{OutgoingChunk, ReusePort, TcpListener, TcpStream};
+use ring::net::{OutgoingChunk, TcpListener, TcpStream};
 use tempfile::TempDir;
 
 use super::{AssignedLog, ShardSetup, build, drain};
@@ -385,7 +385,7 @@ impl Pair {
     async fn start(settings: &[(&str, &str)]) -> Pair {
         let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
         let [one, two, controller] =
-            [ONE, TWO, CONTROLLER].map(|_| TcpListener::bind(any, ReusePort::No, 16).unwrap());
+            [ONE, TWO, CONTROLLER].map(|_| TcpListener::bind(any, 16).unwrap());
         let listeners = [(ONE, &one), (TWO, &two), (CONTROLLER, &controller)];
         let image = image(&listeners.map(|(id, it)| (id, it.local_addr().unwrap().port())));
         let decides = Rc::new(TestController::default());
