@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 use engine::append::{AppendOrigin, AppendRequest};
-use engine::config::{BatchValidation, LogConfig};
+use engine::config::{BatchValidationLevel, LogConfig};
 use engine::directory::LogDirectory;
 use engine::{CompletedAppend, TopicPartition};
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord, PATCHED_LEN};
@@ -24,7 +24,7 @@ struct Load {
     directory: PathBuf,
     batch: Bytes,
     batches_a_write: usize,
-    validation: BatchValidation,
+    validation: BatchValidationLevel,
 }
 
 fn main() -> Result<()> {
@@ -46,7 +46,10 @@ fn main() -> Result<()> {
         batches_a_write,
         validation,
     };
-    let (checked, unchecked) = (load(BatchValidation::Relaxed), load(BatchValidation::None));
+    let (checked, unchecked) = (
+        load(BatchValidationLevel::Relaxed),
+        load(BatchValidationLevel::None),
+    );
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).expect("io_uring");
     let mut costs: [Vec<f64>; 4] = Default::default();
     for round in 0..=rounds {
@@ -110,7 +113,7 @@ impl Load {
         for _ in 0..self.writes() {
             let mut pieces = Vec::with_capacity(self.batches_a_write * 2);
             for _ in 0..self.batches_a_write {
-                if self.validation != BatchValidation::None {
+                if self.validation != BatchValidationLevel::None {
                     assert_ne!(protocol::checksum::crc32c(&self.batch[21..]), 1);
                 }
                 pieces.push(IoSlice::new(&self.batch[..PATCHED_LEN]));
@@ -151,7 +154,7 @@ impl Load {
     }
 }
 
-fn new_log(root: &Path, validation: BatchValidation) -> engine::log::Log {
+fn new_log(root: &Path, validation: BatchValidationLevel) -> engine::log::Log {
     let directory = LogDirectory::open(root).expect("a directory");
     let config = LogConfig {
         validation,

@@ -16,7 +16,7 @@ pub enum MessageTimestampType {
 
 /// How much of a client's batch is checked before it is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BatchValidation {
+pub enum BatchValidationLevel {
     /// Only what is needed to find the batches' bounds: lengths and format version. The CRC is
     /// not computed.
     None,
@@ -85,7 +85,7 @@ pub struct LogConfig {
     /// `message.timestamp.after.max.ms`: how far a client's timestamp may be in the future.
     pub timestamp_after_ms_max: i64,
     /// How much of a client's batch is checked.
-    pub validation: BatchValidation,
+    pub validation: BatchValidationLevel,
     /// `compression.type` and the levels.
     pub compression: StoredCompression,
     /// `flush.messages`: a flush is due after this many records.
@@ -125,7 +125,7 @@ impl Default for LogConfig {
             timestamp_type: MessageTimestampType::CreateTime,
             timestamp_before_ms_max: i64::MAX,
             timestamp_after_ms_max: i64::MAX,
-            validation: BatchValidation::Relaxed,
+            validation: BatchValidationLevel::Relaxed,
             compression: StoredCompression::Producer,
             flush_records: i64::MAX,
             flush_interval_ms: i64::MAX,

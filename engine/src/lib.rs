@@ -6,7 +6,7 @@
 //! `OffsetLookup`) and run on the core's ring, or blocking functions, named or documented as such,
 //! for start-up and `ring::offload`.
 //!
-//! - An append: `append` (types) → `append/enqueue` (first checks) → `append/validate_records` (only if
+//! - An append: `append` (types) → `append/check_and_enqueue` (first checks) → `append/validate_and_convert` (only if
 //!   records must be checked or encoded again) → `append/assign_offsets` (sequence numbers, offsets,
 //!   one write of everything queued) → `append/write` (and `roll`) → `append/finish`.
 //! - A read: `read` → `read/recent_batches`, or an index (`index/active`, `index/mapped`) and
@@ -38,10 +38,10 @@ mod tests;
 mod truncate;
 mod unreplicated_tail;
 
-pub use append::enqueue::{AppendCheckOutcome, QueuedAppend};
+pub use append::check_and_enqueue::{AppendCheckOutcome, QueuedAppend};
 pub use append::finish::CompletedAppend;
 pub use append::flush::{CompletedFlush, FlushTarget, LogFlush};
-pub use append::validate_records::UnvalidatedAppend;
+pub use append::validate_and_convert::UnvalidatedAppend;
 pub use append::write::{CompletedWrite, LogWrite};
 pub use close::ClosedLogCheckpoint;
 pub use directory::contents::{DirectoryContents, MetadataLogFiles, identity_file};

@@ -41,7 +41,7 @@ use protocol::ids::{BrokerId, Uuid};
 
 pub use connections::ConnectionSettings;
 pub use coordinators::{GroupSettings, TransactionSettings};
-pub use engine::config::BatchValidation;
+pub use engine::config::BatchValidationLevel;
 pub use listeners::{ListenerEndpoint, SecurityProtocol};
 pub use load::ConfigError;
 pub use metadata_log::MetadataLogSettings;
@@ -84,7 +84,7 @@ pub struct ServerConfig {
     /// `chiplog.segment.writes=inline`: shards may wait for a disk when they append.
     pub inline_segment_writes: bool,
     /// `chiplog.validation`: how thoroughly batches of clients are checked.
-    pub validation: BatchValidation,
+    pub validation: BatchValidationLevel,
 
     /// `queued.max.request.bytes`; `None` derives it from the available memory.
     pub queued_max_request_bytes: Option<usize>,

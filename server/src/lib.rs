@@ -34,9 +34,9 @@ mod stop;
 mod tests;
 mod zk;
 
-pub use start::report_logs::{RecoverZooKeeperError, recover_zookeeper};
+pub use start::recover_zookeeper::{RecoverZooKeeperError, recover_zookeeper};
 pub use start::{ServeError, serve};
-pub use zk::recovery::RecoveryProgress;
+pub use zk::rebuild_from_logs::RecoveryProgress;
 
 const _: () = assert!(
     !replication::IS_DEFECTIVE || cfg!(all(feature = "bug-early-ack", debug_assertions)),

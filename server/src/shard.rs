@@ -5,9 +5,9 @@
 //!
 //! Invariant: a partition is on the shard that `owner` returns, and on no other.
 
-pub(crate) mod hosted_partitions;
 pub(crate) mod memory_admission;
 pub(crate) mod messaging;
+pub(crate) mod partition_lifecycle;
 pub(crate) mod partition_observer;
 pub(crate) mod services;
 pub(crate) mod task_lock;

@@ -4,10 +4,10 @@
 mod kernel_interface;
 mod load_logs;
 pub(crate) mod log_loss_check;
-mod rejoin_cluster;
+mod reconcile_standalone_logs;
+pub(crate) mod recover_zookeeper;
 #[cfg(test)]
 mod replication_tests;
-pub(crate) mod report_logs;
 mod services;
 mod standalone;
 mod zk_broker;
@@ -44,8 +44,8 @@ use crate::shard::partition_observer::PartitionObserver;
 use crate::shard::{METADATA_SHARD, Shard, ShardId};
 use crate::start::load_logs::AssignedLog;
 use crate::stop;
-use crate::zk::join_cluster::{JoinClusterError, RegisteredZkBroker};
-use crate::zk::watch_cluster;
+use crate::zk::broker_startup::{JoinClusterError, RegisteredZkBroker};
+use crate::zk::reregister_and_reload;
 
 /// The parts of the server that follow changes to a shard's partitions.
 const OBSERVERS: &[&dyn PartitionObserver] = &[
@@ -269,7 +269,7 @@ fn run_shard(
                 .take()
                 .expect("taken once");
             if let Some(joined) = joined {
-                ring::spawn(watch_cluster::watch_cluster(shard.clone(), joined));
+                ring::spawn(reregister_and_reload::watch_cluster(shard.clone(), joined));
             }
             run_node(&shard, listeners, began).await?;
             end_all(&shard);

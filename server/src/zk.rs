@@ -1,12 +1,13 @@
 //! ZooKeeper mode: this node as a broker of a Kafka cluster. It is used only if `zookeeper.connect` is set.
 //!
-//! `join_cluster` registers the broker, `watch_cluster` follows ZooKeeper afterwards, `store` writes to it.
-//! `connection_verifier` detects a wrong or outdated ZooKeeper, which `recovery` can rebuild.
+//! `broker_startup` registers the broker, `reregister_and_reload` follows ZooKeeper, `store` writes to it.
+//! `connection_verifier` detects a wrong or outdated ZooKeeper, which `rebuild_from_logs` can rebuild.
 //! `control_requests` serves the controller's requests; `controller` sends them if this broker is elected.
 //!
 //! Invariant: roles of partitions come from the controller's LeaderAndIsr requests. The metadata in
 //! [`live_image`] is for clients and for settings.
 
+pub(crate) mod broker_startup;
 mod change_count;
 mod connection_verifier;
 pub(crate) mod control_requests;
@@ -15,20 +16,19 @@ pub(crate) mod endpoints;
 mod identity;
 mod internal_partition_count;
 pub(crate) mod isr_notification;
-pub(crate) mod join_cluster;
 pub(crate) mod live_image;
 pub(crate) mod lost_topic_ids;
 mod metadata_reader;
 mod offline_replicas;
 mod peer_registrations;
-pub(crate) mod recovery;
+pub(crate) mod rebuild_from_logs;
 mod registration;
+pub(crate) mod reregister_and_reload;
 pub(crate) mod standalone_records;
 mod store;
 mod stored_change_count;
 mod unreadable_settings;
 pub(crate) mod unwritable_partitions;
-pub(crate) mod watch_cluster;
 mod zookeeper;
 
 use std::rc::Rc;

@@ -26,7 +26,7 @@ use crate::topic_filter::TopicFilter;
 
 use fetcher::ConsumerFetcher;
 use formatter::MessageFormatter;
-use membership::{ConsumerGroupMembership, ConsumerMemberState};
+use membership::{ConsoleGroupMember, ConsumerMemberState};
 use settings::ConsumerSettings;
 
 const DEFAULT_FORMATTER: &str = "org.apache.kafka.tools.consumer.DefaultMessageFormatter";
@@ -152,7 +152,7 @@ struct ConsoleConsumer<'o> {
     client: ClusterClient,
     fetcher: ConsumerFetcher,
     formatter: MessageFormatter,
-    membership: Option<ConsumerGroupMembership>,
+    membership: Option<ConsoleGroupMember>,
     topics: Option<TopicFilter>,
     /// The positions after the records that have reached the output. Only those are committed.
     printed: BTreeMap<ClientTopicPartition, i64>,
@@ -178,11 +178,7 @@ impl<'o> ConsoleConsumer<'o> {
             None => None,
             Some(group) => {
                 let client = ClusterClient::new(bootstrap, of_client.clone())?;
-                Some(ConsumerGroupMembership::new(
-                    client,
-                    group,
-                    settings.clone(),
-                ))
+                Some(ConsoleGroupMember::new(client, group, settings.clone()))
             }
         };
         interrupt::catch()?;

@@ -1,7 +1,7 @@
 //! Checks of every record of an append. Kafka always does them; chiplog does them only if
 //! configured or needed: keys on compacted topics, timestamps, content of control records.
 
-use crate::append::enqueue::to_append_error;
+use crate::append::check_and_enqueue::to_append_error;
 use crate::append::{AppendError, RecordError};
 use crate::config::{LogConfig, MessageTimestampType};
 use protocol::batch::control::{ControlRecordType, EndTransactionMarker};
@@ -20,7 +20,7 @@ const ERRORS_MAX: usize = 1000;
 
 /// The timestamps of a batch's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct BatchTimestamps {
+pub(crate) struct BatchTimestampRange {
     /// The earliest; [`TimestampMs::NONE`] if no record has one.
     pub(crate) min: TimestampMs,
     /// The latest; [`TimestampMs::NONE`] if no record has one.
@@ -32,7 +32,7 @@ pub(crate) struct RecordValidator<'a> {
     config: &'a LogConfig,
     /// If set, each timestamp is compared with it.
     now: Option<TimestampMs>,
-    times: BatchTimestamps,
+    times: BatchTimestampRange,
     index: i32,
     errors: Vec<RecordError>,
     has_invalid_timestamp: bool,
@@ -43,7 +43,7 @@ impl<'a> RecordValidator<'a> {
         Self {
             config,
             now,
-            times: BatchTimestamps {
+            times: BatchTimestampRange {
                 min: TimestampMs(i64::MAX),
                 max: TimestampMs::NONE,
             },
@@ -103,7 +103,7 @@ impl<'a> RecordValidator<'a> {
     }
 
     /// Returns the timestamps, or an error if any record was rejected.
-    pub(crate) fn finish(self) -> Result<BatchTimestamps, AppendError> {
+    pub(crate) fn finish(self) -> Result<BatchTimestampRange, AppendError> {
         let errors = self.errors;
         if !errors.is_empty() {
             return Err(if self.has_invalid_timestamp {
@@ -113,10 +113,12 @@ impl<'a> RecordValidator<'a> {
             });
         }
         match self.times {
-            BatchTimestamps { max, .. } if max == TimestampMs::NONE => Ok(BatchTimestamps {
-                min: TimestampMs::NONE,
-                max,
-            }),
+            BatchTimestampRange { max, .. } if max == TimestampMs::NONE => {
+                Ok(BatchTimestampRange {
+                    min: TimestampMs::NONE,
+                    max,
+                })
+            }
             times => Ok(times),
         }
     }
@@ -128,7 +130,7 @@ pub(crate) fn check(
     records: RecordIter<'_>,
     config: &LogConfig,
     now: Option<TimestampMs>,
-) -> Result<BatchTimestamps, AppendError> {
+) -> Result<BatchTimestampRange, AppendError> {
     let timestamp_type = batch.header.attributes.timestamp_type();
     let mut validator = RecordValidator::new(config, now);
     for (delta, record) in (0..).zip(records) {

@@ -1,8 +1,8 @@
 //! Record sets of formats 0 and 1, as clients older than Kafka 0.11 send them. They are stored as
 //! one batch of format 2, with the compression they came with unless the topic has its own.
 
-use crate::append::enqueue::require_size;
-use crate::append::record_check::{BatchTimestamps, RecordValidator};
+use crate::append::check_and_enqueue::require_size;
+use crate::append::record_check::{BatchTimestampRange, RecordValidator};
 use crate::append::{AppendError, AppendRequest};
 use crate::config::LogConfig;
 use bytes::Bytes;
@@ -82,7 +82,7 @@ impl LegacyRecordSet {
         config: &LogConfig,
         now: Option<TimestampMs>,
         bytes_max: usize,
-    ) -> Result<(Bytes, BatchTimestamps), AppendError> {
+    ) -> Result<(Bytes, BatchTimestampRange), AppendError> {
         let mut builder = BatchBuilder::new(BatchOptions::default());
         let mut validator = RecordValidator::new(config, now);
         let mut is_negative = false;

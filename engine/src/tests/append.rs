@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::append::write_buffers::copied_bytes;
-use crate::config::{BatchValidation, CleanupPolicy, MessageTimestampType};
+use crate::config::{BatchValidationLevel, CleanupPolicy, MessageTimestampType};
 use protocol::batch::{Compression, TimestampType as BatchTimestampType};
 use protocol::error::ErrorCode;
 
@@ -266,9 +266,9 @@ fn validation_depends_on_the_configured_level() {
     damaged[crc_at..crc_at + 4].copy_from_slice(&crc.to_be_bytes());
     let damaged = Bytes::from(damaged);
     for (validation, takes_wrong_crc, takes_damaged_record) in [
-        (BatchValidation::None, true, true),
-        (BatchValidation::Relaxed, false, true),
-        (BatchValidation::Strict, false, false),
+        (BatchValidationLevel::None, true, true),
+        (BatchValidationLevel::Relaxed, false, true),
+        (BatchValidationLevel::Strict, false, false),
     ] {
         let dir = TestLog::new(LogConfig {
             validation,

@@ -1,8 +1,8 @@
 //! Appends whose records are checked one by one, or whose batches are encoded again.
 
 use super::*;
-use crate::append::enqueue::AppendCheckOutcome;
-use crate::config::{BatchValidation, CleanupPolicy, MessageTimestampType, StoredCompression};
+use crate::append::check_and_enqueue::AppendCheckOutcome;
+use crate::config::{BatchValidationLevel, CleanupPolicy, MessageTimestampType, StoredCompression};
 use proptest::prelude::*;
 use protocol::batch::{BatchView, Compression, TimestampType as BatchTimestampType};
 use protocol::compression::CodecAndLevel;
@@ -273,8 +273,8 @@ fn strict_validation_corrects_the_maximum_timestamp() {
     let crc = protocol::checksum::crc32c(&sent[21..]);
     sent[17..21].copy_from_slice(&crc.to_be_bytes());
     for (validation, expected) in [
-        (BatchValidation::Strict, 500),
-        (BatchValidation::Relaxed, 9),
+        (BatchValidationLevel::Strict, 500),
+        (BatchValidationLevel::Relaxed, 9),
     ] {
         let (_place, mut log) = open(LogConfig {
             validation,

@@ -18,9 +18,9 @@ use super::coordinators::{self, GroupSettings, TransactionSettings};
 use super::file::{self, ServerProperties};
 use super::listeners::{self, ListenerEndpoint, SecurityProtocol};
 use super::{
-    BatchValidation, ConfigValues, ControllerSettings, MetadataLogSettings, ReplicationSettings,
-    ServerConfig, ZooKeeperSettings, keys, replication, unsupported_features, warnings,
-    zk_mode_hints,
+    BatchValidationLevel, ConfigValues, ControllerSettings, MetadataLogSettings,
+    ReplicationSettings, ServerConfig, ZooKeeperSettings, keys, replication, unsupported_features,
+    warnings, zk_mode_hints,
 };
 
 /// Why the configuration is invalid, in one line.
@@ -399,11 +399,11 @@ fn kernel_interface(values: &ConfigValues) -> Option<ring::IoInterface> {
     }
 }
 
-fn validation(values: &ConfigValues) -> BatchValidation {
+fn validation(values: &ConfigValues) -> BatchValidationLevel {
     match values.value("chiplog.validation") {
-        ConfigValue::Text(mode) if mode == "none" => BatchValidation::None,
-        ConfigValue::Text(mode) if mode == "strict" => BatchValidation::Strict,
-        _ => BatchValidation::Relaxed,
+        ConfigValue::Text(mode) if mode == "none" => BatchValidationLevel::None,
+        ConfigValue::Text(mode) if mode == "strict" => BatchValidationLevel::Strict,
+        _ => BatchValidationLevel::Relaxed,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use engine::config::{BatchValidation, CleanupPolicy, LogConfig};
+use engine::config::{BatchValidationLevel, CleanupPolicy, LogConfig};
 
 use super::ConfigValues;
 
@@ -51,7 +51,7 @@ impl MetadataLogSettings {
                 delete: false,
                 compact: false,
             },
-            validation: BatchValidation::Relaxed,
+            validation: BatchValidationLevel::Relaxed,
             batch_bytes_max: BATCH_BYTES_MAX,
             ..LogConfig::default()
         }

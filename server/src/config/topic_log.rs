@@ -225,7 +225,7 @@ mod tests {
         );
         assert_eq!(
             settings.log.validation,
-            engine::config::BatchValidation::Strict
+            engine::config::BatchValidationLevel::Strict
         );
         assert_eq!(
             settings.log.compression,

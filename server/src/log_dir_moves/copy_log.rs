@@ -38,7 +38,7 @@ const HEADER_BYTES: u32 = 61;
 
 /// How close the copy is to its log after a step.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum LogCopyProgress {
+enum LogCopyStatus {
     /// More has to be copied.
     Behind,
     /// Little or nothing is missing.
@@ -160,8 +160,8 @@ async fn copy_until_close(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<()
     loop {
         wait_for_pace(shard, log_move).await;
         match copy_step(shard, log_move, LogCopyPriority::Background).await? {
-            LogCopyProgress::Behind => {}
-            LogCopyProgress::Close | LogCopyProgress::Over => return Ok(()),
+            LogCopyStatus::Behind => {}
+            LogCopyStatus::Close | LogCopyStatus::Over => return Ok(()),
         }
     }
 }
@@ -186,9 +186,9 @@ async fn copy_step(
     shard: &Rc<Shard>,
     log_move: &LogDirMove,
     priority: LogCopyPriority,
-) -> Result<LogCopyProgress, LogDirMoveError> {
+) -> Result<LogCopyStatus, LogDirMoveError> {
     let Some(mut copy) = log_move.take() else {
-        return Ok(LogCopyProgress::Over);
+        return Ok(LogCopyStatus::Over);
     };
     let goal = log_move
         .partition
@@ -197,15 +197,15 @@ async fn copy_step(
         .map(|log| log.log_end_offset());
     let truncated_to = log_move.partition.take_truncated_to();
     let planned = match truncated_to.filter(|end| *end < copy.log_end_offset()) {
-        Some(end) => Ok(LogCopyStep::Truncate(end)),
+        Some(end) => Ok(NextLogCopyStep::Truncate(end)),
         None => plan(shard, log_move, &mut copy),
     };
     let partition = log_move.topic_partition();
     let next = match planned {
-        Ok(LogCopyStep::Read(read)) => read
+        Ok(NextLogCopyStep::Read(read)) => read
             .run()
             .await
-            .map(LogCopyStep::Piece)
+            .map(NextLogCopyStep::Piece)
             .map_err(LogDirMoveError::from),
         other => other,
     };
@@ -221,7 +221,7 @@ async fn copy_step(
         let now = clock::now_ms();
         let done = match next {
             Err(error) => Err(error),
-            Ok(LogCopyStep::Piece(piece)) => match copy.copy_blocking(&piece, log_start, now) {
+            Ok(NextLogCopyStep::Piece(piece)) => match copy.copy_blocking(&piece, log_start, now) {
                 Err(FutureLogCopyError::DoesNotFit(at)) => {
                     tracing::warn!(%partition, offset = at.0, "restarting the copy: it does not match the log");
                     let begun = copy.restart_copy_at(log_start, now);
@@ -233,19 +233,21 @@ async fn copy_step(
                     .map(LogCopyOutcome::Copied)
                     .map_err(LogDirMoveError::from),
             },
-            Ok(LogCopyStep::BeginAt(start)) => {
+            Ok(NextLogCopyStep::BeginAt(start)) => {
                 let begun = copy.restart_copy_at(start, now);
                 begun
                     .map(|()| LogCopyOutcome::Restarted)
                     .map_err(LogDirMoveError::from)
             }
-            Ok(LogCopyStep::Truncate(end)) => {
+            Ok(NextLogCopyStep::Truncate(end)) => {
                 let truncated = copy.truncate_copy_to(end, now);
                 truncated
                     .map(|()| LogCopyOutcome::Restarted)
                     .map_err(LogDirMoveError::from)
             }
-            Ok(LogCopyStep::Nothing | LogCopyStep::Read(_)) => Ok(LogCopyOutcome::Copied(0)),
+            Ok(NextLogCopyStep::Nothing | NextLogCopyStep::Read(_)) => {
+                Ok(LogCopyOutcome::Copied(0))
+            }
         };
         (copy, done)
     };
@@ -255,22 +257,22 @@ async fn copy_step(
     };
     log_move.put_back(shard, copy);
     match done? {
-        LogCopyOutcome::Restarted => Ok(LogCopyProgress::Behind),
+        LogCopyOutcome::Restarted => Ok(LogCopyStatus::Behind),
         LogCopyOutcome::Copied(bytes) => {
             let limiter = &shard.node.move_rate;
             limiter.lock().expect("lock poisoned").record(bytes as f64);
             // A step may also copy little because steps or segments are small.
             let is_complete = Some(log_move.seen.borrow().end) >= goal;
             Ok(match bytes > CLOSE_BYTES || (bytes > 0 && !is_complete) {
-                true => LogCopyProgress::Behind,
-                false => LogCopyProgress::Close,
+                true => LogCopyStatus::Behind,
+                false => LogCopyStatus::Close,
             })
         }
     }
 }
 
 /// The next step of a copy.
-enum LogCopyStep {
+enum NextLogCopyStep {
     /// Nothing: the copy is complete.
     Nothing,
     /// Read batches from the log's files.
@@ -287,21 +289,21 @@ fn plan(
     shard: &Shard,
     log_move: &LogDirMove,
     copy: &mut Log,
-) -> Result<LogCopyStep, LogDirMoveError> {
+) -> Result<NextLogCopyStep, LogDirMoveError> {
     let log = log_move.partition.log().map_err(LogDirMoveError::Source)?;
     let end = copy.log_end_offset();
     if !std::sync::Arc::ptr_eq(copy.config(), log.config()) {
         copy.set_config(log.config().clone());
     }
     if end == log.log_end_offset() {
-        return Ok(LogCopyStep::Nothing);
+        return Ok(NextLogCopyStep::Nothing);
     }
     let config = log.config();
     let bytes_max = shard.live().replication.fetch_bytes_max as u32;
     match log.read_for_copy(end, bytes_max.clamp(1, config.segment_bytes_max)) {
-        Ok(read) => Ok(LogCopyStep::Read(read)),
+        Ok(read) => Ok(NextLogCopyStep::Read(read)),
         Err(LogReadError::OffsetOutOfRange { log_start, .. }) => {
-            Ok(LogCopyStep::BeginAt(log_start))
+            Ok(NextLogCopyStep::BeginAt(log_start))
         }
     }
 }
@@ -389,8 +391,7 @@ async fn put_in_place(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<(), Lo
         if is_complete && !log_move.partition.is_truncated() {
             break;
         }
-        if copy_step(shard, log_move, LogCopyPriority::WritersWait).await? == LogCopyProgress::Over
-        {
+        if copy_step(shard, log_move, LogCopyPriority::WritersWait).await? == LogCopyStatus::Over {
             return Ok(());
         }
         if !is_complete && log_move.seen.borrow().end == copied_to {

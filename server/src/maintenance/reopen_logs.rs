@@ -11,7 +11,7 @@ use engine::{LogOpenError, TopicPartition};
 use crate::metadata::assign_directories;
 use crate::partition::PartitionKey;
 use crate::shard::Shard;
-use crate::shard::hosted_partitions::MissingLogReason;
+use crate::shard::partition_lifecycle::MissingLogReason;
 
 /// The pause between two rounds.
 const INTERVAL: Duration = Duration::from_secs(1);

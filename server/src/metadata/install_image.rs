@@ -23,8 +23,8 @@ use crate::config::ServerConfig;
 use crate::metadata::assign_directories;
 use crate::partition::PartitionKey;
 use crate::shard::Shard;
-use crate::shard::hosted_partitions::MissingLogReason;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::partition_lifecycle::MissingLogReason;
 
 /// Prepares the shard for an image. The response has the directories of replicas that the image does not
 /// name.

@@ -56,7 +56,7 @@ use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, PartitionKey};
 use crate::request::frame::FrameReader;
 use crate::routing::fetch_records::{FetchAttempt, FetchingReplica, ReadPartition};
-use crate::routing::follower_sessions::{FollowerFetchShardRequest, FollowerSessionKey};
+use crate::routing::shard_fetch_sessions::{FollowerFetchShardRequest, FollowerSessionKey};
 use crate::shard::messaging::MAILBOX_MESSAGES_MAX;
 use crate::shard::{METADATA_SHARD, Shard};
 

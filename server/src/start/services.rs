@@ -17,14 +17,14 @@ use crate::metadata::store::MetadataStore;
 use crate::node::Node;
 use crate::routing::delayed_fetches::DelayedFetches;
 use crate::routing::fetch_watchers::FetchWatchers;
-use crate::routing::follower_sessions::ShardFetchSessions;
 use crate::routing::isr_changes::ProposedIsrChanges;
+use crate::routing::shard_fetch_sessions::ShardFetchSessions;
 use crate::shard::ShardId;
 use crate::shard::services::{Services, ShardService};
 use crate::zk::ZkBrokerState;
+use crate::zk::broker_startup::RegisteredZkBroker;
 use crate::zk::control_requests::ControlQueue;
 use crate::zk::isr_notification;
-use crate::zk::join_cluster::RegisteredZkBroker;
 
 /// Makes each type a [`ShardService`] and adds its value, so that neither can be forgotten.
 macro_rules! parts {

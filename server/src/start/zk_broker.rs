@@ -12,7 +12,7 @@ use engine::TopicPartition;
 use protocol::ids::Uuid;
 
 use super::load_logs::{self, is_kept_by_zk_broker};
-use super::rejoin_cluster::RejoiningBroker;
+use super::reconcile_standalone_logs::RejoiningBroker;
 use super::{PreparedNode, ServeError, log_loss_check};
 use crate::clock;
 use crate::config::{ConfigError, ServerConfig, ZooKeeperSettings};
@@ -21,7 +21,7 @@ use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
 use crate::node::Node;
 use crate::node::metadata_mode::{MetadataMode, ZkBroker};
-use crate::zk::join_cluster::ZkBrokerStartup;
+use crate::zk::broker_startup::ZkBrokerStartup;
 use crate::zk::lost_topic_ids::with_other_id;
 
 /// Joins the cluster, and opens everything that the shards need.

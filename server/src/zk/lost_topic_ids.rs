@@ -10,7 +10,7 @@ use controller::zookeeper::{PartitionState, TopicAssignment, Znode, ZnodeContent
 use engine::TopicPartition;
 use protocol::ids::{BrokerId, Uuid};
 
-use super::join_cluster::{JoinClusterError, ZkBrokerStartup};
+use super::broker_startup::{JoinClusterError, ZkBrokerStartup};
 use super::live_image::LiveImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::zookeeper::{ZkWriteOp, ZooKeeper, ZooKeeperError};

@@ -11,7 +11,7 @@ use controller::zookeeper::{PartitionState, Znode, ZnodeContent, read};
 use engine::TopicPartition;
 use protocol::ids::{BrokerId, LeaderEpoch};
 
-use super::join_cluster::{JoinClusterError, ZkBrokerStartup};
+use super::broker_startup::{JoinClusterError, ZkBrokerStartup};
 use super::zookeeper::{ZkRejectionReason, ZkWriteOp, ZooKeeper, ZooKeeperError};
 
 /// Whether a log keeps the records that it received on a standalone node.

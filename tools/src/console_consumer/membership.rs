@@ -36,7 +36,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 const RANGE: &str = "range";
 
 /// A member of a group.
-pub struct ConsumerGroupMembership {
+pub struct ConsoleGroupMember {
     client: ClusterClient,
     group: String,
     settings: ConsumerSettings,
@@ -55,14 +55,14 @@ pub enum ConsumerMemberState {
     MustJoin,
 }
 
-impl ConsumerGroupMembership {
+impl ConsoleGroupMember {
     /// Creates a membership without joining the group.
     pub fn new(
         client: ClusterClient,
         group: &str,
         settings: ConsumerSettings,
-    ) -> ConsumerGroupMembership {
-        ConsumerGroupMembership {
+    ) -> ConsoleGroupMember {
+        ConsoleGroupMember {
             client,
             group: group.to_owned(),
             settings,

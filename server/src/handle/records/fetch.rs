@@ -6,7 +6,7 @@ mod byte_budget;
 mod down_conversion;
 pub(crate) mod follower_session;
 mod large_request;
-mod read_replicas;
+mod preferred_read_replica;
 mod response;
 pub(crate) mod session;
 
@@ -223,7 +223,7 @@ fn limits_of(shard: &Shard, request: &ApiRequest, body: &FetchRequest<'_>) -> Fe
             FetchIsolation::LogEnd => ReadableReplicas::Leader,
             FetchIsolation::OwnLogEnd => ReadableReplicas::Any,
             FetchIsolation::ReadUncommitted | FetchIsolation::ReadCommitted => {
-                read_replicas::replicas_for(shard, request, &body.rack_id)
+                preferred_read_replica::replicas_for(shard, request, &body.rack_id)
             }
         },
     }

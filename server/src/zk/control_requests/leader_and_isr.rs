@@ -23,8 +23,8 @@ use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Partition, PartitionKey};
 use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
-use crate::shard::hosted_partitions::MissingLogReason;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard::partition_lifecycle::MissingLogReason;
 
 impl ControlQueue {
     /// Returns an error code for each partition.

@@ -15,7 +15,7 @@ const WITHIN: Duration = Duration::from_secs(1);
 
 impl ControlQueue {
     /// Reads the settings of the topics that `image` does not have. If ZooKeeper does not respond soon,
-    /// they are read later (`zk/watch_cluster`).
+    /// they are read later (`zk/reregister_and_reload`).
     pub(super) async fn read_settings(&self, image: &MetadataImage, topics: &[AssignedTopic]) {
         let new = topics.iter().filter(|topic| {
             let known = image.topic(&topic.name);

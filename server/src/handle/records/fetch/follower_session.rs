@@ -1,6 +1,6 @@
 //! Fetches of followers, in a session (KIP-227). A session may have thousands of
 //! partitions: their state is kept by the shards that own them, which return only those that
-//! changed (`routing/follower_sessions`).
+//! changed (`routing/shard_fetch_sessions`).
 //!
 //! Invariant: the epoch of a session counts its fetches; a fetch with another epoch is rejected.
 
@@ -26,11 +26,11 @@ use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::delayed_fetches::DelayedFetches;
 use crate::routing::fetch_records::{FetchAttempt, LogReadResult, ReadPartition};
 use crate::routing::fetch_watchers::DelayedFetchId;
-use crate::routing::follower_sessions::{
+use crate::routing::leader_throttle::count_sent;
+use crate::routing::shard_fetch_sessions::{
     FollowerFetchShardRequest, FollowerFetchShardResponse, FollowerSessionKey, SessionReadResult,
     ShardFetchSessions,
 };
-use crate::routing::leader_throttle::count_sent;
 use crate::shard::trusted_keys::TrustedKeyMap;
 use crate::shard::{Shard, ShardId};
 

@@ -2,14 +2,14 @@
 //! this sender.
 //!
 //! Looks only at the append and the topic's configuration, never at single records: if those need a
-//! check, it returns a [`UnvalidatedAppend`] for `validate_records`. Checks that depend on the log's state
+//! check, it returns a [`UnvalidatedAppend`] for `validate_and_convert`. Checks that depend on the log's state
 //! (offsets, sequence numbers, time) happen in `assign_offsets`.
 
-use crate::append::record_check::BatchTimestamps;
+use crate::append::record_check::BatchTimestampRange;
 use crate::append::up_conversion::LegacyRecordSet;
-use crate::append::validate_records::UnvalidatedAppend;
+use crate::append::validate_and_convert::UnvalidatedAppend;
 use crate::append::{AppendError, AppendOrigin, AppendRequest, record_check, write_buffers};
-use crate::config::{BatchValidation, LogConfig};
+use crate::config::{BatchValidationLevel, LogConfig};
 use crate::index::entry::relative;
 use bytes::Bytes;
 use protocol::batch::control::EndTransactionMarker;
@@ -25,7 +25,7 @@ pub(crate) enum TimestampCheck {
     /// By the maximum timestamp in the header.
     Header,
     /// By the earliest and the latest timestamp of all records.
-    Seen(BatchTimestamps),
+    Seen(BatchTimestampRange),
     /// Not at all: every record was checked already.
     Done,
 }
@@ -235,7 +235,7 @@ fn check_batch(
         ));
     }
     require_size(header.size(), origin, config)?;
-    if config.validation == BatchValidation::None && from_client {
+    if config.validation == BatchValidationLevel::None && from_client {
         batch.compression().map_err(to_append_error)?;
     } else {
         validate(batch)?;

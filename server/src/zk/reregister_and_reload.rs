@@ -17,10 +17,10 @@ use protocol::ids::TimestampMs;
 use ring::event::{FirstFinished, first_of};
 
 use super::ZkBrokerState;
+use super::broker_startup::{RegisteredZkBroker, registration_timeout};
 use super::change_count::{count_forever, follow_producer_ids};
 use super::connection_verifier::watch_cluster_id;
 use super::control_requests::ControlQueue;
-use super::join_cluster::{RegisteredZkBroker, registration_timeout};
 use super::live_image::LiveImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::offline_replicas;

@@ -5,13 +5,13 @@
 //! largest batch: see [`record_check::decompressed_bytes_max`]. Invariant: the result needs only
 //! the checks that depend on the log's state.
 
-use crate::append::enqueue::{
+use crate::append::check_and_enqueue::{
     QueuedAppend, QueuedBatch, TimestampCheck, require_size, to_append_error,
 };
-use crate::append::record_check::BatchTimestamps;
+use crate::append::record_check::BatchTimestampRange;
 use crate::append::up_conversion::LegacyRecordSet;
 use crate::append::{AppendError, AppendOrigin, record_check};
-use crate::config::{BatchValidation, LogConfig, MessageTimestampType, StoredCompression};
+use crate::config::{BatchValidationLevel, LogConfig, MessageTimestampType, StoredCompression};
 use bytes::Bytes;
 use protocol::batch::{self, BatchHeader, BatchView, Compression, encode_batch};
 use protocol::compression::CodecAndLevel;
@@ -204,7 +204,7 @@ impl UnvalidatedAppend {
     fn encoding_for_repair(
         &self,
         batch: &BatchView<'_>,
-        seen: BatchTimestamps,
+        seen: BatchTimestampRange,
     ) -> Option<CodecAndLevel> {
         let is_create_time = self.config.timestamp_type == MessageTimestampType::CreateTime;
         let is_right = batch.header.max_timestamp == seen.max;
@@ -224,7 +224,9 @@ fn looks_at_records(origin: AppendOrigin, config: &LogConfig) -> bool {
     let limits_times = config.timestamp_type == MessageTimestampType::CreateTime
         && (config.timestamp_before_ms_max < i64::MAX || config.timestamp_after_ms_max < i64::MAX);
     origin.is_client()
-        && (config.validation == BatchValidation::Strict || config.cleanup.compact || limits_times)
+        && (config.validation == BatchValidationLevel::Strict
+            || config.cleanup.compact
+            || limits_times)
 }
 
 /// The encoding to store a batch in, if it differs from the received one.
@@ -255,7 +257,7 @@ fn claims_append_time(header: &BatchHeader, origin: AppendOrigin) -> bool {
     origin.is_client() && header.attributes.timestamp_type() == batch::TimestampType::LogAppendTime
 }
 
-fn times(seen: BatchTimestamps, now: Option<TimestampMs>) -> TimestampCheck {
+fn times(seen: BatchTimestampRange, now: Option<TimestampMs>) -> TimestampCheck {
     match now {
         Some(_) => TimestampCheck::Done,
         None => TimestampCheck::Seen(seen),

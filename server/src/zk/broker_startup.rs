@@ -24,7 +24,7 @@ use super::controller::ControllerThreadHandle;
 use super::identity;
 use super::live_image::LiveImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::recovery::{self, ZkRecoveryError};
+use super::rebuild_from_logs::{self, ZkRecoveryError};
 use super::registration::{self, RegistrationError};
 use super::store::ZooKeeperStore;
 use super::stored_change_count::{self, StoredChangeCount};
@@ -131,7 +131,7 @@ impl ZkBrokerStartup {
         self.last_seen.clone_from(&last_seen);
         self.with_session(async move |session| {
             if let Some(reported) =
-                retry_until_response(async || recovery::reported(session).await).await?
+                retry_until_response(async || rebuild_from_logs::reported(session).await).await?
             {
                 return Err(JoinClusterError::Recovering(
                     reported.iter().map(|id| id.0).collect(),

@@ -15,7 +15,7 @@ use super::ServeError;
 use super::load_logs::LoadedLogs;
 use crate::clock;
 use crate::directories::{LogDirectories, StandalonePeriod};
-use crate::zk::join_cluster::ZkBrokerStartup;
+use crate::zk::broker_startup::ZkBrokerStartup;
 use crate::zk::standalone_records::StandaloneRecordsDecision;
 
 /// A broker that rejoins its cluster after running as a standalone node.
