@@ -56,12 +56,13 @@ pub fn produce(topic: &str) -> Case {
         TOPIC => body.i32(0).raw(&[0, 0]),
         _ => body.i32(n).raw(&[0, 0]),
     });
+    let count_bytes = Body::new().varint_unsigned(1 + count as u32).0.len();
     Case {
         what: "partitions of Produce 9",
         api_key: PRODUCE,
         version: 9,
         body: parts.raw(&each.0).raw(&[0, 0]),
-        response_bytes: fixed(1 + 1 + 1 + topic.len() + 4 + 1 + 4 + 1, 33, count),
+        response_bytes: fixed(1 + 1 + 1 + topic.len() + count_bytes + 1 + 4 + 1, 33, count),
     }
 }
 
