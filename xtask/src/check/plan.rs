@@ -10,12 +10,16 @@ use crate::step::{XtaskError, workspace_root};
 /// It reads the source tree, in which tests of `ring` create and delete files.
 const TIDY: &str = "tests:tidy";
 const END_TO_END: &str = "tests:end_to_end";
+const MIXED: &str = "tests/cluster:mixed";
 const CHAOS: &str = "tests/chaos:chaos";
 const CLIENTS: &str = "tests/clients:clients";
 
+/// The tests that wait for a node's cleaner, which uses only idle time. They run before all others.
+const WITH_CLEANER: &[(&str, &str)] = &[(MIXED, "stale_logs::"), (END_TO_END, "compaction")];
+
 /// The programs that take long. They start first, so that none of them runs alone at the end.
 const LONGEST_FIRST: &[&str] = &[
-    "tests/cluster:mixed",
+    MIXED,
     END_TO_END,
     "tests/cluster:cluster",
     CLIENTS,
@@ -72,7 +76,7 @@ type Variable = (&'static str, &'static str);
 /// additional runs would be lost.
 pub fn schedule(programs: &[TestProgram], coverage: Coverage) -> Result<Schedule, XtaskError> {
     let named = LONG_RUNS.iter().map(|(name, ..)| *name);
-    for name in named.chain([TIDY, END_TO_END, "ring"]) {
+    for name in named.chain([TIDY, END_TO_END, MIXED, "ring"]) {
         if !programs.iter().any(|program| program.name() == name) {
             return Err(XtaskError::new(format!("no test program is named {name}")));
         }
@@ -83,12 +87,19 @@ pub fn schedule(programs: &[TestProgram], coverage: Coverage) -> Result<Schedule
         let rank = LONGEST_FIRST.iter().position(|long| *long == name);
         (rank.unwrap_or(LONGEST_FIRST.len()), name)
     });
-    let mut runs = Vec::new();
+    let (mut runs, mut with_cleaner) = (Vec::new(), Vec::new());
     for program in &programs {
-        runs.push(first_run(program, coverage));
+        let mut run = first_run(program, coverage);
+        for (name, tests) in WITH_CLEANER.iter().filter(|(of, _)| *of == program.name()) {
+            run.command.arg(format!("--skip={tests}"));
+            with_cleaner.push(test_job(format!("{name} {tests}"), program, &[tests], &[]));
+        }
+        runs.push(run);
         runs.extend(epoll_run(program, coverage));
     }
-    let (exclusive, mut queued): (_, Vec<_>) = runs.into_iter().partition(|job| job.name == TIDY);
+    let (mut exclusive, mut queued): (_, Vec<_>) =
+        runs.into_iter().partition(|job| job.name == TIDY);
+    exclusive.extend(with_cleaner);
     // Compilers use all cores, so they follow the tests that start servers.
     queued.push(cargo_job("lints", LINTS, &[]));
     if programs.iter().any(|program| program.has_doc_tests) {

@@ -76,8 +76,13 @@ fn reassign(cluster: &Cluster, topics: &[&str], replicas: &str) {
 /// Writes a tombstone, and other records until the brokers 1 and 2 have removed it.
 fn delete_key(cluster: &Cluster, topic: &str) {
     put(cluster, topic, DELETED, None);
+    let mut polls = 0_u32;
     reach_in_steps(POLL, "the tombstone expires", 2 * SOON, || {
-        put(cluster, topic, b"filler", Some(&[0; 600]));
+        polls += 1;
+        // Each record begins a segment. They get rarer, so that a cleaner with little idle time catches up.
+        if polls.isqrt().pow(2) == polls {
+            put(cluster, topic, b"filler", Some(&[0; 600]));
+        }
         (!has_key(cluster, 1, topic) && !has_key(cluster, 2, topic)).then_some(())
     });
 }
