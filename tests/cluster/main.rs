@@ -91,7 +91,16 @@ fn ask(tool: Tool, broker: &Node, arguments: &[&str]) -> String {
 /// Waits until both brokers describe the same, and that contains `expected`.
 fn reach_same(cluster: &Cluster, tool: Tool, arguments: &[&str], expected: &[&str]) {
     reach_in_steps(POLL, &format!("both answer {arguments:?}"), SOON, || {
-        let [kafka, chiplog] = [KAFKA, CHIPLOG].map(|id| ask(tool, &cluster[id], arguments));
+        // A tool fails while a broker does not know yet what it is asked to describe.
+        let [kafka, chiplog] = [KAFKA, CHIPLOG].map(|id| {
+            let bootstrap = cluster[id].bootstrap();
+            let described = run(
+                tool,
+                &[&["--bootstrap-server", &*bootstrap], arguments].concat(),
+            );
+            (described.exit == 0).then_some(described.output)
+        });
+        let (kafka, chiplog) = (kafka?, chiplog?);
         let is_complete = expected.iter().all(|it| kafka.contains(it));
         (is_complete && kafka == chiplog).then_some(())
     });

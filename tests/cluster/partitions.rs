@@ -113,6 +113,10 @@ fn partitions_are_served_while_there_is_no_controller() {
     cluster[KAFKA].kill();
     produce(&cluster[CHIPLOG], "t", "a\nb\n");
     cluster[KAFKA].start_again();
+    // The tool may ask either broker, and Kafka knows no topic until there is a controller.
+    cluster.wait_until_all_say("the topic is known", |described| {
+        described.partitions.len() == 2
+    });
     // The next controller repeats what its predecessor has assigned.
     let grow = [
         "--alter",
