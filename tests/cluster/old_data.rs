@@ -315,8 +315,10 @@ fn brokers_take_over_the_files_and_znodes_of_an_old_cluster() {
         let is_compacted = |log: &Vec<u8>| has(log, b"last") && !has(log, b"kept");
         logs.iter().all(is_compacted).then_some(())
     });
-    assert_eq!(
-        cluster.run(2, &format!("{consume} 3")).succeeded(),
-        "inner\ninner\nlast\n"
-    );
+    // The leader reads from the old segments until the new files are synced.
+    reach("the leader serves the compacted log", SOON, || {
+        let consumed = cluster.run(2, &format!("{consume} 3")).succeeded();
+        assert!(consumed.starts_with("kept\n") || consumed == "inner\ninner\nlast\n");
+        (!consumed.starts_with("kept\n")).then_some(())
+    });
 }
