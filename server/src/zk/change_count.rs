@@ -5,7 +5,7 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use controller::zk_broker::LastSeenZkState;
 use controller::zookeeper::{MetadataChangeCount, Znode, ZnodeContent};
@@ -37,7 +37,6 @@ pub async fn count_forever(shard: Rc<Shard>, broker: Rc<ZkBrokerState>, live: Ar
     let (of_task, directories) = (broker.clone(), shard.node.directories.count());
     ring::spawn(async move { of_task.stored_count.publish_forever(directories).await });
     let (stored, verifier) = (&broker.stored_count, &broker.verifier);
-    // When the counts so far would have been done, at one for each `INTERVAL`.
     let mut paced_until = ring::timer::now();
     loop {
         let (image, seen) = (live.newest(), stored.raised_from());
@@ -45,9 +44,7 @@ pub async fn count_forever(shard: Rc<Shard>, broker: Rc<ZkBrokerState>, live: Ar
             Ok(count) => {
                 verifier.on_counted(count, image.clone());
                 raised.notify();
-                let now = ring::timer::now();
-                paced_until = paced_until.clamp(now, now + INTERVAL * BURST) + INTERVAL;
-                let pause = (paced_until - now).saturating_sub(INTERVAL * BURST);
+                let pause = pause_after_count(&mut paced_until, ring::timer::now());
                 let changed = async {
                     ring::timer::sleep(pause).await;
                     live.changed_from(&image).await;
@@ -67,6 +64,12 @@ pub async fn count_forever(shard: Rc<Shard>, broker: Rc<ZkBrokerState>, live: Ar
             }
         }
     }
+}
+
+/// `paced_until` is when the counts so far would have been done, at one for each [`INTERVAL`].
+fn pause_after_count(paced_until: &mut Instant, now: Instant) -> Duration {
+    *paced_until = (*paced_until).clamp(now, now + INTERVAL * BURST) + INTERVAL;
+    (*paced_until - now).saturating_sub(INTERVAL * BURST)
 }
 
 /// Reads each new block of producer ids, which is a change that no request reports to the other brokers.
@@ -124,6 +127,28 @@ async fn store_forever(
         let write = move || directories.write_last_seen(directory, &seen);
         if disk.offload(ring::DiskCallKind::Sync, write).await {
             broker.stored_count.on_stored(directory, stored.count);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_burst_of_changes_is_counted_at_once_and_later_ones_at_the_interval() {
+        let mut now = Instant::now();
+        let mut paced_until = now;
+        for _ in 0..2 {
+            for _ in 0..BURST {
+                assert_eq!(pause_after_count(&mut paced_until, now), Duration::ZERO);
+            }
+            for _ in 0..3 {
+                assert_eq!(pause_after_count(&mut paced_until, now), INTERVAL);
+                now += INTERVAL;
+            }
+            // A long time without changes allows one burst, not more.
+            now += Duration::from_secs(3600);
         }
     }
 }
