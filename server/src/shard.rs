@@ -14,6 +14,7 @@ pub(crate) mod task_lock;
 pub(crate) mod task_queue;
 pub(crate) mod trusted_keys;
 
+use std::any::type_name;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -132,6 +133,16 @@ impl Shard {
     /// The service of this type, which another module of the server keeps on this shard.
     pub fn service<T: ShardService>(&self) -> &T {
         self.services.get()
+    }
+
+    /// A service that only [`METADATA_SHARD`] has. Panics on other shards, and on a standalone node if the
+    /// service needs ZooKeeper.
+    pub fn metadata_service<T>(&self) -> &T
+    where
+        Option<T>: ShardService,
+    {
+        let service = self.service::<Option<T>>().as_ref();
+        service.unwrap_or_else(|| panic!("shard {} has no {}", self.id.0, type_name::<T>()))
     }
 
     /// Replaces the image; `live` is the configuration in it.

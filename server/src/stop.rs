@@ -166,7 +166,7 @@ pub async fn stop_node(shard: &Rc<Shard>) {
         stopped_logs.checkpoints.extend(of_shard.checkpoints);
         stopped_logs.failed += of_shard.failed;
     }
-    let metadata = MetadataChangeQueue::of(shard).expect("the metadata shard ends the node");
+    let metadata = shard.metadata_service::<Rc<MetadataChangeQueue>>();
     let epoch = shard.node.broker_epoch(&shard.image());
     let node = shard.node.broker_id;
     let stopped = ChangeMetadata::new(move |_| {

@@ -87,8 +87,7 @@ impl<T: Send + 'static> ShardRequest for ChangeMetadata<T> {
             done.put(Err(ApiError::silent(ErrorCode::NotController)));
             return;
         }
-        let queue = MetadataChangeQueue::of(shard);
-        let queue = queue.expect("changes go to the metadata shard").clone();
+        let queue = shard.metadata_service::<Rc<MetadataChangeQueue>>().clone();
         let shard = shard.clone();
         let publish = async move || publish(&shard).await;
         queue.submit(self, publish, |response| done.put(response));

@@ -17,7 +17,7 @@ use crate::shard::{Shard, ShardId};
 /// Publishes the newest image. Returns once all shards use it, or a newer one, and have its
 /// partitions. It runs on the metadata shard.
 pub async fn publish(shard: &Rc<Shard>) {
-    let changes = MetadataChangeQueue::of(shard).expect("the metadata shard publishes images");
+    let changes = shard.metadata_service::<Rc<MetadataChangeQueue>>();
     let _lock = changes.publishing.lock().await;
     let (before, image) = (shard.image(), changes.image());
     if Arc::ptr_eq(&before, &image) {

@@ -142,8 +142,7 @@ impl ControlQueue {
     }
 
     fn of(shard: &Shard) -> &ControlQueue {
-        let queue = shard.service::<Option<ControlQueue>>().as_ref();
-        queue.expect("the controller's requests go to the metadata shard of a member")
+        shard.metadata_service()
     }
 
     /// Serves a request after all earlier ones.

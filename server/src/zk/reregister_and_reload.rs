@@ -55,7 +55,7 @@ pub struct ZkClusterWatcher {
 
 /// Stays in the cluster until the node stops.
 pub async fn watch_cluster(shard: Rc<Shard>, joined: RegisteredZkBroker) {
-    let broker = ZkBrokerState::of(&shard).expect("it is built from `joined`");
+    let broker = shard.metadata_service::<Rc<ZkBrokerState>>();
     let mut registered_in = joined.registered_in;
     let of_reports = joined.session.clone();
     ring::spawn(offline_replicas::report_forever(shard.clone(), of_reports));
