@@ -1,0 +1,76 @@
+//! Tests the marks by which a follower's fetch session skips unchanged partitions.
+
+use super::*;
+use crate::partition::changed_partitions::{PartitionChangeMark, SessionChangeMarks};
+
+#[test]
+fn a_partition_is_marked_when_its_follower_has_to_know_something() {
+    run(async |directory| {
+        let partition = open(
+            directory,
+            LogConfig::default(),
+            &metadata(3, ME, &[ME, OTHER]),
+        );
+        let marks = SessionChangeMarks::new(OTHER);
+        let mark = PartitionChangeMark::new(&marks, partition.key, 0, ring::timer::now());
+        partition.add_mark(&mark);
+        let take = || {
+            mark.on_read();
+            marks.take().count() == 1
+        };
+        assert!(take(), "it is new");
+        fetched_by_other(&partition, 0, 0);
+        assert!(!take());
+        append(&partition, Acks::Leader).error().await;
+        assert!(take(), "it has a record");
+        fetched_by_other(&partition, 0, 1);
+        assert!(take(), "the high watermark has moved");
+        fetched_by_other(&partition, 0, 1);
+        assert!(!take());
+        let wait = DelayedDeleteRecords {
+            deadline: ring::timer::now() + Duration::from_secs(60),
+            gather: ResultCollector::new(1, |_| ()),
+            slot: 0,
+        };
+        partition.delete_records(Offset(1), wait);
+        assert!(take(), "the log start has moved");
+        let without_other = metadata(3, ME, &[ME]);
+        let without_other = image::PartitionImage {
+            partition_epoch: PartitionEpoch(1),
+            ..without_other
+        };
+        partition.follow_metadata(ME, &without_other).await;
+        assert!(take(), "the follower may join");
+        fetched_by_other(&partition, 0, 0);
+        assert!(take(), "it still may");
+        partition.remove_mark(&mark);
+        append(&partition, Acks::Leader).error().await;
+        assert!(!take());
+    });
+}
+
+#[test]
+fn a_follower_is_caught_up_until_its_last_fetch_although_that_did_not_read_the_partition() {
+    run(async |directory| {
+        let partition = open(
+            directory,
+            LogConfig::default(),
+            &metadata(3, ME, &[ME, OTHER]),
+        );
+        let marks = SessionChangeMarks::new(OTHER);
+        let begin = ring::timer::now();
+        partition.add_mark(&PartitionChangeMark::new(&marks, partition.key, 0, begin));
+        fetched_by_other(&partition, 0, 0);
+        let after = |seconds| begin + Duration::from_secs(seconds);
+        marks.on_fetch(after(100));
+        append(&partition, Acks::Leader).error().await;
+        let is_late = |seconds| {
+            partition.on_replica_progress(|leader| {
+                leader.on_lag_check(after(seconds), Duration::from_secs(30));
+            });
+            partition.leader().unwrap().isr_change().is_some()
+        };
+        assert!(!is_late(129));
+        assert!(is_late(131));
+    });
+}

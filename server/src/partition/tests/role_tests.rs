@@ -1,0 +1,120 @@
+//! Tests what a partition does in each role, when its role changes, and after a restart.
+
+use super::*;
+
+#[test]
+fn a_follower_refuses_what_only_a_leader_may_do() {
+    run(async |directory| {
+        let metadata = metadata(3, OTHER, &[ME, OTHER]);
+        let partition = open(directory, LogConfig::default(), &metadata);
+        for acks in [Acks::Leader, Acks::All] {
+            let error = append(&partition, acks).error().await;
+            assert_eq!(error, ErrorCode::NotLeaderOrFollower);
+        }
+        let rejected = [
+            (-1, ErrorCode::NotLeaderOrFollower),
+            (2, ErrorCode::FencedLeaderEpoch),
+            (3, ErrorCode::NotLeaderOrFollower),
+            (4, ErrorCode::UnknownLeaderEpoch),
+        ];
+        for (known, error) in rejected {
+            let leader = partition.leader_in(LeaderEpoch(known));
+            assert_eq!(leader.err(), Some(error), "{known}");
+        }
+        assert_eq!(
+            partition.require_in_sync(),
+            Err(ErrorCode::NotLeaderOrFollower)
+        );
+        assert!(partition.log().is_ok(), "other brokers' copies are read");
+    });
+}
+
+#[test]
+fn waiting_producers_and_fetchers_are_refused_when_the_leader_steps_down() {
+    run(async |directory| {
+        let partition = open(
+            directory,
+            LogConfig::default(),
+            &metadata(3, ME, &[ME, OTHER]),
+        );
+        let written = append(&partition, Acks::All);
+        append(&partition, Acks::Leader).error().await;
+        assert!(written.is_waiting());
+        // Accepted, but not written before the role ends.
+        let accepted = [Acks::All, Acks::Leader].map(|acks| append(&partition, acks));
+        let woken = Rc::new(LocalNotify::new());
+        let wake = woken.clone();
+        partition.watch(FetchWatcher::new(1 << 20, move || wake.notify()));
+
+        let other_leads = metadata(4, OTHER, &[ME, OTHER]);
+        partition.follow_metadata(ME, &other_leads).await;
+        let rejected = ErrorCode::NotLeaderOrFollower;
+        assert_eq!(written.error().await, rejected);
+        assert_eq!(accepted[0].error().await, rejected);
+        assert_eq!(accepted[1].error().await, ErrorCode::None);
+        woken.wait().await;
+        assert_eq!(partition.log().unwrap().log_end_offset(), Offset(4));
+        assert_eq!(append(&partition, Acks::Leader).error().await, rejected);
+
+        // An older message changes nothing; a newer one makes it lead again.
+        partition.follow_metadata(ME, &metadata(3, ME, &[ME])).await;
+        assert!(partition.leader().is_err());
+        partition.follow_metadata(ME, &metadata(5, ME, &[ME])).await;
+        assert_eq!(partition.high_watermark(), Offset(4));
+        assert_eq!(append(&partition, Acks::All).error().await, ErrorCode::None);
+    });
+}
+
+#[test]
+fn a_new_epoch_may_begin_while_appends_wait_for_their_flush() {
+    run(async |directory| {
+        let log = LogConfig {
+            flush_records: 1,
+            ..LogConfig::default()
+        };
+        let partition = open(directory, log, &metadata(3, ME, &[ME]));
+        for epoch in 4..24 {
+            let produced = append(&partition, Acks::All);
+            // The write ends before its flush: the epoch begins in between.
+            partition
+                .follow_metadata(ME, &metadata(epoch, ME, &[ME]))
+                .await;
+            assert!(partition.high_watermark() <= partition.log().unwrap().recovery_point());
+            assert_eq!(produced.error().await, ErrorCode::None);
+        }
+    });
+}
+
+#[test]
+fn a_restart_begins_with_the_high_watermark_of_the_checkpoint() {
+    run(async |directory| {
+        let alone = metadata(3, ME, &[ME]);
+        let partition = open(directory, LogConfig::default(), &alone);
+        for _ in 0..5 {
+            append(&partition, Acks::All).error().await;
+        }
+        let (mut log, high_watermark) = partition.retire().await.unwrap();
+        assert_eq!(high_watermark, Offset(5));
+        let settings = settings(LogConfig::default());
+        let cases = [
+            (metadata(4, ME, &[ME, OTHER]), Some(Offset(2)), Offset(2)),
+            (metadata(5, OTHER, &[ME, OTHER]), Some(Offset(3)), Offset(3)),
+            (metadata(6, OTHER, &[ME, OTHER]), Some(Offset(9)), Offset(5)),
+            (metadata(7, OTHER, &[ME, OTHER]), None, Offset(0)),
+            // Alone in sync, it has committed all that it has.
+            (metadata(8, ME, &[ME]), Some(Offset(2)), Offset(5)),
+        ];
+        for (metadata, checkpoint, expected) in cases {
+            let opening = OpenPartitionArgs {
+                topic: "t".into(),
+                key: partition.key,
+                log,
+                high_watermark: checkpoint,
+                settings: &settings,
+            };
+            let opened = Partition::open(opening, ME, &metadata);
+            assert_eq!(opened.high_watermark(), expected, "{checkpoint:?}");
+            log = opened.retire().await.unwrap().0;
+        }
+    });
+}
