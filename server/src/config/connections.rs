@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::listeners::comma_separated;
 use super::load::{ConfigError, reject};
 use super::{ConfigValues, ListenerEndpoint};
 
@@ -74,8 +75,7 @@ fn overrides(values: &ConfigValues) -> Result<BTreeMap<String, usize>, ConfigErr
     let key = "max.connections.per.ip.overrides";
     let text = values.text(key).unwrap_or_default();
     let mut limits = BTreeMap::new();
-    let pairs = text.split(',').map(str::trim);
-    for pair in pairs.filter(|pair| !pair.is_empty()) {
+    for pair in comma_separated(&text) {
         let limit = pair.rsplit_once(':').and_then(|(host, limit)| {
             let host = host.trim().trim_start_matches('[').trim_end_matches(']');
             let is_host = |letter: char| letter.is_ascii_alphanumeric() || "-%._:".contains(letter);

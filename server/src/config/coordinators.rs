@@ -22,11 +22,9 @@ pub struct GroupSettings {
     pub offset_metadata_bytes_max: usize,
     /// `offsets.topic.compression.codec`.
     pub offsets_compression: Compression,
-    /// `offsets.commit.timeout.ms`.
     pub offsets_commit_timeout: Duration,
     /// `offsets.retention.minutes`.
     pub offsets_retention: Duration,
-    /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval: Duration,
 }
 
@@ -53,10 +51,7 @@ impl GroupSettings {
             initial_rebalance_delay: values.millis("group.initial.rebalance.delay.ms"),
             members_max: values.count("group.max.size"),
             offset_metadata_bytes_max: values.count("offset.metadata.max.bytes"),
-            offsets_compression: u8::try_from(values.whole("offsets.topic.compression.codec"))
-                .ok()
-                .and_then(Compression::from_id)
-                .unwrap_or_default(),
+            offsets_compression: offsets_codec(values).unwrap_or_default(),
             offsets_commit_timeout: values.millis("offsets.commit.timeout.ms"),
             offsets_retention: Duration::from_secs(
                 60 * values.count("offsets.retention.minutes") as u64,
@@ -78,6 +73,11 @@ impl TransactionSettings {
                 .millis("transaction.remove.expired.transaction.cleanup.interval.ms"),
         }
     }
+}
+
+/// `None` if `offsets.topic.compression.codec` is the number of no codec.
+pub(super) fn offsets_codec(values: &ConfigValues) -> Option<Compression> {
+    Compression::from_id(u8::try_from(values.whole("offsets.topic.compression.codec")).ok()?)
 }
 
 /// The settings with which the internal topics are created.

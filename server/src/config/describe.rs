@@ -1,10 +1,11 @@
 //! Describes the broker configuration for DescribeConfigs: effective values, their sources and
 //! synonyms. Passwords are never included.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use controller::MetadataImage;
-use controller::config_key::{ConfigUpdateMode, ConfigValue};
+use controller::config_key::{ConfigKey, ConfigUpdateMode, ConfigValue};
 use controller::config_source::{
     BrokerConfigSources, ConfigEntry, ConfigKeyDoc, ConfigSource, broker_synonyms, value_text,
 };
@@ -19,9 +20,13 @@ pub struct BrokerConfigDescriber<'a> {
     all: Arc<ConfigOverrides>,
 }
 
+/// The row of a key, unless that is the setting of a single listener.
+fn general_key(name: &str) -> Option<&'static ConfigKey> {
+    keys::find(name).filter(|key| key.name == name)
+}
+
 fn default_of(name: &str) -> Option<&'static str> {
-    let key = keys::find(name).filter(|key| key.name == name);
-    key.and_then(|key| key.default)
+    general_key(name)?.default
 }
 
 impl<'a> BrokerConfigDescriber<'a> {
@@ -49,44 +54,30 @@ impl<'a> BrokerConfigDescriber<'a> {
     /// The effective value of a key without synonyms.
     pub fn value(&self, name: &str) -> ConfigValue {
         let key = keys::find(name).unwrap_or_else(|| panic!("no table has the key {name}"));
-        let set = [&*self.own, &*self.all];
-        let mut set = set
-            .into_iter()
-            .filter_map(|place| key.parse(place.get(name)?).ok());
-        set.next().unwrap_or_else(|| self.config.values.value(name))
+        let in_place = |place: &ConfigOverrides| key.parse(place.get(name)?).ok();
+        let dynamic = in_place(&self.own).or_else(|| in_place(&self.all));
+        dynamic.unwrap_or_else(|| self.config.values.value(name))
     }
 
     /// Describes every key of this node, by name; `live` is the effective configuration.
     pub fn describe_broker(&self, live: &ServerConfig) -> Vec<ConfigEntry> {
-        let shown = keys::all()
-            .iter()
-            .map(|key| key.name)
-            .filter(|name| !keys::is_hidden(name) || self.config.values.is_given(name));
-        let given = [&*self.own, &*self.all, self.config.values.given()];
-        let given = given
-            .into_iter()
-            .flat_map(|place| place.keys())
-            .map(|name| &**name);
-        let names: std::collections::BTreeSet<&str> = shown.chain(given).collect();
-        let values = names
-            .into_iter()
-            .map(|name| (name, shown_value(live, name)));
-        values
-            .map(|(name, value)| self.entry(name, value))
-            .collect()
+        let known = keys::all().iter().map(|key| key.name);
+        let shown = known.filter(|name| !keys::is_hidden(name));
+        let places = [&*self.own, &*self.all, self.config.values.given()];
+        let given = places.into_iter().flatten().map(|(name, _)| &**name);
+        let names: BTreeSet<&str> = shown.chain(given).collect();
+        let entry = |name| self.entry(name, shown_value(live, name));
+        names.into_iter().map(entry).collect()
     }
 
     /// Describes the dynamic default of all brokers.
     pub fn describe_cluster_default(&self) -> Vec<ConfigEntry> {
         let entries = self.all.iter().map(|(name, value)| {
             let mut entry = self.entry(name, Some(value.clone()));
-            entry
-                .synonyms
-                .retain(|each| each.source == ConfigSource::DynamicDefaultBroker);
-            entry.source = entry
-                .synonyms
-                .first()
-                .map_or(ConfigSource::Default, |first| first.source);
+            let synonyms = &mut entry.synonyms;
+            synonyms.retain(|each| each.source == ConfigSource::DynamicDefaultBroker);
+            let first = synonyms.first();
+            entry.source = first.map_or(ConfigSource::Default, |first| first.source);
             entry
         });
         entries.collect()
@@ -103,7 +94,7 @@ impl<'a> BrokerConfigDescriber<'a> {
         };
         let synonyms = self.sources().synonyms(name, &names, sensitive);
         // As in Kafka, settings of a single listener are described without details.
-        let file_key = keys::find(name).filter(|key| key.name == name);
+        let file_key = general_key(name);
         ConfigEntry {
             name: name.into(),
             value: value.filter(|_| !sensitive),
@@ -135,13 +126,9 @@ fn replaced_by(name: &str) -> Option<&str> {
 
 /// The effective value of a key, as DescribeConfigs returns it.
 fn shown_value(live: &ServerConfig, name: &str) -> Option<String> {
-    match keys::find(name) {
-        Some(key) if key.name == name => value_text(&live.values.value(name)),
-        _ => live
-            .values
-            .given()
-            .get(name)
-            .map(|text| text.trim().to_owned()),
+    match general_key(name) {
+        Some(_) => value_text(&live.values.value(name)),
+        None => Some(live.values.given().get(name)?.trim().to_owned()),
     }
 }
 

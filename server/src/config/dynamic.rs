@@ -5,7 +5,6 @@
 //! built-in defaults. Error messages are Kafka's.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use controller::MetadataImage;
@@ -49,7 +48,6 @@ const THREADS: [&str; 5] = [
 /// Limits that cannot be set to 0 at run time, since no client could connect to change them back.
 const CONNECTIONS: [&str; 2] = ["max.connection.creation.rate", "max.connections"];
 
-/// The scope of a dynamic setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DynamicConfigScope {
     /// This broker.
@@ -185,10 +183,9 @@ fn check_key(name: &str, text: &str, level: DynamicConfigScope) -> Result<(), St
 
 /// Rejects a new password. Kafka stores it encrypted, since any client may read ZooKeeper.
 fn check_passwords(settings: &ConfigOverrides, stored: &ConfigOverrides) -> Result<(), String> {
-    let mut new = settings
-        .iter()
-        .filter(|(name, text)| stored.get(*name) != Some(text));
-    match new.find(|(name, _)| find(name).is_some_and(ConfigKey::is_sensitive)) {
+    let is_password = |name: &str| find(name).is_some_and(ConfigKey::is_sensitive);
+    let mut all = settings.iter();
+    match all.find(|(name, text)| stored.get(*name) != Some(text) && is_password(name)) {
         Some((name, _)) => Err(format!(
             "{name} cannot be set at run time: this broker cannot encrypt passwords for ZooKeeper"
         )),
@@ -200,11 +197,8 @@ fn check_passwords(settings: &ConfigOverrides, stored: &ConfigOverrides) -> Resu
 fn check_keys(settings: &ConfigOverrides, level: DynamicConfigScope) -> Result<(), String> {
     // Kafka's messages include the class of a Scala collection.
     let reject = |text: &str, set: &str, which: &dyn Fn(&str) -> bool| {
-        let names: Vec<&str> = settings
-            .keys()
-            .map(|name| &**name)
-            .filter(|name| which(name))
-            .collect();
+        let names = settings.keys().map(String::as_str);
+        let names: Vec<&str> = names.filter(|name| which(name)).collect();
         match names.is_empty() {
             true => Ok(()),
             false => Err(format!("{text}: {set}({})", names.join(", "))),
@@ -229,10 +223,8 @@ fn check_keys(settings: &ConfigOverrides, level: DynamicConfigScope) -> Result<(
             "Cannot update these configs at default cluster level, broker id must be specified",
             "Set",
             &|name| {
-                let is_of_listener = name
-                    .strip_prefix("listener.name.")
-                    .and_then(|rest| rest.split_once('.'));
-                match is_of_listener {
+                let of_listener = name.strip_prefix("listener.name.");
+                match of_listener.and_then(|rest| rest.split_once('.')) {
                     Some((_, base)) => !CLUSTER_LEVEL_OF_LISTENERS.contains(&base),
                     None => update(name) == Some(ConfigUpdateMode::PerBroker),
                 }
@@ -263,24 +255,15 @@ fn check_steps(now: &ServerConfig, next: &ServerConfig) -> Result<(), String> {
         check_threads(name, now.values.whole(name), next.values.whole(name))?;
     }
     let (before, after) = (now.log_cleaner_threads, next.log_cleaner_threads);
-    let mut reason = String::new();
-    if after < 1 {
-        reason.push_str("Log cleaner threads should be at least 1");
-    } else if after < before / 2 {
-        let _ = write!(
-            reason,
-            "Log cleaner threads cannot be reduced to less than half the current value {before}"
-        );
-    } else if after > before * 2 {
-        let _ = write!(
-            reason,
-            "Log cleaner threads cannot be increased to more than double the current value {before}"
-        );
-    }
-    match reason.is_empty() {
-        true => Ok(()),
-        false => Err(reason),
-    }
+    let change = match after {
+        0 => return Err("Log cleaner threads should be at least 1".to_owned()),
+        _ if after < before / 2 => "reduced to less than half",
+        _ if after > before * 2 => "increased to more than double",
+        _ => return Ok(()),
+    };
+    Err(format!(
+        "Log cleaner threads cannot be {change} the current value {before}"
+    ))
 }
 
 /// Checks changes of listeners. The advertised ones of a standalone node cannot change, as with
@@ -295,11 +278,9 @@ fn check_listeners(now: &ServerConfig, next: &ServerConfig) -> Result<(), String
             ));
         }
     }
-    let advertised = |config: &ServerConfig| {
+    let advertised = |config: &ServerConfig| -> BTreeSet<String> {
         let listeners = config.advertised_listeners.iter();
-        listeners
-            .map(ListenerEndpoint::to_string)
-            .collect::<BTreeSet<_>>()
+        listeners.map(ListenerEndpoint::to_string).collect()
     };
     match now.zookeeper.is_some() || advertised(now) == advertised(next) {
         true => Ok(()),

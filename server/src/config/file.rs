@@ -30,13 +30,12 @@ pub(super) fn read(path: &Path) -> Result<ServerProperties, ConfigError> {
         reason,
     };
     let mut given = text::properties::parse(&bytes).map_err(reject)?;
-    match given.keys().next() {
-        Some(first) if given.keys().all(|key| keys::find(key).is_none()) => {
-            return Err(reject(format!(
-                "none of its keys is one of server.properties, the first is '{first}'"
-            )));
-        }
-        _ => {}
+    if let Some(first) = given.keys().next()
+        && given.keys().all(|key| keys::find(key).is_none())
+    {
+        let reason =
+            format!("none of its keys is one of server.properties, the first is '{first}'");
+        return Err(reject(reason));
     }
     let mut warnings = Vec::new();
     // If this encoding fails, there is no other spelling.

@@ -129,14 +129,8 @@ const DYNAMIC_ONLY: &[ConfigKey] = &[
 
 const fn throttle(name: &'static str, doc: &'static str) -> ConfigKey {
     let default = Some("9223372036854775807");
-    row(
-        name,
-        ConfigType::Long,
-        default,
-        ConfigValidator::AtLeast(0),
-        CLUSTER_WIDE,
-        doc,
-    )
+    let check = ConfigValidator::AtLeast(0);
+    row(name, ConfigType::Long, default, check, CLUSTER_WIDE, doc)
 }
 
 /// Returns the row of a key that can only be set at run time.

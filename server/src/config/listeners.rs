@@ -10,7 +10,6 @@ use std::net::Ipv6Addr;
 pub enum SecurityProtocol {
     /// Neither encrypted nor authenticated.
     Plaintext = 0,
-    /// TLS.
     Ssl = 1,
     /// SASL without encryption.
     SaslPlaintext = 2,
@@ -19,13 +18,6 @@ pub enum SecurityProtocol {
 }
 
 impl SecurityProtocol {
-    const ALL: [Self; 4] = [
-        Self::Plaintext,
-        Self::Ssl,
-        Self::SaslPlaintext,
-        Self::SaslSsl,
-    ];
-
     /// The name in Kafka's configuration.
     pub fn name(self) -> &'static str {
         match self {
@@ -42,13 +34,17 @@ impl SecurityProtocol {
     }
 
     fn from_name(name: &str) -> Option<Self> {
-        Self::ALL
-            .into_iter()
-            .find(|protocol| protocol.name().eq_ignore_ascii_case(name))
+        [
+            Self::Plaintext,
+            Self::Ssl,
+            Self::SaslPlaintext,
+            Self::SaslSsl,
+        ]
+        .into_iter()
+        .find(|protocol| protocol.name().eq_ignore_ascii_case(name))
     }
 }
 
-/// A listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenerEndpoint {
     /// The name, in upper case.
@@ -57,7 +53,6 @@ pub struct ListenerEndpoint {
     pub host: String,
     /// The port; 0 chooses a free one.
     pub port: u16,
-    /// The security protocol.
     pub protocol: SecurityProtocol,
 }
 
@@ -74,31 +69,28 @@ impl fmt::Display for ListenerEndpoint {
 /// `NAME:PROTOCOL` pairs, as in `listener.security.protocol.map`.
 pub type SecurityProtocolMap = BTreeMap<String, SecurityProtocol>;
 
+/// The entries of a list that are not empty, trimmed.
+pub(super) fn comma_separated(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim).filter(|it| !it.is_empty())
+}
+
 /// Parses `listener.security.protocol.map`.
 pub fn parse_protocol_map(text: &str) -> Result<SecurityProtocolMap, String> {
     let mut map = SecurityProtocolMap::new();
-    for pair in text
-        .split(',')
-        .map(str::trim)
-        .filter(|pair| !pair.is_empty())
-    {
+    for pair in comma_separated(text) {
         let Some((name, protocol)) = pair.rsplit_once(':') else {
             return Err(format!("{pair} is not NAME:PROTOCOL"));
         };
-        let Some(protocol) = SecurityProtocol::from_name(protocol.trim()) else {
-            return Err(format!(
-                "Invalid security protocol `{protocol}` for listener {name}"
-            ));
-        };
+        let invalid = || format!("Invalid security protocol `{protocol}` for listener {name}");
+        let protocol = SecurityProtocol::from_name(protocol.trim()).ok_or_else(invalid)?;
         map.insert(name.trim().to_uppercase(), protocol);
     }
     Ok(map)
 }
 
-/// Parses a list of listeners.
 pub fn parse(text: &str, protocols: &SecurityProtocolMap) -> Result<Vec<ListenerEndpoint>, String> {
     let mut listeners: Vec<ListenerEndpoint> = Vec::new();
-    for one in text.split(',').map(str::trim).filter(|one| !one.is_empty()) {
+    for one in comma_separated(text) {
         let listener = parse_one(one, protocols)?;
         if listeners.iter().any(|other| other.name == listener.name) {
             return Err(format!(

@@ -16,7 +16,7 @@ use protocol::ids::{BrokerId, Uuid};
 use super::connections::ConnectionSettings;
 use super::coordinators::{self, GroupSettings, TransactionSettings};
 use super::file::{self, ServerProperties};
-use super::listeners::{self, ListenerEndpoint, SecurityProtocol};
+use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated};
 use super::{
     BatchValidationLevel, ConfigValues, ControllerSettings, MetadataLogSettings,
     ReplicationSettings, ServerConfig, ZooKeeperSettings, keys, replication, unsupported_features,
@@ -53,13 +53,10 @@ pub enum ConfigError {
     SecuredListener(ListenerEndpoint),
 }
 
-/// The settings of a node without a file.
+/// The settings of a node without a file, besides [`zk_mode_hints::DEFAULTS`].
 const LOCAL: &[(&str, &str)] = &[
     ("listeners", "PLAINTEXT://127.0.0.1:9092"),
     ("log.dirs", "./data"),
-    ("offsets.topic.replication.factor", "1"),
-    ("transaction.state.log.replication.factor", "1"),
-    ("transaction.state.log.min.isr", "1"),
     ("group.initial.rebalance.delay.ms", "0"),
 ];
 
@@ -69,13 +66,8 @@ impl ServerConfig {
         file: Option<&Path>,
         overrides: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, ConfigError> {
-        let ServerProperties {
-            mut given,
-            warnings,
-        } = match file {
-            None => local_defaults(),
-            Some(path) => file::read(path)?,
-        };
+        let properties = file.map_or_else(|| Ok(local_defaults()), file::read)?;
+        let mut given = properties.given;
         given.extend(overrides);
         name_node_both_ways(&mut given);
         if !joins(&given) {
@@ -87,7 +79,7 @@ impl ServerConfig {
         if let Some(zookeeper) = &config.zookeeper {
             zookeeper.check_broker_id()?;
         }
-        config.warnings.extend(warnings);
+        config.warnings.extend(properties.warnings);
         Ok(config)
     }
 
@@ -104,7 +96,8 @@ impl ServerConfig {
         }
     }
 
-    /// The configuration of a node without a file, for tests and tools.
+    /// The configuration of a node without a file.
+    #[cfg(test)]
     pub fn local<'a>(
         overrides: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Self, ConfigError> {
@@ -149,11 +142,9 @@ fn joins(given: &BTreeMap<String, String>) -> bool {
 }
 
 fn local_defaults() -> ServerProperties {
-    let pairs = LOCAL
-        .iter()
-        .map(|(name, value)| ((*name).into(), (*value).into()));
+    let pairs = LOCAL.iter().chain(&zk_mode_hints::DEFAULTS);
     ServerProperties {
-        given: pairs.collect(),
+        given: BTreeMap::from_iter(pairs.map(|&(name, value)| (name.into(), value.into()))),
         warnings: Vec::new(),
     }
 }
@@ -194,11 +185,8 @@ fn check_together(values: &ConfigValues) -> Result<(), ConfigError> {
     if values.count("log.cleaner.dedupe.buffer.size") / cleaners <= 1024 * 1024 {
         return reject("log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.");
     }
-    let (queued, request) = (
-        values.whole("queued.max.request.bytes"),
-        values.whole("socket.request.max.bytes"),
-    );
-    if queued > 0 && queued < request {
+    let queued = values.whole("queued.max.request.bytes");
+    if queued > 0 && queued < values.whole("socket.request.max.bytes") {
         return reject(
             "queued.max.request.bytes must be larger or equal to socket.request.max.bytes",
         );
@@ -243,24 +231,16 @@ fn check_zk_broker(
 fn read_listeners(
     values: &ConfigValues,
 ) -> Result<(Vec<ListenerEndpoint>, Vec<ListenerEndpoint>), ConfigError> {
-    let map = values
-        .text("listener.security.protocol.map")
-        .unwrap_or_default();
-    let mut protocols = listeners::parse_protocol_map(&map).map_err(ConfigError::Rejected)?;
-    let controllers: Vec<String> = values
-        .text("controller.listener.names")
-        .map(|names| {
-            names
-                .split(',')
-                .map(|name| name.trim().to_uppercase())
-                .collect()
-        })
-        .unwrap_or_default();
+    let map = values.text("listener.security.protocol.map");
+    let protocols = listeners::parse_protocol_map(&map.unwrap_or_default());
+    let mut protocols = protocols.map_err(ConfigError::Rejected)?;
+    let names = values.text("controller.listener.names");
+    let names = names.iter().flat_map(|names| names.split(','));
+    let controllers: Vec<String> = names.map(|name| name.trim().to_uppercase()).collect();
     for name in &controllers {
         // In Kafka the map may omit the listeners of controllers.
-        protocols
-            .entry(name.clone())
-            .or_insert(SecurityProtocol::Plaintext);
+        let protocol = protocols.entry(name.clone());
+        protocol.or_insert(SecurityProtocol::Plaintext);
     }
     let parse = |text: &str| -> Result<Vec<ListenerEndpoint>, ConfigError> {
         let mut found = listeners::parse(text, &protocols).map_err(|reason| {
@@ -287,23 +267,20 @@ fn read_listeners(
     Ok((bound, advertised))
 }
 
+fn names(listeners: &[ListenerEndpoint]) -> String {
+    let names: Vec<&str> = listeners.iter().map(|it| &*it.name).collect();
+    names.join(",")
+}
+
 fn check_advertised(
     bound: &[ListenerEndpoint],
     advertised: &[ListenerEndpoint],
 ) -> Result<(), ConfigError> {
-    let names = |list: &[ListenerEndpoint]| {
-        list.iter()
-            .map(|listener| listener.name.clone())
-            .collect::<Vec<_>>()
-            .join(",")
-    };
     if advertised.is_empty() {
         return reject("There must be at least one broker advertised listener.");
     }
-    if advertised
-        .iter()
-        .any(|one| !bound.iter().any(|other| other.name == one.name))
-    {
+    let is_bound = |one: &ListenerEndpoint| bound.iter().any(|other| other.name == one.name);
+    if !advertised.iter().all(is_bound) {
         return reject(format!(
             "advertised.listeners listener names must be equal to or a subset of the ones \
              defined in listeners. Found {}. The valid options based on the current \
@@ -343,27 +320,15 @@ fn inter_broker_listener(
         false => reject(format!(
             "inter.broker.listener.name must be a listener name defined in advertised.listeners. \
              The valid options based on currently configured listeners are {}",
-            advertised
-                .iter()
-                .map(|each| &*each.name)
-                .collect::<Vec<_>>()
-                .join(",")
+            names(advertised)
         )),
     }
 }
 
 fn log_dirs(values: &ConfigValues) -> Result<Vec<PathBuf>, ConfigError> {
     let given = values.given().get("log.dirs").cloned();
-    let text = given
-        .or_else(|| values.text("log.dirs"))
-        .or_else(|| values.text("log.dir"))
-        .unwrap_or_default();
-    let dirs: Vec<PathBuf> = text
-        .split(',')
-        .map(str::trim)
-        .filter(|dir| !dir.is_empty())
-        .map(PathBuf::from)
-        .collect();
+    let text = given.or_else(|| values.text("log.dir")).unwrap_or_default();
+    let dirs: Vec<PathBuf> = comma_separated(&text).map(PathBuf::from).collect();
     if dirs.is_empty() {
         return reject("At least one log directory must be defined via log.dirs or log.dir.");
     }
@@ -381,20 +346,20 @@ fn unless_negative(values: &ConfigValues, name: &str) -> Option<usize> {
 
 /// A duration; `None` if it is negative, which means no limit.
 fn unless_forever(values: &ConfigValues, name: &str) -> Option<Duration> {
-    u64::try_from(values.whole(name))
-        .ok()
-        .map(Duration::from_millis)
+    let ms = u64::try_from(values.whole(name)).ok()?;
+    Some(Duration::from_millis(ms))
 }
 
-fn node_id(values: &ConfigValues) -> BrokerId {
-    let given = [values.whole("node.id"), values.whole("broker.id")];
-    BrokerId(given.into_iter().find(|id| *id >= 0).unwrap_or(0) as i32)
+/// `node.id`, which is checked to equal `broker.id`. `None` if it is not set.
+pub(super) fn configured_id(values: &ConfigValues) -> Option<BrokerId> {
+    let id = values.whole("node.id");
+    (id >= 0).then_some(BrokerId(id as i32))
 }
 
 fn kernel_interface(values: &ConfigValues) -> Option<ring::IoInterface> {
-    match values.value("chiplog.io") {
-        ConfigValue::Text(name) if name == "io_uring" => Some(ring::IoInterface::IoUring),
-        ConfigValue::Text(name) if name == "epoll" => Some(ring::IoInterface::Epoll),
+    match &*values.text("chiplog.io")? {
+        "io_uring" => Some(ring::IoInterface::IoUring),
+        "epoll" => Some(ring::IoInterface::Epoll),
         _ => None,
     }
 }
@@ -418,8 +383,8 @@ fn build(
     let log_dirs = log_dirs(v)?;
     Ok(ServerConfig {
         warnings: warnings::all(v, &log_dirs, &replication.inter_broker_listener),
-        node_id: node_id(v),
-        zookeeper: ZooKeeperSettings::of(v)?,
+        node_id: configured_id(v).unwrap_or(BrokerId(0)),
+        zookeeper: ZooKeeperSettings::of(v, &replication.inter_broker_listener)?,
         rack: v.text("broker.rack"),
         listeners,
         advertised_listeners,

@@ -40,13 +40,11 @@ pub struct ReplicationSettings {
     pub socket_timeout: Duration,
     /// `replica.selector.class`.
     pub replica_selector: ReplicaSelector,
-    /// `controller.socket.timeout.ms`.
     pub controller_socket_timeout: Duration,
     /// `leader.replication.throttled.rate`, in bytes a second. It can only be set at run time.
     pub leader_throttled_rate: u64,
     /// `follower.replication.throttled.rate`, likewise.
     pub follower_throttled_rate: u64,
-    /// `controlled.shutdown.enable`.
     pub controlled_shutdown_enable: bool,
     /// `controlled.shutdown.max.retries`.
     pub controlled_shutdown_tries_max: usize,
@@ -56,15 +54,13 @@ pub struct ReplicationSettings {
 
 impl ReplicationSettings {
     pub(super) fn of(values: &ConfigValues, inter_broker_listener: String) -> Self {
-        let protocol = values
-            .text("inter.broker.protocol.version")
-            .unwrap_or_default();
+        let protocol = values.text("inter.broker.protocol.version");
+        let versions = InterBrokerVersions::of(&protocol.unwrap_or_default());
         let int = |name| i32::try_from(values.whole(name)).expect("an INT key");
         Self {
             inter_broker_listener,
             // Older ones are rejected in ZooKeeper mode. Standalone nodes have no other brokers.
-            request_versions: InterBrokerVersions::of(&protocol)
-                .unwrap_or(InterBrokerVersions::newest()),
+            request_versions: versions.unwrap_or(InterBrokerVersions::newest()),
             lag_time_max: values.millis("replica.lag.time.max.ms"),
             fetch_bytes_max: int("replica.fetch.max.bytes"),
             fetch_response_bytes_max: int("replica.fetch.response.max.bytes"),

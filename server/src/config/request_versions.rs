@@ -6,9 +6,7 @@
 
 use controller::metadata_version::MetadataVersion;
 
-/// The version of ControlledShutdown.
 pub const CONTROLLED_SHUTDOWN: i16 = 3;
-/// The version of WriteTxnMarkers.
 pub const WRITE_TXN_MARKERS: i16 = 1;
 /// The newest version of AlterPartition. Older controllers get an older one.
 pub const ALTER_PARTITION_MAX: i16 = 3;
@@ -20,7 +18,6 @@ pub const ADD_PARTITIONS_TO_TXN: i16 = 4;
 pub struct InterBrokerVersions {
     /// The version of Fetch. Before 13 it names topics, after that it has their ids.
     pub fetch: i16,
-    /// The version of ListOffsets.
     pub list_offsets: i16,
 }
 

@@ -15,9 +15,7 @@ pub struct ThrottledReplicas {
 /// Partitions of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ThrottledPartitions {
-    /// All of them.
     All,
-    /// These.
     These(Vec<PartitionIndex>),
 }
 
@@ -41,7 +39,6 @@ impl ThrottledPartitions {
         ThrottledPartitions::These(own.collect())
     }
 
-    /// Whether a partition is among them.
     pub fn contains(&self, partition: PartitionIndex) -> bool {
         match self {
             ThrottledPartitions::All => true,

@@ -14,11 +14,8 @@ use super::throttled_replicas::{ThrottledPartitions, ThrottledReplicas};
 /// The effective settings of a topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicSettings {
-    /// The configuration of its logs.
     pub log: LogConfig,
-    /// `min.insync.replicas`.
     pub min_insync_replicas: usize,
-    /// The conversion of records for old clients.
     pub conversion: DownConversionSettings,
     /// The replicas of this node whose replication is throttled.
     pub throttled: ThrottledReplicas,
@@ -109,20 +106,14 @@ pub fn topic_settings(
     let sources = &broker.sources();
     let topic = EffectiveTopicConfig { sources, overrides };
     let compact = topic.has_word("cleanup.policy", "compact");
-    let (age, lag) = (
-        topic.whole("segment.ms"),
-        topic.whole("max.compaction.lag.ms"),
-    );
+    let lag = topic.whole("max.compaction.lag.ms");
+    // A segment is only compacted after it is closed, so the compaction lag limits its age.
+    let age_max = if compact && lag > 0 { lag } else { i64::MAX };
     // A negative value means no limit.
     let retention_ms = topic.whole("retention.ms");
     let log = LogConfig {
         segment_bytes_max: topic.size("segment.bytes"),
-        // A segment is only compacted after it is closed, so the compaction lag limits its age.
-        segment_age_ms_max: if compact && lag > 0 {
-            age.min(lag)
-        } else {
-            age
-        },
+        segment_age_ms_max: topic.whole("segment.ms").min(age_max),
         segment_jitter_ms_max: topic.whole("segment.jitter.ms"),
         index_bytes_max: topic.size("segment.index.bytes"),
         index_interval_bytes: topic.size("index.interval.bytes"),

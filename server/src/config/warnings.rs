@@ -3,8 +3,7 @@
 
 use std::path::PathBuf;
 
-use protocol::batch::Compression;
-
+use super::coordinators::offsets_codec;
 use super::{ConfigValues, ListenerEndpoint, keys, misspelled_keys, replication, zk_mode_hints};
 
 /// All warnings. `inter_broker` is the name of the listener between brokers.
@@ -88,10 +87,7 @@ pub(super) fn unknown_control_plane(
 fn rejected_by_kafka(values: &ConfigValues, inter_broker: &str) -> Vec<String> {
     let is_member = values.text("zookeeper.connect").is_some();
     let control_plane = values.text("control.plane.listener.name");
-    let is_shared = control_plane
-        .as_ref()
-        .is_some_and(|name| name.eq_ignore_ascii_case(inter_broker));
-    let codec = u8::try_from(values.whole("offsets.topic.compression.codec")).ok();
+    let is_shared = matches!(&control_plane, Some(it) if it.eq_ignore_ascii_case(inter_broker));
     let advertised = values.given().get("advertised.listeners");
     let cases = [
         (
@@ -122,7 +118,7 @@ fn rejected_by_kafka(values: &ConfigValues, inter_broker: &str) -> Vec<String> {
             "log.cleaner.threads=0 is taken for 1; log.cleaner.enable=false stops compaction",
         ),
         (
-            codec.and_then(Compression::from_id).is_none(),
+            offsets_codec(values).is_none(),
             "offsets.topic.compression.codec is the number of no codec: offsets are not compressed",
         ),
         (

@@ -26,11 +26,8 @@ pub struct ControllerSettings {
 /// The versions of what a controller sends and writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ControlRequestVersions {
-    /// The version of LeaderAndIsr.
     pub leader_and_isr: i16,
-    /// The version of UpdateMetadata.
     pub update_metadata: i16,
-    /// The version of StopReplica.
     pub stop_replica: i16,
     /// Whether leaders learn that they were elected uncleanly (KIP-704).
     pub has_recovery_state: bool,
@@ -41,14 +38,12 @@ pub struct ControlRequestVersions {
 impl ControllerSettings {
     pub(super) fn of(values: &ConfigValues, inter_broker_listener: &str) -> Self {
         let listener = values.text("control.plane.listener.name");
+        let listener = listener.as_deref().unwrap_or(inter_broker_listener);
         let interval_s = values.count("leader.imbalance.check.interval.seconds");
         let protocol = values.text("inter.broker.protocol.version");
         Self {
             is_enabled: values.flag("chiplog.controller.enable"),
-            listener: listener
-                .as_deref()
-                .unwrap_or(inter_broker_listener)
-                .to_uppercase(),
+            listener: listener.to_uppercase(),
             balance_interval: values
                 .flag("auto.leader.rebalance.enable")
                 .then_some(Duration::from_secs(interval_s as u64)),

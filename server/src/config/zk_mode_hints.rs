@@ -33,7 +33,6 @@ pub struct ZkModeHints {
 }
 
 impl ZkModeHints {
-    /// The signs in these settings.
     pub fn of(values: &ConfigValues) -> ZkModeHints {
         ZkModeHints {
             misspelt_key: misspelled_keys::in_place_of_zookeeper_connect(values).map(str::to_owned),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use protocol::ids::BrokerId;
 
-use super::load::reject;
+use super::load::{configured_id, reject};
 use super::{ConfigError, ConfigValues, InterBrokerVersions, ZooKeeperTls};
 
 /// How a broker connects to ZooKeeper, and under which id it registers there.
@@ -32,28 +32,24 @@ pub struct ZooKeeperSettings {
 
 impl ZooKeeperSettings {
     /// Reads the settings; `None` if the node is standalone.
-    pub(super) fn of(values: &ConfigValues) -> Result<Option<Self>, ConfigError> {
+    pub(super) fn of(
+        values: &ConfigValues,
+        inter_broker: &str,
+    ) -> Result<Option<Self>, ConfigError> {
         let Some(connect) = values.text("zookeeper.connect") else {
             return Ok(None);
         };
         let session_timeout = values.millis("zookeeper.session.timeout.ms");
         let connection_timeout = values.whole_if_set("zookeeper.connection.timeout.ms");
         let connection_timeout = connection_timeout.and_then(|ms| u64::try_from(ms).ok());
-        let id = [values.whole("broker.id"), values.whole("node.id")];
         let generates_ids = values.flag("broker.id.generation.enable");
-        let listener = values
-            .text("inter.broker.listener.name")
-            .or_else(|| values.text("security.inter.broker.protocol"));
         Ok(Some(Self {
-            inter_broker_listener: listener.unwrap_or_default().to_uppercase(),
+            inter_broker_listener: inter_broker.to_uppercase(),
             connect,
             session_timeout,
             connection_timeout: connection_timeout.map_or(session_timeout, Duration::from_millis),
             requests_max: values.count("zookeeper.max.in.flight.requests"),
-            broker_id: id
-                .into_iter()
-                .find(|id| *id >= 0)
-                .map(|id| BrokerId(id as i32)),
+            broker_id: configured_id(values),
             generated_ids_above: generates_ids
                 .then_some(values.whole("reserved.broker.max.id") as i32),
             tls: ZooKeeperTls::of(values)?,

@@ -30,11 +30,8 @@ pub struct ZooKeeperTls {
 pub struct TlsStoreFile {
     /// The setting with the file's name.
     pub setting: &'static str,
-    /// The file.
     pub path: PathBuf,
-    /// Its type.
     pub format: KeyStoreFormat,
-    /// Its password.
     pub password: Option<Secret>,
 }
 
@@ -109,7 +106,8 @@ impl ZooKeeperTls {
 
 impl TlsStoreConfigKeys {
     fn file(&self, values: &ConfigValues) -> Result<Option<TlsStoreFile>, ConfigError> {
-        let Some(path) = values.text(self.location) else {
+        let (location, type_key) = (self.location, self.kind);
+        let Some(path) = values.text(location) else {
             return Ok(None);
         };
         let kind = values.text(self.kind).map(|kind| kind.to_uppercase());
@@ -118,15 +116,11 @@ impl TlsStoreConfigKeys {
             (Some("JKS" | "PKCS12"), _) | (None, Some("jks" | "p12")) => KeyStoreFormat::Java,
             (Some("PEM"), _) | (None, Some("pem")) => KeyStoreFormat::Pem,
             (Some(other), _) => {
-                return reject(format!(
-                    "{}={other}: it must be JKS, PKCS12 or PEM",
-                    self.kind
-                ));
+                return reject(format!("{type_key}={other}: it must be JKS, PKCS12 or PEM"));
             }
             (None, _) => {
                 return reject(format!(
-                    "{}={path} does not end in .jks, .p12 or .pem: set {} to JKS, PKCS12 or PEM",
-                    self.location, self.kind
+                    "{location}={path} does not end in .jks, .p12 or .pem: set {type_key} to JKS, PKCS12 or PEM"
                 ));
             }
         };
