@@ -1,6 +1,9 @@
 //! Limits the replication rate of replicas that are not in sync, so that a reassignment leaves room for
 //! clients (KIP-73).
 //!
+//! As in Kafka the rate is an average over windows, which allows bursts and forgets old bytes. The leaky
+//! bucket of `ring::rate_limiter` does neither.
+//!
 //! Must not know: clocks, and which partitions are throttled. The caller records all replicated bytes of
 //! throttled partitions, also those of in-sync replicas, which are never delayed.
 

@@ -6,8 +6,6 @@ use protocol::ids::TimestampMs;
 
 /// The current time in milliseconds since 1970.
 pub fn now_ms() -> TimestampMs {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    TimestampMs(since.as_millis() as i64)
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    TimestampMs(since.unwrap_or_default().as_millis() as i64)
 }

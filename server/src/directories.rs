@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
-use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use controller::adopt_logs::LocalLogPartition;
 use engine::config::LogConfig;
@@ -44,39 +44,33 @@ pub use standalone_period::{StandaloneMetadataLog, StandalonePeriod};
 /// Why the log directories cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum LogDirectoriesError {
-    /// A directory cannot be opened.
     #[error(transparent)]
     Directory(#[from] LogDirectoryError),
     /// A file in a directory cannot be read or written.
     #[error("{}: {source}", path.display())]
-    Io {
-        /// The directory.
-        path: PathBuf,
-        /// The error.
-        source: io::Error,
-    },
-    /// A partition has a log in two directories.
+    Io { path: PathBuf, source: io::Error },
     #[error(
         "{partition} has logs in {} and in {}: move the wrong one away and start again",
         first.display(), second.display()
     )]
     Duplicate {
-        /// The partition.
         partition: TopicPartition,
-        /// The first directory.
         first: PathBuf,
-        /// The second directory.
         second: PathBuf,
     },
-    /// The contents of the directories are inconsistent.
     #[error(transparent)]
     Rejected(#[from] DirectoryLayoutError),
+}
+
+/// Adds the path of a directory to an error.
+fn at(path: &Path) -> impl FnOnce(io::Error) -> LogDirectoriesError {
+    let path = path.to_owned();
+    move |source| LogDirectoriesError::Io { path, source }
 }
 
 /// The entries of a log in the checkpoint files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogCheckpoint {
-    /// The partition.
     pub partition: TopicPartition,
     /// The id of its log directory.
     pub directory: Uuid,
@@ -124,25 +118,14 @@ impl LogDirectories {
     pub fn of_zookeeper_broker(
         &self,
     ) -> Result<Option<Vec<LocalLogPartition>>, LogDirectoriesError> {
-        let version = |directory: &LogDirectory| Some(directory.identity()?.version);
-        if !self
-            .all
-            .iter()
-            .any(|d| version(d) == Some(MetaPropertiesVersion::V0))
-        {
+        if !self.has_zookeeper_identity() {
             return Ok(None);
         }
         // Finished moves count. Others are resolved when there is metadata.
         self.resolve_futures(&|_, _| false, &|_| None);
         let mut found = BTreeMap::new();
         for (directory, id) in self.all.iter().zip(&self.ids) {
-            let survey = directory
-                .survey()
-                .map_err(|source| LogDirectoriesError::Io {
-                    path: directory.path().to_owned(),
-                    source,
-                })?;
-            for one in survey {
+            for one in directory.survey().map_err(at(directory.path()))? {
                 let TopicPartition { topic, partition } = one.partition;
                 let key = (topic.to_string(), partition);
                 found.entry(key).or_insert_with(|| LocalLogPartition {
@@ -174,23 +157,14 @@ impl LogDirectories {
                 now: clock::now_ms(),
                 config,
             };
-            let loaded = directory
-                .rename_strays(is_stray)
-                .and_then(|()| directory.load_logs(&options));
+            let renamed = directory.rename_strays(is_stray);
+            let loaded = renamed.and_then(|()| directory.load_logs(&options));
             let loaded = loaded.or_else(|source| {
                 let path = directory.path().to_owned();
                 directory.health().fail(&source.to_string());
-                match self.fatal_failure() {
-                    Some(_) => Err(LogDirectoriesError::Io { path, source }),
-                    None => {
-                        tracing::error!(
-                            directory = %path.display(),
-                            error = %source,
-                            "log directory is offline"
-                        );
-                        Ok(DirectoryLoadResult::default())
-                    }
-                }
+                if self.fatal_failure().is_some() { return Err(LogDirectoriesError::Io { path, source }); }
+tracing::error!(directory = %path.display(), error = %source, "log directory is offline");
+Ok(DirectoryLoadResult::default())
             })?;
             for (path, error) in loaded.failed {
                 tracing::error!(
@@ -203,7 +177,7 @@ impl LogDirectories {
                     self.missing.add_unopened(partition, n);
                 }
             }
-            self.loads.lock().expect("lock poisoned")[n] += loaded.logs.len();
+            self.loads()[n] += loaded.logs.len();
             for log in loaded.logs {
                 let partition = log.topic_partition().clone();
                 if is_stray(&partition, log.topic_id()) {
@@ -243,8 +217,31 @@ impl LogDirectories {
 
     /// Whether the directory with this id has failed.
     pub fn has_failed(&self, directory: Uuid) -> bool {
-        let at = self.ids.iter().position(|id| *id == directory);
-        at.is_some_and(|n| !self.is_usable(n))
+        self.index_of(directory).is_some_and(|n| !self.is_usable(n))
+    }
+
+    fn has_zookeeper_identity(&self) -> bool {
+        let mut identities = self.all.iter().filter_map(LogDirectory::identity);
+        identities.any(|it| it.version == MetaPropertiesVersion::V0)
+    }
+
+    fn index_of(&self, directory: Uuid) -> Option<usize> {
+        self.ids.iter().position(|id| *id == directory)
+    }
+
+    /// The index of a directory whose id does not come from a client.
+    fn index_of_own(&self, directory: Uuid) -> usize {
+        let n = self.index_of(directory);
+        n.expect("the id is one of the node's directories")
+    }
+
+    fn index_holding(&self, log: &Log) -> Option<usize> {
+        let parent = log.directory().parent();
+        self.all.iter().position(|it| Some(it.path()) == parent)
+    }
+
+    fn loads(&self) -> MutexGuard<'_, Vec<usize>> {
+        self.loads.lock().expect("lock poisoned")
     }
 
     fn is_usable(&self, n: usize) -> bool {
@@ -280,7 +277,7 @@ impl LogDirectories {
         self.missing.forget(partition);
         let requested = self.take_requested(partition);
         let n = {
-            let mut loads = self.loads.lock().expect("lock poisoned");
+            let mut loads = self.loads();
             let usable = (0..self.for_partitions).filter(|n| self.is_usable(*n));
             let chosen = requested
                 .or_else(|| usable.min_by_key(|n| (self.is_stalled(*n), loads[*n])))
@@ -291,7 +288,7 @@ impl LogDirectories {
         };
         let created = self.all[n].create_log(partition, topic_id, config, clock::now_ms());
         if created.is_err() {
-            self.loads.lock().expect("lock poisoned")[n] -= 1;
+            self.loads()[n] -= 1;
         }
         created
     }
@@ -301,14 +298,14 @@ impl LogDirectories {
         let (id, partition) = (self.id_of(&log), log.topic_partition().clone());
         log.close()?;
         self.forget(id);
-        let at = self.ids.iter().position(|known| *known == id);
-        at.map_or(Ok(()), |n| self.all[n].rename_stray(&partition))
+        let n = self.index_of(id);
+        n.map_or(Ok(()), |n| self.all[n].rename_stray(&partition))
     }
 
     /// Updates the number of partitions after a log in this directory was deleted.
     pub fn forget(&self, directory: Uuid) {
-        if let Some(n) = self.ids.iter().position(|id| *id == directory) {
-            let mut loads = self.loads.lock().expect("lock poisoned");
+        if let Some(n) = self.index_of(directory) {
+            let mut loads = self.loads();
             loads[n] = loads[n].saturating_sub(1);
         }
     }
@@ -333,12 +330,7 @@ impl LogDirectories {
 
     /// The id of the directory that holds a log.
     pub fn id_of(&self, log: &Log) -> Uuid {
-        let parent = log.directory().parent();
-        let holder = self
-            .all
-            .iter()
-            .position(|directory| Some(directory.path()) == parent);
-        holder.map_or(Uuid::ZERO, |n| self.ids[n])
+        self.index_holding(log).map_or(Uuid::ZERO, |n| self.ids[n])
     }
 
     /// The high watermark of a log in `replication-offset-checkpoint` at startup, if there was one.
@@ -346,9 +338,7 @@ impl LogDirectories {
         if !self.replicas.trusts_high_watermark(log.topic_partition()) {
             return None;
         }
-        let parent = log.directory().parent();
-        let mut all = self.all.iter();
-        let directory = all.find(|directory| Some(directory.path()) == parent)?;
+        let directory = &self.all[self.index_holding(log)?];
         let found = directory.initial_checkpoint(log.topic_partition());
         found.ok()?.high_watermark // No disk access: the log is open.
     }
@@ -361,31 +351,19 @@ impl LogDirectories {
 
     /// Writes the checkpoint files of the directory with the id `of`, unless it has failed.
     pub fn write_checkpoints_in(&self, of: Uuid, logs: &[LogCheckpoint]) -> io::Result<()> {
-        let n = self.ids.iter().position(|id| *id == of);
-        if let Some(n) = n.filter(|n| self.is_usable(*n)) {
-            let (directory, id) = (&self.all[n], &self.ids[n]);
-            let unopened = self.unopened_checkpoints(n)?;
-            let here = || {
-                let of_logs = logs.iter().filter(|log| log.directory == *id);
-                of_logs.chain(&unopened)
-            };
-            let offsets = |offset: fn(&LogCheckpoint) -> Offset| -> Vec<_> {
-                here()
-                    .map(|log| (log.partition.clone(), offset(log)))
-                    .collect()
-            };
-            directory.write_recovery_points(&offsets(|log| log.recovery_point))?;
-            directory.write_high_watermarks(&offsets(|log| log.high_watermark))?;
-            let starts: Vec<_> = here()
-                .filter_map(|log| Some((log.partition.clone(), log.log_start?)))
-                .collect();
-            directory.write_log_start_offsets(&starts)?;
-            let cleaned: Vec<_> = here()
-                .filter_map(|log| Some((log.partition.clone(), log.cleaned_to?)))
-                .collect();
-            directory.write_cleaned(&cleaned)?;
-        }
-        Ok(())
+        let Some(n) = self.index_of(of).filter(|n| self.is_usable(*n)) else {
+            return Ok(());
+        };
+        let (directory, unopened) = (&self.all[n], self.unopened_checkpoints(n)?);
+        let offsets = |offset: fn(&LogCheckpoint) -> Option<Offset>| -> Vec<_> {
+            let here = logs.iter().filter(|log| log.directory == of);
+            let entry = |log: &LogCheckpoint| Some((log.partition.clone(), offset(log)?));
+            here.chain(&unopened).filter_map(entry).collect()
+        };
+        directory.write_recovery_points(&offsets(|log| Some(log.recovery_point)))?;
+        directory.write_high_watermarks(&offsets(|log| Some(log.high_watermark)))?;
+        directory.write_log_start_offsets(&offsets(|log| log.log_start))?;
+        directory.write_cleaned(&offsets(|log| log.cleaned_to))
     }
 
     /// The unchanged checkpoints of logs that could not be opened.
@@ -401,11 +379,8 @@ impl LogDirectories {
                 cleaned_to: found.cleaned_to,
             })
         };
-        self.missing
-            .unopened_in(n)
-            .into_iter()
-            .map(checkpoint)
-            .collect()
+        let unopened = self.missing.unopened_in(n);
+        unopened.into_iter().map(checkpoint).collect()
     }
 
     /// Marks the directories as shut down cleanly, as the last step of a shutdown. Directories that

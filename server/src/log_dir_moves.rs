@@ -18,7 +18,6 @@ use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
 
-use engine::TopicPartition;
 use engine::log::Log;
 use protocol::ids::{Offset, Uuid};
 use ring::BackgroundThreadPool;
@@ -60,9 +59,7 @@ pub struct LogDirMove {
 pub struct FutureLogStatus {
     /// The entry for the copy in its directory's checkpoints.
     pub checkpoint: LogCheckpoint,
-    /// The size of the copy.
     pub bytes: u64,
-    /// The log end offset of the copy.
     pub end: Offset,
 }
 
@@ -91,7 +88,6 @@ impl PartitionObserver for LogDirMoveCanceller {
 }
 
 impl LogDirMoves {
-    /// The moves of a shard.
     pub fn of(shard: &Shard) -> &LogDirMoves {
         shard.service()
     }
@@ -99,15 +95,13 @@ impl LogDirMoves {
     /// The state of every copy, with its partition.
     pub fn seen(&self) -> Vec<(Rc<Partition>, FutureLogStatus)> {
         let moves = self.all.borrow();
-        let seen = |log_move: &Rc<LogDirMove>| {
-            (log_move.partition.clone(), log_move.seen.borrow().clone())
-        };
+        let seen = |it: &Rc<LogDirMove>| (it.partition.clone(), it.seen.borrow().clone());
         moves.values().map(seen).collect()
     }
 
     /// Cancels a move. Returns its copy, unless that has become the log or is unusable.
     pub async fn cancel(&self, key: &PartitionKey) -> Option<Log> {
-        let log_move = self.all.borrow().get(key).cloned()?;
+        let log_move = self.find(key)?;
         let copy = log_move.stop().await;
         self.forget(&log_move);
         copy
@@ -120,10 +114,7 @@ impl LogDirMoves {
     fn forget(&self, ended: &Rc<LogDirMove>) {
         let mut moves = self.all.borrow_mut();
         let key = ended.partition.key;
-        if moves
-            .get(&key)
-            .is_some_and(|log_move| Rc::ptr_eq(log_move, ended))
-        {
+        if moves.get(&key).is_some_and(|it| Rc::ptr_eq(it, ended)) {
             moves.remove(&key);
             ended.partition.set_moving(false);
         }
@@ -170,16 +161,9 @@ fn begin(
 }
 
 impl LogDirMove {
-    fn topic_partition(&self) -> TopicPartition {
-        TopicPartition::new(&self.partition.topic, self.partition.key.partition)
-    }
-
     /// Takes the copy to work on it; `None` if the move is over.
     fn take(&self) -> Option<Log> {
-        match self.is_over() {
-            true => None,
-            false => self.copy.borrow_mut().take(),
-        }
+        self.copy.borrow_mut().take_if(|_| !self.is_over())
     }
 
     fn put_back(&self, shard: &Shard, copy: Log) {

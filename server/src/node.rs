@@ -12,8 +12,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use controller::config_source::BrokerConfigSources;
-use controller::image::{AdvertisedEndpoint, MetadataImage};
+use controller::image::MetadataImage;
 use controller::topics::create::NewTopicDefaults;
 use protocol::ids::{BrokerEpoch, BrokerId};
 use replication::throttle::ReplicationThrottle;
@@ -31,23 +30,17 @@ use crate::node::move_slots::LogDirMoveSlots;
 use crate::node::rejected_first_batches::RejectedFirstBatches;
 use crate::partition::offline::OfflinePartitions;
 
-/// The shared state of the node.
 pub struct Node {
-    /// The configuration.
     pub config: Arc<ServerConfig>,
     /// The number of shards.
     pub shards: usize,
-    /// This node's id.
     pub broker_id: BrokerId,
     /// Standalone or ZooKeeper mode, which decides who assigns the roles of partitions.
     pub metadata_mode: MetadataMode,
-    /// The log directories.
     pub directories: Arc<LogDirectories>,
     /// The partitions whose logs are unavailable.
     pub offline: OfflinePartitions,
-    /// The producers whose first batch was rejected.
     pub first_batches: RejectedFirstBatches,
-    /// The names of the listeners.
     pub listener_names: ListenerNames,
     /// The rate of moves between log directories.
     pub move_rate: Mutex<RateLimiter>,
@@ -57,7 +50,6 @@ pub struct Node {
     pub leader_throttle: Mutex<ReplicationThrottle>,
     /// Limits what throttled partitions fetch from leaders.
     pub follower_throttle: Mutex<ReplicationThrottle>,
-    /// The limits on connections.
     pub connection_limits: Arc<ConnectionLimits>,
     /// The memory that requests may use.
     pub memory_budget: MemoryBudget,
@@ -65,13 +57,11 @@ pub struct Node {
 
 /// The address of a broker for the clients of one listener.
 pub struct BrokerAddress {
-    /// The broker's id.
     pub id: BrokerId,
     /// The advertised host.
     pub host: String,
     /// The advertised port.
     pub port: u16,
-    /// The broker's rack.
     pub rack: Option<String>,
 }
 
@@ -106,17 +96,16 @@ impl Node {
     /// Returns the brokers that have an endpoint for the listener with this number.
     pub fn brokers_for(&self, image: &MetadataImage, listener: usize) -> Vec<BrokerAddress> {
         let name = self.listener_names.name(listener);
-        let address = |id, endpoint: &AdvertisedEndpoint, rack: &Option<String>| BrokerAddress {
-            id,
-            host: endpoint.host.clone(),
-            port: endpoint.port,
-            rack: rack.clone(),
-        };
         let brokers = image.brokers().filter(|broker| !broker.fenced);
         brokers
             .filter_map(|broker| {
                 let endpoint = broker.endpoint(&name)?;
-                Some(address(broker.id, endpoint, &broker.rack))
+                Some(BrokerAddress {
+                    id: broker.id,
+                    host: endpoint.host.clone(),
+                    port: endpoint.port,
+                    rack: broker.rack.clone(),
+                })
             })
             .collect()
     }
@@ -165,11 +154,10 @@ impl Node {
         decide: impl FnOnce(&NewTopicDefaults<'_>) -> T,
     ) -> T {
         let broker = BrokerConfigDescriber::new(&self.config, image);
-        let sources: BrokerConfigSources<'_> = broker.sources();
         decide(&NewTopicDefaults {
             partitions: self.config.num_partitions,
             replication_factor: self.config.default_replication_factor,
-            sources,
+            sources: broker.sources(),
         })
     }
 }

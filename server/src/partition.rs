@@ -45,6 +45,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
+use controller::image::PartitionImage;
+use controller::replica_directories::AssignedDirectory;
+use controller::standalone_partition_change::TopicIdPartition;
 use engine::TopicPartition;
 use engine::append::RecordError;
 use engine::log::Log;
@@ -76,6 +79,21 @@ pub struct PartitionKey {
 }
 
 impl PartitionKey {
+    pub fn new(topic_id: Uuid, partition: PartitionIndex) -> PartitionKey {
+        PartitionKey {
+            topic_id,
+            partition,
+        }
+    }
+
+    /// The entry for the metadata which says that this node's replica is in `directory`.
+    pub fn assigned_to(self, directory: Uuid) -> AssignedDirectory {
+        let (topic, index) = (self.topic_id, self.partition);
+        AssignedDirectory {
+            partition: TopicIdPartition { topic, index },
+            directory,
+        }
+    }
     /// A number that all partitions of a topic share.
     pub fn topic_number(&self) -> u64 {
         let [high, low] = [0, 8].map(|at| {
@@ -210,15 +228,9 @@ impl Partition {
     pub fn open(
         opening: OpenPartitionArgs<'_>,
         me: BrokerId,
-        metadata: &controller::image::PartitionImage,
+        metadata: &PartitionImage,
     ) -> Rc<Partition> {
-        let OpenPartitionArgs {
-            topic,
-            key,
-            mut log,
-            high_watermark,
-            settings,
-        } = opening;
+        let (key, settings, mut log) = (opening.key, opening.settings, opening.log);
         if let Some(removal) = log.take_removed_files() {
             ring::spawn(removal.run());
         }
@@ -226,17 +238,12 @@ impl Partition {
             log.begin_leader_epoch(metadata.leader_epoch);
         }
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
-        let high_watermark = high_watermark.unwrap_or(start).clamp(start, end);
+        let high_watermark = opening.high_watermark.unwrap_or(start).clamp(start, end);
+        let min_insync_replicas = settings.min_insync_replicas;
         let state = HostedPartitionState {
             log: PartitionLog::new(log),
-            role: role::role_of(
-                me,
-                metadata,
-                high_watermark,
-                end,
-                settings.min_insync_replicas,
-            ),
-            min_insync_replicas: settings.min_insync_replicas,
+            role: role::role_of(me, metadata, high_watermark, end, min_insync_replicas),
+            min_insync_replicas,
             live_brokers: Rc::default(),
             write_failures: None,
             disk_waits: DiskWaits::default(),
@@ -256,7 +263,7 @@ impl Partition {
             fetches: PendingFetches::default(),
         };
         Rc::new(Partition {
-            topic,
+            topic: opening.topic,
             key,
             state: RefCell::new(state),
             task_ended: LocalNotify::new(),
@@ -287,7 +294,6 @@ impl Partition {
         }
     }
 
-    /// Calls `call` with the log, which it may change.
     pub fn with_log<T>(&self, call: impl FnOnce(&mut Log) -> T) -> Result<T, ErrorCode> {
         match self.state.borrow_mut().log.get_mut() {
             Some(log) => Ok(call(log)),
@@ -318,8 +324,7 @@ impl Partition {
 
     /// Whether the log directory is offline.
     pub fn is_offline(&self) -> bool {
-        self.log()
-            .is_err_and(|error| error == ErrorCode::KafkaStorageError)
+        self.log().err() == Some(ErrorCode::KafkaStorageError)
     }
 
     /// Waits until `holds` returns true. It may depend on the writer, the flusher, the cleaner, the preparation

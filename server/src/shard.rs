@@ -53,14 +53,12 @@ const PRIORITY_PASS_MAX: Duration = Duration::from_secs(1);
 /// Connections are not read while this number of messages waits for a full mailbox.
 const MESSAGE_BACKLOG_MAX: usize = 256;
 
-/// The state of one shard.
 pub struct Shard {
     pub id: ShardId,
     /// The state that all shards share.
     pub node: Arc<Node>,
     /// The configuration at startup; [`Shard::live`] is the current one.
     pub config: Arc<ServerConfig>,
-    /// Sends messages to other shards.
     pub outbox: Rc<Outbox>,
     /// Admits large requests.
     pub admission: MemoryAdmission,
@@ -123,7 +121,6 @@ impl Shard {
         partitions
     }
 
-    /// Notifies the observers that topics were deleted.
     pub fn topics_deleted(&self, names: &[String]) {
         for observer in self.observers {
             observer.topics_deleted(self, names);
@@ -239,13 +236,17 @@ impl Shard {
         self.node.shards
     }
 
+    /// All shards of the node, including this one.
+    pub fn ids(&self) -> impl Iterator<Item = ShardId> + use<> {
+        (0..self.count()).map(ShardId)
+    }
+
     /// The shard that owns a partition. The partitions of a topic are assigned to shards in turn,
     /// beginning with one that depends on the topic's id.
     pub fn owner(&self, key: &PartitionKey) -> ShardId {
         owner(key, self.node.shards)
     }
 
-    /// A partition of this shard.
     pub fn partition(&self, key: &PartitionKey) -> Option<Rc<Partition>> {
         self.partitions.borrow().get(key).cloned()
     }
@@ -259,7 +260,6 @@ impl Shard {
             })
     }
 
-    /// All partitions of this shard.
     pub fn partitions(&self) -> Vec<Rc<Partition>> {
         self.partitions.borrow().values().cloned().collect()
     }

@@ -14,7 +14,7 @@ mod zk_broker;
 
 use std::borrow::Cow;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Instant;
 
@@ -102,6 +102,7 @@ struct PreparedNode {
     store: Box<dyn MetadataStore>,
     /// The ZooKeeper session and registration, in ZooKeeper mode.
     joined: Option<RegisteredZkBroker>,
+    listeners: Vec<BoundListener>,
 }
 
 /// The initial state of a shard, passed to its thread.
@@ -116,6 +117,8 @@ struct ShardSetup {
     store: Option<Box<dyn MetadataStore>>,
     /// The ZooKeeper session and registration, in ZooKeeper mode, for [`METADATA_SHARD`].
     joined: Option<RegisteredZkBroker>,
+    /// For [`METADATA_SHARD`], which accepts all connections.
+    listeners: Option<Vec<BoundListener>>,
 }
 
 /// Runs a node until SIGTERM, SIGINT or SIGHUP.
@@ -138,7 +141,7 @@ pub fn serve(config: ServerConfig) -> Result<(), ServeError> {
     if config.inline_segment_writes {
         ring::file::prefer_inline_writes();
     }
-    let (prepared, listeners) = match config.zookeeper.clone() {
+    let prepared = match config.zookeeper.clone() {
         None => standalone::prepare(config)?,
         Some(settings) => match zk_broker::prepare(&config, &settings, interface) {
             Err(ServeError::Join(JoinClusterError::Ended(signal))) => {
@@ -148,22 +151,17 @@ pub fn serve(config: ServerConfig) -> Result<(), ServeError> {
             prepared => prepared?,
         },
     };
-    run_shards(setups(prepared), listeners, interface, began)
+    run_shards(setups(prepared), interface, began)
 }
 
 fn setups(prepared: PreparedNode) -> Vec<ShardSetup> {
-    let PreparedNode {
-        node,
-        logs,
-        store,
-        mut joined,
-    } = prepared;
-    let image = store.image();
+    let (node, image) = (prepared.node, prepared.store.image());
     let (senders, mailboxes): (Vec<_>, Vec<_>) = (0..node.shards)
         .map(|_| ring::mailbox::channel(MAILBOX_MESSAGES_MAX))
         .unzip();
-    let mut store = Some(store);
-    let setups = mailboxes.into_iter().zip(logs).enumerate();
+    let (mut store, mut listeners) = (Some(prepared.store), Some(prepared.listeners));
+    let mut joined = prepared.joined;
+    let setups = mailboxes.into_iter().zip(prepared.logs).enumerate();
     setups
         .map(|(n, (mailbox, logs))| ShardSetup {
             id: ShardId(n),
@@ -174,6 +172,7 @@ fn setups(prepared: PreparedNode) -> Vec<ShardSetup> {
             mailbox,
             store: store.take_if(|_| ShardId(n) == METADATA_SHARD),
             joined: joined.take_if(|_| ShardId(n) == METADATA_SHARD),
+            listeners: listeners.take_if(|_| ShardId(n) == METADATA_SHARD),
         })
         .collect()
 }
@@ -181,19 +180,17 @@ fn setups(prepared: PreparedNode) -> Vec<ShardSetup> {
 /// Runs a thread for each shard until all have ended, or one has failed.
 fn run_shards(
     setups: Vec<ShardSetup>,
-    listeners: Vec<BoundListener>,
     interface: ring::IoInterface,
     began: Instant,
 ) -> Result<(), ServeError> {
-    let listeners = Arc::new(Mutex::new(Some(listeners)));
     let (ended, ends) = mpsc::channel();
     let mut threads = Vec::new();
     for setup in setups {
-        let (ended, listeners) = (ended.clone(), listeners.clone());
+        let ended = ended.clone();
         let thread = thread::Builder::new()
             .name(format!("shard-{}", setup.id.0))
             .spawn(move || {
-                let result = run_shard(setup, &listeners, interface, began);
+                let result = run_shard(setup, interface, began);
                 let _ = ended.send(result); // The main thread may have returned with an error.
             })
             .map_err(|source| ServeError::System {
@@ -239,8 +236,7 @@ fn abort_on_panic() {
 }
 
 fn run_shard(
-    setup: ShardSetup,
-    listeners: &Mutex<Option<Vec<BoundListener>>>,
+    mut setup: ShardSetup,
     interface: ring::IoInterface,
     began: Instant,
 ) -> Result<(), ServeError> {
@@ -252,8 +248,7 @@ fn run_shard(
         ..ring::RuntimeOptions::default()
     })?;
     runtime.block_on(async move {
-        let mut setup = setup;
-        let joined = setup.joined.take();
+        let (joined, listeners) = (setup.joined.take(), setup.listeners.take());
         let (shard, mailbox) = build(setup, joined.as_ref());
         ring::spawn(drain(shard.clone(), mailbox));
         ring::spawn(deadlines::expire_forever(shard.clone()));
@@ -262,17 +257,14 @@ fn run_shard(
         ring::spawn(retention::enforce_forever(shard.clone()));
         ring::spawn(reopen_logs::reopen_forever(shard.clone()));
         inter_broker::start(&shard);
-        if shard.id == METADATA_SHARD {
-            let listeners = listeners
-                .lock()
-                .expect("taken once")
-                .take()
-                .expect("taken once");
+        if let Some(listeners) = listeners {
             if let Some(joined) = joined {
                 ring::spawn(reregister_and_reload::watch_cluster(shard.clone(), joined));
             }
-            run_node(&shard, listeners, began).await?;
-            end_all(&shard);
+            run_node(&shard, listeners, began).await;
+            for to in shard.ids() {
+                shard.post_to(to, |there| there.ended.notify());
+            }
         }
         shard.ended.wait().await;
         Ok(())
@@ -312,27 +304,23 @@ fn build(
 }
 
 async fn drain(shard: Rc<Shard>, mut mailbox: Receiver<ShardMessage>) {
-    let mut letters = Vec::new();
+    let mut messages = Vec::new();
     loop {
-        mailbox.recv_batch(&mut letters).await;
-        for letter in letters.drain(..) {
-            letter(&shard);
+        mailbox.recv_batch(&mut messages).await;
+        for message in messages.drain(..) {
+            message(&shard);
         }
     }
 }
 
 /// Runs on the metadata shard: starts the listeners, waits for a signal and stops the node.
-async fn run_node(
-    shard: &Rc<Shard>,
-    listeners: Vec<BoundListener>,
-    began: Instant,
-) -> Result<(), ServeError> {
+async fn run_node(shard: &Rc<Shard>, listeners: Vec<BoundListener>, began: Instant) {
+    let id = shard.node.broker_id.0;
     checkpoints::start(shard);
     cleaner::start(shard);
     reconfigure::start(shard, listeners);
     tracing::info!(
-        "[KafkaServer id={}] started ({} shards, {} topics, {:.0} ms)",
-        shard.node.broker_id.0,
+        "[KafkaServer id={id}] started ({} shards, {} topics, {:.0} ms)",
         shard.count(),
         shard.image().topics().len(),
         began.elapsed().as_secs_f64() * 1000.0
@@ -344,15 +332,5 @@ async fn run_node(
         Err(error) => tracing::error!(%error, "could not wait for signals; shutting down"),
     }
     stop::stop_node(shard).await;
-    tracing::info!(
-        "[KafkaServer id={}] shut down completed",
-        shard.node.broker_id.0
-    );
-    Ok(())
-}
-
-fn end_all(shard: &Rc<Shard>) {
-    for to in 0..shard.count() {
-        shard.post_to(ShardId(to), |there| there.ended.notify());
-    }
+    tracing::info!("[KafkaServer id={id}] shut down completed");
 }

@@ -21,8 +21,8 @@ use crate::log_dir_moves::LogDirMoves;
 use crate::metadata::change::{ChangeMetadata, MetadataChangeQueue};
 use crate::node::metadata_mode::ZkBroker;
 use crate::routing::delayed_fetches::DelayedFetches;
+use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::{Shard, ShardId};
 use crate::zk;
 
 /// The time allowed to complete requests in progress.
@@ -66,7 +66,6 @@ const CLOSED_ONE_BY_ONE: usize = 32;
 /// Requests a shard to close its logs.
 struct CloseLogsShardRequest;
 
-/// The result of closing a shard's logs.
 #[derive(Default)]
 struct CloseLogsResult {
     /// All checkpoints. Those of logs that could not be closed are from before.
@@ -87,9 +86,8 @@ impl ShardRequest for CloseLogsShardRequest {
 impl CloseLogsResult {
     async fn close(&mut self, shard: &Shard, log: Log, high_watermark: Offset) {
         let checkpoint = shard.node.directories.checkpoint_of(&log, high_watermark);
-        let closed = log
-            .disk()
-            .offload(DiskCallKind::Change, move || log.close());
+        let disk = log.disk();
+        let closed = disk.offload(DiskCallKind::Change, move || log.close());
         self.add(shard, checkpoint, closed.await);
     }
 
@@ -129,10 +127,8 @@ async fn stop_shard(shard: &Rc<Shard>) -> CloseLogsResult {
     }
     let closing = logs.map(|(log, high_watermark)| {
         let checkpoint = shard.node.directories.checkpoint_of(&log, high_watermark);
-        (
-            checkpoint,
-            log.disk().offload(DiskCallKind::Sync, move || log.close()),
-        )
+        let closed = log.disk().offload(DiskCallKind::Sync, move || log.close());
+        (checkpoint, closed)
     });
     for (checkpoint, closed) in closing.collect::<Vec<_>>() {
         stopped_logs.add(shard, checkpoint, closed.await);
@@ -151,18 +147,9 @@ pub async fn stop_node(shard: &Rc<Shard>) {
             );
         }
     }
-    let drained: Vec<_> = (0..shard.count())
-        .map(|to| shard.send_request(ShardId(to), DrainConnectionsShardRequest))
-        .collect();
-    for response in drained {
-        response.await;
-    }
-    let pending: Vec<_> = (0..shard.count())
-        .map(|to| shard.send_request(ShardId(to), CloseLogsShardRequest))
-        .collect();
+    shard.broadcast(|| DrainConnectionsShardRequest).await;
     let mut stopped_logs = CloseLogsResult::default();
-    for response in pending {
-        let of_shard = response.await;
+    for of_shard in shard.broadcast(|| CloseLogsShardRequest).await {
         stopped_logs.checkpoints.extend(of_shard.checkpoints);
         stopped_logs.failed += of_shard.failed;
     }
@@ -170,12 +157,9 @@ pub async fn stop_node(shard: &Rc<Shard>) {
     let epoch = shard.node.broker_epoch(&shard.image());
     let node = shard.node.broker_id;
     let stopped = ChangeMetadata::new(move |_| {
+        let record = standalone_bootstrap::advance(node, epoch, NodeLifecycleStage::Stopped);
         Ok(MetadataDecision {
-            records: vec![standalone_bootstrap::advance(
-                node,
-                epoch,
-                NodeLifecycleStage::Stopped,
-            )],
+            records: vec![record],
             outcome: (),
         })
     });
@@ -184,25 +168,22 @@ pub async fn stop_node(shard: &Rc<Shard>) {
         stopped_logs.close(shard, log, end).await;
     }
     let directories = shard.node.directories.clone();
-    let is_zk_broker = shard.node.zk_broker().is_some();
-    let hides_loss = shard
-        .node
-        .zk_broker()
-        .is_some_and(ZkBroker::has_unreported_loss);
+    let zk_broker = shard.node.zk_broker();
+    let is_zk_broker = zk_broker.is_some();
+    let hides_loss = zk_broker.is_some_and(ZkBroker::has_unreported_loss);
     for (_, disk) in shard.node.directories.disks() {
         // Waits for checkpoints that are being written.
         disk.offload(DiskCallKind::Slow, || ()).await;
     }
     let marked = ring::offload_concurrent(move || {
         directories.write_checkpoints(&stopped_logs.checkpoints)?;
-        if stopped_logs.failed == 0 && !hides_loss {
-            if is_zk_broker {
-                directories.on_replicas_closed(&stopped_logs.checkpoints);
-            }
-            directories.mark_clean(epoch)
-        } else {
-            Ok(())
+        if stopped_logs.failed > 0 || hides_loss {
+            return Ok(());
         }
+        if is_zk_broker {
+            directories.on_replicas_closed(&stopped_logs.checkpoints);
+        }
+        directories.mark_clean(epoch)
     });
     if let Err(error) = marked.await {
         tracing::error!(

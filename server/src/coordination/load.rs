@@ -16,7 +16,6 @@ use protocol::ids::{Offset, TimestampMs};
 use protocol::legacy_record_set::{self, LegacyEntryIter};
 
 use super::{CoordinatorDriver, ShardCoordinator};
-use crate::partition::kafka_error;
 
 /// The size of a chunk. A larger batch is read whole.
 const CHUNK_BYTES: u32 = 128 << 10;
@@ -95,8 +94,7 @@ impl<C: ShardCoordinator> CoordinatorLoader<'_, C> {
             min_one_batch: true,
         };
         let read = log.read(from);
-        let read =
-            read.map_err(|error| CoordinatorLoadError::NoLog(kafka_error::of_read(&error).name()))?;
+        let read = read.map_err(|error| CoordinatorLoadError::NoLog(error.code().name()))?;
         Ok(Some(read))
     }
 

@@ -18,8 +18,7 @@ const BUSY_MAX: Duration = Duration::from_secs(1);
 impl LogDirectories {
     /// The file system of the directory with this id.
     pub fn disk_of(&self, directory: Uuid) -> Disk {
-        let n = self.ids.iter().position(|id| *id == directory);
-        self.all[n.expect("the id is one of the node's directories")].disk()
+        self.disk_at(self.index_of_own(directory))
     }
 
     /// The file system of the directory with this index.

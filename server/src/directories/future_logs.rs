@@ -33,18 +33,16 @@ impl LogDirectories {
         to: Uuid,
         config: Arc<LogConfig>,
     ) -> Result<Log, LogOpenError> {
-        let n = self.ids.iter().position(|id| *id == to);
-        let n = n.expect("the id is one of the node's directories");
+        let n = self.index_of_own(to);
         let now = clock::now_ms();
         let copy = self.all[n].create_future(partition, topic_id, config, now)?;
-        self.loads.lock().expect("lock poisoned")[n] += 1;
+        self.loads()[n] += 1;
         Ok(copy)
     }
 
     /// Writes the checkpoint of a copy in its directory, before the copy replaces the log.
     pub fn write_checkpoint_of(&self, copy: &LogCheckpoint) -> io::Result<()> {
-        let n = self.ids.iter().position(|id| *id == copy.directory);
-        let n = n.expect("the id is one of the node's directories");
+        let n = self.index_of_own(copy.directory);
         let checkpoint = PartitionCheckpoint {
             recovery_point: Some(copy.recovery_point),
             log_start: copy.log_start,
@@ -72,8 +70,7 @@ impl LogDirectories {
     /// usable.
     pub(super) fn take_requested(&self, partition: &TopicPartition) -> Option<usize> {
         let mut requested = self.requested.lock().expect("lock poisoned");
-        let to = requested.remove(partition)?;
-        let n = self.ids.iter().position(|id| *id == to)?;
+        let n = self.index_of(requested.remove(partition)?)?;
         self.is_usable(n).then_some(n)
     }
 
@@ -109,9 +106,8 @@ impl LogDirectories {
         let mut is_complete = !self.is_one_unavailable();
         let mut logs = HashSet::new();
         for directory in &self.all {
-            let here = directory
-                .rename_strays(is_stray)
-                .and_then(|()| directory.partitions());
+            let renamed = directory.rename_strays(is_stray);
+            let here = renamed.and_then(|()| directory.partitions());
             is_complete &= here.is_ok();
             logs.extend(here.unwrap_or_default());
         }
@@ -119,25 +115,23 @@ impl LogDirectories {
         for (partition, mut copies) in by_partition {
             let recorded = recorded(&partition);
             let is_recorded = |n: usize| recorded == Some(self.ids[n]);
-            let chosen = copies
-                .iter()
-                .position(|(n, _)| is_recorded(*n))
-                .unwrap_or(0);
-            let (n, chosen) = copies.swap_remove(chosen);
-            if logs.contains(&partition) {
+            let chosen = copies.iter().position(|(n, _)| is_recorded(*n));
+            let (n, chosen) = copies.swap_remove(chosen.unwrap_or(0));
+            let others = if logs.contains(&partition) {
                 kept.push((n, chosen));
-                copies
-                    .iter()
-                    .for_each(|(n, copy)| self.rename(*n, copy, PartitionDirectoryKind::Deleted));
+                PartitionDirectoryKind::Deleted
             } else if is_complete {
                 let kind = match is_recorded(n) || self.was_deleted(&partition) {
                     true => PartitionDirectoryKind::Current,
                     false => PartitionDirectoryKind::Stray,
                 };
                 self.rename(n, &chosen, kind);
-                copies
-                    .iter()
-                    .for_each(|(n, copy)| self.rename(*n, copy, PartitionDirectoryKind::Stray));
+                PartitionDirectoryKind::Stray
+            } else {
+                continue;
+            };
+            for (n, copy) in &copies {
+                self.rename(*n, copy, others);
             }
         }
         kept
@@ -155,7 +149,7 @@ impl LogDirectories {
             let of_topic = config(&copy.partition.topic);
             match self.all[n].open_future(&copy, of_topic, clock::now_ms()) {
                 Ok(log) => {
-                    self.loads.lock().expect("lock poisoned")[n] += 1;
+                    self.loads()[n] += 1;
                     opened.push((log, self.ids[n]));
                 }
                 Err(error) => {

@@ -57,17 +57,13 @@ impl LogDirectories {
 
     /// Whether a log is in one of the directories that [`LogDirectories::older_copies`] has found.
     pub fn is_in_older_copy(&self, log: &Log, older_copies: &[bool]) -> bool {
-        let mut directories = self.all.iter().zip(older_copies);
-        directories.any(|(it, is_older)| *is_older && Some(it.path()) == log.directory().parent())
+        self.index_holding(log).is_some_and(|n| older_copies[n])
     }
 
     /// Whether only Kafka, or a version without change counts, has used the directories.
     pub(super) fn have_no_count(&self) -> bool {
-        let mut files = self
-            .all
-            .iter()
-            .map(|it| ZooKeeperCheckpoint::read(it.path()));
-        files.all(|file| matches!(file, Ok(None)))
+        let mut paths = self.all.iter().map(LogDirectory::path);
+        paths.all(|path| matches!(ZooKeeperCheckpoint::read(path), Ok(None)))
     }
 
     /// Writes to the directory with this index, unless it has failed. Returns false after an error, which is logged.

@@ -5,7 +5,7 @@
 //! earlier one, so that an unmounted disk is not mistaken for a new one.
 
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use engine::{
     DirectoryContents, MetaProperties, MetaPropertiesVersion, MetadataLogFiles, TopicPartition,
@@ -18,7 +18,6 @@ const NAMED_MAX: usize = 3;
 /// A configured directory and its contents.
 #[derive(Clone, Debug)]
 pub struct ScannedDirectory {
-    /// The path in the configuration.
     pub path: PathBuf,
     /// `None` if the path does not exist; an error if it cannot be read.
     pub contents: Result<Option<DirectoryContents>, String>,
@@ -27,7 +26,6 @@ pub struct ScannedDirectory {
 /// The configured directories and their contents.
 #[derive(Clone, Debug)]
 pub struct DirectoryScan {
-    /// `node.id`.
     pub node: BrokerId,
     /// The directories of `log.dirs`, followed by `metadata.log.dir` if that is not one of them.
     pub directories: Vec<ScannedDirectory>,
@@ -51,7 +49,6 @@ pub struct MetadataLogLocation {
 /// Why the node does not start. No directory was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DirectoryLayoutError {
-    /// Two names refer to one directory.
     #[error("{first} and {second} are the same directory: name it once in log.dirs")]
     SameDirectory { first: String, second: String },
     /// A directory would be mistaken for a partition of the other.
@@ -63,7 +60,6 @@ pub enum DirectoryLayoutError {
          cluster, you can also remove the file: it is created again from the logs"
     )]
     DamagedIdentity(String),
-    /// A directory belongs to another node.
     #[error(
         "{path} belongs to node {found} of cluster {cluster}, not to node {node}: check node.id \
          (broker.id) and log.dirs. Nothing was changed"
@@ -74,7 +70,6 @@ pub enum DirectoryLayoutError {
         cluster: String,
         node: BrokerId,
     },
-    /// The directories belong to two clusters.
     #[error(
         "{first} belongs to cluster {first_cluster}, {second} to cluster {second_cluster}: check \
          log.dirs. Nothing was changed"
@@ -105,7 +100,6 @@ pub enum DirectoryLayoutError {
          be opened. Repair what the errors above name, or move it out of log.dirs"
     )]
     IncompleteReturn,
-    /// The directory belongs to a broker of another cluster.
     #[error(
         "{path} belongs to cluster {found}, but zookeeper.connect leads to cluster {cluster}: check \
          zookeeper.connect, also its path, and log.dirs. Nothing was changed"
@@ -135,7 +129,6 @@ pub enum DirectoryLayoutError {
          docs/log_directories.md for what to do"
     )]
     DamagedMetadataLog(String),
-    /// There was a cluster, but its metadata log is missing.
     #[error(
         "no log directory has the cluster's metadata log (__cluster_metadata-0), but there was a \
          cluster: {0}. Nothing was changed. Is a disk not mounted, or a directory missing in \
@@ -168,7 +161,6 @@ pub enum DirectoryLayoutError {
     /// The topics of a ZooKeeper broker cannot be adopted while a directory is missing.
     #[error("{0}")]
     Absent(DirectoriesDescription),
-    /// No directory is left for partitions.
     #[error("no log directory can be used: {0}")]
     NoneUsable(DirectoriesDescription),
 }
@@ -231,6 +223,11 @@ impl DirectoryScan {
         })
     }
 
+    pub(super) fn has_zookeeper_identity(&self) -> bool {
+        let mut directories = self.directories.iter();
+        directories.any(ScannedDirectory::is_of_zookeeper)
+    }
+
     /// Whether a directory is empty or unreadable, as if its disk were not mounted.
     fn one_may_be_missing(&self) -> bool {
         self.directories.iter().any(ScannedDirectory::is_empty)
@@ -239,12 +236,8 @@ impl DirectoryScan {
 
     /// Describes the contents of each directory.
     pub fn describe(&self) -> DirectoriesDescription {
-        let all: Vec<_> = self
-            .directories
-            .iter()
-            .map(ScannedDirectory::describe)
-            .collect();
-        DirectoriesDescription(all.join("; "))
+        let all = self.directories.iter().map(ScannedDirectory::describe);
+        DirectoriesDescription(all.collect::<Vec<_>>().join("; "))
     }
 
     pub(super) fn reject_overlaps(&self) -> Result<(), DirectoryLayoutError> {
@@ -274,12 +267,8 @@ impl DirectoryScan {
     fn common_cluster_id(&self) -> Result<Option<String>, DirectoryLayoutError> {
         let mut known: Option<(&ScannedDirectory, &str)> = None;
         for directory in &self.directories {
-            let identity = match directory.found().and_then(|found| found.identity.as_ref()) {
-                None => continue,
-                Some(Err(reason)) => {
-                    return Err(DirectoryLayoutError::DamagedIdentity(reason.clone()));
-                }
-                Some(Ok(identity)) => identity,
+            let Some(identity) = directory.checked_identity()? else {
+                continue;
             };
             if let Some(found) = identity.node_id.filter(|found| *found != self.node) {
                 return Err(DirectoryLayoutError::OtherNode {
@@ -326,18 +315,14 @@ impl DirectoryScan {
                 false => Ok(()),
             };
         }
-        if !of_a_cluster.all(|directory| directory.version() == Some(MetaPropertiesVersion::V0)) {
+        if !of_a_cluster.all(ScannedDirectory::is_of_zookeeper) {
             return Err(DirectoryLayoutError::NoMetadataLog(self.describe()));
         }
-        match log_dirs
-            .iter()
-            .all(|directory| directory.version().is_some())
-        {
-            true => Ok(()),
-            false => Err(DirectoryLayoutError::IncompleteZooKeeperBroker(
-                self.describe(),
-            )),
+        if log_dirs.iter().all(|it| it.version().is_some()) {
+            return Ok(());
         }
+        let found = self.describe();
+        Err(DirectoryLayoutError::IncompleteZooKeeperBroker(found))
     }
 }
 
@@ -352,6 +337,18 @@ impl ScannedDirectory {
         self.found()?.identity.as_ref()?.as_ref().ok()
     }
 
+    /// Like [`Self::identity`], but an invalid file is an error.
+    pub(super) fn checked_identity(&self) -> Result<Option<&MetaProperties>, DirectoryLayoutError> {
+        let read = self.found().and_then(|found| found.identity.as_ref());
+        let read = read.map(Result::as_ref).transpose();
+        read.map_err(|reason| DirectoryLayoutError::DamagedIdentity(reason.clone()))
+    }
+
+    /// Whether `meta.properties` has the version that brokers with ZooKeeper write.
+    pub(super) fn is_of_zookeeper(&self) -> bool {
+        self.version() == Some(MetaPropertiesVersion::V0)
+    }
+
     /// Whether the directory can be read and contains nothing of a node.
     pub fn is_empty(&self) -> bool {
         let contents = self.contents.as_ref();
@@ -363,7 +360,7 @@ impl ScannedDirectory {
         self.real_path() == other.real_path()
     }
 
-    pub(super) fn version(&self) -> Option<MetaPropertiesVersion> {
+    fn version(&self) -> Option<MetaPropertiesVersion> {
         Some(self.identity()?.version)
     }
 
@@ -386,10 +383,8 @@ impl ScannedDirectory {
 
     fn is_like_a_partition_of(&self, outer: &ScannedDirectory) -> bool {
         let path = self.real_path();
-        let below = path
-            .strip_prefix(outer.real_path())
-            .unwrap_or(Path::new(""));
-        let first = below.components().next();
+        let below = path.strip_prefix(outer.real_path()).ok();
+        let first = below.and_then(|below| below.components().next());
         let name = first.and_then(|first| first.as_os_str().to_str());
         name.is_some_and(|name| TopicPartition::from_directory_name(name).is_some())
     }

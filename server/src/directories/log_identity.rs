@@ -5,9 +5,8 @@
 use std::collections::HashMap;
 use std::path::PathBuf;
 
-use engine::directory::LogDirectory;
+use engine::TopicPartition;
 use engine::log::Log;
-use engine::{MetaPropertiesVersion, TopicPartition};
 use protocol::ids::Uuid;
 
 use super::{LogDirectories, LogDirectoriesError};
@@ -22,9 +21,8 @@ impl LogDirectories {
     ) -> Result<(), LogDirectoriesError> {
         let mut found: HashMap<TopicPartition, PathBuf> = HashMap::new();
         for directory in &self.all {
-            let partitions = directory
-                .rename_strays(is_stray)
-                .and_then(|()| directory.partitions());
+            let renamed = directory.rename_strays(is_stray);
+            let partitions = renamed.and_then(|()| directory.partitions());
             for partition in partitions.unwrap_or_default() {
                 let second = directory.path().join(partition.to_string());
                 if let Some(first) = found.insert(partition.clone(), second.clone()) {
@@ -42,27 +40,17 @@ impl LogDirectories {
     /// The topic ids in the logs, as far as they can be read.
     pub fn topic_ids(&self, older_copies: &[bool]) -> Vec<(TopicPartition, Uuid)> {
         // An older copy may have the logs of a deleted topic.
-        let current = self
-            .all
-            .iter()
-            .zip(older_copies)
-            .filter(|(_, is_older)| !**is_older);
+        let directories = self.all.iter().zip(older_copies);
+        let current = directories.filter(|(_, is_older)| !**is_older);
         let surveys = current.filter_map(|(directory, _)| directory.survey().ok());
-        let found = surveys.flatten();
-        found
-            .filter_map(|log| Some((log.partition, log.topic_id?)))
-            .collect()
+        let ids = surveys.flatten().map(|log| (log.partition, log.topic_id));
+        ids.filter_map(|(name, id)| Some((name, id?))).collect()
     }
 
     /// Writes the topic id of a log that has none, after a crash or an upgrade from an older Kafka.
     /// Directories of a ZooKeeper broker are not changed, since their topics may have other ids.
     pub fn restore_topic_id(&self, log: &mut Log, topic_id: Uuid) {
-        let of_zookeeper = |directory: &LogDirectory| {
-            directory
-                .identity()
-                .is_some_and(|identity| identity.version == MetaPropertiesVersion::V0)
-        };
-        if log.topic_id().is_some() || topic_id.is_zero() || self.all.iter().any(of_zookeeper) {
+        if log.topic_id().is_some() || topic_id.is_zero() || self.has_zookeeper_identity() {
             return;
         }
         match log.restore_topic_id(topic_id) {

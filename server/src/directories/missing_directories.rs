@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use controller::image::MetadataImage;
 use controller::replica_directories::directory_of;
 use engine::TopicPartition;
-use protocol::ids::{BrokerId, PartitionIndex, Uuid};
+use protocol::ids::{BrokerId, Uuid};
 
 /// The directories in use, and what the operator configured.
 pub struct PresentDirectories<'a> {
@@ -23,7 +23,6 @@ pub struct PresentDirectories<'a> {
     pub lost: &'a [Uuid],
 }
 
-/// The missing directories.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct MissingDirectories {
     /// The ids of missing directories that may contain logs.
@@ -44,7 +43,7 @@ pub fn absent(
     let mut without_log: BTreeMap<Option<Uuid>, Vec<String>> = BTreeMap::new();
     for topic in image.topics() {
         for (index, state) in &topic.partitions {
-            let partition = TopicPartition::new(&topic.name, PartitionIndex(index.0));
+            let partition = TopicPartition::new(&topic.name, *index);
             if state.replicas.contains(&node) && !present.logs.contains(&partition) {
                 let directory = directory_of(state, node);
                 let partitions = without_log.entry(directory).or_default();
@@ -74,7 +73,6 @@ pub fn absent(
 }
 
 impl MissingDirectories {
-    /// Whether nothing is missing.
     pub fn is_empty(&self) -> bool {
         self.partitions.is_empty()
     }
@@ -85,7 +83,7 @@ mod tests {
     use super::*;
     use controller::record::{MetadataRecord, PartitionRecord, TopicRecord};
     use controller::standalone_bootstrap::{NodeRegistration, register};
-    use protocol::ids::BrokerEpoch;
+    use protocol::ids::{BrokerEpoch, PartitionIndex};
 
     const NODE: BrokerId = BrokerId(1);
     const A: Uuid = Uuid([0xa; 16]);

@@ -40,19 +40,18 @@ pub(super) struct MissingLogs {
     uncreated: Mutex<HashSet<(TopicPartition, Uuid)>>,
 }
 
-impl UnopenedLog {
-    /// Returns the directory, and whether the log is to be retried now.
-    fn begin_retry_if_due(&mut self) -> (usize, bool) {
-        let is_due = Instant::now() >= self.next;
-        if is_due {
-            self.next = Instant::now() + self.wait;
-            self.wait = (self.wait * 2).min(REOPEN_WAIT_MAX);
-        }
-        (self.directory, is_due)
-    }
-}
-
 impl MissingLogs {
+    /// Returns the directory of a log that could not be opened, and whether the log is to be retried now.
+    fn begin_retry_if_due(&self, partition: &TopicPartition) -> Option<(usize, bool)> {
+        let mut unopened = self.unopened();
+        let log = unopened.get_mut(partition)?;
+        let is_due = Instant::now() >= log.next;
+        if is_due {
+            log.next = Instant::now() + log.wait;
+            log.wait = (log.wait * 2).min(REOPEN_WAIT_MAX);
+        }
+        Some((log.directory, is_due))
+    }
     /// Records that a log in the directory with this index could not be opened.
     pub(super) fn add_unopened(&self, partition: TopicPartition, directory: usize) {
         let log = UnopenedLog {
@@ -84,24 +83,18 @@ impl MissingLogs {
 
     /// Whether the directory with this index has logs that could not be opened.
     pub(super) fn has_unopened(&self, directory: usize) -> bool {
-        self.unopened()
-            .values()
-            .any(|log| log.directory == directory)
+        !self.unopened_in(directory).is_empty()
     }
 
     /// Whether the log of a partition is in the directory with this index, and could not be opened.
     pub(super) fn is_unopened_in(&self, partition: &TopicPartition, directory: usize) -> bool {
-        self.unopened()
-            .get(partition)
-            .is_some_and(|log| log.directory == directory)
+        self.unopened().get(partition).map(|log| log.directory) == Some(directory)
     }
 
     /// Returns the logs in the directory with this index that could not be opened.
     pub(super) fn unopened_in(&self, directory: usize) -> Vec<TopicPartition> {
         let unopened = self.unopened();
-        let here = unopened
-            .iter()
-            .filter(|(_, log)| log.directory == directory);
+        let here = unopened.iter().filter(|(_, it)| it.directory == directory);
         here.map(|(partition, _)| partition.clone()).collect()
     }
 
@@ -124,12 +117,9 @@ impl LogDirectories {
         config: Arc<LogConfig>,
     ) -> Result<Log, LogOpenError> {
         let is_unopened = self.missing.unopened().contains_key(partition);
-        let is_uncreated = self
-            .missing
-            .uncreated()
-            .contains(&(partition.clone(), topic_id));
-        let may_be_elsewhere = self.incomplete || self.failed_count() > 0;
-        if is_unopened || (may_be_elsewhere && !is_uncreated) {
+        let log = (partition.clone(), topic_id);
+        let is_uncreated = self.missing.uncreated().contains(&log);
+        if is_unopened || (self.is_one_unavailable() && !is_uncreated) {
             let why = "its log cannot be opened, or may be in an unavailable directory";
             return Err(unavailable(partition, why));
         }
@@ -144,12 +134,7 @@ impl LogDirectories {
         topic_id: Uuid,
         config: Arc<LogConfig>,
     ) -> Result<Log, LogOpenError> {
-        let unopened = self
-            .missing
-            .unopened()
-            .get_mut(partition)
-            .map(UnopenedLog::begin_retry_if_due);
-        let Some((n, is_due)) = unopened else {
+        let Some((n, is_due)) = self.missing.begin_retry_if_due(partition) else {
             return self.create_missing_log(partition, topic_id, config);
         };
         if !is_due || !self.is_usable(n) {
@@ -160,7 +145,7 @@ impl LogDirectories {
         let mut log = log.ok_or_else(|| unavailable(partition, "its log no longer exists"))?;
         self.restore_topic_id(&mut log, topic_id);
         self.missing.unopened().remove(partition);
-        self.loads.lock().expect("lock poisoned")[n] += 1;
+        self.loads()[n] += 1;
         Ok(log)
     }
 }

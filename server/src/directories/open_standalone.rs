@@ -6,8 +6,7 @@
 //! All functions block on the disk. Invariant: a failed start creates no `meta.properties`, unless
 //! the metadata log exists.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
-use std::io;
+use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
@@ -21,7 +20,7 @@ use engine::{
     DirectoryContents, LogOpenError, MetaProperties, MetaPropertiesVersion, TopicPartition,
     identity_file,
 };
-use protocol::ids::{PartitionIndex, Uuid};
+use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
 use super::locate_metadata_log::{
     DirectoriesDescription, DirectoryLayoutError, DirectoryScan, MetadataLogLocation,
@@ -29,7 +28,7 @@ use super::locate_metadata_log::{
 };
 use super::missing_directories::{MissingDirectories, PresentDirectories, absent};
 use super::missing_logs::MissingLogs;
-use super::{LogDirectories, LogDirectoriesError};
+use super::{LogDirectories, LogDirectoriesError, at};
 use crate::clock;
 use crate::config::ServerConfig;
 use crate::config::zk_mode_hints::ZkModeHints;
@@ -87,7 +86,6 @@ impl StandaloneDirectoryOpener {
         Ok(opening)
     }
 
-    /// The cluster id.
     pub fn cluster_id(&self) -> &str {
         &self.cluster_id
     }
@@ -114,11 +112,7 @@ impl StandaloneDirectoryOpener {
         let absent = self.absent(config, image, &ids);
         if !absent.is_empty() {
             let what = self.describe_absent(&absent);
-            let is_of_zookeeper = |one: &ScannedDirectory| {
-                let identity = one.identity();
-                identity.is_some_and(|identity| identity.version == MetaPropertiesVersion::V0)
-            };
-            if self.survey.directories.iter().any(is_of_zookeeper) {
+            if self.survey.has_zookeeper_identity() {
                 // Only topics that are found are adopted: those in the missing directory would be
                 // deleted.
                 return Err(DirectoryLayoutError::Absent(what).into());
@@ -126,25 +120,24 @@ impl StandaloneDirectoryOpener {
             tracing::error!("{what}");
         }
         for n in 0..self.opened.len() {
-            if self.opened[n].is_none()
-                && self.survey.directories[n].is_empty()
-                && absent.is_empty()
-            {
+            let is_new = self.opened[n].is_none() && self.survey.directories[n].is_empty();
+            if is_new && absent.is_empty() {
                 self.open(n)?;
                 ids.insert(n, random_uuid());
             }
         }
-        if self.opened[..self.survey.log_dirs]
-            .iter()
-            .all(Option::is_none)
-        {
+        let for_partitions = &self.opened[..self.survey.log_dirs];
+        if for_partitions.iter().all(Option::is_none) {
             return Err(DirectoryLayoutError::NoneUsable(self.survey.describe()).into());
         }
         let metadata = self.decision.metadata;
         let others = (0..self.opened.len()).filter(|n| *n != metadata);
         for n in std::iter::once(metadata).chain(others) {
             if let Some(directory) = &self.opened[n] {
-                self.claim(directory, config, ids[&n])?;
+                let found = directory.identity();
+                let version = found.map_or(MetaPropertiesVersion::V1, |it| it.version);
+                let (cluster_id, id) = (&self.cluster_id, Some(ids[&n]));
+                claim(directory, version, config.node_id, cluster_id, id)?;
             }
         }
         Ok(self.into_directories(&ids, absent))
@@ -203,9 +196,7 @@ impl StandaloneDirectoryOpener {
         let opened = || self.opened.iter().enumerate();
         let opened = || opened().filter_map(|(n, directory)| Some((n, directory.as_ref()?)));
         for (n, directory) in opened() {
-            let own = directory
-                .identity()
-                .and_then(|identity| identity.directory_id);
+            let own = directory.identity().and_then(|it| it.directory_id);
             // A copied meta.properties has the id of the original.
             if let Some(own) = own.filter(|own| !ids.values().any(|known| known == own)) {
                 ids.insert(n, own);
@@ -228,10 +219,8 @@ impl StandaloneDirectoryOpener {
             if directory.identity().is_none() && !self.decision.is_new {
                 let file = identity_file(directory.path()).display().to_string();
                 if n != self.decision.metadata && of_cluster.is_empty() {
-                    let found = self.survey.directories[n].describe();
-                    return Err(
-                        DirectoryLayoutError::UnknownLogs(DirectoriesDescription(found)).into(),
-                    );
+                    let found = DirectoriesDescription(self.survey.directories[n].describe());
+                    return Err(DirectoryLayoutError::UnknownLogs(found).into());
                 }
                 tracing::warn!(
                     %file,
@@ -295,33 +284,30 @@ impl StandaloneDirectoryOpener {
             summarize(&absent.partitions)
         ))
     }
+}
 
-    /// Writes the node's identity into a directory where it is missing or incomplete.
-    fn claim(
-        &self,
-        directory: &LogDirectory,
-        config: &ServerConfig,
-        id: Uuid,
-    ) -> Result<(), LogDirectoriesError> {
-        let identity = directory.identity();
-        let claimed = MetaProperties {
-            version: identity
-                .as_ref()
-                .map_or(MetaPropertiesVersion::V1, |found| found.version),
-            node_id: Some(config.node_id),
-            cluster_id: Some(self.cluster_id.clone()),
-            directory_id: Some(id),
-            others: identity
-                .as_ref()
-                .map_or_else(BTreeMap::new, |found| found.others.clone()),
-        };
-        if identity.as_ref() == Some(&claimed) {
-            return Ok(());
-        }
-        directory
-            .write_identity(&claimed)
-            .map_err(at(directory.path()))
+/// Writes the node's identity into a directory where it is missing or incomplete.
+pub(super) fn claim(
+    directory: &LogDirectory,
+    version: MetaPropertiesVersion,
+    node: BrokerId,
+    cluster_id: &str,
+    directory_id: Option<Uuid>,
+) -> Result<(), LogDirectoriesError> {
+    let identity = directory.identity();
+    let others = identity.as_ref().map(|found| found.others.clone());
+    let claimed = MetaProperties {
+        version,
+        node_id: Some(node),
+        cluster_id: Some(cluster_id.to_owned()),
+        directory_id,
+        others: others.unwrap_or_default(),
+    };
+    if identity.as_ref() == Some(&claimed) {
+        return Ok(());
     }
+    let written = directory.write_identity(&claimed);
+    written.map_err(at(directory.path()))
 }
 
 /// Reads the contents of every configured directory.
@@ -330,13 +316,10 @@ pub(super) fn survey(config: &ServerConfig) -> DirectoryScan {
         path: path.to_owned(),
         contents: DirectoryContents::read(path).map_err(|error| error.to_string()),
     };
-    let mut directories: Vec<ScannedDirectory> =
-        config.log_dirs.iter().map(|path| look(path)).collect();
+    let mut directories: Vec<_> = config.log_dirs.iter().map(|path| look(path)).collect();
     let metadata_log_dir = config.metadata_log_dir.as_ref().map(|path| {
         let configured = look(path);
-        let listed = directories
-            .iter()
-            .position(|one| one.is_same_as(&configured));
+        let listed = directories.iter().position(|it| it.is_same_as(&configured));
         listed.unwrap_or_else(|| {
             directories.push(configured);
             directories.len() - 1
@@ -348,9 +331,4 @@ pub(super) fn survey(config: &ServerConfig) -> DirectoryScan {
         log_dirs: config.log_dirs.len(),
         metadata_log_dir,
     }
-}
-
-pub(super) fn at(path: &Path) -> impl FnOnce(io::Error) -> LogDirectoriesError {
-    let path = path.to_owned();
-    move |source| LogDirectoriesError::Io { path, source }
 }

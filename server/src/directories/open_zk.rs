@@ -3,18 +3,17 @@
 //!
 //! All functions block on the disk. Nothing is changed if the directories do not belong to the cluster.
 
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use controller::zk_broker::LastSeenZkState;
 use engine::directory::{LogDirectory, LogDirectoryError};
 use engine::{MetaProperties, MetaPropertiesVersion, MetadataLogFiles};
-use protocol::ids::{BrokerId, Uuid};
+use protocol::ids::BrokerId;
 
 use super::last_seen_zk_state;
 use super::locate_metadata_log::{DirectoryLayoutError, DirectoryScan, ScannedDirectory};
 use super::missing_logs::MissingLogs;
-use super::open_standalone::{at, survey};
+use super::open_standalone::{claim, survey};
 use super::{LogDirectories, LogDirectoriesError, StandaloneMetadataLog};
 use crate::config::ServerConfig;
 use crate::entropy::random_uuid;
@@ -48,12 +47,8 @@ impl ZkDirectoryOpener {
     /// The cluster that the configured directories name, if one does.
     pub fn cluster_id(config: &ServerConfig) -> Option<String> {
         let survey = survey(config);
-        let found = survey
-            .directories
-            .iter()
-            .filter_map(ScannedDirectory::found);
-        let mut identities = found.filter_map(|found| found.identity.clone()?.ok());
-        identities.find_map(|identity| identity.cluster_id)
+        let mut directories = survey.directories.iter();
+        directories.find_map(|it| it.identity()?.cluster_id.clone())
     }
 
     /// The id that the broker had before, if there is one.
@@ -63,9 +58,8 @@ impl ZkDirectoryOpener {
 
     /// The metadata log, if the broker has run as a standalone node since it was last in the cluster.
     pub fn standalone_metadata_log(&self, cluster_id: &str) -> Option<StandaloneMetadataLog> {
-        let directories = || self.survey.directories.iter();
-        let was_member = directories().any(|it| it.version() == Some(MetaPropertiesVersion::V0));
-        let mut of_cluster = directories().filter(|it| {
+        let was_member = self.survey.has_zookeeper_identity();
+        let mut of_cluster = self.survey.directories.iter().filter(|it| {
             let own = it.identity().and_then(|found| found.cluster_id.as_ref());
             was_member && own.is_none_or(|id| id == cluster_id)
         });
@@ -104,12 +98,13 @@ impl ZkDirectoryOpener {
         let mut all = Vec::new();
         let mut ids = Vec::new();
         for (found, opened) in self.survey.directories.iter().zip(self.locked) {
-            let claimed = opened
-                .map_err(LogDirectoriesError::from)
-                .and_then(|directory| {
-                    let directory_id = Self::claim(&directory, cluster_id, id)?;
-                    Ok((directory, directory_id))
-                });
+            let opened = opened.map_err(LogDirectoriesError::from);
+            let claimed = opened.and_then(|directory| {
+                // The id of the directory is only written if the file has one.
+                let own = directory.identity().and_then(|found| found.directory_id);
+                claim(&directory, MetaPropertiesVersion::V0, id, cluster_id, own)?;
+                Ok((directory, own.unwrap_or_else(random_uuid)))
+            });
             match claimed {
                 Ok((directory, directory_id)) => {
                     all.push(directory);
@@ -142,31 +137,6 @@ impl ZkDirectoryOpener {
             all,
         })
     }
-
-    /// Writes the broker's identity if it is missing. Returns the id of the directory, which is only
-    /// written if the file has one.
-    fn claim(
-        directory: &LogDirectory,
-        cluster_id: &str,
-        id: BrokerId,
-    ) -> Result<Uuid, LogDirectoriesError> {
-        let identity = directory.identity();
-        let directory_id = identity.as_ref().and_then(|found| found.directory_id);
-        let claimed = MetaProperties {
-            version: MetaPropertiesVersion::V0,
-            node_id: Some(id),
-            cluster_id: Some(cluster_id.to_owned()),
-            directory_id,
-            others: identity
-                .as_ref()
-                .map_or_else(BTreeMap::new, |found| found.others.clone()),
-        };
-        if identity.as_ref() != Some(&claimed) {
-            let written = directory.write_identity(&claimed);
-            written.map_err(at(directory.path()))?;
-        }
-        Ok(directory_id.unwrap_or_else(random_uuid))
-    }
 }
 
 impl DirectoryScan {
@@ -180,19 +150,12 @@ impl DirectoryScan {
         self.reject_overlaps()?;
         let mut known = configured;
         // Such a node has kept the id of its cluster, and may return to it.
-        let mut directories = self.directories.iter();
-        let was_member = directories.any(|it| it.version() == Some(MetaPropertiesVersion::V0));
+        let was_member = self.has_zookeeper_identity();
         for directory in &self.directories[..self.log_dirs] {
             let Some(found) = directory.found() else {
                 continue;
             };
-            let identity = match &found.identity {
-                Some(Err(reason)) => {
-                    return Err(DirectoryLayoutError::DamagedIdentity(reason.clone()));
-                }
-                Some(Ok(identity)) => Some(identity),
-                None => None,
-            };
+            let identity = directory.checked_identity()?;
             let is_standalone = identity.is_some_and(|it| it.version == MetaPropertiesVersion::V1)
                 || !matches!(found.metadata_log, MetadataLogFiles::None);
             if is_standalone && !was_member {
@@ -201,7 +164,7 @@ impl DirectoryScan {
             let Some(identity) = identity else {
                 continue;
             };
-            self.check_cluster(directory, identity, cluster_id)?;
+            check_cluster(directory, identity, cluster_id)?;
             match (identity.node_id, known) {
                 (Some(found), Some(node)) if found != node => {
                     return Err(DirectoryLayoutError::OtherNode {
@@ -216,27 +179,25 @@ impl DirectoryScan {
         }
         Ok(known)
     }
+}
 
-    fn check_cluster(
-        &self,
-        directory: &ScannedDirectory,
-        identity: &MetaProperties,
-        cluster_id: Option<&str>,
-    ) -> Result<(), DirectoryLayoutError> {
-        match (identity.cluster_id.as_deref(), cluster_id) {
-            (Some(found), Some(cluster)) if found != cluster => {
-                Err(DirectoryLayoutError::OtherZooKeeperCluster {
-                    path: directory.name(),
-                    found: found.to_owned(),
-                    cluster: cluster.to_owned(),
-                })
-            }
-            (Some(found), None) => Err(DirectoryLayoutError::EmptyZooKeeper {
-                path: directory.name(),
-                found: found.to_owned(),
-            }),
-            _ => Ok(()),
-        }
+fn check_cluster(
+    directory: &ScannedDirectory,
+    identity: &MetaProperties,
+    cluster_id: Option<&str>,
+) -> Result<(), DirectoryLayoutError> {
+    let Some(found) = identity.cluster_id.clone() else {
+        return Ok(());
+    };
+    let path = directory.name();
+    match cluster_id.map(str::to_owned) {
+        Some(cluster) if cluster == found => Ok(()),
+        Some(cluster) => Err(DirectoryLayoutError::OtherZooKeeperCluster {
+            path,
+            found,
+            cluster,
+        }),
+        None => Err(DirectoryLayoutError::EmptyZooKeeper { path, found }),
     }
 }
 

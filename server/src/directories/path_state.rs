@@ -43,10 +43,7 @@ impl LogDirectories {
     /// Returns the state of the configured directories.
     pub fn states(&self, paths: &[PathBuf]) -> Vec<LogDirDescription> {
         let state = |path: &PathBuf| {
-            let at = self
-                .all
-                .iter()
-                .position(|directory| directory.path() == path);
+            let at = self.all.iter().position(|it| it.path() == path);
             let at = at.filter(|n| self.is_usable(*n));
             let usable = at.and_then(|n| match self.all[n].disk_space() {
                 Ok(space) => Some((self.ids[n], space)),

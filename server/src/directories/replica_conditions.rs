@@ -8,11 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use controller::image;
+use controller::image::PartitionImage;
 use controller::zk_broker::{LogAtStartup, StartupLogVerdict};
 use engine::log::Log;
 use engine::{ReplicaCheckpoint, TopicPartition};
-use protocol::ids::BrokerId;
+use protocol::ids::{BrokerId, TimestampMs};
 use ring::DiskCallKind;
 
 use super::disk_stalls::STALL;
@@ -39,7 +39,6 @@ struct ReplicaConditionLists {
 
 /// A replica of this broker, or a log without one, at the start.
 pub struct StartingReplica<'a> {
-    /// The partition.
     pub partition: TopicPartition,
     /// Its log, if one was loaded.
     pub log: Option<&'a Log>,
@@ -113,12 +112,7 @@ impl LogDirectories {
     }
 
     /// The replica takes a role in this state. Returns whether its log is stale and has to be replaced first.
-    pub fn on_role(
-        &self,
-        log: &TopicPartition,
-        me: BrokerId,
-        state: &image::PartitionImage,
-    ) -> bool {
+    pub fn on_role(&self, log: &TopicPartition, me: BrokerId, state: &PartitionImage) -> bool {
         let mut lists = self.replicas.lists();
         // A replica that is added had none before, unless its log was created for this reassignment.
         if state.adding.contains(&me) && !lists.kept.adding.contains(log) {
@@ -132,7 +126,7 @@ impl LogDirectories {
     }
 
     /// The replica has got an empty log for a role in this state.
-    pub fn on_new_log(&self, log: &TopicPartition, me: BrokerId, state: &image::PartitionImage) {
+    pub fn on_new_log(&self, log: &TopicPartition, me: BrokerId, state: &PartitionImage) {
         let mut lists = self.replicas.lists();
         lists.stale.remove(log);
         lists.set_adding(log, me, state);
@@ -245,7 +239,7 @@ impl LogDirectories {
                 StartupLogVerdict::FoundBefore
             }
             Some(_) => StartupLogVerdict::Unavailable,
-            None if self.incomplete || self.failed_count() > 0 => StartupLogVerdict::Unavailable,
+            None if self.is_one_unavailable() => StartupLogVerdict::Unavailable,
             None => StartupLogVerdict::Missing,
         }
     }
@@ -257,8 +251,7 @@ impl LogDirectories {
         before: &ReplicaCheckpoint,
     ) -> LogAtStartup {
         let partition = log.topic_partition();
-        let is_holder = |n: &usize| Some(self.all[*n].path()) == log.directory().parent();
-        let n = (0..self.all.len()).find(is_holder);
+        let n = self.index_holding(log);
         let n = n.expect("logs are loaded from the directories");
         // An operator may have moved the log from another directory.
         let others = (0..self.all.len())
@@ -281,7 +274,7 @@ impl LogDirectories {
 }
 
 impl ReplicaConditionLists {
-    fn set_adding(&mut self, log: &TopicPartition, me: BrokerId, state: &image::PartitionImage) {
+    fn set_adding(&mut self, log: &TopicPartition, me: BrokerId, state: &PartitionImage) {
         self.is_changed |= match state.adding.contains(&me) {
             true => self.kept.adding.insert(log.clone()),
             false => self.kept.adding.remove(log),
@@ -293,10 +286,8 @@ impl ReplicaConditionLists {
 fn may_lack_tombstones(log: &Log) -> bool {
     let config = log.config();
     let is_old =
-        |newest: i64| clock::now_ms().0.saturating_sub(newest) > config.delete_retention_ms;
+        |TimestampMs(newest)| clock::now_ms().0.saturating_sub(newest) > config.delete_retention_ms;
     config.cleanup.compact
         && log.size_bytes() > 0
-        && log
-            .last_timestamp_blocking()
-            .map_or(true, |newest| is_old(newest.0))
+        && log.last_timestamp_blocking().map_or(true, is_old)
 }

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::{MetaPropertiesVersion, PartitionDirectoryKind, TopicPartition, ZooKeeperCheckpoint};
+use engine::{PartitionDirectoryKind, TopicPartition, ZooKeeperCheckpoint};
 
 use super::locate_metadata_log::{
     DirectoryLayoutError, DirectoryScan, MetadataLogLocation, ScannedDirectory,
@@ -20,21 +20,15 @@ impl DirectoryScan {
         decision: &MetadataLogLocation,
         signs: &ZkModeHints,
     ) -> Result<(), DirectoryLayoutError> {
-        let is_of_zookeeper =
-            |one: &&ScannedDirectory| one.version() == Some(MetaPropertiesVersion::V0);
-        let of_zookeeper = self.directories.iter().find(is_of_zookeeper);
+        let of_zookeeper = self.directories.iter().find(|it| it.is_of_zookeeper());
         let sign = match (&signs.misspelt_key, of_zookeeper) {
             _ if signs.are_overruled => None,
             // A node that never was in a cluster has its only topics here.
             (Some(_), None) if !decision.is_new => None,
             (Some(key), _) => Some(format!("the unknown key '{key}' seems to be meant for it")),
             (None, Some(directory)) if decision.is_new => {
-                self.hint_of_other_brokers(signs).map(|sign| {
-                    format!(
-                        "{} belongs to a broker with ZooKeeper, and {sign}",
-                        directory.name()
-                    )
-                })
+                let (path, hint) = (directory.name(), self.hint_of_other_brokers(signs));
+                hint.map(|it| format!("{path} belongs to a broker with ZooKeeper, and {it}"))
             }
             (None, None) if decision.is_new && signs.is_key_empty => {
                 let setting = signs.replicas.as_ref();

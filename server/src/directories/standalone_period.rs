@@ -12,8 +12,7 @@ use engine::{MetadataLogFiles, TopicPartition};
 use protocol::ids::{Offset, PartitionIndex};
 
 use super::locate_metadata_log::{DirectoryLayoutError, ScannedDirectory};
-use super::open_standalone::at;
-use super::{LogDirectories, LogDirectoriesError};
+use super::{LogDirectories, LogDirectoriesError, at};
 
 /// The metadata log that a standalone period left in the directories of a broker in ZooKeeper mode.
 pub struct StandaloneMetadataLog {

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use ring::net::TcpStream;
+use ring::net::{TcpListener, TcpStream};
 
 use crate::config::{ListenerEndpoint, ServerConfig};
 use crate::connection::ClientConnection;
@@ -41,7 +41,6 @@ pub struct BindError {
     source: io::Error,
 }
 
-/// What to do about an error.
 fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse => {
@@ -55,12 +54,11 @@ fn advice(error: &io::Error) -> &'static str {
     }
 }
 
-/// A listener with its socket.
 pub struct BoundListener {
     /// The listener as it is configured.
     pub listener: ListenerEndpoint,
     /// Its socket, which does not accept connections yet.
-    pub socket: ring::net::TcpListener,
+    pub socket: TcpListener,
 }
 
 impl BoundListener {
@@ -73,11 +71,8 @@ impl BoundListener {
 
 /// Binds all configured listeners, in their order.
 pub fn bind(config: &ServerConfig) -> Result<Vec<BoundListener>, BindError> {
-    config
-        .listeners
-        .iter()
-        .map(|listener| bind_one(listener, config))
-        .collect()
+    let listeners = config.listeners.iter();
+    listeners.map(|it| bind_one(it, config)).collect()
 }
 
 /// Binds one listener. Blocks on the resolver, and for some time if the address is in use.
@@ -116,7 +111,7 @@ fn addresses(listener: &ListenerEndpoint, all: &[ListenerEndpoint]) -> io::Resul
     }
 }
 
-fn bind_to_one_of(addresses: &[SocketAddr], backlog: u32) -> io::Result<ring::net::TcpListener> {
+fn bind_to_one_of(addresses: &[SocketAddr], backlog: u32) -> io::Result<TcpListener> {
     let mut failed = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
     let deadline = Instant::now() + ADDRESS_FREE_WITHIN;
     for address in addresses {
@@ -130,13 +125,9 @@ fn bind_to_one_of(addresses: &[SocketAddr], backlog: u32) -> io::Result<ring::ne
 
 /// The kernel frees the address of a killed process only after it has cleaned up the process's
 /// ring. An address in use is therefore retried until `deadline`.
-fn bind_address(
-    address: SocketAddr,
-    backlog: u32,
-    deadline: Instant,
-) -> io::Result<ring::net::TcpListener> {
+fn bind_address(address: SocketAddr, backlog: u32, deadline: Instant) -> io::Result<TcpListener> {
     loop {
-        match ring::net::TcpListener::bind(address, backlog) {
+        match TcpListener::bind(address, backlog) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < deadline => {
                 thread::park_timeout(ADDRESS_TRY_INTERVAL);
             }
@@ -150,7 +141,7 @@ pub struct AcceptorHandle(Rc<SocketAcceptor>);
 
 struct SocketAcceptor {
     listener: usize,
-    socket: ring::net::TcpListener,
+    socket: TcpListener,
     /// The shard that got the last connection.
     turn: Cell<usize>,
     /// Held by the connection that waits for a permit.
@@ -167,11 +158,7 @@ impl AcceptorHandle {
 }
 
 /// Accepts connections until the listener is closed or the node stops.
-pub fn start_accepting(
-    shard: &Rc<Shard>,
-    listener: usize,
-    socket: ring::net::TcpListener,
-) -> AcceptorHandle {
+pub fn start_accepting(shard: &Rc<Shard>, listener: usize, socket: TcpListener) -> AcceptorHandle {
     let socket = Rc::new(SocketAcceptor {
         listener,
         socket,

@@ -16,7 +16,7 @@ use crate::config::{ListenerEndpoint, ServerConfig};
 use crate::connection::registry::ConnectionRegistry;
 use crate::listeners::accept::{AcceptorHandle, BoundListener};
 use crate::listeners::{accept, advertised};
-use crate::shard::{Shard, ShardId};
+use crate::shard::Shard;
 use crate::zk::endpoints;
 
 /// How often the settings are checked.
@@ -108,8 +108,8 @@ fn close(shard: &Rc<Shard>, closed: &OpenListener) {
     tracing::info!(listener = closed.name, "closed a listener");
     closed.accepting.end();
     let number = closed.number;
-    for to in 0..shard.count() {
-        shard.post_to(ShardId(to), move |there| {
+    for to in shard.ids() {
+        shard.post_to(to, move |there| {
             ConnectionRegistry::of(there).close_of_listener(number);
         });
     }

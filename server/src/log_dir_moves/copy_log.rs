@@ -8,18 +8,19 @@
 mod error;
 
 use std::rc::Rc;
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-use controller::replica_directories::AssignedDirectory;
-use controller::standalone_partition_change::TopicIdPartition;
 use controller::{ApiError, replica_directories};
 use engine::append::AppendError;
 use engine::log::Log;
 use engine::{
     FutureLogChunk, FutureLogCopyError, FutureLogRead, FutureLogSwapError, LogRead, LogReadError,
-    LogReadRange,
+    LogReadRange, TopicPartition,
 };
 use protocol::ids::{Offset, Uuid};
+use ring::DiskCallKind;
+use ring::rate_limiter::RateLimiter;
 
 use super::{LogDirMove, permit};
 use crate::clock;
@@ -85,7 +86,7 @@ pub(super) async fn run_move(
             let text = error.to_string();
             if text != last_error {
                 tracing::warn!(
-                    partition = %log_move.topic_partition(),
+                    partition = %log_move.partition.name(),
                     error = %text,
                     "could not continue moving a partition to another log directory; retrying"
                 );
@@ -109,7 +110,7 @@ fn note_cleaned_to(shard: &Shard, log_move: &LogDirMove) {
 }
 
 fn log_progress(log_move: &LogDirMove, message: &str) {
-    tracing::info!(partition = %log_move.topic_partition(), directory = %log_move.to, "{message}");
+    tracing::info!(partition = %log_move.partition.name(), directory = %log_move.to, "{message}");
 }
 
 /// Ends the move if the destination has failed. The copy is found again when the directory is back.
@@ -139,18 +140,12 @@ async fn advance(
     let Some(mut copy) = log_move.take() else {
         return Ok(());
     };
-    let (copy, flushed) = LogDirMoves::of(shard)
-        .helpers(&shard.node)
-        .run(move || {
-            let flushed = copy.flush_blocking();
-            (copy, flushed)
-        })
-        .await;
+    let helpers = LogDirMoves::of(shard).helpers(&shard.node);
+    let (flushed, copy) = helpers.run(move || (copy.flush_blocking(), copy)).await;
     log_move.put_back(shard, copy);
     flushed?;
-    assign(shard, log_move, log_move.to)
-        .await
-        .map_err(LogDirMoveError::Metadata)?;
+    let assigned = assign(shard, log_move, log_move.to).await;
+    assigned.map_err(LogDirMoveError::Metadata)?;
     copy_until_close(shard, log_move).await?;
     log_move.write_checkpoint(shard).await?;
     put_in_place(shard, log_move).await
@@ -169,16 +164,16 @@ async fn copy_until_close(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<()
 async fn wait_for_pace(shard: &Rc<Shard>, log_move: &LogDirMove) {
     while !log_move.is_over() {
         let rate = shard.live().replica_alter_log_dirs_io_max_bytes_per_second;
-        let (limiter, now) = (&shard.node.move_rate, ring::timer::now());
-        let wait = limiter
-            .lock()
-            .expect("lock poisoned")
-            .delay(rate as f64, now);
+        let wait = move_rate(shard).delay(rate as f64, ring::timer::now());
         if wait.is_zero() {
             return;
         }
         ring::timer::sleep(wait.min(PACE_INTERVAL)).await;
     }
+}
+
+fn move_rate(shard: &Shard) -> MutexGuard<'_, RateLimiter> {
+    shard.node.move_rate.lock().expect("lock poisoned")
 }
 
 /// Copies the next batches, up to `replica.fetch.max.bytes` or one larger batch.
@@ -190,77 +185,41 @@ async fn copy_step(
     let Some(mut copy) = log_move.take() else {
         return Ok(LogCopyStatus::Over);
     };
-    let goal = log_move
-        .partition
-        .log()
-        .ok()
-        .map(|log| log.log_end_offset());
-    let truncated_to = log_move.partition.take_truncated_to();
+    let partition = &log_move.partition;
+    let goal = partition.log().ok().map(|log| log.log_end_offset());
+    let truncated_to = partition.take_truncated_to();
     let planned = match truncated_to.filter(|end| *end < copy.log_end_offset()) {
         Some(end) => Ok(NextLogCopyStep::Truncate(end)),
         None => plan(shard, log_move, &mut copy),
     };
-    let partition = log_move.topic_partition();
     let next = match planned {
-        Ok(NextLogCopyStep::Read(read)) => read
-            .run()
-            .await
-            .map(NextLogCopyStep::Piece)
-            .map_err(LogDirMoveError::from),
+        Ok(NextLogCopyStep::Read(read)) => {
+            let piece = read.run().await.map_err(LogDirMoveError::from);
+            piece.map(NextLogCopyStep::Piece)
+        }
         other => other,
     };
-    let log_start = match log_move.partition.log() {
+    let log_start = match partition.log() {
         Ok(log) => log.log_start_offset(),
         Err(error) => {
             log_move.put_back(shard, copy);
             return Err(LogDirMoveError::Source(error));
         }
     };
-    let disk = copy.disk();
+    let (disk, name) = (copy.disk(), partition.name());
     let work = move || {
-        let now = clock::now_ms();
-        let done = match next {
-            Err(error) => Err(error),
-            Ok(NextLogCopyStep::Piece(piece)) => match copy.copy_blocking(&piece, log_start, now) {
-                Err(FutureLogCopyError::DoesNotFit(at)) => {
-                    tracing::warn!(%partition, offset = at.0, "restarting the copy: it does not match the log");
-                    let begun = copy.restart_copy_at(log_start, now);
-                    begun
-                        .map(|()| LogCopyOutcome::Restarted)
-                        .map_err(LogDirMoveError::from)
-                }
-                other => other
-                    .map(LogCopyOutcome::Copied)
-                    .map_err(LogDirMoveError::from),
-            },
-            Ok(NextLogCopyStep::BeginAt(start)) => {
-                let begun = copy.restart_copy_at(start, now);
-                begun
-                    .map(|()| LogCopyOutcome::Restarted)
-                    .map_err(LogDirMoveError::from)
-            }
-            Ok(NextLogCopyStep::Truncate(end)) => {
-                let truncated = copy.truncate_copy_to(end, now);
-                truncated
-                    .map(|()| LogCopyOutcome::Restarted)
-                    .map_err(LogDirMoveError::from)
-            }
-            Ok(NextLogCopyStep::Nothing | NextLogCopyStep::Read(_)) => {
-                Ok(LogCopyOutcome::Copied(0))
-            }
-        };
+        let done = next.and_then(|step| apply(step, &mut copy, log_start, &name));
         (copy, done)
     };
     let (copy, done) = match priority {
         LogCopyPriority::Background => LogDirMoves::of(shard).helpers(&shard.node).run(work).await,
-        LogCopyPriority::WritersWait => disk.offload(ring::DiskCallKind::Change, work).await,
+        LogCopyPriority::WritersWait => disk.offload(DiskCallKind::Change, work).await,
     };
     log_move.put_back(shard, copy);
     match done? {
         LogCopyOutcome::Restarted => Ok(LogCopyStatus::Behind),
         LogCopyOutcome::Copied(bytes) => {
-            let limiter = &shard.node.move_rate;
-            limiter.lock().expect("lock poisoned").record(bytes as f64);
+            move_rate(shard).record(bytes as f64);
             // A step may also copy little because steps or segments are small.
             let is_complete = Some(log_move.seen.borrow().end) >= goal;
             Ok(match bytes > CLOSE_BYTES || (bytes > 0 && !is_complete) {
@@ -285,6 +244,31 @@ enum NextLogCopyStep {
     Truncate(Offset),
 }
 
+/// Changes the copy. Blocking.
+fn apply(
+    step: NextLogCopyStep,
+    copy: &mut Log,
+    log_start: Offset,
+    partition: &TopicPartition,
+) -> Result<LogCopyOutcome, LogDirMoveError> {
+    let now = clock::now_ms();
+    match step {
+        NextLogCopyStep::Piece(piece) => match copy.copy_blocking(&piece, log_start, now) {
+            Err(FutureLogCopyError::DoesNotFit(at)) => {
+                tracing::warn!(%partition, offset = at.0, "restarting the copy: it does not match the log");
+                copy.restart_copy_at(log_start, now)?;
+            }
+            copied => return Ok(LogCopyOutcome::Copied(copied?)),
+        },
+        NextLogCopyStep::BeginAt(start) => copy.restart_copy_at(start, now)?,
+        NextLogCopyStep::Truncate(end) => copy.truncate_copy_to(end, now)?,
+        NextLogCopyStep::Nothing | NextLogCopyStep::Read(_) => {
+            return Ok(LogCopyOutcome::Copied(0));
+        }
+    }
+    Ok(LogCopyOutcome::Restarted)
+}
+
 fn plan(
     shard: &Shard,
     log_move: &LogDirMove,
@@ -292,7 +276,7 @@ fn plan(
 ) -> Result<NextLogCopyStep, LogDirMoveError> {
     let log = log_move.partition.log().map_err(LogDirMoveError::Source)?;
     let end = copy.log_end_offset();
-    if !std::sync::Arc::ptr_eq(copy.config(), log.config()) {
+    if !Arc::ptr_eq(copy.config(), log.config()) {
         copy.set_config(log.config().clone());
     }
     if end == log.log_end_offset() {
@@ -319,11 +303,8 @@ async fn check_found(
     let Some(mut copy) = log_move.take() else {
         return Ok(());
     };
-    let truncated = move || {
-        let truncated = copy.truncate_copy_to(log_end, clock::now_ms());
-        (copy, truncated)
-    };
-    let (mut copy, truncated) = helpers.run(truncated).await;
+    let truncate = move || (copy.truncate_copy_to(log_end, clock::now_ms()), copy);
+    let (truncated, mut copy) = helpers.run(truncate).await;
     let is_of_log = match truncated {
         Ok(()) => is_of_log(log_move, &copy).await,
         Err(error) => Err(error.into()),
@@ -338,13 +319,10 @@ async fn check_found(
                 log_move,
                 "restarting the copy of a partition: it does not match the log",
             );
-            let begin = move || {
-                let begun = copy.restart_copy_at(start, clock::now_ms());
-                (copy, begun.map_err(LogDirMoveError::from))
-            };
-            let (back, begun) = helpers.run(begin).await;
+            let begin = move || (copy.restart_copy_at(start, clock::now_ms()), copy);
+            let (begun, back) = helpers.run(begin).await;
             copy = back;
-            begun
+            begun.map_err(LogDirMoveError::from)
         }
     };
     log_move.put_back(shard, copy);
@@ -401,7 +379,7 @@ async fn put_in_place(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<(), Lo
     let Some(copy) = log_move.take() else {
         return Ok(());
     };
-    let (copy, durable) = make_durable(&held, copy).await;
+    let (durable, copy) = make_durable(&held, copy).await;
     if let Err(error) = durable {
         log_move.put_back(shard, copy);
         return Err(error.into());
@@ -409,60 +387,48 @@ async fn put_in_place(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<(), Lo
     let from = shard.node.directories.id_of(&held.log());
     let exchange = held.log().start_exchange(&copy);
     // It needs both disks, so it must not hold up the threads of either.
-    match ring::offload_concurrent(move || exchange.run_blocking()).await {
-        Ok(exchanged) => {
-            let (old, removal) = held.put_in_place(copy, exchanged);
-            log_move.done();
-            let held_ms = (ring::timer::now() - began).as_secs_f64() * 1000.0;
-            tracing::info!(
-                partition = %log_move.topic_partition(),
-                directory = %log_move.to,
-                writers_waited_ms = format_args!("{held_ms:.1}"),
-                "moved a partition to another log directory"
-            );
-            shard.node.directories.forget(from);
-            ring::spawn(async move {
-                old.disk()
-                    .offload(ring::DiskCallKind::LowPriority, move || drop(old))
-                    .await;
-                removal.run().await;
-            });
-            Ok(())
-        }
+    let exchanged = match ring::offload_concurrent(move || exchange.run_blocking()).await {
+        Ok(exchanged) => exchanged,
         Err(error) => {
             if matches!(error, FutureLogSwapError::HalfDone(_)) {
                 held.log().fail_exchange(&error);
             }
             log_move.put_back(shard, copy);
-            Err(error.into())
+            return Err(error.into());
         }
-    }
+    };
+    let (old, removal) = held.put_in_place(copy, exchanged);
+    log_move.done();
+    let held_ms = (ring::timer::now() - began).as_secs_f64() * 1000.0;
+    tracing::info!(
+        partition = %log_move.partition.name(),
+        directory = %log_move.to,
+        writers_waited_ms = format_args!("{held_ms:.1}"),
+        "moved a partition to another log directory"
+    );
+    shard.node.directories.forget(from);
+    ring::spawn(async move {
+        let disk = old.disk();
+        disk.offload(DiskCallKind::LowPriority, || drop(old)).await;
+        removal.run().await;
+    });
+    Ok(())
 }
 
 /// Flushes the copy at least as far as the log is flushed.
-async fn make_durable(held: &PartitionFilesGuard, mut copy: Log) -> (Log, Result<(), AppendError>) {
+async fn make_durable(held: &PartitionFilesGuard, mut copy: Log) -> (Result<(), AppendError>, Log) {
     if copy.recovery_point() >= held.log().recovery_point() {
-        return (copy, Ok(()));
+        return (Ok(()), copy);
     }
-    copy.disk()
-        .offload(ring::DiskCallKind::Slow, move || {
-            let flushed = copy.flush_blocking();
-            (copy, flushed)
-        })
-        .await
+    let disk = copy.disk();
+    let flush = move || (copy.flush_blocking(), copy);
+    disk.offload(DiskCallKind::Slow, flush).await
 }
 
 /// Records in the metadata that the replica is in `directory`.
 async fn assign(shard: &Rc<Shard>, log_move: &LogDirMove, directory: Uuid) -> Result<(), ApiError> {
     let broker = shard.node.broker_id;
-    let partition = TopicIdPartition {
-        topic: log_move.partition.key.topic_id,
-        index: log_move.partition.key.partition,
-    };
-    let assignment = [AssignedDirectory {
-        partition,
-        directory,
-    }];
+    let assignment = [log_move.partition.key.assigned_to(directory)];
     let change = ChangeMetadata::new(move |image| {
         Ok(replica_directories::assign(image, broker, &assignment))
     });
@@ -489,7 +455,7 @@ async fn settle_assignment(shard: &Rc<Shard>, log_move: &LogDirMove) {
     {
         let reason = rejection.code.name();
         tracing::warn!(
-            partition = %log_move.topic_partition(),
+            partition = %log_move.partition.name(),
             error = reason,
             "could not record the log directory of a partition in the metadata; retrying at the next start"
         );

@@ -5,9 +5,9 @@
 
 use std::rc::Rc;
 
-use engine::TopicPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
+use ring::DiskCallKind;
 
 use crate::log_dir_moves::LogDirMoves;
 use crate::partition::{Partition, PartitionKey};
@@ -16,7 +16,6 @@ use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// A partition and its requested directory.
 pub struct RequestedLogDir {
-    /// The partition.
     pub key: PartitionKey,
     /// The id of a usable directory.
     pub to: Uuid,
@@ -24,7 +23,6 @@ pub struct RequestedLogDir {
 
 /// Starts moves on one shard. The response has an error code for each, in order.
 pub struct StartLogDirMoves {
-    /// The requested moves.
     pub moves: Vec<RequestedLogDir>,
 }
 
@@ -74,15 +72,12 @@ async fn start_move(shard: &Rc<Shard>, requested: &RequestedLogDir) -> Result<()
         // The failed directory may hold another copy.
         return Err(ErrorCode::KafkaStorageError);
     }
-    let name = TopicPartition::new(&partition.topic, requested.key.partition);
+    let name = partition.name();
     let (in_directories, id, to) = (directories.clone(), requested.key.topic_id, requested.to);
     // On this thread it is ordered after checkpoints that are being written.
     let create = move || in_directories.create_future(&name, id, to, config);
-    let created = directories
-        .disk_of(to)
-        .offload(ring::DiskCallKind::Slow, create)
-        .await;
-    let copy = created.map_err(|error| {
+    let created = directories.disk_of(to).offload(DiskCallKind::Slow, create);
+    let copy = created.await.map_err(|error| {
         tracing::error!(
             partition = %partition.name(),
             %error,
@@ -101,11 +96,8 @@ pub async fn cancel(shard: &Rc<Shard>, partition: &Partition) {
     };
     let directories = &shard.node.directories;
     directories.forget(directories.id_of(&copy));
-    match copy
-        .disk()
-        .offload(ring::DiskCallKind::Change, move || copy.delete())
-        .await
-    {
+    let delete = copy.disk().offload(DiskCallKind::Change, || copy.delete());
+    match delete.await {
         Ok(removal) => ring::spawn(removal.run()),
         Err(error) => tracing::error!(
             partition = %partition.name(),

@@ -54,9 +54,10 @@ const LEVELS: [(&str, &str); 6] = [
     ("WARN", "warn"),
 ];
 
+type LogLevelOverrides = BTreeMap<&'static str, &'static str>;
 type LogFilterCallback = Box<dyn Fn(&str) + Send + Sync>;
 
-static SET: Mutex<BTreeMap<&'static str, &'static str>> = Mutex::new(BTreeMap::new());
+static SET: Mutex<LogLevelOverrides> = Mutex::new(BTreeMap::new());
 static LINES: OnceLock<(String, LogFilterCallback)> = OnceLock::new();
 
 /// Registers the function that applies changed levels, which it gets as
@@ -83,7 +84,7 @@ fn level_in<'a>(directives: &'a str, logger: &str) -> Option<&'a str> {
     })
 }
 
-fn set() -> MutexGuard<'static, BTreeMap<&'static str, &'static str>> {
+fn set() -> MutexGuard<'static, LogLevelOverrides> {
     SET.lock().expect("lock poisoned")
 }
 
@@ -111,13 +112,10 @@ pub fn alter(changes: &[(String, AlterConfigOp)], validate_only: bool) -> Result
     Ok(())
 }
 
-type LogLevelOverrides = BTreeMap<&'static str, &'static str>;
-
 fn levels(given: &str, set: &LogLevelOverrides) -> Vec<(&'static str, &'static str)> {
     let named = |level: &str| {
-        let found = LEVELS
-            .iter()
-            .find(|(_, ours)| level.trim().eq_ignore_ascii_case(ours));
+        let is_it = |ours: &str| level.trim().eq_ignore_ascii_case(ours);
+        let found = LEVELS.iter().find(|(_, ours)| is_it(ours));
         found.map(|(name, _)| *name)
     };
     let plain = given.split(',').find_map(named);
@@ -152,22 +150,17 @@ fn altered(
             let text = format!("{verb} operation is not allowed for the BROKER_LOGGER resource");
             return reject(ErrorCode::InvalidRequest, text);
         }
-        let Some(logger) = LOGGERS
-            .into_iter()
-            .chain([ROOT])
-            .find(|logger| logger == name)
-        else {
+        let Some(logger) = LOGGERS.into_iter().chain([ROOT]).find(|it| it == name) else {
             let text = format!("Logger {name} does not exist!");
             return reject(ErrorCode::InvalidConfig, text);
         };
         match change {
             AlterConfigOp::Set(requested) => {
                 let Some((level, _)) = LEVELS.iter().find(|(level, _)| level == requested) else {
-                    let valid: Vec<&str> = LEVELS.iter().map(|(level, _)| *level).collect();
+                    let valid = LEVELS.map(|(level, _)| level).join(", ");
                     let text = format!(
                         "Cannot set the log level of {name} to {requested} as it is not a \
-                         supported log level. Valid log levels are {}",
-                        valid.join(", ")
+                         supported log level. Valid log levels are {valid}"
                     );
                     return reject(ErrorCode::InvalidConfig, text);
                 };

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use super::repeated::INTERVAL;
 
@@ -54,10 +54,8 @@ impl LogRateLimit {
         subject.hash(&mut hasher);
         let subject = hasher.finish();
         let mut state = self.state.lock().expect("lock poisoned");
-        let age = state
-            .since
-            .map_or(Duration::MAX, |since| now.saturating_duration_since(since));
-        if age >= INTERVAL {
+        let is_over = |since| now.saturating_duration_since(since) >= INTERVAL;
+        if state.since.is_none_or(is_over) {
             (state.since, state.lines) = (Some(now), 0);
             state.written.clear();
         }

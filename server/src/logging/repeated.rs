@@ -1,5 +1,5 @@
-//! Limits log lines that clients can cause at a high rate. Equal lines are written once in ten
-//! seconds, with the number of suppressed ones.
+//! Collapses equal log lines: each is written once in ten seconds, with the number of its repetitions. Every
+//! line from INFO up passes here, so unlike `rate_limit` it never suppresses a line that is new.
 
 use std::collections::HashMap;
 use std::sync::{LazyLock, Mutex};

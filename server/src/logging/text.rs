@@ -11,9 +11,8 @@ pub struct QuotedText<'a>(pub &'a str);
 
 impl fmt::Display for QuotedText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (shown, rest) = self
-            .0
-            .split_at(self.0.floor_char_boundary(QUOTED_BYTES_MAX));
+        let end = self.0.floor_char_boundary(QUOTED_BYTES_MAX);
+        let (shown, rest) = self.0.split_at(end);
         write!(f, "{shown:?}{}", if rest.is_empty() { "" } else { "..." })
     }
 }

@@ -14,13 +14,12 @@ use crate::directories::LogCheckpoint;
 use crate::directories::disk_stalls::STALL;
 use crate::log_dir_moves::LogDirMoves;
 use crate::metadata::change::MetadataChangeQueue;
+use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::{Shard, ShardId};
 
 /// A request to the metadata shard to write the checkpoints of one log directory now. A node that stops
 /// writes them anyway.
 pub struct WriteCheckpoints {
-    /// The id of the directory.
     pub directory: Uuid,
 }
 
@@ -146,13 +145,8 @@ impl CheckpointWriter {
         written: &mut Option<Vec<LogCheckpoint>>,
     ) -> CheckpointWriteResult {
         let directory = self.directory;
-        let asked: Vec<_> = (0..shard.count())
-            .map(|to| shard.send_request(ShardId(to), CollectCheckpoints { directory }))
-            .collect();
-        let mut checkpoints = Vec::new();
-        for response in asked {
-            checkpoints.extend(response.await);
-        }
+        let of_shards = shard.broadcast(|| CollectCheckpoints { directory }).await;
+        let checkpoints: Vec<_> = of_shards.into_iter().flatten().collect();
         if shard.is_stopping() || written.as_ref() == Some(&checkpoints) {
             return Ok(());
         }

@@ -21,8 +21,8 @@ use crate::clock;
 use crate::config::ServerConfig;
 use crate::directories::disk_stalls::STALL;
 use crate::partition::PartitionKey;
+use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::{Shard, ShardId};
 
 /// The limit of the key map of one thread, as in Kafka.
 const KEY_MAP_BYTES_MAX: usize = i32::MAX as usize;
@@ -63,31 +63,20 @@ impl LogCleanerSettings {
     }
 }
 
-/// Requests from a shard the partitions that may need compaction.
+/// Requests from a shard the partitions that may need compaction. Their files have not been read yet.
 struct ListDirtyPartitions;
 
-/// A partition that may need compaction; its files have not been read yet.
-struct CompactionCandidate {
-    key: PartitionKey,
-    check: DirtyRangeCheck,
-}
-
 impl ShardRequest for ListDirtyPartitions {
-    type Response = Vec<CompactionCandidate>;
+    type Response = Vec<(PartitionKey, DirtyRangeCheck)>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         let partitions = shard.partitions_of_known_topics();
         // A compaction on a stalled disk would keep its thread from the logs of other disks.
         let now = ring::timer::now();
-        let usable = partitions
+        let candidates = partitions
             .iter()
-            .filter(|it| it.disk_stalled_for(now) < STALL);
-        let candidates = usable.filter_map(|partition| {
-            Some(CompactionCandidate {
-                key: partition.key,
-                check: partition.check_dirty()?,
-            })
-        });
+            .filter(|it| it.disk_stalled_for(now) < STALL)
+            .filter_map(|it| Some((it.key, it.check_dirty()?)));
         done.put(candidates.collect());
     }
 }
@@ -106,16 +95,11 @@ impl ShardRequest for CompactPartition {
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         let partition = shard.partition(&self.key).filter(|_| !shard.is_stopping());
         ring::spawn(async move {
-            let Self {
-                cleanable,
-                limits,
-                helpers,
-                ..
-            } = self;
-            done.put(match partition {
-                Some(partition) => partition.compact(&helpers, cleanable, limits).await,
-                None => Ok(()),
-            });
+            let Some(partition) = partition else {
+                return done.put(Ok(()));
+            };
+            let compaction = partition.compact(&self.helpers, self.cleanable, self.limits);
+            done.put(compaction.await);
         });
     }
 }
@@ -130,9 +114,8 @@ pub fn start(shard: &Rc<Shard>) {
 /// Runs a cleaner with the current settings.
 async fn supervise(shard: Rc<Shard>) {
     let live = shard.live();
-    let throttle = Arc::new(CompactionThrottler::new(
-        live.log_cleaner_io_max_bytes_per_second,
-    ));
+    let rate = live.log_cleaner_io_max_bytes_per_second;
+    let throttle = Arc::new(CompactionThrottler::new(rate));
     let busy = Rc::default();
     let mut cleaner = LogCleaner::start(&shard, LogCleanerSettings::of(&live), &throttle, &busy);
     while !shard.is_stopping() {
@@ -178,21 +161,15 @@ impl LogCleaner {
 
     /// Returns the log with the highest ratio of dirty bytes among those that are due.
     async fn dirtiest(&self, shard: &Rc<Shard>) -> Option<(PartitionKey, CleanableRange)> {
-        let asked: Vec<_> = (0..shard.count())
-            .map(|to| shard.send_request(ShardId(to), ListDirtyPartitions))
-            .collect();
-        let mut candidates = Vec::new();
-        for response in asked {
-            candidates.extend(response.await);
-        }
+        let of_shards = shard.broadcast(|| ListDirtyPartitions).await;
+        let candidates: Vec<_> = of_shards.into_iter().flatten().collect();
         if candidates.is_empty() {
             return None;
         }
         let looked = self.helpers.run(move || {
             let now = clock::now_ms();
-            let look =
-                |candidate: CompactionCandidate| (candidate.key, candidate.check.run_blocking(now));
-            candidates.into_iter().map(look).collect::<Vec<_>>()
+            let checks = candidates.into_iter();
+            Vec::from_iter(checks.map(|(key, check)| (key, check.run_blocking(now))))
         });
         let mut dirtiest: Option<(PartitionKey, CleanableRange)> = None;
         for (key, looked) in looked.await {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use engine::{LogOpenError, TopicPartition};
 
-use crate::metadata::assign_directories;
+use crate::metadata::assign_directories::{report_directories, unreported_directory};
 use crate::partition::PartitionKey;
 use crate::shard::Shard;
 use crate::shard::partition_lifecycle::MissingLogReason;
@@ -61,10 +61,8 @@ async fn reopen(shard: &Rc<Shard>, key: PartitionKey) -> Result<(), LogOpenError
     let settings = shard.node.topic_settings(&image, &topic.name);
     let opening = shard.prepare_log(&topic.name, key, &settings, MissingLogReason::Failed);
     let opening = opening.await?;
-    let (me, directories) = (shard.node.broker_id, &shard.node.directories);
-    let directory =
-        assign_directories::unreported_directory(me, directories, key, state, &opening.log);
-    assign_directories::report_directories(shard, directory.into_iter().collect());
+    let directory = unreported_directory(&shard.node, key, state, &opening.log);
+    report_directories(shard, directory.into_iter().collect());
     shard.open_partition(opening, &shard.node.metadata_mode.initial_state(state));
     shard.node.offline.remove(&key);
     tracing::info!(partition = %TopicPartition::new(&topic.name, key.partition), "partition is online again");

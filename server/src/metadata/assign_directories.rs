@@ -5,33 +5,24 @@
 use std::rc::Rc;
 
 use controller::image;
-use controller::replica_directories::{self, AssignedDirectory};
-use controller::standalone_partition_change::TopicIdPartition;
+use controller::replica_directories::{self, AssignedDirectory, directory_of};
 use engine::log::Log;
-use protocol::ids::BrokerId;
 
-use crate::directories::LogDirectories;
 use crate::metadata::change::ChangeMetadata;
+use crate::node::Node;
 use crate::partition::PartitionKey;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// Returns the directory of a replica if the metadata names another one or none.
 pub fn unreported_directory(
-    node: BrokerId,
-    directories: &LogDirectories,
+    node: &Node,
     key: PartitionKey,
     recorded: &image::PartitionImage,
     log: &Log,
 ) -> Option<AssignedDirectory> {
-    let directory = directories.id_of(log);
-    let is_recorded = replica_directories::directory_of(recorded, node) == Some(directory);
-    (!is_recorded && !directory.is_zero()).then_some(AssignedDirectory {
-        partition: TopicIdPartition {
-            topic: key.topic_id,
-            index: key.partition,
-        },
-        directory,
-    })
+    let directory = node.directories.id_of(log);
+    let is_recorded = directory_of(recorded, node.broker_id) == Some(directory);
+    (!is_recorded && !directory.is_zero()).then(|| key.assigned_to(directory))
 }
 
 /// Records the directories in the metadata, without waiting for it.

@@ -65,11 +65,7 @@ impl<T> ChangeMetadata<T> {
 
 impl ChangeMetadata<CreateTopicsResults> {
     /// Creates topics. The outcome is one result for each topic.
-    pub fn new_topics(
-        node: &Arc<Node>,
-        topics: Vec<NewTopic>,
-        mode: ExecutionMode,
-    ) -> ChangeMetadata<CreateTopicsResults> {
+    pub fn new_topics(node: &Arc<Node>, topics: Vec<NewTopic>, mode: ExecutionMode) -> Self {
         let node = node.clone();
         ChangeMetadata::new(move |image| {
             node.with_topic_defaults(image, |defaults| {
@@ -84,8 +80,7 @@ impl<T: Send + 'static> ShardRequest for ChangeMetadata<T> {
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         if self.is_of_controller && !shard.node.is_controller() {
-            done.put(Err(ApiError::silent(ErrorCode::NotController)));
-            return;
+            return done.put(Err(ApiError::silent(ErrorCode::NotController)));
         }
         let queue = shard.metadata_service::<Rc<MetadataChangeQueue>>().clone();
         let shard = shard.clone();
@@ -109,7 +104,6 @@ impl MetadataChangeQueue {
         shard.service::<Option<Rc<MetadataChangeQueue>>>().as_ref()
     }
 
-    /// A queue of changes to the metadata in `store`.
     pub fn new(store: Box<dyn MetadataStore>) -> Rc<MetadataChangeQueue> {
         Rc::new(MetadataChangeQueue {
             store,
@@ -118,7 +112,6 @@ impl MetadataChangeQueue {
         })
     }
 
-    /// The newest image.
     pub fn image(&self) -> Arc<MetadataImage> {
         self.store.image()
     }

@@ -20,7 +20,7 @@ use engine::TopicPartition;
 use protocol::ids::{Offset, PartitionIndex, Uuid};
 
 use crate::config::ServerConfig;
-use crate::metadata::assign_directories;
+use crate::metadata::assign_directories::unreported_directory;
 use crate::partition::PartitionKey;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
@@ -29,7 +29,6 @@ use crate::shard::partition_lifecycle::MissingLogReason;
 /// Prepares the shard for an image. The response has the directories of replicas that the image does not
 /// name.
 pub struct PrepareImage {
-    /// The new image.
     pub image: Arc<MetadataImage>,
     /// The partitions that are new or changed, or whose settings may have changed.
     pub partitions: Arc<BTreeMap<Uuid, Vec<PartitionIndex>>>,
@@ -58,9 +57,7 @@ impl ShardRequest for PrepareImage {
 
 /// Makes an image current for which all shards are prepared.
 pub struct InstallImage {
-    /// The new image.
     pub image: Arc<MetadataImage>,
-    /// The topics that were deleted.
     pub deleted: Arc<[Arc<TopicImage>]>,
     /// The effective configuration of the node.
     pub live: Arc<ServerConfig>,
@@ -101,10 +98,7 @@ fn configure_partitions(
         let Some(topic) = image.topic_by_id(*topic_id) else {
             continue;
         };
-        let keys = indexes.iter().map(|partition| PartitionKey {
-            topic_id: *topic_id,
-            partition: *partition,
-        });
+        let keys = indexes.iter().map(|it| PartitionKey::new(*topic_id, *it));
         let open: Vec<_> = keys.filter_map(|key| shard.partition(&key)).collect();
         if open.is_empty() {
             continue;
@@ -131,10 +125,7 @@ async fn create_partitions(
         let Some(state) = topic.partition(*index) else {
             continue;
         };
-        let key = PartitionKey {
-            topic_id,
-            partition: *index,
-        };
+        let key = PartitionKey::new(topic_id, *index);
         if shard.owner(&key) != shard.id || !state.replicas.contains(&shard.node.broker_id) {
             continue;
         }
@@ -147,18 +138,10 @@ async fn create_partitions(
             continue; // Its log, if it has one, cannot be used.
         }
         let absence = MissingLogReason::NewReplica(topic_id);
-        match shard
-            .prepare_log(&topic.name, key, &settings, absence)
-            .await
-        {
+        let opening = shard.prepare_log(&topic.name, key, &settings, absence);
+        match opening.await {
             Ok(opening) => {
-                assigned.extend(assign_directories::unreported_directory(
-                    shard.node.broker_id,
-                    &shard.node.directories,
-                    key,
-                    state,
-                    &opening.log,
-                ));
+                assigned.extend(unreported_directory(&shard.node, key, state, &opening.log));
                 shard.open_partition(opening, state);
             }
             Err(error) => {
@@ -176,10 +159,7 @@ async fn create_partitions(
 async fn remove_partitions(shard: &Rc<Shard>, topic: &TopicImage) {
     shard.node.offline.remove_topic(topic.id);
     for index in topic.partitions.keys() {
-        let key = PartitionKey {
-            topic_id: topic.id,
-            partition: *index,
-        };
+        let key = PartitionKey::new(topic.id, *index);
         // A failure is logged, and the next start renames the log.
         let _ = shard.delete_partition(&key).await;
     }

@@ -33,17 +33,15 @@ impl ProducerIdManager {
                 let epoch = node.broker_epoch(image);
                 controller::producer_ids::next_block(image, node.broker_id, epoch)
             });
-            let block = shard
-                .send_request(METADATA_SHARD, change)
-                .await
-                .map_err(|rejection| rejection.code)
-                .inspect_err(|error| {
-                    tracing::warn!(
-                        error = error.name(),
-                        "could not allocate producer ids in the cluster's metadata: new idempotent and \
-                         transactional producers cannot start"
-                    );
-                })?;
+            let block = shard.send_request(METADATA_SHARD, change).await;
+            let block = block.map_err(|rejection| {
+                tracing::warn!(
+                    error = rejection.code.name(),
+                    "could not allocate producer ids in the cluster's metadata: new idempotent and \
+                     transactional producers cannot start"
+                );
+                rejection.code
+            })?;
             // Concurrent callers may each get a block; the rest of the one that is replaced is not
             // used.
             *ids.left.borrow_mut() = block;

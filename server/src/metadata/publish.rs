@@ -12,7 +12,7 @@ use crate::metadata::change::MetadataChangeQueue;
 use crate::metadata::install_image::{InstallImage, PrepareImage};
 use crate::metadata::{assign_directories, change_logging};
 use crate::node::connection_limits;
-use crate::shard::{Shard, ShardId};
+use crate::shard::Shard;
 
 /// Publishes the newest image. Returns once all shards use it, or a newer one, and have its
 /// partitions. It runs on the metadata shard.
@@ -43,33 +43,18 @@ pub async fn publish(shard: &Rc<Shard>) {
     let deleted: Arc<[_]> = differences.deleted_topics().cloned().collect();
     let end = changes.quorum_end();
     let offset = end.map_or(Offset::ZERO, |(_, end)| Offset(end.0 - 1));
-    let preparations: Vec<_> = (0..shard.count())
-        .map(|to| {
-            let prepare = PrepareImage {
-                image: image.clone(),
-                partitions: partitions.clone(),
-            };
-            shard.send_request(ShardId(to), prepare)
-        })
-        .collect();
-    let mut assigned = Vec::new();
-    for preparation in preparations {
-        assigned.extend(preparation.await);
-    }
+    let prepare = || PrepareImage {
+        image: image.clone(),
+        partitions: partitions.clone(),
+    };
+    let assigned = shard.broadcast(prepare).await.into_iter().flatten();
     // Before a client can request to move one of the new logs.
-    assign_directories::report_directories(shard, assigned);
-    let installs: Vec<_> = (0..shard.count())
-        .map(|to| {
-            let install = InstallImage {
-                image: image.clone(),
-                deleted: deleted.clone(),
-                live: live.clone(),
-                offset,
-            };
-            shard.send_request(ShardId(to), install)
-        })
-        .collect();
-    for install in installs {
-        install.await;
-    }
+    assign_directories::report_directories(shard, assigned.collect());
+    let install = || InstallImage {
+        image: image.clone(),
+        deleted: deleted.clone(),
+        live: live.clone(),
+        offset,
+    };
+    shard.broadcast(install).await;
 }

@@ -9,7 +9,7 @@ use controller::adopt_logs::{LocalLogPartition, adopt};
 use controller::replica_directories::{self, AssignedDirectory};
 use controller::standalone_bootstrap::{self, NodeRegistration};
 use controller::topics::internal::InternalTopicSettings;
-use controller::{MetadataDecision, MetadataImage, MetadataRecord};
+use controller::{MetadataDecision, MetadataImage};
 use protocol::ids::BrokerId;
 
 use crate::entropy;
@@ -24,8 +24,9 @@ pub fn register(
 ) -> Result<(), MetadataStoreError> {
     let node = registration.id;
     store.register(registration)?;
-    commit(store, |image| {
-        only(standalone_bootstrap::elect(image, node))
+    commit(store, |image| MetadataDecision {
+        records: standalone_bootstrap::elect(image, node),
+        outcome: (),
     })
 }
 
@@ -64,13 +65,6 @@ pub fn assign_directories(
     })
 }
 
-fn only(records: Vec<MetadataRecord>) -> MetadataDecision<()> {
-    MetadataDecision {
-        records,
-        outcome: (),
-    }
-}
-
 fn commit<T>(
     store: &mut dyn StandaloneMetadataStore,
     decide: impl Fn(&MetadataImage) -> MetadataDecision<T>,
@@ -88,7 +82,7 @@ fn commit<T>(
 mod tests {
     use std::sync::Arc;
 
-    use controller::record::{PartitionChangeRecord, PartitionRecord, TopicRecord};
+    use controller::record::{MetadataRecord, PartitionChangeRecord, PartitionRecord, TopicRecord};
     use controller::standalone_partition_change::TopicIdPartition;
     use protocol::ids::{LeaderEpoch, PartitionIndex, Uuid};
 

@@ -3,7 +3,6 @@
 //!
 //! Invariant: everything in an image is stored.
 
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -25,16 +24,12 @@ use crate::metadata::kraft::replay::MetadataReplayError;
 /// Why the metadata cannot be read or written at startup. The node does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum MetadataStoreError {
-    /// The metadata log cannot be opened.
     #[error("the metadata log cannot be opened: {0}")]
     Open(#[from] LogOpenError),
-    /// The metadata log cannot be replayed.
     #[error("the metadata log cannot be replayed: {0}")]
     Replay(#[from] MetadataReplayError),
-    /// The node cannot lead the metadata quorum.
     #[error("this node cannot lead the metadata quorum: {0}")]
     Quorum(#[from] QuorumError),
-    /// The metadata log cannot be written.
     #[error("the metadata log cannot be written: {0}")]
     Append(#[from] AppendError),
     /// A record does not apply to the image it was decided on, which is a defect of chiplog.
@@ -50,7 +45,6 @@ pub enum MetadataStoreError {
 /// How often a change is decided before it fails.
 pub const DECISIONS_MAX: usize = 100;
 
-/// The outcome of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[must_use]
 pub enum MetadataWriteOutcome {
@@ -67,7 +61,6 @@ pub type MetadataStoreFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 /// A store of metadata. Writes run one after another; the records of each were decided on the image that
 /// [`MetadataStore::image`] returned when the write began.
 pub trait MetadataStore: Send {
-    /// The newest image.
     fn image(&self) -> Arc<MetadataImage>;
 
     /// Stores all of the records, or none if it returns an error.
@@ -117,9 +110,6 @@ pub fn open(
 ) -> Result<Box<dyn StandaloneMetadataStore>, MetadataStoreError> {
     let settings = config.metadata_log.clone();
     let log = opening.open_metadata_log(Arc::new(settings.log_config()))?;
-    Ok(Box::new(KraftMetadataLog::open(
-        opening.cluster_id(),
-        log,
-        settings,
-    )?))
+    let store = KraftMetadataLog::open(opening.cluster_id(), log, settings)?;
+    Ok(Box::new(store))
 }

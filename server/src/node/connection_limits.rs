@@ -60,7 +60,6 @@ pub struct ConnectionPermit {
 /// Why a connection is not permitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectionRejection {
-    /// The maximum number of connections is reached.
     Full,
     /// The address has this maximum number of connections.
     TooManyFromAddress(usize),

@@ -15,7 +15,6 @@ impl ListenerNames {
         ListenerNames(RwLock::new(names.collect()))
     }
 
-    /// The name of the listener with this number.
     pub fn name(&self, number: usize) -> Arc<str> {
         self.0.read().expect("lock poisoned")[number].clone()
     }

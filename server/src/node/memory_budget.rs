@@ -64,20 +64,15 @@ fn group_limits(root: &Path, line: &str) -> Vec<usize> {
     let files = groups.flat_map(|group| files.iter().map(move |file| group.join(file)));
     // A file without a limit contains "max", or does not exist.
     let limit = |file| {
-        fs::read_to_string(root.join(hierarchy).join(file))
-            .ok()?
-            .trim()
-            .parse()
-            .ok()
+        let text = fs::read_to_string(root.join(hierarchy).join(file)).ok()?;
+        text.trim().parse().ok()
     };
     files.filter_map(limit).collect()
 }
 
 fn machine_bytes(root: &Path) -> Option<usize> {
     let text = fs::read_to_string(root.join("proc/meminfo")).ok()?;
-    let line = text
-        .lines()
-        .find_map(|line| line.strip_prefix("MemTotal:"))?;
+    let line = text.lines().find_map(|it| it.strip_prefix("MemTotal:"))?;
     let kib: usize = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
     Some(kib * 1024)
 }

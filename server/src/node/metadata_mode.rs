@@ -115,7 +115,6 @@ impl ZkBroker {
         self.is_elected.store(false, Ordering::Release);
     }
 
-    /// Records which broker is the controller.
     pub fn follow_controller(&self, id: BrokerId) {
         self.controller.store(id.0, Ordering::Relaxed);
     }

@@ -2,7 +2,8 @@
 //! `num.replica.alter.log.dirs.threads`, by default the number of log directories. All shards share
 //! the slots.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// A counting semaphore for the moves of all shards.
 #[derive(Debug)]
@@ -12,7 +13,6 @@ pub struct LogDirMoveSlots {
 }
 
 impl LogDirMoveSlots {
-    /// `count` free slots.
     pub fn new(count: usize) -> LogDirMoveSlots {
         LogDirMoveSlots {
             count,
@@ -20,22 +20,18 @@ impl LogDirMoveSlots {
         }
     }
 
-    /// The number of slots.
     pub fn count(&self) -> usize {
         self.count
     }
 
     /// Takes a slot, if one is free.
     pub fn try_take(&self) -> bool {
-        let (set, fetch) = (Ordering::Relaxed, Ordering::Relaxed);
-        let taken = self
-            .free
-            .fetch_update(set, fetch, |free| free.checked_sub(1));
-        taken.is_ok()
+        let take_one = |free: usize| free.checked_sub(1);
+        self.free.fetch_update(Relaxed, Relaxed, take_one).is_ok()
     }
 
     /// Frees a slot that `try_take` took.
     pub fn release(&self) {
-        self.free.fetch_add(1, Ordering::Relaxed);
+        self.free.fetch_add(1, Relaxed);
     }
 }

@@ -40,11 +40,8 @@ struct FirstBatchRejections {
 /// A batch of a produce request.
 #[derive(Clone, Copy)]
 pub struct ProducedBatch<'a> {
-    /// The name of the topic.
     pub topic: &'a str,
-    /// The partition.
     pub partition: PartitionIndex,
-    /// The batch.
     pub bytes: &'a [u8],
 }
 

@@ -66,11 +66,8 @@ impl Partition {
     pub fn expire(&self, now: Instant) {
         self.update(|state, completed| {
             state.appends.expire(now, completed);
-            if let Some(leader) = state
-                .role
-                .leader()
-                .filter(|_| !completed.appends.is_empty())
-            {
+            let has_timed_out = !completed.appends.is_empty();
+            if has_timed_out && let Some(leader) = state.role.leader() {
                 self.log_timeout(leader);
             }
             let is_over = |wait: &DelayedDeleteRecords| wait.deadline <= now;

@@ -31,9 +31,7 @@ const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 pub struct FetchedPartitionData {
     /// Its batches from the requested offset on. The last one may be incomplete.
     pub records: Bytes,
-    /// Its high watermark.
     pub high_watermark: Offset,
-    /// The beginning of its log.
     pub log_start: Offset,
 }
 
@@ -49,12 +47,10 @@ impl Partition {
     /// Where the next fetch starts.
     pub fn fetch_position(&self) -> Result<FetchPosition, ErrorCode> {
         let log = self.log()?;
-        match &self.state.borrow().role {
-            ReplicaRole::Following(follower) => Ok(position(follower, &log)),
-            ReplicaRole::Leading(_) | ReplicaRole::Retired { .. } => {
-                Err(ErrorCode::NotLeaderOrFollower)
-            }
-        }
+        let ReplicaRole::Following(follower) = &self.state.borrow().role else {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        };
+        Ok(position(follower, &log))
     }
 
     /// The position of a log that must be truncated before it is fetched: see [`FollowerState::must_truncate`].
@@ -120,7 +116,8 @@ impl Partition {
         epoch: LeaderEpoch,
         done: impl FnOnce(Result<(), ErrorCode>) + 'static,
     ) {
-        let batches = match self.split(&fetched.records, epoch) {
+        let bytes_max = self.log().map(|log| log.config().segment_bytes_max);
+        let batches = match bytes_max.and_then(|max| split(&fetched.records, epoch, max as usize)) {
             Ok(chunks) => chunks.into_iter().next(),
             Err(error) => return done(Err(error)),
         };
@@ -167,13 +164,6 @@ impl Partition {
             Ok(queued) => self.enqueue(queued, epoch, wait),
             Err(error) => gather.put(0, AppendOutcome::rejected(error)),
         }
-    }
-
-    /// The complete batches up to the first one of an epoch above `epoch_max`, in chunks that each fit into a
-    /// segment.
-    fn split(&self, records: &Bytes, epoch_max: LeaderEpoch) -> Result<Vec<Bytes>, ErrorCode> {
-        let bytes_max = self.log()?.config().segment_bytes_max as usize;
-        split(records, epoch_max, bytes_max)
     }
 
     /// Whether this log may end within the first batch. An empty log does if the leader's starts there. A
@@ -262,7 +252,8 @@ pub fn end_of(log: &Log, epoch: LeaderEpoch) -> Option<EpochEnd> {
     })
 }
 
-/// See [`Partition::split`].
+/// The complete batches up to the first one of an epoch above `epoch_max`, in chunks of up to `bytes_max`
+/// or one batch.
 fn split(
     records: &Bytes,
     epoch_max: LeaderEpoch,

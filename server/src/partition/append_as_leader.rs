@@ -71,12 +71,8 @@ impl Partition {
 
     /// Handles the appends that were held back.
     pub(super) fn admit_held_back(self: &Rc<Self>) {
-        match self.admit_waiting() {
-            Some(large) => ring::spawn(self.clone().prepare(large)),
-            None => {
-                self.state.borrow_mut().arriving.is_preparing = false;
-                self.task_ended.notify();
-            }
+        if let Some(large) = self.admit_waiting() {
+            ring::spawn(self.clone().prepare(large));
         }
     }
 
@@ -84,33 +80,27 @@ impl Partition {
     async fn prepare(self: Rc<Self>, first: ExpensiveAppend) {
         let mut next = Some(first);
         while let Some(large) = next {
-            let ExpensiveAppend {
-                preparation,
-                epoch,
-                wait,
-            } = large;
-            let now = clock::now_ms();
-            let prepared = ring::compute(move || preparation.run(Some(now))).await;
-            match prepared {
+            let (preparation, now) = (large.preparation, clock::now_ms());
+            match ring::compute(move || preparation.run(Some(now))).await {
                 // It has stepped down meanwhile, which does not end the epoch.
-                Ok(_) if self.leader().is_err() => reject(wait),
-                Ok(queued) => self.enqueue(queued, epoch, wait),
-                Err(error) => fail(wait, &error),
+                Ok(_) if self.leader().is_err() => reject(large.wait),
+                Ok(queued) => self.enqueue(queued, large.epoch, large.wait),
+                Err(error) => fail(large.wait, &error),
             }
             next = self.admit_waiting();
         }
-        self.state.borrow_mut().arriving.is_preparing = false;
-        self.task_ended.notify();
     }
 
-    /// Handles waiting appends, and returns the first that takes long to prepare.
+    /// Handles waiting appends, and returns the first that takes long to prepare. If there is none, new appends
+    /// no longer wait.
     fn admit_waiting(self: &Rc<Self>) -> Option<ExpensiveAppend> {
-        loop {
-            let arrival = self.state.borrow_mut().arriving.waiting.pop_front()?;
-            if let Some(large) = self.admit(arrival) {
-                return Some(large);
-            }
+        let next = || self.state.borrow_mut().arriving.waiting.pop_front();
+        let large = std::iter::from_fn(next).find_map(|arrival| self.admit(arrival));
+        if large.is_none() {
+            self.state.borrow_mut().arriving.is_preparing = false;
+            self.task_ended.notify();
         }
+        large
     }
 
     /// Queues an append for the log or rejects it. Returns it if it takes long to prepare.
@@ -164,14 +154,12 @@ impl Partition {
         if state.log.get().is_none() || state.role.epoch() != epoch {
             // The epoch ended while the append was prepared, and its batches are of that epoch.
             drop(state);
-            reject(wait);
-            return;
+            return reject(wait);
         }
         let log = state.log.in_use();
         if let Err(error) = log.enqueue_checked(queued) {
             drop(state);
-            fail(wait, &error);
-            return;
+            return fail(wait, &error);
         }
         state.appends.on_queued(wait);
         let start = state.writer.try_begin();

@@ -127,9 +127,7 @@ impl PartitionChangeMark {
     pub(super) fn on_appends(&self, appends: u32, bytes: u64) {
         self.set();
         let session = &self.session;
-        session
-            .appends
-            .set(session.appends.get().saturating_add(appends));
+        session.appends.update(|sum| sum.saturating_add(appends));
         if let Some(waiting) = &*session.waiting.borrow() {
             waiting.on_appends(appends, bytes);
         }

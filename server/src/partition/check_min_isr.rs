@@ -30,9 +30,8 @@ impl Partition {
     /// Rejects an append unless this node leads with at least `min.insync.replicas` in sync.
     pub fn require_in_sync(&self) -> Result<(), ErrorCode> {
         let in_sync = self.leader().and_then(|leader| {
-            leader
-                .require_in_sync()
-                .inspect_err(|_| self.log_too_few(&leader))
+            let in_sync = leader.require_in_sync();
+            in_sync.inspect_err(|_| self.log_too_few(&leader))
         });
         in_sync.inspect_err(|&error| self.on_rejected(error))
     }

@@ -11,9 +11,8 @@ use std::sync::Arc;
 
 use engine::compact::{
     CleanableRange, Compaction, CompactionFailure, CompactionLimits, CompactionStep,
-    DirtyRangeCheck, SegmentSwap,
+    DirtyRangeCheck,
 };
-use protocol::ids::Offset;
 use ring::BackgroundThreadPool;
 
 use super::Partition;
@@ -27,8 +26,7 @@ impl Partition {
         if !state.cleaner.is_idle() || state.moving {
             return None;
         }
-        let high_watermark: Offset = state.role.high_watermark();
-        state.log.get()?.check_dirty(high_watermark)
+        state.log.get()?.check_dirty(state.role.high_watermark())
     }
 
     /// Compacts the log. Errors are logged and affect only this partition.
@@ -80,12 +78,8 @@ impl Partition {
         mut compaction: Compaction,
     ) -> (Compaction, io::Result<()>) {
         loop {
-            let (back, step) = helpers
-                .run(move || {
-                    let step = compaction.step_blocking();
-                    (compaction, step)
-                })
-                .await;
+            let step = move || (compaction.step_blocking(), compaction);
+            let (step, back) = helpers.run(step).await;
             compaction = back;
             match self.take_step(helpers, step).await {
                 Ok(ControlFlow::Continue(())) => {}
@@ -104,7 +98,10 @@ impl Partition {
             CompactionStep::Group(group) => {
                 let swap = self.state.borrow_mut().log.in_use().start_swap(group);
                 let swap = swap.ok_or(io::ErrorKind::Interrupted)?;
-                self.replace_segments(helpers, swap).await?;
+                let (swapped, removal) = helpers.run(move || swap.run_blocking()).await?;
+                self.state.borrow_mut().log.in_use().finish_swap(swapped);
+                let helpers = helpers.clone();
+                ring::spawn(async move { removal.run_on(&helpers).await });
                 Ok(ControlFlow::Continue(()))
             }
             CompactionStep::Finished(cleaned) => {
@@ -113,18 +110,6 @@ impl Partition {
                 Ok(ControlFlow::Break(()))
             }
         }
-    }
-
-    async fn replace_segments(
-        &self,
-        helpers: &Arc<BackgroundThreadPool>,
-        swap: SegmentSwap,
-    ) -> io::Result<()> {
-        let (swapped, removal) = helpers.run(move || swap.run_blocking()).await?;
-        self.state.borrow_mut().log.in_use().finish_swap(swapped);
-        let helpers = helpers.clone();
-        ring::spawn(async move { removal.run_on(&helpers).await });
-        Ok(())
     }
 
     /// Stops a running compaction. It ends after its current step.

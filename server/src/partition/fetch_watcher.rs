@@ -58,8 +58,8 @@ impl FetchWatcher {
 
     /// Subtracts the bytes that the fetch has found. At least one more is needed.
     pub fn found(&self, bytes: u64) {
-        self.needed_bytes
-            .set(self.needed_bytes.get().saturating_sub(bytes).max(1));
+        let needed = self.needed_bytes.get().saturating_sub(bytes);
+        self.needed_bytes.set(needed.max(1));
     }
 
     /// Ends the wait without waking the fetch.

@@ -65,11 +65,8 @@ impl Partition {
             }
             state.flusher = FlushTaskState::Lingering(enough);
         }
-        first_of(
-            ring::timer::sleep(FLUSH_LINGER_MAX),
-            self.linger_ended.wait(),
-        )
-        .await;
+        let timeout = ring::timer::sleep(FLUSH_LINGER_MAX);
+        first_of(timeout, self.linger_ended.wait()).await;
         self.state.borrow_mut().flusher = FlushTaskState::Busy;
     }
 
@@ -91,7 +88,7 @@ impl Partition {
                 let durable = state.log.in_use().recovery_point();
                 state.unflushed.release(durable)
             }
-            Err(_) => state.unflushed.pop_failed(),
+            Err(_) => state.unflushed.take_first(),
         }
     }
 

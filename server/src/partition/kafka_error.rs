@@ -3,7 +3,6 @@
 
 use std::io;
 
-use engine::LogReadError;
 use engine::append::AppendError;
 use protocol::error::ErrorCode;
 
@@ -29,11 +28,6 @@ pub fn of_append(error: &AppendError) -> AppendOutcome {
         details,
         ..AppendOutcome::rejected(error.code())
     }
-}
-
-/// The error code of a rejected read.
-pub fn of_read(error: &LogReadError) -> ErrorCode {
-    error.code()
 }
 
 /// The error code of a read that failed. Logs the error, which names the file.

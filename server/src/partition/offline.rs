@@ -4,8 +4,8 @@
 //! Shared by all shards. Usually empty; the check is one atomic load.
 
 use std::collections::HashSet;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard};
 
 use protocol::ids::Uuid;
 
@@ -20,14 +20,14 @@ pub struct OfflinePartitions {
 
 impl OfflinePartitions {
     pub fn add(&self, key: PartitionKey) {
-        let mut keys = self.keys.lock().expect("lock poisoned");
+        let mut keys = self.lock();
         let is_new = keys.insert(key);
         self.changes.fetch_add(is_new.into(), Ordering::Release);
     }
 
     /// Removes a partition whose log is available again.
     pub fn remove(&self, key: &PartitionKey) {
-        let was_offline = self.keys.lock().expect("lock poisoned").remove(key);
+        let was_offline = self.lock().remove(key);
         self.changes
             .fetch_add(was_offline.into(), Ordering::Release);
     }
@@ -37,26 +37,26 @@ impl OfflinePartitions {
         self.changes.load(Ordering::Acquire)
     }
 
-    /// All unavailable partitions.
     pub fn keys(&self) -> Vec<PartitionKey> {
         if self.changes() == 0 {
             return Vec::new();
         }
-        let keys = self.keys.lock().expect("lock poisoned");
-        keys.iter().copied().collect()
+        self.lock().iter().copied().collect()
     }
 
     /// Removes the partitions of a deleted topic.
     pub fn remove_topic(&self, topic_id: Uuid) {
         if self.changes() > 0 {
-            let mut keys = self.keys.lock().expect("lock poisoned");
-            keys.retain(|key| key.topic_id != topic_id);
+            self.lock().retain(|key| key.topic_id != topic_id);
         }
     }
 
-    /// Whether the partition's log is unavailable.
     pub fn contains(&self, key: &PartitionKey) -> bool {
-        self.changes() > 0 && self.keys.lock().expect("lock poisoned").contains(key)
+        self.changes() > 0 && self.lock().contains(key)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashSet<PartitionKey>> {
+        self.keys.lock().expect("lock poisoned")
     }
 }
 

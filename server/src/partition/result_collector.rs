@@ -36,10 +36,8 @@ impl<T> ResultCollector<T> {
         assert!(before.is_none(), "slot {index} answered twice");
         self.missing.set(self.missing.get() - 1);
         if self.missing.get() == 0 {
-            let slots = std::mem::take(&mut *self.slots.borrow_mut());
-            let values = slots
-                .into_iter()
-                .map(|slot| slot.expect("every slot is filled"));
+            let slots = self.slots.take().into_iter();
+            let values = slots.map(|slot| slot.expect("every slot is filled"));
             let complete = self.complete.take().expect("it completes once");
             complete(values.collect());
         }

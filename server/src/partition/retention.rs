@@ -21,10 +21,9 @@ impl Partition {
                 return;
             }
             let high_watermark = state.role.high_watermark();
-            let check = state
-                .log
-                .get()
-                .and_then(|log| Some((log.check_retention(high_watermark)?, log.disk())));
+            let log = state.log.get();
+            let check =
+                log.and_then(|log| Some((log.check_retention(high_watermark)?, log.disk())));
             if check.is_some() {
                 state.cleaner = CleanerTaskState::Busy;
             }
@@ -52,11 +51,9 @@ impl Partition {
             retired
         });
         let Some(retired) = retired else { return };
-        match disk
-            .offload(DiskCallKind::Change, move || retired.run_blocking())
-            .await
-        {
-            Ok(removal) => ring::spawn(async move { removal.run().await }),
+        let rename = move || retired.run_blocking();
+        match disk.offload(DiskCallKind::Change, rename).await {
+            Ok(removal) => ring::spawn(removal.run()),
             Err(error) => self.warn("rename", &error),
         }
     }
@@ -64,16 +61,10 @@ impl Partition {
     /// Closes the active segment.
     async fn roll(self: &Rc<Self>) {
         self.wait_until(|state| state.writer.try_begin()).await;
-        let write = self
-            .state
-            .borrow_mut()
-            .log
-            .in_use()
-            .start_roll(clock::now_ms());
+        let now = clock::now_ms();
+        let write = self.state.borrow_mut().log.in_use().start_roll(now);
         if let Some(write) = write {
-            let written = self.watch_write(write.disk(), write.run()).await;
-            let finished = self.take_back(written);
-            self.complete_or_await_flush(finished);
+            self.run_write(write).await;
         }
         // Writes the appends that were queued meanwhile.
         ring::spawn(self.clone().write_queued());

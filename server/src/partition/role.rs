@@ -6,6 +6,7 @@
 use std::cell::Ref;
 use std::rc::Rc;
 
+use controller::image::PartitionImage;
 use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
@@ -20,7 +21,7 @@ use super::{HostedPartitionState, Partition};
 /// committed.
 pub(super) fn role_of(
     me: BrokerId,
-    metadata: &controller::image::PartitionImage,
+    metadata: &PartitionImage,
     high_watermark: Offset,
     log_end: Offset,
     min_insync_replicas: usize,
@@ -47,7 +48,7 @@ fn update_live_brokers(leader: &mut LeaderState, live: &[(BrokerId, BrokerEpoch)
     });
 }
 
-fn replicas_of(metadata: &controller::image::PartitionImage) -> PublishedReplicas<'_> {
+fn replicas_of(metadata: &PartitionImage) -> PublishedReplicas<'_> {
     PublishedReplicas {
         assigned: &metadata.replicas,
         isr: &metadata.isr,
@@ -96,11 +97,7 @@ impl Partition {
     /// only the replicas and which of them are in sync may change.
     ///
     /// Returns when no write of the former role is under way.
-    pub async fn follow_metadata(
-        self: &Rc<Self>,
-        me: BrokerId,
-        metadata: &controller::image::PartitionImage,
-    ) {
+    pub async fn follow_metadata(self: &Rc<Self>, me: BrokerId, metadata: &PartitionImage) {
         self.wait_until(|state| !state.log.is_lent()).await;
         let epoch = self.state.borrow().role.epoch();
         if metadata.leader_epoch < epoch {
@@ -185,7 +182,7 @@ impl HostedPartitionState {
     fn begin_epoch(
         &mut self,
         me: BrokerId,
-        metadata: &controller::image::PartitionImage,
+        metadata: &PartitionImage,
         completed: &mut CompletedOperations,
     ) {
         if metadata.leader_epoch <= self.role.epoch() {

@@ -4,7 +4,7 @@
 use protocol::ids::BrokerId;
 use replication::ReplicaRole;
 
-use super::Partition;
+use super::{Partition, PartitionKey};
 use crate::config::throttled_replicas::ThrottledReplicas;
 
 /// Whether this node's replica is throttled as a leader and as a follower.
@@ -15,13 +15,10 @@ pub(super) struct ReplicaThrottleFlags {
 }
 
 impl ReplicaThrottleFlags {
-    pub(super) fn new(
-        replicas: &ThrottledReplicas,
-        partition: &super::PartitionKey,
-    ) -> ReplicaThrottleFlags {
+    pub(super) fn new(replicas: &ThrottledReplicas, key: &PartitionKey) -> Self {
         ReplicaThrottleFlags {
-            leading: replicas.leading.contains(partition.partition),
-            following: replicas.following.contains(partition.partition),
+            leading: replicas.leading.contains(key.partition),
+            following: replicas.following.contains(key.partition),
         }
     }
 }
@@ -40,9 +37,8 @@ impl Partition {
     /// Whether a follower gets no records while this node exceeds its limit.
     pub fn may_hold_back(&self, follower: BrokerId) -> bool {
         let state = self.state.borrow();
-        let is_in_sync =
-            |role: &ReplicaRole| role.leader().is_some_and(|it| it.isr().contains(&follower));
-        state.throttled.leading && !is_in_sync(&state.role)
+        let leader = state.role.leader();
+        state.throttled.leading && !leader.is_some_and(|it| it.isr().contains(&follower))
     }
 
     /// Whether this node fetches nothing while it exceeds its limit.

@@ -64,19 +64,15 @@ impl Partition {
             state.fetches.wake_all();
         });
         drop(held);
-        match removed {
-            Ok(removals) => {
-                for removal in removals {
-                    ring::spawn(removal.run());
-                }
-                Ok(())
-            }
-            Err(error) => {
-                let partition = self.name();
-                tracing::error!(%partition, %error, "could not truncate the log of a partition");
-                Err(ErrorCode::KafkaStorageError)
-            }
+        let removals = removed.map_err(|error| {
+            let partition = self.name();
+            tracing::error!(%partition, %error, "could not truncate the log of a partition");
+            ErrorCode::KafkaStorageError
+        })?;
+        for removal in removals {
+            ring::spawn(removal.run());
         }
+        Ok(())
     }
 
     /// Consumers may have read the `committed` records that are beyond the log's new `end`. Gaps of a compacted

@@ -48,11 +48,6 @@ impl UnflushedWrites {
         self.take_first()
     }
 
-    /// Removes the next write after a failed flush.
-    pub fn pop_failed(&mut self) -> Option<FinishedWrite> {
-        self.take_first()
-    }
-
     pub fn is_empty(&self) -> bool {
         self.writes.is_empty()
     }
@@ -62,7 +57,8 @@ impl UnflushedWrites {
         self.appends
     }
 
-    fn take_first(&mut self) -> Option<FinishedWrite> {
+    /// Removes the next write, flushed or not.
+    pub fn take_first(&mut self) -> Option<FinishedWrite> {
         let first = self.writes.pop_front()?;
         self.appends -= first.done.len();
         Some(first)
@@ -102,7 +98,7 @@ mod tests {
         assert!(unflushed.is_empty());
         assert!(unflushed.admit(write(12, true)).is_none());
         assert_eq!(
-            unflushed.pop_failed().map(|write| write.log_end),
+            unflushed.take_first().map(|write| write.log_end),
             Some(Offset(12))
         );
     }

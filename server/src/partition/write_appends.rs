@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use engine::append::AppendError;
-use engine::{CompletedWrite, FlushTarget};
+use engine::{CompletedWrite, FlushTarget, LogWrite};
 
 use super::Partition;
 use super::file_tasks::WriteTaskState;
@@ -17,30 +17,32 @@ impl Partition {
     /// Writes the queued appends, in one write for each turn.
     pub(super) async fn write_queued(self: Rc<Self>) {
         ring::yield_to_end_of_turn().await;
-        loop {
-            let write = {
-                let mut state = self.state.borrow_mut();
-                if state.writer.yield_to_hold() {
-                    self.task_ended.notify();
-                    return;
-                }
-                match state.log.in_use().start_write(clock::now_ms()) {
-                    Some(write) => write,
-                    None => {
-                        state.writer = WriteTaskState::Idle;
-                        self.task_ended.notify();
-                        return;
-                    }
-                }
-            };
-            let written = self.watch_write(write.disk(), write.run()).await;
-            let finished = self.take_back(written);
-            self.complete_or_await_flush(finished);
+        while let Some(write) = self.next_write() {
+            self.run_write(write).await;
         }
+        self.task_ended.notify();
+    }
+
+    /// `None` if the writer's turn has ended.
+    fn next_write(&self) -> Option<LogWrite> {
+        let mut state = self.state.borrow_mut();
+        if state.writer.yield_to_hold() {
+            return None;
+        }
+        let write = state.log.in_use().start_write(clock::now_ms());
+        if write.is_none() {
+            state.writer = WriteTaskState::Idle;
+        }
+        write
+    }
+
+    pub(super) async fn run_write(self: &Rc<Self>, write: LogWrite) {
+        let written = self.watch_write(write.disk(), write.run()).await;
+        self.complete_or_await_flush(self.take_back(written));
     }
 
     /// Returns a completed write to the log.
-    pub(super) fn take_back(&self, written: CompletedWrite) -> FinishedWrite {
+    fn take_back(&self, written: CompletedWrite) -> FinishedWrite {
         let mut state = self.state.borrow_mut();
         let log = state.log.in_use();
         let mut done = Vec::new();
@@ -54,7 +56,7 @@ impl Partition {
         }
     }
 
-    pub(super) fn complete_or_await_flush(self: &Rc<Self>, finished: FinishedWrite) {
+    fn complete_or_await_flush(self: &Rc<Self>, finished: FinishedWrite) {
         let mut state = self.state.borrow_mut();
         let answerable = state.unflushed.admit(finished);
         if state.try_end_linger() {

@@ -36,11 +36,8 @@ impl HostedPartitionState {
         match result {
             Ok(_) => self.write_failures = None,
             Err(AppendError::WriteFailed(_)) => {
-                let failures = self.write_failures.get_or_insert(WriteFailures {
-                    first: at,
-                    last: at,
-                });
-                failures.last = at;
+                let first = self.write_failures.map_or(at, |it| it.first);
+                self.write_failures = Some(WriteFailures { first, last: at });
             }
             Err(_) => {}
         }

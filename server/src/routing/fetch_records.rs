@@ -320,7 +320,7 @@ impl FetchShardRequest {
         };
         let read = log.read(from);
         Ok(PartitionReadPlan {
-            records: Some(read.map_err(|error| kafka_error::of_read(&error))?),
+            records: Some(read.map_err(|error| error.code())?),
             aborted: (self.isolation == FetchIsolation::ReadCommitted)
                 .then(|| log.aborted_transactions(requested.fetch_offset, result.upper_bound)),
             result,

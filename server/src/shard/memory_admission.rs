@@ -44,7 +44,6 @@ pub struct MemoryPermit {
 }
 
 impl MemoryPermit {
-    /// Changes the amount of memory.
     pub fn resize(&mut self, bytes: usize) {
         self.charge.resize(bytes);
     }
@@ -89,7 +88,6 @@ impl MemoryAdmission {
 pub struct MemoryWait(Option<Instant>);
 
 impl MemoryWait {
-    /// A wait that begins now.
     pub fn begin() -> MemoryWait {
         MemoryWait(Some(ring::timer::now() + LOGGED_AFTER))
     }
@@ -113,8 +111,7 @@ struct AdmissionQueueEntry<'a> {
 
 impl<'a> AdmissionQueueEntry<'a> {
     fn new(admission: &'a MemoryAdmission) -> AdmissionQueueEntry<'a> {
-        let number = admission.next.get();
-        admission.next.set(number + 1);
+        let number = admission.next.replace(admission.next.get() + 1);
         admission.waiting.borrow_mut().push_back(number);
         AdmissionQueueEntry { admission, number }
     }

@@ -10,7 +10,6 @@
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::future::Future;
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -25,7 +24,6 @@ use crate::shard::{Shard, ShardId};
 /// A request to another shard. `serve` runs on that shard. It may respond at once or later, but must not
 /// block.
 pub trait ShardRequest: Send + 'static {
-    /// What the requesting shard receives.
     type Response: Send + 'static;
 
     /// Handles the request on the receiving shard.
@@ -42,46 +40,30 @@ pub const MAILBOX_MESSAGES_MAX: usize = 4096;
 pub enum ShardResponseSender<A> {
     /// The request came from this shard.
     Local(OneshotSender<A>),
-    /// The request came from another shard.
-    Remote {
-        /// The requesting shard.
-        requester: ShardId,
-        /// The number of the request on that shard.
-        call: u64,
-        response: PhantomData<fn(A)>,
-        /// The outbox of the responding shard.
-        from: Rc<Outbox>,
-    },
+    /// The request came from another shard. The outbox is that of the responding shard.
+    Remote(DeferredResponseHandle<A>, Rc<Outbox>),
 }
 
 impl<A: Send + 'static> ShardResponseSender<A> {
-    /// Sends the response.
     pub fn put(self, response: A) {
-        match self {
-            ShardResponseSender::Local(sender) => sender.send(response),
-            ShardResponseSender::Remote {
-                requester,
-                call,
-                from,
-                ..
-            } if requester == from.own_id => from.resolve(call, response),
-            ShardResponseSender::Remote {
-                requester,
-                call,
-                from,
-                ..
-            } => from.post(
-                requester,
-                Box::new(move |shard: &Rc<Shard>| shard.outbox.resolve(call, response)),
-            ),
+        let (to, from) = match self {
+            ShardResponseSender::Local(sender) => return sender.send(response),
+            ShardResponseSender::Remote(handle, from) => (handle, from),
+        };
+        let (requester, call) = (to.requester, to.call);
+        if requester == from.own_id {
+            return from.resolve(call, response);
         }
+        let resolve = move |shard: &Rc<Shard>| shard.outbox.resolve(call, response);
+        from.post(requester, Box::new(resolve));
     }
 }
 
-/// Allows a second response to a request, sent later than the first. It is passed to the other shard with the
-/// request.
+/// Where a response is sent: it is passed to the other shard with the request. One more handle allows a
+/// second, later response.
 pub struct DeferredResponseHandle<A> {
     requester: ShardId,
+    /// The number of the request on that shard.
     call: u64,
     response: PhantomData<fn(A)>,
 }
@@ -89,12 +71,7 @@ pub struct DeferredResponseHandle<A> {
 impl<A> DeferredResponseHandle<A> {
     /// Converts the handle into a sender, on the shard that will respond.
     pub fn done(self, shard: &Shard) -> ShardResponseSender<A> {
-        ShardResponseSender::Remote {
-            requester: self.requester,
-            call: self.call,
-            response: PhantomData,
-            from: shard.outbox.clone(),
-        }
+        ShardResponseSender::Remote(self, shard.outbox.clone())
     }
 }
 
@@ -134,10 +111,7 @@ pub struct Outbox {
 impl Outbox {
     /// The outbox of shard `own_id`; `senders[n]` writes to shard n's mailbox.
     pub fn new(own_id: ShardId, senders: Vec<Sender<ShardMessage>>) -> Rc<Outbox> {
-        let waiting = senders
-            .iter()
-            .map(|_| RefCell::new(VecDeque::new()))
-            .collect();
+        let waiting = senders.iter().map(|_| RefCell::default()).collect();
         Rc::new(Outbox {
             own_id,
             senders,
@@ -167,10 +141,7 @@ impl Outbox {
 
     /// The number of messages that wait for a full mailbox. Connections are not read in the meantime.
     pub fn backlog(&self) -> usize {
-        self.waiting
-            .iter()
-            .map(|waiting| waiting.borrow().len())
-            .sum()
+        self.waiting.iter().map(|queue| queue.borrow().len()).sum()
     }
 
     async fn retry(self: Rc<Self>) {
@@ -187,14 +158,6 @@ impl Outbox {
             }
         }
         self.retrying.set(false);
-    }
-
-    /// Registers a request and returns its number.
-    fn register_request<A: 'static>(&self, sender: OneshotSender<A>) -> u64 {
-        let call = self.next_call.get();
-        self.next_call.set(call + 1);
-        self.calls.borrow_mut().insert(call, Box::new(sender));
-        call
     }
 
     fn resolve<A: 'static>(&self, call: u64, response: A) {
@@ -216,36 +179,32 @@ impl Shard {
         to: ShardId,
         request: Q,
     ) -> PendingShardResponse<Q::Response> {
-        let (sender, receiver) = oneshot();
         if to == self.id {
+            let (sender, receiver) = oneshot();
             request.serve(self, ShardResponseSender::Local(sender));
             return PendingShardResponse {
                 receiver,
                 call: None,
             };
         }
-        let outbox = &self.outbox;
-        let call = outbox.register_request(sender);
-        let requester = outbox.own_id;
-        outbox.post(
-            to,
-            Box::new(move |shard: &Rc<Shard>| {
-                let from = shard.outbox.clone();
-                request.serve(
-                    shard,
-                    ShardResponseSender::Remote {
-                        requester,
-                        call,
-                        response: PhantomData,
-                        from,
-                    },
-                );
-            }),
-        );
-        PendingShardResponse {
-            receiver,
-            call: Some((outbox.clone(), call)),
+        let (handle, pending) = self.promise();
+        let serve = move |shard: &Rc<Shard>| request.serve(shard, handle.done(shard));
+        self.outbox.post(to, Box::new(serve));
+        pending
+    }
+
+    /// Sends a request to every shard, and then waits for all responses, which are in the order of the shards.
+    pub async fn broadcast<Q: ShardRequest>(
+        self: &Rc<Self>,
+        request: impl Fn() -> Q,
+    ) -> Vec<Q::Response> {
+        let send = |to| self.send_request(to, request());
+        let pending: Vec<_> = self.ids().map(send).collect();
+        let mut responses = Vec::with_capacity(pending.len());
+        for response in pending {
+            responses.push(response.await);
         }
+        responses
     }
 
     /// Creates a handle to pass with a request, and the future of the response that is sent through it.
@@ -254,7 +213,8 @@ impl Shard {
     ) -> (DeferredResponseHandle<A>, PendingShardResponse<A>) {
         let (sender, receiver) = oneshot();
         let outbox = &self.outbox;
-        let call = outbox.register_request(sender);
+        let call = outbox.next_call.replace(outbox.next_call.get() + 1);
+        outbox.calls.borrow_mut().insert(call, Box::new(sender));
         let promise = DeferredResponseHandle {
             requester: outbox.own_id,
             call,

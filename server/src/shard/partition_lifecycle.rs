@@ -10,7 +10,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::image;
+use controller::image::PartitionImage;
 use engine::log::Log;
 use engine::{LogOpenError, TopicPartition};
 use protocol::error::ErrorCode;
@@ -24,7 +24,6 @@ use crate::partition::{OpenPartitionArgs, Partition, PartitionKey};
 /// Why a partition has no open log. The id is the one that a new log stores for its topic.
 #[derive(Clone, Copy, Debug)]
 pub enum MissingLogReason {
-    /// The replica is new.
     NewReplica(Uuid),
     /// The replica is not new, so its log may be in a directory that is unavailable.
     Missing(Uuid),
@@ -67,7 +66,7 @@ impl Shard {
     pub fn open_partition(
         self: &Rc<Self>,
         opening: OpenPartitionArgs<'_>,
-        metadata: &image::PartitionImage,
+        metadata: &PartitionImage,
     ) -> Rc<Partition> {
         let partition = Partition::open(opening, self.node.broker_id, metadata);
         partition.set_live_brokers(&self.live_brokers.borrow());
@@ -84,12 +83,11 @@ impl Shard {
     pub async fn update_role(
         self: &Rc<Self>,
         partition: &Rc<Partition>,
-        metadata: &image::PartitionImage,
+        metadata: &PartitionImage,
     ) {
         let (before, epoch) = (partition.role_kind(), partition.leader_epoch());
-        partition
-            .follow_metadata(self.node.broker_id, metadata)
-            .await;
+        let me = self.node.broker_id;
+        partition.follow_metadata(me, metadata).await;
         if partition.leader_epoch() == epoch {
             return;
         }
@@ -128,24 +126,18 @@ impl Shard {
         let directories = &self.node.directories;
         directories.forget(directories.id_of(&log));
         let (partition, disk) = (log.topic_partition().clone(), log.disk());
-        match disk
-            .offload(ring::DiskCallKind::Change, move || log.delete())
-            .await
-        {
-            Ok(removal) => {
-                ring::spawn(async move { removal.run().await });
-                Ok(())
-            }
-            Err(error) => {
-                tracing::error!(
-                    %partition,
-                    %error,
-                    "could not delete the log of a deleted topic; it is renamed to -stray when the \
-                     topic is created again, or at the next start"
-                );
-                Err(ErrorCode::KafkaStorageError)
-            }
-        }
+        let deleted = disk.offload(ring::DiskCallKind::Change, move || log.delete());
+        let removal = deleted.await.map_err(|error| {
+            tracing::error!(
+                %partition,
+                %error,
+                "could not delete the log of a deleted topic; it is renamed to -stray when the \
+                 topic is created again, or at the next start"
+            );
+            ErrorCode::KafkaStorageError
+        })?;
+        ring::spawn(removal.run());
+        Ok(())
     }
 
     /// The metadata of a former cluster may name other replicas, which a standalone node never has.

@@ -1,6 +1,5 @@
 //! Notifies other modules of the server of changes to a shard's partitions.
 
-use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
 
@@ -30,6 +29,5 @@ pub trait PartitionObserver: Sync {
         Box::pin(async {})
     }
 
-    /// Topics were deleted.
     fn topics_deleted(&self, _shard: &Shard, _names: &[String]) {}
 }

@@ -12,7 +12,6 @@ pub trait ShardService: 'static {}
 pub struct Services(Vec<Box<dyn Any>>);
 
 impl Services {
-    /// Adds a service.
     #[must_use]
     pub fn with<T: ShardService>(mut self, service: T) -> Services {
         self.0.push(Box::new(service));

@@ -11,10 +11,7 @@ pub fn choose(wanted: Option<IoInterface>) -> Result<IoInterface, UringSetupErro
             tracing::info!("io=epoll, as chiplog.io says");
             return Ok(IoInterface::Epoll);
         }
-        Some(IoInterface::IoUring) => {
-            IoInterface::probe_io_uring()?;
-            None
-        }
+        Some(IoInterface::IoUring) => IoInterface::probe_io_uring().map(|_| None)?,
         None => IoInterface::probe_io_uring().err(),
     };
     let Some(rejection) = rejection else {

@@ -32,7 +32,6 @@ pub struct AssignedLog {
 
 /// The logs in the directories.
 pub struct LoadedLogs {
-    /// The logs by partition.
     pub(super) logs: HashMap<TopicPartition, Log>,
     /// The copies of logs that are being moved, with the ids of their directories.
     pub(super) copies: HashMap<TopicPartition, (Log, Uuid)>,
@@ -75,29 +74,21 @@ impl LoadedLogs {
 
     /// Assigns the logs of this node's replicas in the image, and creates missing ones.
     pub fn assign_replicas(mut self, node: &Node, image: &MetadataImage) -> Vec<Vec<AssignedLog>> {
-        let mut assigned = empty(node);
+        let (mut assigned, directories) = (empty(node), &node.directories);
         for topic in image.topics() {
             for (index, state) in &topic.partitions {
                 if !state.replicas.contains(&node.broker_id) {
                     continue;
                 }
-                let key = PartitionKey {
-                    topic_id: topic.id,
-                    partition: *index,
-                };
+                let key = PartitionKey::new(topic.id, *index);
                 let partition = TopicPartition::new(&topic.name, *index);
-                let log = self.logs.remove(&partition).map_or_else(
-                    || {
-                        let settings = node.topic_settings(image, &topic.name);
-                        let config = Arc::new(settings.log);
-                        node.directories
-                            .create_missing_log(&partition, topic.id, config)
-                    },
-                    Ok,
-                );
-                match log {
+                let create = || {
+                    let config = Arc::new(node.topic_settings(image, &topic.name).log);
+                    directories.create_missing_log(&partition, topic.id, config)
+                };
+                match self.logs.remove(&partition).map_or_else(create, Ok) {
                     Ok(mut log) => {
-                        node.directories.restore_topic_id(&mut log, topic.id);
+                        directories.restore_topic_id(&mut log, topic.id);
                         let copy = self.copies.remove(&partition);
                         assigned[owner(&key, node.shards).0].push(AssignedLog { key, log, copy });
                     }
@@ -126,15 +117,12 @@ impl LoadedLogs {
             is_unknown && log.log_end_offset() > Offset::ZERO
         });
         let epochs = adoptable.map(|(partition, log)| {
-            (
-                &*partition.topic,
-                log.latest_epoch().unwrap_or(LeaderEpoch::NONE),
-            )
+            let epoch = log.latest_epoch().unwrap_or(LeaderEpoch::NONE);
+            (&*partition.topic, epoch)
         });
         AdoptableLogs::of(&epochs.collect::<Vec<_>>())
     }
 
-    /// All logs.
     pub fn iter(&self) -> impl Iterator<Item = &Log> {
         self.logs.values()
     }
@@ -149,10 +137,7 @@ impl LoadedLogs {
             let known = image.topic(&partition.topic).map(|topic| topic.id);
             let own =
                 || unknown[&partition.topic].unwrap_or_else(|| substitute_id(&partition.topic));
-            let key = PartitionKey {
-                topic_id: known.unwrap_or_else(own),
-                partition: partition.partition,
-            };
+            let key = PartitionKey::new(known.unwrap_or_else(own), partition.partition);
             let id = wire_topic_id(key.topic_id);
             let (log, settled) = match log.topic_id() {
                 None if !id.is_zero() => {
@@ -198,9 +183,7 @@ impl LoadedLogs {
 }
 
 fn empty(node: &Node) -> Vec<Vec<AssignedLog>> {
-    let mut assigned = Vec::new();
-    assigned.resize_with(node.shards, Vec::new);
-    assigned
+    (0..node.shards).map(|_| Vec::new()).collect()
 }
 
 /// Whether a log belongs to a replica of this node. A log without a topic id is identified by name:
@@ -211,11 +194,17 @@ pub fn is_replica(
     partition: &TopicPartition,
     topic_id: Option<Uuid>,
 ) -> bool {
-    let state = image
-        .topic(&partition.topic)
-        .and_then(|topic| topic.partition(partition.partition));
-    is_of_topic(image, partition, topic_id)
-        && state.is_some_and(|state| state.replicas.contains(&me))
+    let topic = image.topic(&partition.topic);
+    let state = topic.and_then(|topic| topic.partition(partition.partition));
+    is_of_topic(image, partition, topic_id) && state.is_some_and(|it| it.replicas.contains(&me))
+}
+
+/// Whether a log belongs to a topic that exists. A log without a topic id is identified by name.
+fn is_of_topic(image: &MetadataImage, partition: &TopicPartition, topic_id: Option<Uuid>) -> bool {
+    let topic = image.topic(&partition.topic);
+    topic.is_some_and(|topic| {
+        topic_id.is_none_or(|id| id == topic.id) && topic.partition(partition.partition).is_some()
+    })
 }
 
 /// Whether a broker keeps a log: unless ZooKeeper has another topic with its name. ZooKeeper may have lost
@@ -227,14 +216,6 @@ pub fn is_kept_by_zk_broker(
 ) -> bool {
     let ids = image.topic(&partition.topic).zip(topic_id);
     ids.is_none_or(|(topic, id)| topic.id == id)
-}
-
-/// Whether a log belongs to a topic that exists. A log without a topic id is identified by name.
-fn is_of_topic(image: &MetadataImage, partition: &TopicPartition, topic_id: Option<Uuid>) -> bool {
-    let topic = image.topic(&partition.topic);
-    topic.is_some_and(|topic| {
-        topic_id.is_none_or(|id| id == topic.id) && topic.partition(partition.partition).is_some()
-    })
 }
 
 #[cfg(test)]

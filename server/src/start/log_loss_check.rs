@@ -89,10 +89,7 @@ fn report(findings: &[(TopicPartition, StartupLogVerdict)]) {
 
 fn names(partitions: &[&TopicPartition]) -> String {
     let named = partitions.iter().take(NAMED_MAX);
-    let named = named
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(", ");
+    let named = Vec::from_iter(named.map(ToString::to_string)).join(", ");
     match partitions.len().saturating_sub(NAMED_MAX) {
         0 => named,
         more => format!("{named} and {more} more"),

@@ -5,6 +5,7 @@
 //! A start that fails on the way repeats all of it, since the metadata log is renamed last.
 
 use std::io;
+use std::iter::repeat;
 
 use controller::MetadataImage;
 use engine::TopicPartition;
@@ -20,13 +21,10 @@ use crate::zk::standalone_records::StandaloneRecordsDecision;
 
 /// A broker that rejoins its cluster after running as a standalone node.
 pub struct RejoiningBroker<'a> {
-    /// The id of the broker.
     pub me: BrokerId,
     /// Its connection to the cluster.
     pub joining: &'a ZkBrokerStartup,
-    /// Its log directories.
     pub directories: &'a LogDirectories,
-    /// The metadata of the cluster.
     pub image: &'a MetadataImage,
     /// Whether each directory is an older copy.
     pub older_copies: &'a [bool],
@@ -57,17 +55,13 @@ impl RejoiningBroker<'_> {
             }
         }
         let verdicts = self.joining.decide_on_return(self.me, written.clone())?;
-        let decided = written
+        let decided = written.iter().map(|(partition, _)| partition).zip(verdicts);
+        let discarded = outdated
             .iter()
-            .map(|(partition, _)| partition)
-            .zip(&verdicts);
-        for (partition, verdict) in decided.chain(
-            outdated
-                .iter()
-                .map(|it| (it, &StandaloneRecordsDecision::Discard)),
-        ) {
+            .zip(repeat(StandaloneRecordsDecision::Discard));
+        for (partition, verdict) in decided.chain(discarded) {
             let from = time.shared_below(partition);
-            self.carry_out(found, partition, from, *verdict)
+            self.carry_out(found, partition, from, verdict)
                 .map_err(failed)?;
         }
         self.write_checkpoints(found).map_err(failed)?;

@@ -51,18 +51,13 @@ pub fn recover_zookeeper(
     config: &ServerConfig,
     brokers: &[BrokerId],
 ) -> Result<RecoveryProgress, RecoverZooKeeperError> {
-    let settings = config
-        .zookeeper
-        .as_ref()
-        .ok_or(RecoverZooKeeperError::NoZooKeeper)?;
-    let cluster_id =
-        ZkDirectoryOpener::cluster_id(config).ok_or(RecoverZooKeeperError::NoIdentity)?;
+    use RecoverZooKeeperError::{Incomplete, NoIdentity, NoZooKeeper, NotListed};
+    let settings = config.zookeeper.as_ref().ok_or(NoZooKeeper)?;
+    let cluster_id = ZkDirectoryOpener::cluster_id(config).ok_or(NoIdentity)?;
     let mut opening = ZkDirectoryOpener::begin(config, Some(&cluster_id))?;
-    let me = opening
-        .broker_id()
-        .ok_or(RecoverZooKeeperError::NoIdentity)?;
+    let me = opening.broker_id().ok_or(NoIdentity)?;
     if !brokers.contains(&me) {
-        return Err(RecoverZooKeeperError::NotListed(me));
+        return Err(NotListed(me));
     }
     opening.lock()?;
     raise_file_limit();
@@ -77,35 +72,24 @@ pub fn recover_zookeeper(
     // Loading a log forgets a last epoch that has no records.
     let surveyed = directories.of_zookeeper_broker()?.unwrap_or_default();
     let epochs = surveyed.iter().map(|it| {
-        (
-            TopicPartition::new(&it.topic, it.partition),
-            it.leader_epoch,
-        )
+        let partition = TopicPartition::new(&it.topic, it.partition);
+        (partition, it.leader_epoch)
     });
     let epochs: HashMap<_, _> = epochs.collect();
     let no_topics = MetadataImage::new(cluster_id.clone());
-    let found = load_logs::load(
-        &config.with_broker_id(me),
-        &directories,
-        &no_topics,
-        &|_, _| true,
-    )?;
+    let config = config.with_broker_id(me);
+    let found = load_logs::load(&config, &directories, &no_topics, &|_, _| true)?;
     if !directories.are_complete() {
-        return Err(RecoverZooKeeperError::Incomplete);
+        return Err(Incomplete);
     }
+    let logs = found.iter().map(|log| {
+        let epoch = epochs.get(log.topic_partition()).copied();
+        reported(log, epoch, &directories)
+    });
     let report = RecoveryLogReport {
         cluster_id,
         change_count: change_count.unwrap_or_default(),
-        logs: found
-            .iter()
-            .map(|log| {
-                reported(
-                    log,
-                    epochs.get(log.topic_partition()).copied(),
-                    &directories,
-                )
-            })
-            .collect(),
+        logs: logs.collect(),
     };
     let (brokers, reserved_max) = (brokers.to_vec(), settings.generated_ids_above);
     Ok(joining.with_session(async move |session| {
@@ -127,21 +111,20 @@ fn reported(
     let end = log.log_end_offset();
     let last_epoch = log.epoch_of(Offset(end.0 - 1)).unwrap_or(LeaderEpoch::NONE);
     let before = log.offset_for_leader_epoch(LeaderEpoch(last_epoch.0 - 1));
-    let high_watermark = directories.initial_high_watermark(log);
+    let (start, committed) = (
+        log.log_start_offset(),
+        directories.initial_high_watermark(log),
+    );
+    let latest_epoch = log.latest_epoch().max(checkpointed_epoch);
     ReportedLog {
         topic: log.topic_partition().topic.to_string(),
         topic_id: log.topic_id(),
         partition: log.topic_partition().partition,
         last_epoch,
-        last_epoch_start: before.map_or(log.log_start_offset(), |before| before.end_offset),
+        last_epoch_start: before.map_or(start, |before| before.end_offset),
         end,
-        high_watermark: high_watermark
-            .unwrap_or(Offset::ZERO)
-            .clamp(log.log_start_offset(), end),
-        latest_epoch: log
-            .latest_epoch()
-            .max(checkpointed_epoch)
-            .unwrap_or(LeaderEpoch::NONE),
+        high_watermark: committed.unwrap_or(Offset::ZERO).clamp(start, end),
+        latest_epoch: latest_epoch.unwrap_or(LeaderEpoch::NONE),
         is_compacted: log.cleaned_to().is_some(),
     }
 }

@@ -118,6 +118,7 @@ impl TestNode {
             mailbox,
             store: Some(store),
             joined: None,
+            listeners: None,
         };
         let (shard, mailbox) = build(setup, None);
         ring::spawn(drain(shard.clone(), mailbox));

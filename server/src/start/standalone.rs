@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use controller::image::{AdvertisedEndpoint, MetadataImage};
+use controller::image::MetadataImage;
 use controller::replica_directories::{AssignedDirectory, directory_of};
 use controller::standalone_bootstrap::NodeRegistration;
 use engine::TopicPartition;
@@ -11,7 +11,7 @@ use protocol::ids::{BrokerEpoch, Uuid};
 use super::load_logs::{self, AssignedLog, is_replica};
 use super::{PreparedNode, ServeError};
 use crate::config::ServerConfig;
-use crate::directories::{LogDirectories, StandaloneDirectoryOpener};
+use crate::directories::StandaloneDirectoryOpener;
 use crate::entropy::random_uuid;
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
@@ -20,24 +20,24 @@ use crate::node::Node;
 use crate::node::metadata_mode::MetadataMode;
 
 /// Opens everything that the shards need.
-pub fn prepare(config: ServerConfig) -> Result<(PreparedNode, Vec<BoundListener>), ServeError> {
+pub fn prepare(config: ServerConfig) -> Result<PreparedNode, ServeError> {
     let listeners = accept::bind(&config)?;
     let opening = StandaloneDirectoryOpener::begin(&config)?;
     let mut store = store::open(&config, &opening)?;
     let directories = opening.finish(&config, &store.image())?;
-    let endpoints = advertised::endpoints(
-        &config,
-        &listeners.iter().map(BoundListener::port).collect(),
-    );
-    let registration = registration(&config, &directories, endpoints);
+    let ports = listeners.iter().map(BoundListener::port).collect();
+    let registration = NodeRegistration {
+        id: config.node_id,
+        epoch: BrokerEpoch::NONE, // The offset that the record will have.
+        incarnation: random_uuid(),
+        endpoints: advertised::endpoints(&config, &ports),
+        rack: config.rack.clone(),
+        log_dirs: directories.ids(),
+    };
     startup_records::register(&mut *store, registration)?;
     if let Some(found) = directories.of_zookeeper_broker()? {
-        startup_records::adopt_topics(
-            &mut *store,
-            config.node_id,
-            &found,
-            &config.internal_topics,
-        )?;
+        let internal = &config.internal_topics;
+        startup_records::adopt_topics(&mut *store, config.node_id, &found, internal)?;
     }
     let image = store.image();
     config.report_ignored(&image);
@@ -49,29 +49,13 @@ pub fn prepare(config: ServerConfig) -> Result<(PreparedNode, Vec<BoundListener>
     let logs = found.assign_replicas(&node, &image);
     let assigned = misrecorded_directories(&node, &image, &logs);
     startup_records::assign_directories(&mut *store, node.broker_id, &assigned)?;
-    let prepared = PreparedNode {
+    Ok(PreparedNode {
         node: Arc::new(node),
         logs,
         store,
         joined: None,
-    };
-    Ok((prepared, listeners))
-}
-
-/// The registration of this node.
-fn registration(
-    config: &ServerConfig,
-    directories: &LogDirectories,
-    endpoints: Vec<AdvertisedEndpoint>,
-) -> NodeRegistration {
-    NodeRegistration {
-        id: config.node_id,
-        epoch: BrokerEpoch::NONE, // The offset that the record will have.
-        incarnation: random_uuid(),
-        endpoints,
-        rack: config.rack.clone(),
-        log_dirs: directories.ids(),
-    }
+        listeners,
+    })
 }
 
 /// Returns the logs for which the metadata names another directory, except if they are being moved
@@ -88,14 +72,7 @@ fn misrecorded_directories(
         if moving_to.is_some() && directory_of(state, node.broker_id) == moving_to {
             return None;
         }
-        let directories = &node.directories;
-        assign_directories::unreported_directory(
-            node.broker_id,
-            directories,
-            assigned.key,
-            state,
-            &assigned.log,
-        )
+        assign_directories::unreported_directory(node, assigned.key, state, &assigned.log)
     };
     assigned.iter().flatten().filter_map(of_log).collect()
 }

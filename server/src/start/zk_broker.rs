@@ -29,7 +29,7 @@ pub fn prepare(
     config: &ServerConfig,
     settings: &ZooKeeperSettings,
     interface: ring::IoInterface,
-) -> Result<(PreparedNode, Vec<BoundListener>), ServeError> {
+) -> Result<PreparedNode, ServeError> {
     let mut joining = ZkBrokerStartup::begin(settings, interface)?;
     let mut opening = ZkDirectoryOpener::begin(config, joining.cluster_id())?;
     joining.verify(joining.cluster_id().and_then(|id| opening.last_seen(id)))?;
@@ -45,7 +45,16 @@ pub fn prepare(
     let directories = opening.finish(&cluster_id, id)?;
     let live = joining.read_metadata()?;
     let (listeners, endpoints) = bind(&config, &live.newest())?;
-    let registration = first_registration(&config, endpoints);
+    // Nothing is known about the logs yet.
+    let registration = ZkBrokerRegistration {
+        endpoints,
+        rack: config.rack.clone(),
+        features: Vec::new(),
+        jmx_port: -1,
+        registered_at: clock::now_ms(),
+        logs: LogConditions::default(),
+        adoptable_logs: None,
+    };
     let older_copies = directories.older_copies(&cluster_id, id, joining.stored_count(id)?);
     let with_other_id = with_other_id(&live.newest(), directories.topic_ids(&older_copies));
     if own_metadata.is_some() || !with_other_id.is_empty() {
@@ -85,29 +94,13 @@ pub fn prepare(
     let logs = found.assign_all(&node, &image);
     let node = Arc::new(node);
     joined.stand_for_election(&node, interface)?;
-    let prepared = PreparedNode {
+    Ok(PreparedNode {
         logs,
         node,
         store: Box::new(joined.store()),
         joined: Some(joined),
-    };
-    Ok((prepared, listeners))
-}
-
-/// The registration before anything is known about the logs.
-fn first_registration(
-    config: &ServerConfig,
-    endpoints: Vec<AdvertisedEndpoint>,
-) -> ZkBrokerRegistration {
-    ZkBrokerRegistration {
-        endpoints,
-        rack: config.rack.clone(),
-        features: Vec::new(),
-        jmx_port: -1,
-        registered_at: clock::now_ms(),
-        logs: LogConditions::default(),
-        adoptable_logs: None,
-    }
+        listeners,
+    })
 }
 
 /// Binds the listeners, and returns the endpoints to register. Those that were set at run time replace those
@@ -123,7 +116,6 @@ fn bind(
     config.report_ignored(image);
     let live = config.with_dynamic(image);
     let listeners = accept::bind(&live)?;
-    let endpoints =
-        advertised::endpoints(&live, &listeners.iter().map(BoundListener::port).collect());
-    Ok((listeners, endpoints))
+    let ports = listeners.iter().map(BoundListener::port).collect();
+    Ok((listeners, advertised::endpoints(&live, &ports)))
 }

@@ -16,14 +16,16 @@ const SNAPSHOT_BATCH_RECORDS_MAX: usize = 1024;
 /// Encodes records in batches of up to `records_max`. The log assigns the offsets.
 pub fn in_batches(records: &[MetadataRecord], epoch: LeaderEpoch, records_max: usize) -> Vec<u8> {
     let timestamp = clock::now_ms();
-    let batches = records.chunks(records_max).map(|records| {
-        let options = BatchOptions {
-            leader_epoch: epoch,
-            ..Default::default()
-        };
-        data_batch(records, timestamp, options)
-    });
-    batches.collect::<Vec<_>>().concat()
+    let batch = |records| data_batch(records, timestamp, in_epoch(epoch));
+    records.chunks(records_max).flat_map(batch).collect()
+}
+
+/// The options of a batch that is written in this leader epoch.
+pub fn in_epoch(leader_epoch: LeaderEpoch) -> BatchOptions {
+    BatchOptions {
+        leader_epoch,
+        ..Default::default()
+    }
 }
 
 /// The content of a snapshot (KIP-630): a header, the records, a footer.
@@ -40,8 +42,7 @@ pub fn snapshot(
         next = Offset(next.0 + count as i64);
         BatchOptions {
             base_offset,
-            leader_epoch: epoch,
-            ..Default::default()
+            ..in_epoch(epoch)
         }
     };
     let head = head_records(last_timestamp, kraft);
@@ -49,11 +50,8 @@ pub fn snapshot(
     for records in records.chunks(SNAPSHOT_BATCH_RECORDS_MAX) {
         content.extend(data_batch(records, now, at(records.len())));
     }
-    let mut footer = Encoder::new();
-    SnapshotFooterRecord { version: 0 }
-        .encode(&mut footer, 0)
-        .expect("version 0 has it");
-    let footer = (ControlRecordType::SnapshotFooter, footer.finish().bytes);
+    let footer = encoded(|out| SnapshotFooterRecord { version: 0 }.encode(out, 0));
+    let footer = (ControlRecordType::SnapshotFooter, footer);
     content.extend(control_batch(&[footer], now, at(1)));
     content
 }
@@ -63,25 +61,30 @@ fn head_records(
     last_timestamp: TimestampMs,
     kraft: &KraftVersion,
 ) -> Vec<(ControlRecordType, Vec<u8>)> {
-    let mut header = Encoder::new();
     let record = SnapshotHeaderRecord {
         version: 0,
         last_contained_log_timestamp: last_timestamp.0,
     };
-    record.encode(&mut header, 0).expect("version 0 has it");
-    let mut head = vec![(ControlRecordType::SnapshotHeader, header.finish().bytes)];
+    let header = encoded(|out| record.encode(out, 0));
+    let mut head = vec![(ControlRecordType::SnapshotHeader, header)];
     if kraft.level > 0 {
-        let mut version = Encoder::new();
         let record = KRaftVersionRecord {
             version: 0,
             kraft_version: kraft.level,
         };
-        record.encode(&mut version, 0).expect("version 0 has it");
-        head.push((ControlRecordType::KraftVersion, version.finish().bytes));
+        let version = encoded(|out| record.encode(out, 0));
+        head.push((ControlRecordType::KraftVersion, version));
         let voters = kraft.voters.clone();
         head.extend(voters.map(|voters| (ControlRecordType::KraftVoters, voters)));
     }
     head
+}
+
+/// The value of a control record.
+pub fn encoded<E: std::fmt::Debug>(encode: impl FnOnce(&mut Encoder) -> Result<(), E>) -> Vec<u8> {
+    let mut out = Encoder::new();
+    encode(&mut out).expect("the record has only the fields of its version");
+    out.finish().bytes
 }
 
 fn data_batch(
@@ -101,7 +104,7 @@ fn data_batch(
     batch.finish()
 }
 
-fn control_batch(
+pub fn control_batch(
     records: &[(ControlRecordType, Vec<u8>)],
     timestamp: TimestampMs,
     options: BatchOptions,

@@ -24,7 +24,7 @@ use crate::clock;
 use crate::config::MetadataLogSettings;
 use crate::metadata::kraft::batches::in_batches;
 use crate::metadata::kraft::quorum;
-use crate::metadata::kraft::replay::{KraftVersion, ReplayedMetadata, replay};
+use crate::metadata::kraft::replay::{KraftVersion, replay};
 use crate::metadata::kraft::snapshots::MetadataSnapshots;
 use crate::metadata::store::{
     MetadataStore, MetadataStoreError, MetadataStoreFuture, MetadataWriteOutcome,
@@ -54,17 +54,11 @@ impl KraftMetadataLog {
     ) -> Result<KraftMetadataLog, MetadataStoreError> {
         let replayed = replay(cluster_id, &mut log)?;
         let snapshots = MetadataSnapshots::new(log.directory(), settings, &replayed);
-        let ReplayedMetadata {
-            loader,
-            kraft,
-            last_epoch: epoch,
-            ..
-        } = replayed;
         Ok(KraftMetadataLog {
             log: RefCell::new(Some(log)),
-            loader: RefCell::new(loader),
-            kraft,
-            epoch,
+            loader: RefCell::new(replayed.loader),
+            kraft: replayed.kraft,
+            epoch: replayed.last_epoch,
             snapshots,
         })
     }
@@ -90,13 +84,11 @@ impl KraftMetadataLog {
     async fn append(&self, batches: Vec<u8>) -> Result<(), ApiError> {
         let append = self.to_append(batches);
         let write = self.with_log(|log| {
-            log.enqueue(append)?;
-            Ok::<_, AppendError>(
-                log.start_write(clock::now_ms())
-                    .expect("an append is queued"),
-            )
+            let queued = log.enqueue(append);
+            queued.map(|()| log.start_write(clock::now_ms()))
         })?;
-        let written = write.map_err(reject_write)?.run().await;
+        let write = write.map_err(reject_write)?.expect("an append is queued");
+        let written = write.run().await;
         let mut done = Vec::new();
         self.with_log(|log| log.finish_write(written, &mut done))?;
         for (_, result) in done {
@@ -146,10 +138,8 @@ impl KraftMetadataLog {
             return Ok(());
         };
         if let Ok(Some(retired)) = self.with_log(|log| log.drop_expired(expired)) {
-            let removal = disk
-                .offload(DiskCallKind::Change, move || retired.run_blocking())
-                .await?;
-            ring::spawn(removal.run());
+            let removal = disk.offload(DiskCallKind::Change, move || retired.run_blocking());
+            ring::spawn(removal.await?.run());
         }
         Ok(())
     }
@@ -178,9 +168,8 @@ impl MetadataStore for KraftMetadataLog {
             self.snapshots.committed(bytes, clock::now_ms());
             let mut loader = self.loader.borrow_mut();
             for record in records {
-                loader
-                    .apply(record)
-                    .expect("a record that was decided on the image applies to it");
+                let applied = loader.apply(record);
+                applied.expect("a record that was decided on the image applies to it");
             }
             Ok(MetadataWriteOutcome::Stored)
         })

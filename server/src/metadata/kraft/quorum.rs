@@ -12,12 +12,12 @@ use controller::replica_directories;
 use controller::standalone_bootstrap::{self, NodeLifecycleStage, NodeRegistration};
 use engine::QuorumState;
 use protocol::batch::control::ControlRecordType;
-use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Uuid};
 use protocol::records::raft::{LeaderChangeMessage, LeaderChangeMessageVoter, VotersRecord};
-use protocol::wire::{Decoder, Encoder};
+use protocol::wire::Decoder;
 
 use crate::clock;
+use crate::metadata::kraft::batches::{control_batch, encoded, in_epoch};
 use crate::metadata::kraft::replay::KraftVersion;
 
 /// Why the node cannot lead the quorum.
@@ -28,13 +28,7 @@ pub enum QuorumError {
         "its quorum has the voters {voters:?}, but a standalone node ({node}) must be the only voter: \
          remove the other voters first"
     )]
-    OtherVoters {
-        /// The ids of the voters.
-        voters: Vec<i32>,
-        /// The id of this node.
-        node: i32,
-    },
-    /// `quorum-state` cannot be read or written.
+    OtherVoters { voters: Vec<i32>, node: i32 },
     #[error("its quorum-state file: {0}")]
     State(#[from] std::io::Error),
 }
@@ -75,17 +69,10 @@ pub fn start_records(
     if !replica_directories::are_recorded(image) {
         registration.log_dirs.clear();
     }
-    let node = registration.id;
     let epoch = BrokerEpoch(log_end.0 + records.len() as i64);
-    records.push(standalone_bootstrap::register(&NodeRegistration {
-        epoch,
-        ..registration
-    }));
-    records.push(standalone_bootstrap::advance(
-        node,
-        epoch,
-        NodeLifecycleStage::Ready,
-    ));
+    registration.epoch = epoch;
+    let ready = standalone_bootstrap::advance(registration.id, epoch, NodeLifecycleStage::Ready);
+    records.extend([standalone_bootstrap::register(&registration), ready]);
     records
 }
 
@@ -123,20 +110,7 @@ fn leader_change(node: BrokerId, epoch: LeaderEpoch) -> Vec<u8> {
         voters: vec![voter.clone()],
         granting_voters: vec![voter],
     };
-    let mut value = Encoder::new();
-    message
-        .encode(&mut value, 0)
-        .expect("the message has only what its version has");
-    let mut batch = BatchBuilder::new(BatchOptions {
-        leader_epoch: epoch,
-        control: true,
-        ..Default::default()
-    });
-    batch.append(&NewRecord {
-        timestamp: clock::now_ms(),
-        key: Some(&ControlRecordType::LeaderChange.key()),
-        value: Some(&value.finish().bytes),
-        ..Default::default()
-    });
-    batch.finish()
+    let value = encoded(|out| message.encode(out, 0));
+    let records = [(ControlRecordType::LeaderChange, value)];
+    control_batch(&records, clock::now_ms(), in_epoch(epoch))
 }

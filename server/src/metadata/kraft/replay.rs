@@ -18,37 +18,21 @@ use crate::clock;
 /// Why the metadata log cannot be replayed. The node does not start.
 #[derive(Debug, thiserror::Error)]
 pub enum MetadataReplayError {
-    /// A segment or a snapshot cannot be read.
     #[error("it cannot be read: {0}")]
     Read(#[from] std::io::Error),
-    /// The beginning of the log was deleted and no snapshot covers it.
     #[error("it begins at offset {0}, and no snapshot covers the records before")]
     NoSnapshot(Offset),
-    /// A snapshot ends before its footer.
     #[error("its snapshot at offset {0} is incomplete: it has no footer")]
     Incomplete(Offset),
-    /// A batch is damaged.
     #[error("the batch at offset {offset} is damaged: {source}")]
-    Batch {
-        /// Its base offset.
-        offset: Offset,
-        /// The error.
-        source: BatchError,
-    },
+    Batch { offset: Offset, source: BatchError },
     /// The type or version of a record is unknown.
     #[error("the record at offset {offset} cannot be decoded: {reason}")]
-    Record {
-        /// Its offset.
-        offset: Offset,
-        /// The error.
-        reason: String,
-    },
+    Record { offset: Offset, reason: String },
     /// A record contradicts those before it.
     #[error("the record at offset {offset} does not apply: {source}")]
     Apply {
-        /// Its offset.
         offset: Offset,
-        /// The error.
         source: ImageReplayError,
     },
 }
@@ -56,7 +40,6 @@ pub enum MetadataReplayError {
 /// The quorum's kraft.version, and its voters if the log contains them (KIP-853).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KraftVersion {
-    /// The level of kraft.version.
     pub level: i16,
     /// The body of the newest `VotersRecord`.
     pub voters: Option<Vec<u8>>,
@@ -64,9 +47,7 @@ pub struct KraftVersion {
 
 /// The result of a replay.
 pub struct ReplayedMetadata {
-    /// Contains the image.
     pub loader: MetadataLoader,
-    /// The quorum's version and voters.
     pub kraft: KraftVersion,
     /// The epoch of the last record.
     pub last_epoch: LeaderEpoch,
@@ -124,9 +105,7 @@ impl ReplayedMetadata {
                 "the metadata log ends before its snapshot: continuing it at the end of the snapshot"
             );
             let removals = log.truncate_fully_and_start_at(id.offset, clock::now_ms())?;
-            removals
-                .into_iter()
-                .for_each(|removal| removal.run_blocking());
+            removals.into_iter().for_each(|it| it.run_blocking());
         }
         Ok(id.offset)
     }
@@ -143,21 +122,17 @@ impl ReplayedMetadata {
                 continue;
             }
             if batch.header.attributes.is_control() {
-                self.control(
-                    ControlRecordType::from_key(record.key.unwrap_or_default()),
-                    value,
-                );
+                let kind = ControlRecordType::from_key(record.key.unwrap_or_default());
+                self.control(kind, value);
                 continue;
             }
             let offset = record.offset;
-            let record =
-                record_codec::decode(value).map_err(|error| MetadataReplayError::Record {
-                    offset,
-                    reason: error.to_string(),
-                })?;
-            self.loader
-                .apply(&record)
-                .map_err(|source| MetadataReplayError::Apply { offset, source })?;
+            let record = record_codec::decode(value).map_err(|error| {
+                let reason = error.to_string();
+                MetadataReplayError::Record { offset, reason }
+            })?;
+            let applied = self.loader.apply(&record);
+            applied.map_err(|source| MetadataReplayError::Apply { offset, source })?;
         }
         Ok(())
     }

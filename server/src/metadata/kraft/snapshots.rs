@@ -56,7 +56,6 @@ impl MetadataSnapshots {
         self.last_timestamp.set(at);
     }
 
-    /// Whether a snapshot is due.
     pub fn is_due(&self) -> bool {
         let bytes = self.bytes_since.get();
         let waited = self.taken_at.get().elapsed();
@@ -115,9 +114,8 @@ fn remove_old(
     while let [oldest, _, ..] = left {
         let too_large = settings.retention_bytes.is_some_and(|max| bytes > max);
         let age_ms = clock::now_ms().0 - last_timestamp(directory, *oldest)?.0;
-        let too_old = settings
-            .retention
-            .is_some_and(|max| age_ms > i64::try_from(max.as_millis()).unwrap_or(i64::MAX));
+        let age_ms_max = settings.retention.map(|max| max.as_millis());
+        let too_old = age_ms_max.is_some_and(|max| age_ms > i64::try_from(max).unwrap_or(i64::MAX));
         if !too_large && !too_old {
             break;
         }
