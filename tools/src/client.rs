@@ -32,11 +32,12 @@ use connection::{ToolBrokerConnection, WaitLimits};
 use crate::interrupt;
 use crate::note::note;
 
+pub use addresses::host_and_port;
 pub use by_leader::ResultsByPartition;
-pub use committed_offsets::GroupCommittedOffset;
+pub use committed_offsets::{check_commit, commit_request};
 pub use config::{ClientSettings, unknown};
 pub use coordinators::CoordinatorListing;
-pub use error::ClientError;
+pub use error::{ClientError, ClientResult};
 pub use groups::{ConsumerGroupDescription, GroupMemberDescription, assigned_partitions};
 pub use list_offsets::{ClientIsolationLevel, OffsetSpec};
 pub use metadata::{ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition};
@@ -78,7 +79,7 @@ pub struct ClusterClient {
 
 impl ClusterClient {
     /// Creates a client for these `bootstrap.servers`, without connecting.
-    pub fn new(bootstrap: &str, settings: ClientSettings) -> Result<ClusterClient, ClientError> {
+    pub fn new(bootstrap: &str, settings: ClientSettings) -> ClientResult<ClusterClient> {
         Ok(ClusterClient {
             settings,
             bootstrap: addresses::parse(bootstrap)?,
@@ -92,7 +93,6 @@ impl ClusterClient {
         })
     }
 
-    /// Returns the settings of this client.
     pub fn settings(&self) -> &ClientSettings {
         &self.settings
     }
@@ -151,10 +151,10 @@ impl ClusterClient {
 
     /// Limits the timeout of a response to the time left.
     fn limited_timeout(&self, timeout: Duration) -> Duration {
-        let left = self
-            .end
-            .map(|end| end.saturating_duration_since(Instant::now()));
-        left.map_or(timeout, |left| timeout.min(left.max(RESPONSE_TIMEOUT_MIN)))
+        self.end.map_or(timeout, |end| {
+            let left = end.saturating_duration_since(Instant::now());
+            timeout.min(left.max(RESPONSE_TIMEOUT_MIN))
+        })
     }
 
     /// Returns the ids of the brokers in the newest metadata.
@@ -163,7 +163,7 @@ impl ClusterClient {
     }
 
     /// Returns whether a broker supports a request in a version of at least `oldest`.
-    pub fn supports<E: ClientRequest>(&mut self, oldest: i16) -> Result<bool, ClientError> {
+    pub fn supports<E: ClientRequest>(&mut self, oldest: i16) -> ClientResult<bool> {
         self.retry(|client| {
             let address = client.any_address()?;
             let connection = client.connection(&address)?;
@@ -174,8 +174,8 @@ impl ClusterClient {
     /// Runs `attempt` until it succeeds, fails with an error that is not retriable, or times out.
     pub fn retry<T>(
         &mut self,
-        mut attempt: impl FnMut(&mut ClusterClient) -> Result<T, ClientError>,
-    ) -> Result<T, ClientError> {
+        mut attempt: impl FnMut(&mut ClusterClient) -> ClientResult<T>,
+    ) -> ClientResult<T> {
         let begin = Instant::now();
         let deadline = self.deadline();
         let mut backoff = ExponentialBackoff::new(&self.settings);
@@ -192,10 +192,8 @@ impl ClusterClient {
                     let is_late = begin.elapsed() >= RETRIES_REPORTED_AFTER;
                     if !has_warned && (is_late || error.is_connection_error()) {
                         has_warned = true;
-                        note!(
-                            "WARN {error}; trying again for up to {} ms",
-                            (deadline - begin).as_millis()
-                        );
+                        let millis = (deadline - begin).as_millis();
+                        note!("WARN {error}; trying again for up to {millis} ms");
                     }
                 }
                 other => return other,
@@ -207,24 +205,26 @@ impl ClusterClient {
     /// message of each. Retries while another broker is responsible, and returns the first error.
     pub fn change(
         &mut self,
-        mut send: impl FnMut(&mut ClusterClient) -> Result<Vec<AdminChangeResult>, ClientError>,
-    ) -> Result<(), ClientError> {
+        mut send: impl FnMut(&mut ClusterClient) -> ClientResult<Vec<AdminChangeResult>>,
+    ) -> ClientResult {
         let outcomes = self.retry(|client| {
             let outcomes = send(client)?.into_iter();
             outcomes
                 .map(|(code, message)| ClientError::check_item(code, message))
-                .collect::<Result<Vec<_>, ClientError>>()
+                .collect::<ClientResult<Vec<_>>>()
         })?;
         outcomes.into_iter().collect()
     }
 
     /// Sends a request to any broker, without retrying.
-    pub fn send_to_any<E: ClientRequest>(
-        &mut self,
-        request: &E,
-    ) -> Result<E::Response, ClientError> {
+    pub fn send_to_any<E: ClientRequest>(&mut self, request: &E) -> ClientResult<E::Response> {
         let address = self.any_address()?;
         self.send_to_address(&address, request, E::OLDEST)
+    }
+
+    /// Sends a request to any broker, and retries.
+    pub fn retry_at_any<E: ClientRequest>(&mut self, request: &E) -> ClientResult<E::Response> {
+        self.retry(|client| client.send_to_any(request))
     }
 
     /// Sends a request to one broker, without retrying.
@@ -232,7 +232,7 @@ impl ClusterClient {
         &mut self,
         broker: i32,
         request: &E,
-    ) -> Result<E::Response, ClientError> {
+    ) -> ClientResult<E::Response> {
         self.send_to_broker_at_least(broker, request, E::OLDEST)
     }
 
@@ -241,7 +241,7 @@ impl ClusterClient {
         &mut self,
         broker: i32,
         request: &E,
-    ) -> Result<E::Response, ClientError> {
+    ) -> ClientResult<E::Response> {
         self.retry(|client| match client.send_to_broker(broker, request) {
             Err(error @ ClientError::NoSuchBroker(_)) if !client.may_wait_for_election() => {
                 Ok(Err(error))
@@ -261,18 +261,18 @@ impl ClusterClient {
         broker: i32,
         request: &E,
         oldest: i16,
-    ) -> Result<E::Response, ClientError> {
+    ) -> ClientResult<E::Response> {
         let address = self.address_of(broker)?;
         self.send_to_address(&address, request, oldest)
     }
 
     /// Connects to a broker unless it is connected. After an error, no request was sent.
-    pub fn connect_to(&mut self, broker: i32) -> Result<(), ClientError> {
+    pub fn connect_to(&mut self, broker: i32) -> ClientResult {
         let address = self.address_of(broker)?;
         self.connection(&address).map(|_| ())
     }
 
-    fn address_of(&mut self, broker: i32) -> Result<String, ClientError> {
+    fn address_of(&mut self, broker: i32) -> ClientResult<String> {
         if !self.brokers.contains_key(&broker) {
             self.refresh()?;
         }
@@ -284,16 +284,14 @@ impl ClusterClient {
     pub fn send_to_controller<E: ClientRequest>(
         &mut self,
         request: &E,
-    ) -> Result<E::Response, ClientError> {
+    ) -> ClientResult<E::Response> {
         self.refresh()?;
-        match self.controller {
-            Some(controller) => self.send_to_broker(controller, request),
-            None => Err(ClientError::NoController),
-        }
+        let controller = self.controller.ok_or(ClientError::NoController)?;
+        self.send_to_broker(controller, request)
     }
 
     /// Returns the coordinator of a group or a transactional id, and waits until one is available.
-    pub fn coordinator(&mut self, of: CoordinatorType, key: &str) -> Result<i32, ClientError> {
+    pub fn coordinator(&mut self, of: CoordinatorType, key: &str) -> ClientResult<i32> {
         self.retry(|client| {
             let response = client.send_to_any(&FindCoordinatorRequest {
                 key: key.into(),
@@ -308,7 +306,7 @@ impl ClusterClient {
     }
 
     /// Updates the known brokers and the controller.
-    pub fn refresh(&mut self) -> Result<(), ClientError> {
+    pub fn refresh(&mut self) -> ClientResult {
         let request = MetadataRequest {
             topics: Some(Vec::new()),
             allow_auto_topic_creation: true,
@@ -324,7 +322,7 @@ impl ClusterClient {
         address: &str,
         request: &E,
         oldest: i16,
-    ) -> Result<E::Response, ClientError> {
+    ) -> ClientResult<E::Response> {
         let timeout = self.limited_timeout(self.settings.request_timeout);
         let grace = self.grace;
         let connection = self.connection(address)?;
@@ -335,7 +333,7 @@ impl ClusterClient {
         response
     }
 
-    fn connection(&mut self, address: &str) -> Result<&mut ToolBrokerConnection, ClientError> {
+    fn connection(&mut self, address: &str) -> ClientResult<&mut ToolBrokerConnection> {
         if interrupt::is_due(self.grace) {
             return Err(ClientError::Interrupted);
         }
@@ -346,15 +344,13 @@ impl ClusterClient {
             let connection = ToolBrokerConnection::open(address, &settings, self.grace)?;
             self.connections.insert(address.to_owned(), connection);
         }
-        Ok(self
-            .connections
-            .get_mut(address)
-            .expect("the connection was just inserted"))
+        let connection = self.connections.get_mut(address);
+        Ok(connection.expect("the connection was just inserted"))
     }
 
     /// Returns the address of a reachable broker: a connected one, a known one or a bootstrap
     /// server.
-    fn any_address(&mut self) -> Result<String, ClientError> {
+    fn any_address(&mut self) -> ClientResult<String> {
         if let Some(address) = self.connections.keys().next() {
             return Ok(address.clone());
         }

@@ -7,15 +7,14 @@
 mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Write};
-use std::process::ExitCode;
+use std::io::Write;
 
 use clap::Args;
 use protocol::messages::metadata::{MetadataRequest, MetadataResponse};
 
-use crate::client::{ClientTopicPartition, ClusterClient};
+use crate::client::{ClientTopicPartition, ClusterClient, host_and_port};
 use crate::connect::{ConnectionOptions, OutputOptions};
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::note::note;
 
 /// The options.
@@ -55,18 +54,7 @@ struct ClusterOverview {
 }
 
 /// Prints the state of the cluster.
-pub fn run(options: &ClusterCommandOptions) -> ExitCode {
-    match describe(options, &mut io::stdout().lock()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) if failure.is_broken_pipe() => ExitCode::FAILURE,
-        Err(failure) => {
-            note!("{failure}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-fn describe(options: &ClusterCommandOptions, out: &mut dyn Write) -> Result<(), ToolError> {
+pub fn run(options: &ClusterCommandOptions, out: &mut dyn Write) -> ToolResult {
     let mut client = options.connect.client("chiplog-cluster")?;
     let request = MetadataRequest {
         topics: None,
@@ -75,7 +63,7 @@ fn describe(options: &ClusterCommandOptions, out: &mut dyn Write) -> Result<(), 
     let mut silent = BTreeSet::new();
     // While the tool waits for a silent broker, its partitions get other leaders.
     let cluster = loop {
-        let metadata = client.retry(|client| client.send_to_any(&request))?;
+        let metadata = client.retry_at_any(&request)?;
         let mut cluster = ClusterOverview::of(metadata);
         match cluster.find_lags(&mut client, &silent) {
             Ok(()) => break cluster,
@@ -109,30 +97,24 @@ impl ClusterOverview {
         let mut partitions = Vec::new();
         for topic in metadata.topics {
             let name = topic.name.unwrap_or_default();
-            partitions.extend(
-                topic
-                    .partitions
-                    .into_iter()
-                    .map(|partition| PartitionOverview {
-                        at: ClientTopicPartition::new(name.as_ref(), partition.partition_index),
-                        leader: Some(partition.leader_id).filter(|id| *id >= 0),
-                        replicas: partition.replica_nodes,
-                        in_sync: partition.isr_nodes,
-                        lags: BTreeMap::new(),
-                    }),
-            );
+            for partition in topic.partitions {
+                partitions.push(PartitionOverview {
+                    at: ClientTopicPartition::new(name.as_ref(), partition.partition_index),
+                    leader: Some(partition.leader_id).filter(|id| *id >= 0),
+                    replicas: partition.replica_nodes,
+                    in_sync: partition.isr_nodes,
+                    lags: BTreeMap::new(),
+                });
+            }
         }
         partitions.sort_by(|a, b| a.at.cmp(&b.at));
         let mut brokers: BTreeMap<i32, BrokerOverview> = BTreeMap::new();
         let hosts = partitions.iter().flat_map(|partition| &partition.replicas);
-        for id in hosts.copied().collect::<BTreeSet<i32>>() {
+        for &id in hosts {
             brokers.insert(id, BrokerOverview { id, address: None });
         }
         for broker in metadata.brokers {
-            let address = match broker.host.contains(':') {
-                true => format!("[{}]:{}", broker.host, broker.port),
-                false => format!("{}:{}", broker.host, broker.port),
-            };
+            let address = host_and_port(&broker.host, broker.port);
             let (id, rack) = (broker.node_id, broker.rack.map(|rack| rack.into_owned()));
             let address = Some((address, rack));
             brokers.insert(id, BrokerOverview { id, address });
@@ -146,25 +128,19 @@ impl ClusterOverview {
 
     /// Fetches the log end offsets of all brokers but the `silent` ones. The error is another silent broker.
     fn find_lags(&mut self, client: &mut ClusterClient, silent: &BTreeSet<i32>) -> Result<(), i32> {
-        let is_led_by = |id| move |partition: &&PartitionOverview| partition.leader == Some(id);
-        let is_followed_by =
-            |id| move |partition: &&PartitionOverview| partition.followers().any(|it| it == id);
-        let online = self
-            .brokers
-            .iter()
-            .filter(|broker| broker.address.is_some() && !silent.contains(&broker.id));
-        let online: Vec<i32> = online.map(|broker| broker.id).collect();
+        let online = self.brokers.iter().filter(|it| it.address.is_some());
+        let online = online.map(|it| it.id).filter(|id| !silent.contains(id));
+        let online: Vec<i32> = online.collect();
         let mut leaders = BTreeMap::new();
         for &id in &online {
-            let led = self.partitions.iter().filter(is_led_by(id));
-            leaders
-                .extend(log_ends(client, id, led.map(|partition| partition.at.clone())).ok_or(id)?);
+            let led = self.partitions.iter().filter(|it| it.leader == Some(id));
+            leaders.extend(log_ends(client, id, led).ok_or(id)?);
         }
         let mut lags = BTreeMap::new();
         for &id in &online {
-            let followed = self.partitions.iter().filter(is_followed_by(id));
-            let ends = log_ends(client, id, followed.map(|partition| partition.at.clone()));
-            for (at, end) in ends.ok_or(id)? {
+            let partitions = self.partitions.iter();
+            let followed = partitions.filter(|it| it.followers().any(|follower| follower == id));
+            for (at, end) in log_ends(client, id, followed).ok_or(id)? {
                 if let Some(leader) = leaders.get(&at) {
                     lags.insert((id, at), (leader - end).max(0));
                 }
@@ -182,24 +158,17 @@ impl ClusterOverview {
 }
 
 /// The ends of a broker's logs, as far as it knows them. None if it does not respond.
-fn log_ends(
+fn log_ends<'a>(
     client: &mut ClusterClient,
     broker: i32,
-    partitions: impl Iterator<Item = ClientTopicPartition>,
+    partitions: impl Iterator<Item = &'a PartitionOverview>,
 ) -> Option<BTreeMap<ClientTopicPartition, i64>> {
-    let partitions: Vec<_> = partitions.collect();
+    let partitions: Vec<_> = partitions.map(|it| it.at.clone()).collect();
     if partitions.is_empty() {
         return Some(BTreeMap::new());
     }
-    match client.log_ends(broker, &partitions) {
-        Ok(ends) => Some(
-            ends.into_iter()
-                .filter_map(|(at, end)| Some((at, end.ok()?)))
-                .collect(),
-        ),
-        Err(error) => {
-            note!("WARN The lag of broker {broker} is not known: {error}");
-            None
-        }
-    }
+    let warn = |error: &_| note!("WARN The lag of broker {broker} is not known: {error}");
+    let ends = client.log_ends(broker, &partitions).inspect_err(warn);
+    let ends = ends.ok()?.into_iter();
+    Some(ends.filter_map(|(at, end)| Some((at, end.ok()?))).collect())
 }

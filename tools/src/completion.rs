@@ -1,12 +1,11 @@
 //! `chiplog completion`: prints a completion script for a shell.
 
-use std::io::{self, Write};
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
 
-use crate::note::note;
+use crate::failure::run_tool;
 
 /// The options of `chiplog completion`.
 #[derive(Args)]
@@ -22,12 +21,5 @@ pub fn run<C: CommandFactory>(options: &CompletionOptions) -> ExitCode {
     // The generator panics if it cannot write.
     let mut script = Vec::new();
     clap_complete::generate(options.shell, &mut command, name, &mut script);
-    match io::stdout().write_all(&script) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::FAILURE,
-        Err(error) => {
-            note!("{error}");
-            ExitCode::FAILURE
-        }
-    }
+    run_tool(|script, out| Ok(out.write_all(script)?), &script)
 }

@@ -15,9 +15,13 @@ use std::process::ExitCode;
 use clap::Args;
 
 use crate::connect::{ConnectionOptions, OutputOptions};
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult, exit_code};
+use crate::join::join;
 use crate::note::note;
 
+use entity::ConfigEntityType::{
+    BrokerLoggers, Brokers, ClientMetrics, Clients, Ips, Topics, Users,
+};
 use entity::{ConfigEntityNames, ConfigEntitySelector, ConfigEntityType};
 
 /// kafka-configs' options, under its names.
@@ -97,18 +101,18 @@ impl EntityShortcutFlags {
     /// Returns the entities in Kafka's order: those with a name, then the defaults.
     fn entities(&self) -> Vec<ConfigEntitySelector> {
         let named = [
-            (ConfigEntityType::Topics, &self.topic),
-            (ConfigEntityType::Clients, &self.client),
-            (ConfigEntityType::Users, &self.user),
-            (ConfigEntityType::Brokers, &self.broker),
-            (ConfigEntityType::BrokerLoggers, &self.broker_logger),
-            (ConfigEntityType::Ips, &self.ip),
+            (Topics, &self.topic),
+            (Clients, &self.client),
+            (Users, &self.user),
+            (Brokers, &self.broker),
+            (BrokerLoggers, &self.broker_logger),
+            (Ips, &self.ip),
         ];
         let defaults = [
-            (ConfigEntityType::Clients, self.client_defaults),
-            (ConfigEntityType::Users, self.user_defaults),
-            (ConfigEntityType::Brokers, self.broker_defaults),
-            (ConfigEntityType::Ips, self.ip_defaults),
+            (Clients, self.client_defaults),
+            (Users, self.user_defaults),
+            (Brokers, self.broker_defaults),
+            (Ips, self.ip_defaults),
         ];
         let named = named.into_iter().filter_map(|(kind, name)| {
             let name = Some(name.clone()?);
@@ -124,66 +128,46 @@ impl EntityShortcutFlags {
 }
 
 pub fn run(options: &ConfigCommandOptions) -> ExitCode {
-    match act(options, &mut io::stdout().lock()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) if failure.is_broken_pipe() => ExitCode::FAILURE,
-        Err(ToolError::Client(error)) => {
-            let words: Vec<String> = std::env::args().skip(2).collect();
-            note!(
-                "Error while executing config command with args '{}'",
-                words.join(" ")
-            );
+    let result = act(options, &mut io::stdout().lock());
+    exit_code(result, |failure| match failure {
+        ToolError::Client(error) => {
+            let words = join(std::env::args().skip(2), " ");
+            note!("Error while executing config command with args '{words}'");
             note!("{}: {error}", error.java_class());
-            ExitCode::FAILURE
         }
-        Err(failure) => {
-            note!("{failure}");
-            ExitCode::FAILURE
-        }
-    }
+        failure => note!("{failure}"),
+    })
 }
 
-fn act(options: &ConfigCommandOptions, out: &mut dyn Write) -> Result<(), ToolError> {
+fn act(options: &ConfigCommandOptions, out: &mut dyn Write) -> ToolResult {
     let entities = check(options)?;
     let mut client = options.connect.client("chiplog-configs")?;
     let kind = entities[0].kind;
     if options.describe {
         return match kind.resource() {
             Some(resource) => {
-                let name = entities[0].name.as_deref();
-                resources::describe(&mut client, resource, name, options, out)
+                resources::describe(&mut client, resource, &entities[0], options, out)
             }
             None => quotas::describe(&mut client, &entities, options, out),
         };
     }
     let additions = additions::read(options)?;
-    let deletions: Vec<String> = options
-        .delete_config
-        .iter()
-        .map(|key| key.trim().to_owned())
-        .collect();
+    let deletions = options.delete_config.iter();
+    let deletions: Vec<String> = deletions.map(|key| key.trim().to_owned()).collect();
     let name = entities[0].name.as_deref().unwrap_or_default();
     match kind.resource() {
         Some(resource) => resources::alter(&mut client, resource, name, &additions, &deletions)?,
         None => quotas::alter(&mut client, &entities, &additions, &deletions)?,
     }
-    match name {
-        "" => writeln!(
-            out,
-            "Completed updating default config for {} in the cluster.",
-            kind.plural()
-        )?,
-        name => writeln!(
-            out,
-            "Completed updating config for {} {name}.",
-            kind.singular()
-        )?,
-    }
-    Ok(())
+    let updated = match name {
+        "" => format!("default config for {} in the cluster", kind.plural()),
+        name => format!("config for {} {name}", kind.singular()),
+    };
+    Ok(writeln!(out, "Completed updating {updated}.")?)
 }
 
 /// Checks the combination of options, and returns the selected entities, at least one.
-fn check(options: &ConfigCommandOptions) -> Result<Vec<ConfigEntitySelector>, ToolError> {
+fn check(options: &ConfigCommandOptions) -> ToolResult<Vec<ConfigEntitySelector>> {
     if options.alter == options.describe {
         return Err(ToolError::usage(
             "Command must include exactly one action: --describe, --alter",
@@ -192,16 +176,12 @@ fn check(options: &ConfigCommandOptions) -> Result<Vec<ConfigEntitySelector>, To
     let adds = options.add_config.is_some();
     if options.describe && (adds || !options.delete_config.is_empty()) {
         let other = if adds { "add-config" } else { "delete-config" };
-        return Err(ToolError::usage(format!(
-            "Option \"[describe]\" can't be used with option \"[{other}]\""
-        )));
+        return Err(ToolError::conflict("describe", other));
     }
     let entities = entities(options)?;
     let kind = entities[0].kind;
     check_names(&entities)?;
-    if options.describe
-        && kind == ConfigEntityType::BrokerLoggers
-        && !entities.iter().any(|entity| entity.is_named())
+    if options.describe && kind == BrokerLoggers && !entities.iter().any(|entity| entity.is_named())
     {
         return Err(ToolError::usage(format!(
             "an entity name must be specified with --describe of {}",
@@ -216,23 +196,16 @@ fn check(options: &ConfigCommandOptions) -> Result<Vec<ConfigEntitySelector>, To
 
 /// Formats the types of the entities as Kafka's tool does.
 fn plurals(entities: &[ConfigEntitySelector]) -> String {
-    let plurals: Vec<&str> = entities.iter().map(|entity| entity.kind.plural()).collect();
-    plurals.join(",")
+    join(entities.iter().map(|entity| entity.kind.plural()), ",")
 }
 
 /// Checks that names of brokers are numbers, and names of IPs are addresses or hosts.
-fn check_names(entities: &[ConfigEntitySelector]) -> Result<(), ToolError> {
+fn check_names(entities: &[ConfigEntitySelector]) -> ToolResult {
     for entity in entities.iter().filter(|entity| entity.is_named()) {
         let name = entity.name.as_deref().unwrap_or_default();
         let expected = match entity.kind {
-            ConfigEntityType::Brokers | ConfigEntityType::BrokerLoggers
-                if name.parse::<i32>().is_err() =>
-            {
-                "integer broker id"
-            }
-            ConfigEntityType::Ips if (name, 0).to_socket_addrs().is_err() => {
-                "IP or resolvable host"
-            }
+            Brokers | BrokerLoggers if name.parse::<i32>().is_err() => "integer broker id",
+            Ips if (name, 0).to_socket_addrs().is_err() => "IP or resolvable host",
             _ => continue,
         };
         return Err(ToolError::usage(format!(
@@ -243,20 +216,12 @@ fn check_names(entities: &[ConfigEntitySelector]) -> Result<(), ToolError> {
     Ok(())
 }
 
-fn check_alter(
-    options: &ConfigCommandOptions,
-    entities: &[ConfigEntitySelector],
-) -> Result<(), ToolError> {
+fn check_alter(options: &ConfigCommandOptions, entities: &[ConfigEntitySelector]) -> ToolResult {
     let kind = entities[0].kind;
     let adds = options.add_config.is_some();
     let has_name = entities.iter().any(|entity| entity.is_named());
     let has_default = entities.iter().any(|entity| entity.is_default());
-    let has_defaults = !matches!(
-        kind,
-        ConfigEntityType::Topics
-            | ConfigEntityType::BrokerLoggers
-            | ConfigEntityType::ClientMetrics
-    );
+    let has_defaults = !matches!(kind, Topics | BrokerLoggers | ClientMetrics);
     if has_defaults && !has_name && !has_default {
         return Err(ToolError::usage(
             "an entity-name or default entity must be specified with --alter of users, \
@@ -288,7 +253,7 @@ fn check_alter(
     Ok(())
 }
 
-fn entities(options: &ConfigCommandOptions) -> Result<Vec<ConfigEntitySelector>, ToolError> {
+fn entities(options: &ConfigCommandOptions) -> ToolResult<Vec<ConfigEntitySelector>> {
     let shortcuts = options.shortcuts.entities();
     let has_entity_flags = !options.entity_type.is_empty() || !options.entity_names.0.is_empty();
     if has_entity_flags && !shortcuts.is_empty() {
@@ -297,11 +262,9 @@ fn entities(options: &ConfigCommandOptions) -> Result<Vec<ConfigEntitySelector>,
              flags",
         ));
     }
-    let kinds = options
-        .entity_type
-        .iter()
-        .map(|text| ConfigEntityType::parse(text));
-    let kinds = kinds.collect::<Result<Vec<ConfigEntityType>, ToolError>>()?;
+    let kinds = options.entity_type.iter();
+    let kinds = kinds.map(|text| ConfigEntityType::parse(text));
+    let kinds = kinds.collect::<ToolResult<Vec<ConfigEntityType>>>()?;
     if options.entity_names.0.len() > kinds.len() && !kinds.is_empty() {
         return Err(ToolError::usage(
             "More entity names specified than entity types",

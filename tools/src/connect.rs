@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use controller::config_values::ConfigValues;
 
 use crate::client::{ClientSettings, ClusterClient, known_properties, unknown};
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::input_file;
 use crate::note::note;
 
@@ -29,33 +29,20 @@ pub struct ConnectionOptions {
 
 impl ConnectionOptions {
     /// Creates a client. `client_id` is the default of `client.id`.
-    pub fn client(&self, client_id: &str) -> Result<ClusterClient, ToolError> {
+    pub fn client(&self, client_id: &str) -> ToolResult<ClusterClient> {
         self.client_with(client_id, None)
     }
 
-    /// Like [`ConnectionOptions::client`], with `limit` instead of `default.api.timeout.ms`.
-    pub fn client_within(
-        &self,
-        client_id: &str,
-        limit: Duration,
-    ) -> Result<ClusterClient, ToolError> {
-        self.client_with(client_id, Some(limit))
-    }
-
-    fn client_with(
+    /// Like [`ConnectionOptions::client`], with a `limit` instead of `default.api.timeout.ms`.
+    pub fn client_with(
         &self,
         client_id: &str,
         limit: Option<Duration>,
-    ) -> Result<ClusterClient, ToolError> {
+    ) -> ToolResult<ClusterClient> {
         let bootstrap = required(self.bootstrap_server.as_deref(), "bootstrap-server")?;
-        let properties = match &self.command_config {
-            Some(path) => input_file::properties(path)?,
-            None => BTreeMap::new(),
-        };
-        let mut settings = settings(
-            &ConfigValues::new(properties, known_properties::common)?,
-            client_id,
-        )?;
+        let properties = input_file::properties(self.command_config.as_deref())?;
+        let values = ConfigValues::new(properties, known_properties::common)?;
+        let mut settings = settings(&values, client_id)?;
         if let Some(limit) = limit {
             (settings.api_timeout, settings.election_timeout) = (limit, limit);
         }
@@ -80,19 +67,24 @@ enum OutputFormat {
 }
 
 impl OutputOptions {
-    /// Returns whether to print JSON.
     pub fn is_json(&self) -> bool {
         self.output == OutputFormat::Json
     }
 }
 
 /// Returns the value of a required option.
-pub fn required<'a, T: ?Sized>(value: Option<&'a T>, name: &str) -> Result<&'a T, ToolError> {
+pub fn required<'a, T: ?Sized>(value: Option<&'a T>, name: &str) -> ToolResult<&'a T> {
     value.ok_or_else(|| ToolError::Usage(format!("Missing required argument \"[{name}]\"")))
 }
 
+/// Returns the names of the options that are given.
+pub fn given_names<const N: usize>(options: [(&str, bool); N]) -> impl Iterator<Item = &str> {
+    let given = options.into_iter().filter(|(_, is_given)| *is_given);
+    given.map(|(name, _)| name)
+}
+
 /// Reads the settings of a client, and warns about unknown properties.
-pub fn settings(values: &ConfigValues, client_id: &str) -> Result<ClientSettings, ToolError> {
+pub fn settings(values: &ConfigValues, client_id: &str) -> ToolResult<ClientSettings> {
     let settings = ClientSettings::new(values, client_id)?;
     for key in unknown(values) {
         note!("WARN The configuration '{key}' was supplied but isn't a known config.");
@@ -102,10 +94,9 @@ pub fn settings(values: &ConfigValues, client_id: &str) -> Result<ClientSettings
 
 /// Parses `key=value` arguments. The value of a key without `=` is empty.
 pub fn key_values(arguments: &[String]) -> BTreeMap<String, String> {
-    let pairs = arguments
-        .iter()
-        .map(|text| text.split_once('=').unwrap_or((text, "")));
-    pairs
-        .map(|(key, value)| (key.trim().to_owned(), value.to_owned()))
-        .collect()
+    let pair = |text: &String| {
+        let (key, value) = text.split_once('=').unwrap_or((text, ""));
+        (key.trim().to_owned(), value.to_owned())
+    };
+    arguments.iter().map(pair).collect()
 }

@@ -19,7 +19,7 @@ use clap::Args;
 
 use crate::client::{ClientError, ClientTopicPartition, ClusterClient, OffsetSpec};
 use crate::connect::{self, OutputOptions, required};
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::interrupt;
 use crate::note::note;
 use crate::topic_filter::TopicFilter;
@@ -119,16 +119,12 @@ pub fn run(options: &ConsoleConsumerOptions) -> ExitCode {
     };
     let mut out = BufWriter::new(io::stdout().lock());
     let consumed = consumer.consume(&mut out);
-    let closed = consumer.flush(&mut out).and(consumer.close());
+    let mut closed = consumer.flush(&mut out).and(consumer.close());
     note!("Processed a total of {} messages", consumer.count);
-    let closed = match options.enable_systest_events {
-        true => closed.and(
-            writeln!(out, "shutdown_complete")
-                .and(out.flush())
-                .map_err(ToolError::from),
-        ),
-        false => closed,
-    };
+    if options.enable_systest_events {
+        let written = writeln!(out, "shutdown_complete").and(out.flush());
+        closed = closed.and(written.map_err(ToolError::from));
+    }
     match consumed.and(closed) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) if failure.is_broken_pipe() => {
@@ -169,7 +165,7 @@ struct ConsoleConsumer<'o> {
 }
 
 impl<'o> ConsoleConsumer<'o> {
-    fn new(options: &'o ConsoleConsumerOptions) -> Result<ConsoleConsumer<'o>, ToolError> {
+    fn new(options: &'o ConsoleConsumerOptions) -> ToolResult<ConsoleConsumer<'o>> {
         let topics = check(options)?;
         let (settings, values) = ConsumerSettings::new(options)?;
         let bootstrap = required(options.bootstrap_server.as_deref(), "bootstrap-server")?;
@@ -203,7 +199,7 @@ impl<'o> ConsoleConsumer<'o> {
     }
 
     /// Prints records until the limit is reached or `--timeout-ms` has passed without a record.
-    fn consume(&mut self, out: &mut dyn Write) -> Result<(), ToolError> {
+    fn consume(&mut self, out: &mut dyn Write) -> ToolResult {
         let reason = match self.print_records(out) {
             Ok(ConsumerExitReason::TimedOut) => "no record arrived".to_owned(),
             // A call fails early if its next attempt would exceed the deadline.
@@ -230,7 +226,7 @@ impl<'o> ConsoleConsumer<'o> {
         ToolError::if_incomplete(&self.client)
     }
 
-    fn print_records(&mut self, out: &mut dyn Write) -> Result<ConsumerExitReason, ToolError> {
+    fn print_records(&mut self, out: &mut dyn Write) -> ToolResult<ConsumerExitReason> {
         let limit = self.options.max_messages.filter(|limit| *limit >= 0);
         self.assign()?;
         while limit != Some(self.count) && !interrupt::is_requested() {
@@ -261,7 +257,7 @@ impl<'o> ConsoleConsumer<'o> {
         Ok(ConsumerExitReason::Complete)
     }
 
-    fn flush(&mut self, out: &mut dyn Write) -> Result<(), ToolError> {
+    fn flush(&mut self, out: &mut dyn Write) -> ToolResult {
         out.flush()?;
         if self.membership.is_some() && !self.is_output_broken {
             self.printed = self.fetcher.positions();
@@ -289,17 +285,17 @@ impl<'o> ConsoleConsumer<'o> {
         });
         self.client.set_deadline(end);
         if let Some(membership) = &mut self.membership {
-            membership.set_deadline(end);
+            membership.client.set_deadline(end);
         }
     }
 
     /// Commits the offsets of printed records, and leaves the group.
-    fn close(&mut self) -> Result<(), ToolError> {
+    fn close(&mut self) -> ToolResult {
         self.restart_timeout(CLOSE_TIMEOUT_MIN);
         let Some(membership) = &mut self.membership else {
             return Ok(());
         };
-        membership.set_grace(interrupt::GRACE);
+        membership.client.set_grace(interrupt::GRACE);
         let committed = match self.settings.commits && self.printed != self.committed {
             true => membership.commit(&self.printed),
             false => Ok(()),
@@ -312,7 +308,7 @@ impl<'o> ConsoleConsumer<'o> {
         })
     }
 
-    fn keep_membership(&mut self) -> Result<(), ToolError> {
+    fn keep_membership(&mut self) -> ToolResult {
         let Some(membership) = &mut self.membership else {
             return Ok(());
         };
@@ -327,7 +323,7 @@ impl<'o> ConsoleConsumer<'o> {
         Ok(())
     }
 
-    fn commit(&mut self) -> Result<(), ToolError> {
+    fn commit(&mut self) -> ToolResult {
         if let Some(membership) = self.membership.as_mut().filter(|_| self.settings.commits) {
             membership.commit(&self.printed)?;
             self.committed.clone_from(&self.printed);
@@ -336,7 +332,7 @@ impl<'o> ConsoleConsumer<'o> {
     }
 
     /// Determines the partitions to read and their start offsets.
-    fn assign(&mut self) -> Result<(), ToolError> {
+    fn assign(&mut self) -> ToolResult {
         self.restart_timeout(Duration::ZERO);
         // Other members may get the former partitions.
         self.fetcher.assign(BTreeMap::new(), BTreeMap::new());
@@ -403,43 +399,39 @@ fn subscribed(
     client: &mut ClusterClient,
     options: &ConsoleConsumerOptions,
     filter: Option<&TopicFilter>,
-) -> Result<BTreeMap<String, Vec<ClientTopicPartition>>, ToolError> {
+) -> ToolResult<BTreeMap<String, Vec<ClientTopicPartition>>> {
     let topics = match (&options.topic, filter) {
         (Some(name), _) => vec![client.retry(|client| client.topic_or_create(name))?],
         (None, Some(filter)) => filter.choose(client.all_topics()?)?,
         (None, None) => Vec::new(),
     };
-    let topics = topics.into_iter();
-    Ok(topics
-        .map(|topic| (topic.name.clone(), topic.all_partitions().collect()))
-        .collect())
+    let topics = topics.iter();
+    let topics = topics.map(|topic| (topic.name.clone(), topic.all_partitions().collect()));
+    Ok(topics.collect())
 }
 
 /// Checks the combination of options, and returns the filter given by `--include`.
-fn check(options: &ConsoleConsumerOptions) -> Result<Option<TopicFilter>, ToolError> {
+fn check(options: &ConsoleConsumerOptions) -> ToolResult<Option<TopicFilter>> {
     let include = options.include.as_ref().or(options.whitelist.as_ref());
     if options.topic.is_some() == include.is_some() {
         return Err(ToolError::usage(
             "Exactly one of --include/--topic is required. ",
         ));
     }
-    match options.partition {
-        Some(_) if options.topic.is_none() => {
-            return Err(ToolError::usage(
-                "The topic is required when partition is specified.",
-            ));
-        }
-        Some(_) if options.from_beginning && options.offset.is_some() => {
-            return Err(ToolError::usage(
-                "Options from-beginning and offset cannot be specified together.",
-            ));
-        }
-        None if options.offset.is_some() => {
-            return Err(ToolError::usage(
-                "The partition is required when offset is specified.",
-            ));
-        }
-        _ => {}
+    if options.partition.is_some() && options.topic.is_none() {
+        return Err(ToolError::usage(
+            "The topic is required when partition is specified.",
+        ));
+    }
+    if options.partition.is_some() && options.from_beginning && options.offset.is_some() {
+        return Err(ToolError::usage(
+            "Options from-beginning and offset cannot be specified together.",
+        ));
+    }
+    if options.partition.is_none() && options.offset.is_some() {
+        return Err(ToolError::usage(
+            "The partition is required when offset is specified.",
+        ));
     }
     required(options.bootstrap_server.as_deref(), "bootstrap-server")?;
     include.map(|pattern| TopicFilter::new(pattern)).transpose()

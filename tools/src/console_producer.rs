@@ -23,7 +23,7 @@ use protocol::batch::Compression;
 
 use crate::client::{ClusterClient, known_properties};
 use crate::connect::{key_values, required, settings};
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::input_file;
 use crate::interrupt::{self, CHECK_INTERVAL};
 use crate::note::note;
@@ -104,7 +104,6 @@ pub struct ConsoleProducerOptions {
     producer_config: Option<PathBuf>,
 }
 
-/// The settings of the producer.
 struct ProducerSettings {
     topic: String,
     acks: i16,
@@ -135,19 +134,14 @@ pub fn run(options: &ConsoleProducerOptions) -> ExitCode {
     }
 }
 
-fn produce(options: &ConsoleProducerOptions) -> Result<(), ToolError> {
+fn produce(options: &ConsoleProducerOptions) -> ToolResult {
     let topic = required(options.topic.as_deref(), "topic")?;
     let bootstrap = options.bootstrap_server.as_ref();
-    let bootstrap = required(
-        bootstrap.or(options.broker_list.as_ref()),
-        "bootstrap-server",
-    )?;
+    let bootstrap = bootstrap.or(options.broker_list.as_ref());
+    let bootstrap = required(bootstrap, "bootstrap-server")?;
     let values = ConfigValues::new(producer_properties(options)?, known_properties::producer)?;
     let sending = sending(topic, options, &values)?;
-    let mut reader = match &options.reader_config {
-        Some(path) => input_file::separators(path)?,
-        None => BTreeMap::new(),
-    };
+    let mut reader = input_file::separators(options.reader_config.as_deref())?;
     reader.extend(key_values(&options.property));
     let reader = LineMessageReader::new(&ConfigValues::new(reader, known_properties::console)?)?;
     let mut settings = settings(&values, "console-producer")?;
@@ -167,27 +161,19 @@ fn produce(options: &ConsoleProducerOptions) -> Result<(), ToolError> {
 
 /// Returns the properties of the producer. Options override properties, which override the defaults
 /// of the options.
-fn producer_properties(
-    options: &ConsoleProducerOptions,
-) -> Result<BTreeMap<String, String>, ToolError> {
-    let mut properties = match &options.producer_config {
-        Some(path) => input_file::properties(path)?,
-        None => BTreeMap::new(),
-    };
+fn producer_properties(options: &ConsoleProducerOptions) -> ToolResult<BTreeMap<String, String>> {
+    let mut properties = input_file::properties(options.producer_config.as_deref())?;
     properties.extend(key_values(&options.producer_property));
     let number = |given: Option<u64>| given.map(|number| number.to_string());
     let batch_size = options.max_partition_memory_bytes.or(options.batch_size);
     let retries = options.message_send_max_retries;
+    let request_timeout = options.request_timeout_ms;
     let merged = [
         ("acks", options.request_required_acks.clone(), "-1"),
         ("batch.size", number(batch_size.map(u64::from)), "16384"),
         ("linger.ms", number(options.timeout), "1000"),
         ("retries", number(retries.map(u64::from)), "3"),
-        (
-            "request.timeout.ms",
-            number(options.request_timeout_ms),
-            "1500",
-        ),
+        ("request.timeout.ms", number(request_timeout), "1500"),
         ("retry.backoff.ms", number(options.retry_backoff_ms), "100"),
     ];
     for (key, option, default) in merged {
@@ -207,18 +193,16 @@ fn sending(
     topic: &str,
     options: &ConsoleProducerOptions,
     values: &ConfigValues,
-) -> Result<ProducerSettings, ToolError> {
+) -> ToolResult<ProducerSettings> {
     let acks = match values.text("acks").as_deref() {
         Some("0") => 0,
         Some("1") => 1,
         _ => -1,
     };
     let codec = options.compression_codec.as_deref().unwrap_or("none");
-    let compression = Compression::ALL
-        .into_iter()
-        .find(|known| known.name() == codec);
-    let compression = compression
-        .ok_or_else(|| ToolError::message(format!("Unknown compression name: {codec}")))?;
+    let unknown = || ToolError::message(format!("Unknown compression name: {codec}"));
+    let compression = Compression::ALL.into_iter().find(|it| it.name() == codec);
+    let compression = compression.ok_or_else(unknown)?;
     let is_idempotent = values.flag("enable.idempotence");
     if values.is_given("enable.idempotence") && is_idempotent && acks != -1 {
         return Err(ToolError::message(
@@ -272,7 +256,7 @@ fn send_all(
     mut reader: LineMessageReader,
     sender: &mut ProducerSender,
     is_sync: bool,
-) -> Result<(), ToolError> {
+) -> ToolResult {
     loop {
         let left = sender
             .next_deadline()
@@ -289,17 +273,11 @@ fn send_all(
         };
         match line {
             Ok(line) => {
-                match line
-                    .map_err(ToolError::from)
-                    .and_then(|line| reader.record(&line))
-                {
-                    Ok(record) => sender.add(reader.line_number(), record)?,
-                    Err(failure) => {
-                        // Earlier lines are sent nevertheless, as by Kafka's tool.
-                        sender.flush();
-                        return Err(failure);
-                    }
-                }
+                let record = line.map_err(ToolError::from);
+                let record = record.and_then(|line| reader.record(&line));
+                // After an error, earlier lines are sent nevertheless, as by Kafka's tool.
+                let record = record.inspect_err(|_| sender.flush())?;
+                sender.add(reader.line_number(), record)?;
                 if is_sync {
                     sender.flush();
                     sender.take_failure()?;

@@ -20,8 +20,8 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::client::ClusterClient;
-use crate::connect::{ConnectionOptions, OutputOptions};
-use crate::failure::ToolError;
+use crate::connect::{ConnectionOptions, OutputOptions, given_names};
+use crate::failure::{ToolError, ToolResult};
 use crate::java_order::{java_hash, map_order};
 use crate::note::note;
 
@@ -141,8 +141,7 @@ impl ResetOffsetsFlags {
             ("to-current", self.to_current),
             ("from-file", self.from_file.is_some()),
         ];
-        let given = all.into_iter().filter(|(_, given)| *given);
-        given.map(|(name, _)| name).collect()
+        given_names(all).collect()
     }
 }
 
@@ -151,7 +150,7 @@ pub fn run(options: &ConsumerGroupsOptions) -> ExitCode {
     let timeout = Duration::from_millis(options.timeout);
     let client = check(options).and_then(|()| {
         let connect = &options.connect;
-        connect.client_within("chiplog-consumer-groups", timeout)
+        connect.client_with("chiplog-consumer-groups", Some(timeout))
     });
     let mut client = match client {
         Ok(client) => client,
@@ -187,7 +186,7 @@ fn act(
     client: &mut ClusterClient,
     options: &ConsumerGroupsOptions,
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
+) -> ToolResult {
     let action = &options.action;
     if action.list {
         list::list(client, options, out)
@@ -211,7 +210,7 @@ fn print_error(out: &mut dyn Write, text: &str) -> io::Result<()> {
 fn chosen_groups(
     client: &mut ClusterClient,
     options: &ConsumerGroupsOptions,
-) -> Result<Vec<String>, ToolError> {
+) -> ToolResult<Vec<String>> {
     let groups: Vec<String> = match options.all_groups {
         true => {
             let listed = client.list_groups(&[], &[])?.into_iter();
@@ -224,10 +223,10 @@ fn chosen_groups(
             groups
         }
     };
-    Ok(map_order(groups, 16, |group| java_hash(group)))
+    Ok(map_order(groups, |group| java_hash(group)))
 }
 
-fn check(options: &ConsumerGroupsOptions) -> Result<(), ToolError> {
+fn check(options: &ConsumerGroupsOptions) -> ToolResult {
     let action = &options.action;
     let actions = [
         ("list", action.list),
@@ -236,8 +235,8 @@ fn check(options: &ConsumerGroupsOptions) -> Result<(), ToolError> {
         ("reset-offsets", action.reset_offsets),
         ("delete-offsets", action.delete_offsets),
     ];
-    let mut chosen = actions.iter().filter(|(_, given)| *given);
-    let (Some((action_name, _)), None) = (chosen.next(), chosen.next()) else {
+    let mut chosen = given_names(actions);
+    let (Some(action_name), None) = (chosen.next(), chosen.next()) else {
         return Err(ToolError::usage(
             "Command must include exactly one action: --list, --describe, --delete, \
              --reset-offsets, --delete-offsets",
@@ -245,22 +244,18 @@ fn check(options: &ConsumerGroupsOptions) -> Result<(), ToolError> {
     };
     check_scope(options, action_name)?;
     check_report(options)?;
-    for (name, is_given, fits) in [
-        ("members", options.members, action.describe),
-        ("verbose", options.verbose, action.describe),
-        ("offsets", options.offsets, action.describe),
-        (
-            "state",
-            options.state.is_some(),
-            action.describe || action.list,
-        ),
-        ("type", options.kind.is_some(), action.list),
-    ] {
-        if is_given && !fits {
-            return Err(ToolError::usage(format!(
-                "Option(s) [{name}] are unavailable given other options on the command line"
-            )));
-        }
+    let has_states = action.describe || action.list;
+    let inapplicable = [
+        ("members", options.members && !action.describe),
+        ("verbose", options.verbose && !action.describe),
+        ("offsets", options.offsets && !action.describe),
+        ("state", options.state.is_some() && !has_states),
+        ("type", options.kind.is_some() && !action.list),
+    ];
+    if let Some(name) = given_names(inapplicable).next() {
+        return Err(ToolError::usage(format!(
+            "Option(s) [{name}] are unavailable given other options on the command line"
+        )));
     }
     match action.reset_offsets {
         true => check_reset(options),
@@ -269,7 +264,7 @@ fn check(options: &ConsumerGroupsOptions) -> Result<(), ToolError> {
 }
 
 /// Checks the options that select groups and topics.
-fn check_scope(options: &ConsumerGroupsOptions, action_name: &str) -> Result<(), ToolError> {
+fn check_scope(options: &ConsumerGroupsOptions, action_name: &str) -> ToolResult {
     let action = &options.action;
     let needs_groups = action.describe || action.delete || action.reset_offsets;
     if needs_groups && options.group.is_empty() && !options.all_groups {
@@ -282,16 +277,11 @@ fn check_scope(options: &ConsumerGroupsOptions, action_name: &str) -> Result<(),
             "Option [delete-offsets] takes the following options: [group], [topic]",
         ));
     }
-    let cannot = |one: &str, other: &str| {
-        ToolError::usage(format!(
-            "Option \"[{one}]\" can't be used with option \"[{other}]\""
-        ))
-    };
     if !options.group.is_empty() && options.all_groups {
-        return Err(cannot("group", "all-groups"));
+        return Err(ToolError::conflict("group", "all-groups"));
     }
     if !options.group.is_empty() && action.list {
-        return Err(cannot("group", "list"));
+        return Err(ToolError::conflict("group", "list"));
     }
     if action.delete && !options.topic.is_empty() {
         return Err(ToolError::usage(
@@ -299,13 +289,13 @@ fn check_scope(options: &ConsumerGroupsOptions, action_name: &str) -> Result<(),
         ));
     }
     if !options.topic.is_empty() && (action.list || action.describe) {
-        return Err(cannot("topic", action_name));
+        return Err(ToolError::conflict("topic", action_name));
     }
     Ok(())
 }
 
 /// Checks that `--describe` has at most one kind of report.
-fn check_report(options: &ConsumerGroupsOptions) -> Result<(), ToolError> {
+fn check_report(options: &ConsumerGroupsOptions) -> ToolResult {
     let described = [options.members, options.offsets, options.state.is_some()];
     let described = described.iter().filter(|given| **given).count();
     if options.action.describe && described > 1 {
@@ -313,12 +303,7 @@ fn check_report(options: &ConsumerGroupsOptions) -> Result<(), ToolError> {
             "Option [describe] takes at most one of these options: [members], [offsets], [state]",
         ));
     }
-    if options.action.describe
-        && options
-            .state
-            .as_deref()
-            .is_some_and(|state| !state.is_empty())
-    {
+    if options.action.describe && !options.state.as_deref().unwrap_or("").is_empty() {
         return Err(ToolError::usage(
             "Option [describe] does not take a value for [state]",
         ));
@@ -326,7 +311,7 @@ fn check_report(options: &ConsumerGroupsOptions) -> Result<(), ToolError> {
     Ok(())
 }
 
-fn check_reset(options: &ConsumerGroupsOptions) -> Result<(), ToolError> {
+fn check_reset(options: &ConsumerGroupsOptions) -> ToolResult {
     let reset = &options.reset;
     if reset.dry_run && reset.execute {
         return Err(ToolError::usage(
@@ -343,8 +328,6 @@ fn check_reset(options: &ConsumerGroupsOptions) -> Result<(), ToolError> {
              [from-file]",
         )),
         [_] => Ok(()),
-        [one, other, ..] => Err(ToolError::usage(format!(
-            "Option \"[{one}]\" can't be used with option \"[{other}]\""
-        ))),
+        [one, other, ..] => Err(ToolError::conflict(one, other)),
     }
 }

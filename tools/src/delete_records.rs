@@ -2,9 +2,8 @@
 //! and lines.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
+use std::io::Write;
 use std::path::PathBuf;
-use std::process::ExitCode;
 
 use clap::Args;
 use protocol::messages::delete_records::{
@@ -12,12 +11,13 @@ use protocol::messages::delete_records::{
 };
 use serde_json::{Value, json};
 
-use crate::client::{ClientError, ClientTopicPartition, ClusterClient, ResultsByPartition};
+use crate::client::{
+    ClientError, ClientResult, ClientTopicPartition, ClusterClient, ResultsByPartition,
+};
 use crate::connect::{ConnectionOptions, OutputOptions, required};
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::input_file;
 use crate::java_order::{map_order, partition_hash};
-use crate::note::note;
 
 /// kafka-delete-records' options, under its names.
 #[derive(Args)]
@@ -33,18 +33,7 @@ pub struct DeleteRecordsOptions {
     output: OutputOptions,
 }
 
-pub fn run(options: &DeleteRecordsOptions) -> ExitCode {
-    match delete(options, &mut io::stdout().lock()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) if failure.is_broken_pipe() => ExitCode::FAILURE,
-        Err(failure) => {
-            note!("{failure}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-fn delete(options: &DeleteRecordsOptions, out: &mut dyn Write) -> Result<(), ToolError> {
+pub fn run(options: &DeleteRecordsOptions, out: &mut dyn Write) -> ToolResult {
     let path = required(options.offset_json_file.as_ref(), "offset-json-file")?;
     let mut client = options.connect.client("chiplog-delete-records")?;
     let offsets = parse(&input_file::text(path)?)?;
@@ -69,17 +58,12 @@ fn delete(options: &DeleteRecordsOptions, out: &mut dyn Write) -> Result<(), Too
         return ToolError::if_incomplete(&client);
     }
     writeln!(out, "Records delete operation completed:")?;
-    for (at, response) in map_order(responses.into_iter().collect(), 16, |(at, _)| {
-        partition_hash(at)
-    }) {
+    for (at, response) in map_order(responses, |(at, _)| partition_hash(at)) {
         match response {
             Ok(low) => writeln!(out, "partition: {at}\tlow_watermark: {low}")?,
             Err(error) => {
-                writeln!(
-                    out,
-                    "partition: {at}\terror: {}: {error}",
-                    error.java_class()
-                )?;
+                let class = error.java_class();
+                writeln!(out, "partition: {at}\terror: {class}: {error}")?;
             }
         }
     }
@@ -90,21 +74,20 @@ fn delete(options: &DeleteRecordsOptions, out: &mut dyn Write) -> Result<(), Too
 fn delete_before(
     client: &mut ClusterClient,
     offsets: &BTreeMap<ClientTopicPartition, i64>,
-) -> Result<ResultsByPartition<i64>, ClientError> {
+) -> ClientResult<ResultsByPartition<i64>> {
     client.send_to_leaders(offsets.keys().cloned(), |client, leader, partitions| {
         let wanted = partitions.iter().map(|at| (at, offsets[at]));
-        let topics = ClientTopicPartition::by_topic(wanted).into_iter();
         let partition = |(partition_index, offset)| DeleteRecordsPartition {
             partition_index,
             offset,
         };
+        let topics = ClientTopicPartition::by_topic(wanted);
+        let topics = topics.map(|(name, wanted)| DeleteRecordsTopic {
+            name: name.into(),
+            partitions: wanted.into_iter().map(partition).collect(),
+        });
         let request = DeleteRecordsRequest {
-            topics: topics
-                .map(|(name, wanted)| DeleteRecordsTopic {
-                    name: name.into(),
-                    partitions: wanted.into_iter().map(partition).collect(),
-                })
-                .collect(),
+            topics: topics.collect(),
             timeout_ms: client.settings().request_timeout.as_millis() as i32,
         };
         let response = client.send_to_broker(leader, &request)?;
@@ -121,23 +104,16 @@ fn delete_before(
 }
 
 /// Parses the file. Duplicate partitions are an error.
-fn parse(text: &str) -> Result<BTreeMap<ClientTopicPartition, i64>, ToolError> {
+fn parse(text: &str) -> ToolResult<BTreeMap<ClientTopicPartition, i64>> {
     let json: Value = serde_json::from_str(text).map_err(|error| {
         ToolError::message(format!("The input string is not a valid JSON: {error}"))
     })?;
-    match json.get("version").map(Value::as_i64) {
-        None | Some(Some(1)) => {}
-        Some(_) => {
-            return Err(ToolError::message(format!(
-                "Not supported version field value {}",
-                json["version"]
-            )));
-        }
+    if let Some(version) = json.get("version").filter(|it| it.as_i64() != Some(1)) {
+        let text = format!("Not supported version field value {version}");
+        return Err(ToolError::Message(text));
     }
-    let partitions = json
-        .get("partitions")
-        .and_then(Value::as_array)
-        .ok_or_else(|| ToolError::message("Missing partitions field"))?;
+    let partitions = json.get("partitions").and_then(Value::as_array);
+    let partitions = partitions.ok_or_else(|| ToolError::message("Missing partitions field"))?;
     let mut offsets = BTreeMap::new();
     let mut duplicates = Vec::new();
     for entry in partitions {

@@ -33,7 +33,7 @@ use std::process::ExitCode;
 use clap::Args;
 
 use decoder::RecordDecoder;
-use fatal_error::FatalDumpError;
+use fatal_error::{DumpResult, FatalDumpError};
 use mismatches::IndexMismatches;
 
 const STRING_DECODER: &str = "org.apache.kafka.tools.api.StringDecoder";
@@ -94,7 +94,7 @@ impl DumpLogOptions {
             || self.value_decoder_class.is_some()
     }
 
-    fn decoders(&self, out: &mut dyn Write) -> Result<RecordDecoder, FatalDumpError> {
+    fn decoders(&self, out: &mut dyn Write) -> DumpResult<RecordDecoder> {
         Ok(if self.offsets_decoder {
             RecordDecoder::Offsets
         } else if self.transaction_log_decoder {
@@ -102,16 +102,11 @@ impl DumpLogOptions {
         } else if self.cluster_metadata_decoder {
             RecordDecoder::Metadata
         } else {
-            let value = self
-                .value_decoder_class
-                .as_deref()
-                .unwrap_or(STRING_DECODER);
-            let value = decoder::by_class(value, out)?;
+            let value = self.value_decoder_class.as_deref();
+            let value = decoder::by_class(value.unwrap_or(STRING_DECODER), out)?;
             let key = self.key_decoder_class.as_deref().unwrap_or(STRING_DECODER);
-            RecordDecoder::Plain {
-                key: decoder::by_class(key, out)?,
-                value,
-            }
+            let key = decoder::by_class(key, out)?;
+            RecordDecoder::Plain { key, value }
         })
     }
 }
@@ -157,7 +152,7 @@ fn dump_all(
     out: &mut dyn Write,
     errors: &mut dyn Write,
     mismatches: &mut IndexMismatches,
-) -> Result<(), FatalDumpError> {
+) -> DumpResult {
     let log_options = SegmentDumpOptions {
         prints_content: options.prints_content(),
         deep: options.deep_iteration || options.prints_content(),
@@ -168,11 +163,8 @@ fn dump_all(
     for name in &options.files {
         let path = as_java_prints(name);
         writeln!(out, "Dumping {}", path.display())?;
-        match path
-            .extension()
-            .and_then(|suffix| suffix.to_str())
-            .unwrap_or_default()
-        {
+        let extension = path.extension().and_then(|suffix| suffix.to_str());
+        match extension.unwrap_or_default() {
             "log" | "checkpoint" => {
                 let decoders = options.decoders(out)?;
                 segment::dump(&path, &log_options, &decoders, out, mismatches)?;
@@ -202,36 +194,31 @@ fn as_java_prints(name: &str) -> PathBuf {
 }
 
 /// Returns the base offset in the name of a segment's file.
-fn base_offset(path: &Path) -> Result<i64, FatalDumpError> {
-    let name = path
-        .file_name()
-        .and_then(|name| name.to_str())
-        .unwrap_or_default();
-    let stem = name.split('.').next().unwrap_or_default();
-    stem.parse().map_err(|_| {
-        FatalDumpError::new(
-            "java.lang.NumberFormatException",
-            format!("For input string: \"{stem}\""),
-        )
-    })
+fn base_offset(path: &Path) -> DumpResult<i64> {
+    let stem = stem(path);
+    let text = || format!("For input string: \"{stem}\"");
+    stem.parse()
+        .map_err(|_| FatalDumpError::new("java.lang.NumberFormatException", text()))
 }
 
 /// Returns the path of another file of the same segment.
 fn sibling(path: &Path, suffix: &str) -> PathBuf {
-    let name = path
-        .file_name()
-        .and_then(|name| name.to_str())
-        .unwrap_or_default();
-    let stem = name.split('.').next().unwrap_or_default();
-    absolute(path).with_file_name(format!("{stem}.{suffix}"))
+    absolute(path).with_file_name(format!("{}.{suffix}", stem(path)))
+}
+
+/// Returns the name of a file up to its first dot.
+fn stem(path: &Path) -> &str {
+    file_name(path).split('.').next().unwrap_or_default()
+}
+
+fn file_name(path: &Path) -> &str {
+    let name = path.file_name().and_then(|name| name.to_str());
+    name.unwrap_or_default()
 }
 
 /// Returns the absolute path, which is printed with mismatches.
 fn absolute(path: &Path) -> PathBuf {
-    match std::env::current_dir() {
-        Ok(here) => here.join(path),
-        Err(_) => path.to_owned(),
-    }
+    std::env::current_dir().unwrap_or_default().join(path)
 }
 
 #[cfg(test)]

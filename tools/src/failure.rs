@@ -1,11 +1,15 @@
 //! The errors of the tools. Each tool prints them with the words of Kafka's tool, to the same
 //! stream, and exits with code 1.
 
-use std::io;
+use std::io::{self, Write};
+use std::process::ExitCode;
 
 use controller::config_key::InvalidConfig;
 
 use crate::client;
+use crate::note::note;
+
+pub type ToolResult<T = ()> = Result<T, ToolError>;
 
 /// Why a tool failed.
 #[derive(Debug, thiserror::Error)]
@@ -31,18 +35,23 @@ pub enum ToolError {
 }
 
 impl ToolError {
-    /// Creates an error that the tool detected.
     pub fn message(text: impl Into<String>) -> ToolError {
         ToolError::Message(text.into())
     }
 
-    /// Creates an error about invalid options.
     pub fn usage(text: impl Into<String>) -> ToolError {
         ToolError::Usage(text.into())
     }
 
+    /// Creates Kafka's error about two options that exclude each other.
+    pub fn conflict(one: &str, other: &str) -> ToolError {
+        ToolError::Usage(format!(
+            "Option \"[{one}]\" can't be used with option \"[{other}]\""
+        ))
+    }
+
     /// Fails if the client has noted that something is lacking.
-    pub fn if_incomplete(client: &client::ClusterClient) -> Result<(), ToolError> {
+    pub fn if_incomplete(client: &client::ClusterClient) -> ToolResult {
         match client.is_incomplete() {
             true => Err(ToolError::Incomplete),
             false => Ok(()),
@@ -53,4 +62,20 @@ impl ToolError {
     pub fn is_broken_pipe(&self) -> bool {
         matches!(self, ToolError::Output(error) if error.kind() == io::ErrorKind::BrokenPipe)
     }
+}
+
+/// Runs a tool that prints its result to standard output, and its error to standard error.
+pub fn run_tool<O>(tool: fn(&O, &mut dyn Write) -> ToolResult, options: &O) -> ExitCode {
+    let result = tool(options, &mut io::stdout().lock());
+    exit_code(result, |failure| note!("{failure}"))
+}
+
+/// Passes a failure to `report`, unless the reader of the output has closed it.
+pub fn exit_code(result: ToolResult, report: impl FnOnce(ToolError)) -> ExitCode {
+    match result {
+        Ok(()) => return ExitCode::SUCCESS,
+        Err(failure) if failure.is_broken_pipe() => {}
+        Err(failure) => report(failure),
+    }
+    ExitCode::FAILURE
 }

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::client::{ClientIsolationLevel, ClientTopicPartition, OffsetSpec};
 use crate::connect::{ConnectionOptions, OutputOptions};
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult, exit_code};
 use crate::note::note;
 use crate::topic_filter::is_internal;
 
@@ -45,17 +45,11 @@ pub struct GetOffsetsOptions {
 }
 
 pub fn run(options: &GetOffsetsOptions) -> ExitCode {
-    match get_offsets(options, &mut io::stdout().lock()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) if failure.is_broken_pipe() => ExitCode::FAILURE,
-        Err(failure) => {
-            note!("Error occurred: {failure}");
-            ExitCode::FAILURE
-        }
-    }
+    let result = get_offsets(options, &mut io::stdout().lock());
+    exit_code(result, |failure| note!("Error occurred: {failure}"))
 }
 
-fn get_offsets(options: &GetOffsetsOptions, out: &mut dyn Write) -> Result<(), ToolError> {
+fn get_offsets(options: &GetOffsetsOptions, out: &mut dyn Write) -> ToolResult {
     let spec = offset_spec(&options.time)?;
     let rules = TopicPartitionFilter::new(
         options.topic_partitions.as_deref(),
@@ -83,10 +77,10 @@ fn get_offsets(options: &GetOffsetsOptions, out: &mut dyn Write) -> Result<(), T
     let mut is_complete = true;
     for (at, response) in client.list_offsets(&wanted, ClientIsolationLevel::ReadUncommitted)? {
         match response {
-            Ok(response) if response.offset == -1 => {}
-            Ok(response) => {
+            Ok(-1) => {}
+            Ok(offset) => {
                 // Sorted as texts: `topic-10` comes before `topic-2`.
-                found.insert(at.to_string(), (at, response.offset));
+                found.insert(at.to_string(), (at, offset));
             }
             Err(error) => {
                 note!(
@@ -115,22 +109,19 @@ fn get_offsets(options: &GetOffsetsOptions, out: &mut dyn Write) -> Result<(), T
     }
 }
 
-fn offset_spec(text: &str) -> Result<OffsetSpec, ToolError> {
+fn offset_spec(text: &str) -> ToolResult<OffsetSpec> {
     Ok(match text {
         "latest" | "-1" => OffsetSpec::Latest,
         "earliest" | "-2" => OffsetSpec::Earliest,
         "max-timestamp" | "-3" => OffsetSpec::MaxTimestamp,
         "earliest-local" | "-4" => OffsetSpec::EarliestLocal,
         "latest-tiered" | "-5" => OffsetSpec::LatestTiered,
-        number => match number.parse() {
-            Ok(millis) => OffsetSpec::Timestamp(millis),
-            Err(_) => {
-                return Err(ToolError::message(format!(
-                    "Malformed time argument {number}. Please use -1 or latest / -2 or earliest / \
-                     -3 or max-timestamp / -4 or earliest-local / -5 or latest-tiered, or a \
-                     specified long format timestamp"
-                )));
-            }
-        },
+        number => OffsetSpec::Timestamp(number.parse().map_err(|_| {
+            ToolError::message(format!(
+                "Malformed time argument {number}. Please use -1 or latest / -2 or earliest / \
+                 -3 or max-timestamp / -4 or earliest-local / -5 or latest-tiered, or a \
+                 specified long format timestamp"
+            ))
+        })?),
     })
 }

@@ -2,16 +2,25 @@
 
 use crate::client::ClientTopicPartition;
 
-/// Sorts entries in the iteration order of a `java.util.HashMap` with this initial capacity (16 by
-/// default) into which they are inserted one by one.
-pub fn map_order<T>(entries: Vec<T>, capacity: usize, hash: impl Fn(&T) -> i32) -> Vec<T> {
+/// Sorts entries in the iteration order of a `java.util.HashMap` into which they are inserted one by
+/// one.
+pub fn map_order<T>(entries: impl IntoIterator<Item = T>, hash: impl Fn(&T) -> i32) -> Vec<T> {
+    bucket_order(entries.into_iter().collect(), 16, hash)
+}
+
+/// Like [`map_order`], for a map whose initial capacity is the number of entries.
+pub fn sized_map_order<T>(entries: Vec<T>, hash: impl Fn(&T) -> i32) -> Vec<T> {
+    let capacity = entries.len();
+    bucket_order(entries, capacity, hash)
+}
+
+fn bucket_order<T>(mut entries: Vec<T>, capacity: usize, hash: impl Fn(&T) -> i32) -> Vec<T> {
     let mut buckets = capacity.max(1).next_power_of_two();
     // A table grows when it is more than three quarters full.
     while entries.len() > buckets * 3 / 4 {
         buckets *= 2;
     }
     let mask = buckets as i32 - 1;
-    let mut entries = entries;
     // Entries in the same bucket keep their insertion order.
     entries.sort_by_key(|entry| {
         let hash = hash(entry);
@@ -28,7 +37,7 @@ pub fn java_hash(text: &str) -> i32 {
     })
 }
 
-/// Returns the hash code of Kafka's `ClientTopicPartition`.
+/// Returns the hash code of Kafka's `TopicPartition`.
 pub fn partition_hash(at: &ClientTopicPartition) -> i32 {
     let number = 31i32.wrapping_add(at.partition);
     number.wrapping_mul(31).wrapping_add(java_hash(&at.topic))
@@ -42,7 +51,7 @@ mod tests {
     fn names_are_ordered_as_by_java() {
         // The expected order was printed by jshell.
         let names = vec!["retention.ms", "cleanup.policy", "segment.bytes"];
-        let ordered = map_order(names, 16, |name| java_hash(name));
+        let ordered = map_order(names, |name| java_hash(name));
         assert_eq!(ordered, ["cleanup.policy", "retention.ms", "segment.bytes"]);
     }
 }

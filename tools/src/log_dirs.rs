@@ -2,8 +2,7 @@
 //! lines. The report is always JSON; `--output json` omits the two lines before it.
 
 use std::collections::BTreeSet;
-use std::io::{self, Write};
-use std::process::ExitCode;
+use std::io::Write;
 
 use clap::Args;
 use protocol::messages::describe_log_dirs::{
@@ -11,10 +10,11 @@ use protocol::messages::describe_log_dirs::{
 };
 use serde_json::json;
 
-use crate::client::{ClientError, ClientTopicPartition, ClusterClient};
+use crate::client::{ClientError, ClientResult, ClientTopicPartition, ClusterClient};
 use crate::connect::{ConnectionOptions, OutputOptions};
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::java_order::{java_hash, map_order, partition_hash};
+use crate::join::join;
 use crate::note::note;
 
 /// kafka-log-dirs' options, under its names.
@@ -35,18 +35,7 @@ pub struct LogDirsOptions {
     output: OutputOptions,
 }
 
-pub fn run(options: &LogDirsOptions) -> ExitCode {
-    match describe(options, &mut io::stdout().lock()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) if failure.is_broken_pipe() => ExitCode::FAILURE,
-        Err(failure) => {
-            note!("{failure}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-fn describe(options: &LogDirsOptions, out: &mut dyn Write) -> Result<(), ToolError> {
+pub fn run(options: &LogDirsOptions, out: &mut dyn Write) -> ToolResult {
     if !options.describe {
         return Err(ToolError::usage("Missing required argument \"[describe]\""));
     }
@@ -60,8 +49,8 @@ fn describe(options: &LogDirsOptions, out: &mut dyn Write) -> Result<(), ToolErr
         return Err(ToolError::message(format!(
             "ERROR: The given brokers do not exist from --broker-list: {}. Current existent \
              brokers: {}",
-            joined(&missing),
-            joined(&existing)
+            join(&missing, ","),
+            join(&existing, ",")
         )));
     }
     if chosen.is_empty() {
@@ -84,42 +73,32 @@ fn describe(options: &LogDirsOptions, out: &mut dyn Write) -> Result<(), ToolErr
             response => response?,
         };
         ClientError::check(response.error_code, None)?;
-        let directories = response.results;
-        let directories = map_order(directories, 16, |directory| java_hash(&directory.log_dir));
-        let directories: Vec<String> = directories
-            .into_iter()
-            .map(|directory| json_of(directory, &topics))
-            .collect();
+        let directories = map_order(response.results, |it| java_hash(&it.log_dir));
+        let directories = directories.into_iter().map(|it| json_of(it, &topics));
         described.push(object(vec![
             ("broker", broker.to_string()),
-            ("logDirs", array(&directories)),
+            ("logDirs", array(directories)),
         ]));
     }
     if !options.output.is_json() {
         writeln!(
             out,
             "Received log directory information from brokers {}",
-            joined(&queried)
+            join(&queried, ",")
         )?;
     }
-    let all = vec![("version", "1".to_owned()), ("brokers", array(&described))];
+    let all = vec![("version", "1".to_owned()), ("brokers", array(described))];
     writeln!(out, "{}", object(all))?;
     ToolError::if_incomplete(&client)
 }
 
 /// Names the brokers that have replicas, but are not in the cluster at the moment.
-fn warn_about_stopped_brokers(
-    client: &mut ClusterClient,
-    running: &BTreeSet<i32>,
-) -> Result<(), ClientError> {
+fn warn_about_stopped_brokers(client: &mut ClusterClient, running: &BTreeSet<i32>) -> ClientResult {
     let topics = client.all_topics()?;
     let partitions = topics.iter().flat_map(|topic| &topic.partitions);
     let replicas = partitions.flat_map(|partition| &partition.replicas);
-    let stopped: BTreeSet<i32> = replicas
-        .copied()
-        .filter(|id| !running.contains(id))
-        .collect();
-    for broker in stopped {
+    let replicas: BTreeSet<i32> = replicas.copied().collect();
+    for broker in replicas.difference(running) {
         note!("WARN Broker {broker} has replicas, but is not running.");
     }
     Ok(())
@@ -140,7 +119,7 @@ fn json_of(directory: DescribeLogDirsResult<'_>, topics: &BTreeSet<&str>) -> Str
             replicas.push((at, partition));
         }
     }
-    let replicas = map_order(replicas, 16, |(at, _)| partition_hash(at));
+    let replicas = map_order(replicas, |(at, _)| partition_hash(at));
     let partitions = replicas.into_iter().map(|(at, replica)| {
         object(vec![
             ("partition", text(&at.to_string())),
@@ -149,32 +128,29 @@ fn json_of(directory: DescribeLogDirsResult<'_>, topics: &BTreeSet<&str>) -> Str
             ("isFuture", replica.is_future_key.to_string()),
         ])
     });
-    let partitions: Vec<String> = partitions.collect();
     object(vec![
         ("logDir", text(&directory.log_dir)),
         ("error", error),
-        ("partitions", array(&partitions)),
+        ("partitions", array(partitions)),
     ])
 }
 
 /// Formats an object with its members in the order of Java's hash map.
 fn object(members: Vec<(&str, String)>) -> String {
-    let members = map_order(members, 16, |(name, _)| java_hash(name));
-    let members = members
-        .iter()
-        .map(|(name, value)| format!("\"{name}\":{value}"));
-    format!("{{{}}}", members.collect::<Vec<String>>().join(","))
+    let members = map_order(members, |(name, _)| java_hash(name)).into_iter();
+    let members = members.map(|(name, value)| format!("\"{name}\":{value}"));
+    format!("{{{}}}", join(members, ","))
 }
 
-fn array(elements: &[String]) -> String {
-    format!("[{}]", elements.join(","))
+fn array(elements: impl IntoIterator<Item = String>) -> String {
+    format!("[{}]", join(elements, ","))
 }
 
 fn text(value: &str) -> String {
     json!(value).to_string()
 }
 
-fn brokers(list: &str) -> Result<BTreeSet<i32>, ToolError> {
+fn brokers(list: &str) -> ToolResult<BTreeSet<i32>> {
     let id = |word: &str| {
         let wrong = |_| ToolError::message(format!("For input string: \"{word}\""));
         word.parse().map_err(wrong)
@@ -184,9 +160,4 @@ fn brokers(list: &str) -> Result<BTreeSet<i32>, ToolError> {
 
 fn words(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').filter(|word| !word.is_empty())
-}
-
-fn joined(ids: &BTreeSet<i32>) -> String {
-    let ids: Vec<String> = ids.iter().map(i32::to_string).collect();
-    ids.join(",")
 }

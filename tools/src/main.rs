@@ -2,6 +2,7 @@
 
 mod bench;
 mod client;
+mod clock;
 mod cluster;
 mod completion;
 mod configs;
@@ -17,6 +18,7 @@ mod input_file;
 mod interrupt;
 mod java_order;
 mod java_pattern;
+mod join;
 mod log_dirs;
 mod log_lines;
 mod note;
@@ -31,6 +33,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
+use crate::failure::run_tool;
 use crate::note::note;
 
 /// A log server that speaks Apache Kafka's protocol, and its tools.
@@ -135,11 +138,11 @@ fn main() -> ExitCode {
         ChiplogCommand::Configs(options) => configs::run(&options),
         ChiplogCommand::ConsoleConsumer(options) => console_consumer::run(&options),
         ChiplogCommand::ConsumerGroups(options) => consumer_groups::run(&options),
-        ChiplogCommand::Transactions(options) => transactions::run(&options),
+        ChiplogCommand::Transactions(options) => run_tool(transactions::run, &options),
         ChiplogCommand::ConsoleProducer(options) => console_producer::run(&options),
-        ChiplogCommand::DeleteRecords(options) => delete_records::run(&options),
-        ChiplogCommand::LogDirs(options) => log_dirs::run(&options),
-        ChiplogCommand::Cluster(options) => cluster::run(&options),
+        ChiplogCommand::DeleteRecords(options) => run_tool(delete_records::run, &options),
+        ChiplogCommand::LogDirs(options) => run_tool(log_dirs::run, &options),
+        ChiplogCommand::Cluster(options) => run_tool(cluster::run, &options),
         ChiplogCommand::RecoverZookeeper(options) => recover_zookeeper::run(options),
         ChiplogCommand::Bench(bench) => bench::run(bench),
         ChiplogCommand::Completion(options) => completion::run::<ChiplogArgs>(&options),

@@ -8,6 +8,7 @@ use clap::Args;
 use protocol::ids::BrokerId;
 use server::RecoveryProgress;
 
+use crate::join::join;
 use crate::note::note;
 use crate::{log_lines, serve};
 
@@ -36,10 +37,9 @@ pub fn run(options: RecoverZooKeeperOptions) -> ExitCode {
     };
     let lines = match server::recover_zookeeper(&config, &options.brokers) {
         Ok(RecoveryProgress::AwaitsBrokers(brokers)) => {
-            let brokers: Vec<_> = brokers.iter().map(BrokerId::to_string).collect();
+            let brokers = join(brokers, ", ");
             vec![format!(
-                "The logs of this broker are reported. Now run the command for: {}",
-                brokers.join(", ")
+                "The logs of this broker are reported. Now run the command for: {brokers}"
             )]
         }
         Ok(RecoveryProgress::Complete { notes }) => {

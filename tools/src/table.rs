@@ -5,14 +5,19 @@ use std::io::{self, Write};
 
 use serde_json::{Map, Value, json};
 
-/// A table with a heading.
+/// The cell of a value that is not known.
+pub const NOTHING: &str = "-";
+
+pub fn or_nothing(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| NOTHING.to_owned(), |value| value.to_string())
+}
+
 pub struct TextTable {
     heading: &'static [&'static str],
     rows: Vec<Vec<String>>,
 }
 
 impl TextTable {
-    /// Creates an empty table.
     pub fn new(heading: &'static [&'static str]) -> TextTable {
         TextTable {
             heading,
@@ -29,7 +34,6 @@ impl TextTable {
         self.rows.push(row);
     }
 
-    /// Whether there are no rows.
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }

@@ -1,7 +1,7 @@
 //! Selects topics by a regular expression that matches whole names. Commas separate alternatives.
 
 use crate::client::ClientTopicMetadata;
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::java_pattern::JavaPattern;
 
 /// A pattern for names of topics.
@@ -11,31 +11,18 @@ pub struct TopicFilter {
 }
 
 impl TopicFilter {
-    /// Creates a filter with this pattern.
-    pub fn new(pattern: &str) -> Result<TopicFilter, ToolError> {
+    pub fn new(pattern: &str) -> ToolResult<TopicFilter> {
         let text = with_alternatives(&pattern.replace(' ', ""));
         let text = text.trim().trim_matches(['"', '\'']);
-        match JavaPattern::whole(text) {
-            Ok(pattern) => Ok(TopicFilter {
-                text: text.to_owned(),
-                pattern,
-            }),
-            Err(reason) => Err(ToolError::message(format!(
-                "{text} is an invalid regex. ({reason})"
-            ))),
-        }
-    }
-
-    /// Creates a filter that matches all topics.
-    pub fn all() -> TopicFilter {
-        TopicFilter::new(".*").expect("it is a regular expression")
+        let invalid =
+            |reason| ToolError::message(format!("{text} is an invalid regex. ({reason})"));
+        let pattern = JavaPattern::whole(text).map_err(invalid)?;
+        let text = text.to_owned();
+        Ok(TopicFilter { text, pattern })
     }
 
     /// Returns the topics whose names match.
-    pub fn choose(
-        &self,
-        topics: Vec<ClientTopicMetadata>,
-    ) -> Result<Vec<ClientTopicMetadata>, ToolError> {
+    pub fn choose(&self, topics: Vec<ClientTopicMetadata>) -> ToolResult<Vec<ClientTopicMetadata>> {
         let mut chosen = Vec::new();
         for topic in topics {
             if self.allows(&topic.name)? {
@@ -46,7 +33,7 @@ impl TopicFilter {
     }
 
     /// Returns whether the whole name matches, or an error if matching takes too long.
-    pub fn allows(&self, name: &str) -> Result<bool, ToolError> {
+    pub fn allows(&self, name: &str) -> ToolResult<bool> {
         let unknown = |reason| {
             let text = &self.text;
             ToolError::message(format!(

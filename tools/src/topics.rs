@@ -15,9 +15,11 @@ use protocol::messages::create_partitions::{
 use protocol::messages::delete_topics::DeleteTopicsRequest;
 use serde_json::json;
 
-use crate::client::{AdminChangeResult, ClientError, ClientTopicMetadata, ClusterClient};
-use crate::connect::{ConnectionOptions, OutputOptions, required};
-use crate::failure::ToolError;
+use crate::client::{
+    AdminChangeResult, ClientError, ClientResult, ClientTopicMetadata, ClusterClient,
+};
+use crate::connect::{ConnectionOptions, OutputOptions, given_names, required};
+use crate::failure::{ToolError, ToolResult, exit_code};
 use crate::note::note;
 use crate::topic_filter::{TopicFilter, is_internal};
 
@@ -77,6 +79,16 @@ pub struct TopicCommandOptions {
     output: OutputOptions,
 }
 
+impl TopicCommandOptions {
+    /// Returns whether `--describe` prints only the partitions that have some problem.
+    fn filters_partitions(&self) -> bool {
+        self.under_replicated_partitions
+            || self.unavailable_partitions
+            || self.under_min_isr_partitions
+            || self.at_min_isr_partitions
+    }
+}
+
 /// The action; exactly one is required.
 #[derive(Args)]
 struct TopicActionFlags {
@@ -100,26 +112,17 @@ struct TopicActionFlags {
 /// Runs the command. Errors of the cluster are printed to standard output, as by Kafka's tool.
 pub fn run(options: &TopicCommandOptions) -> ExitCode {
     let out = &mut io::stdout().lock();
-    match act(options, out) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) if failure.is_broken_pipe() => ExitCode::FAILURE,
-        Err(ToolError::Usage(text)) => {
-            note!("{text}");
-            ExitCode::FAILURE
-        }
-        Err(failure @ (ToolError::Incomplete | ToolError::Output(_))) => {
-            note!("{failure}");
-            ExitCode::FAILURE
-        }
-        Err(failure) => {
-            // If standard output is closed, the error cannot be reported.
-            let _ = writeln!(out, "Error while executing topic command : {failure}");
-            ExitCode::FAILURE
-        }
-    }
+    exit_code(act(options, out), |failure| match failure {
+        ToolError::Usage(_) | ToolError::Incomplete | ToolError::Output(_) => note!("{failure}"),
+        // If standard output is closed, the error cannot be reported.
+        _ => drop(writeln!(
+            out,
+            "Error while executing topic command : {failure}"
+        )),
+    })
 }
 
-fn act(options: &TopicCommandOptions, out: &mut dyn Write) -> Result<(), ToolError> {
+fn act(options: &TopicCommandOptions, out: &mut dyn Write) -> ToolResult {
     check(options)?;
     let mut client = options.connect.client("chiplog-topics")?;
     let action = &options.action;
@@ -136,7 +139,7 @@ fn act(options: &TopicCommandOptions, out: &mut dyn Write) -> Result<(), ToolErr
     }
 }
 
-fn check(options: &TopicCommandOptions) -> Result<(), ToolError> {
+fn check(options: &TopicCommandOptions) -> ToolResult {
     let action = &options.action;
     let chosen = chosen_action(action)?;
     if action.describe && options.if_exists && options.topic.is_none() && options.topic_id.is_none()
@@ -158,16 +161,24 @@ fn check(options: &TopicCommandOptions) -> Result<(), ToolError> {
     if action.alter {
         required(options.partitions.as_ref(), "partitions")?;
     }
-    match inapplicable_option(options) {
-        Some(name) => Err(ToolError::usage(format!(
-            "Option \"[{name}]\" can't be used with option \"[{chosen}]\""
-        ))),
-        None => check_assignment(options),
+    if let Some(name) = inapplicable_option(options, chosen) {
+        return Err(ToolError::conflict(name, chosen));
     }
+    let is_assigned = action.create && options.replica_assignment.is_some();
+    if is_assigned && options.partitions.is_some() {
+        return Err(ToolError::conflict("replica-assignment", "partitions"));
+    }
+    if is_assigned && options.replication_factor.is_some() {
+        return Err(ToolError::conflict(
+            "replica-assignment",
+            "replication-factor",
+        ));
+    }
+    Ok(())
 }
 
 /// Returns the name of the given action; an error unless there is exactly one.
-fn chosen_action(action: &TopicActionFlags) -> Result<&'static str, ToolError> {
+fn chosen_action(action: &TopicActionFlags) -> ToolResult<&'static str> {
     let actions = [
         ("list", action.list),
         ("describe", action.describe),
@@ -175,9 +186,9 @@ fn chosen_action(action: &TopicActionFlags) -> Result<&'static str, ToolError> {
         ("alter", action.alter),
         ("delete", action.delete),
     ];
-    let mut chosen = actions.iter().filter(|(_, given)| *given);
+    let mut chosen = given_names(actions);
     match (chosen.next(), chosen.next()) {
-        (Some((name, _)), None) => Ok(*name),
+        (Some(name), None) => Ok(name),
         _ => Err(ToolError::usage(
             "Command must include exactly one action: --list, --describe, --create, --alter or --delete",
         )),
@@ -185,91 +196,41 @@ fn chosen_action(action: &TopicActionFlags) -> Result<&'static str, ToolError> {
 }
 
 /// Returns an option that is given but does not apply to the action.
-fn inapplicable_option(options: &TopicCommandOptions) -> Option<&'static str> {
-    let action = &options.action;
-    let reports = [
-        options.under_replicated_partitions,
-        options.unavailable_partitions,
-        options.under_min_isr_partitions,
-        options.at_min_isr_partitions,
-    ];
+fn inapplicable_option(options: &TopicCommandOptions, action: &str) -> Option<&'static str> {
     let given = [
-        ("config", !options.config.is_empty(), action.create),
-        (
-            "partitions",
-            options.partitions.is_some(),
-            action.create || action.alter,
-        ),
-        (
-            "replication-factor",
-            options.replication_factor.is_some(),
-            action.create,
-        ),
-        (
-            "replica-assignment",
-            options.replica_assignment.is_some(),
-            action.create || action.alter,
-        ),
-        ("if-not-exists", options.if_not_exists, action.create),
-        (
-            "if-exists",
-            options.if_exists,
-            !action.create && !action.list,
-        ),
-        (
-            "exclude-internal",
-            options.exclude_internal,
-            action.list || action.describe,
-        ),
-        (
-            "topics-with-overrides",
-            options.topics_with_overrides,
-            action.describe,
-        ),
-        (
-            "under-replicated-partitions",
-            reports.contains(&true),
-            action.describe,
-        ),
-    ];
-    let inapplicable = given.iter().find(|(_, is_given, fits)| *is_given && !fits);
-    inapplicable.map(|(name, ..)| *name)
-}
-
-/// Rejects counts of partitions and replicas together with a replica assignment for a new topic.
-fn check_assignment(options: &TopicCommandOptions) -> Result<(), ToolError> {
-    let counts = [
+        ("config", !options.config.is_empty()),
         ("partitions", options.partitions.is_some()),
         ("replication-factor", options.replication_factor.is_some()),
+        ("replica-assignment", options.replica_assignment.is_some()),
+        ("if-not-exists", options.if_not_exists),
+        ("if-exists", options.if_exists),
+        ("exclude-internal", options.exclude_internal),
+        ("topics-with-overrides", options.topics_with_overrides),
+        ("under-replicated-partitions", options.filters_partitions()),
     ];
-    let count = counts.iter().find(|(_, is_given)| *is_given);
-    match (&options.replica_assignment, count) {
-        (Some(_), Some((name, _))) if options.action.create => Err(ToolError::usage(format!(
-            "Option \"[replica-assignment]\" can't be used with option \"[{name}]\""
-        ))),
-        _ => Ok(()),
-    }
+    let applies = |option: &str| match option {
+        "config" | "replication-factor" | "if-not-exists" => action == "create",
+        "partitions" | "replica-assignment" => matches!(action, "create" | "alter"),
+        "if-exists" => !matches!(action, "create" | "list"),
+        "exclude-internal" => matches!(action, "list" | "describe"),
+        _ => action == "describe",
+    };
+    given_names(given).find(|option| !applies(option))
 }
 
 /// Returns the topics that match `--topic`, sorted by name.
 fn chosen_topics(
     client: &mut ClusterClient,
     options: &TopicCommandOptions,
-) -> Result<Vec<ClientTopicMetadata>, ToolError> {
-    let filter = match &options.topic {
-        Some(pattern) => TopicFilter::new(pattern)?,
-        None => TopicFilter::all(),
-    };
+) -> ToolResult<Vec<ClientTopicMetadata>> {
+    let filter = TopicFilter::new(options.topic.as_deref().unwrap_or(".*"))?;
     let mut topics = filter.choose(client.all_topics()?)?;
     topics.retain(|topic| !(options.exclude_internal && is_internal(topic)));
     Ok(topics)
 }
 
 /// Fails if `--topic` matches no topic.
-fn ensure_topic_exists(
-    found: &[ClientTopicMetadata],
-    options: &TopicCommandOptions,
-) -> Result<(), ToolError> {
+fn ensure_topic_exists(found: &[ClientTopicMetadata], options: &TopicCommandOptions) -> ToolResult {
     match options.topic.as_deref().filter(|name| !name.is_empty()) {
         // Kafka's tool prints the word `Optional`.
         Some(name) if found.is_empty() && !options.if_exists => Err(ToolError::message(format!(
@@ -283,7 +244,7 @@ fn list(
     client: &mut ClusterClient,
     options: &TopicCommandOptions,
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
+) -> ToolResult {
     let topics = chosen_topics(client, options)?;
     let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
     if options.output.is_json() {
@@ -294,7 +255,7 @@ fn list(
     Ok(())
 }
 
-fn alter(client: &mut ClusterClient, options: &TopicCommandOptions) -> Result<(), ToolError> {
+fn alter(client: &mut ClusterClient, options: &TopicCommandOptions) -> ToolResult {
     let partitions = required(options.partitions.as_ref(), "partitions")?;
     let assignment = create::assignment(options)?;
     let topics = chosen_topics(client, options)?;
@@ -325,7 +286,7 @@ fn alter(client: &mut ClusterClient, options: &TopicCommandOptions) -> Result<()
     })
 }
 
-fn delete(client: &mut ClusterClient, options: &TopicCommandOptions) -> Result<(), ToolError> {
+fn delete(client: &mut ClusterClient, options: &TopicCommandOptions) -> ToolResult {
     let topics = chosen_topics(client, options)?;
     ensure_topic_exists(&topics, options)?;
     if topics.is_empty() {
@@ -340,10 +301,8 @@ fn delete(client: &mut ClusterClient, options: &TopicCommandOptions) -> Result<(
     change_topics(client, |client| {
         let results = client.send_to_controller(&request)?.responses.into_iter();
         let outcomes = results.map(|it| {
-            (
-                it.name.unwrap_or_default(),
-                (it.error_code, it.error_message),
-            )
+            let name = it.name.unwrap_or_default();
+            (name, (it.error_code, it.error_message))
         });
         Ok(outcomes.collect())
     })
@@ -355,8 +314,8 @@ type ResultsByTopic = Vec<(Cow<'static, str>, AdminChangeResult)>;
 /// Like [`ClusterClient::change`], whose error is the first one. Of several topics, each that failed is named.
 fn change_topics(
     client: &mut ClusterClient,
-    mut send: impl FnMut(&mut ClusterClient) -> Result<ResultsByTopic, ClientError>,
-) -> Result<(), ToolError> {
+    mut send: impl FnMut(&mut ClusterClient) -> ClientResult<ResultsByTopic>,
+) -> ToolResult {
     let mut last = ResultsByTopic::new();
     let changed = client.change(|client| {
         last = send(client)?;

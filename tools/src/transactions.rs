@@ -4,17 +4,18 @@
 mod abort;
 mod find_hanging;
 
-use std::io::{self, Write};
-use std::process::ExitCode;
-use std::time::SystemTime;
+use std::io::Write;
 
 use clap::{Args, Subcommand};
+use protocol::messages::describe_producers::ProducerState;
+use protocol::messages::describe_transactions::TransactionState;
 
-use crate::client::{ClientError, ClientTopicPartition, ClusterClient};
+use crate::client::{ClientError, ClientResult, ClientTopicPartition, ClusterClient};
+use crate::clock::now_millis;
 use crate::connect::{ConnectionOptions, OutputOptions};
-use crate::failure::ToolError;
-use crate::java_order::{java_hash, map_order, partition_hash};
-use crate::note::note;
+use crate::failure::{ToolError, ToolResult};
+use crate::java_order::{partition_hash, sized_map_order};
+use crate::join::join;
 use crate::table::TextTable;
 
 /// kafka-transactions' options, under its names.
@@ -60,18 +61,7 @@ enum TransactionsCommand {
     FindHanging(find_hanging::FindHangingOptions),
 }
 
-pub fn run(options: &TransactionsOptions) -> ExitCode {
-    match act(options, &mut io::stdout().lock()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) if failure.is_broken_pipe() => ExitCode::FAILURE,
-        Err(failure) => {
-            note!("{failure}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-fn act(options: &TransactionsOptions, out: &mut dyn Write) -> Result<(), ToolError> {
+pub fn run(options: &TransactionsOptions, out: &mut dyn Write) -> ToolResult {
     let mut client = options.connect.client("chiplog-transactions")?;
     let table = match &options.command {
         TransactionsCommand::List { duration_filter } => {
@@ -102,13 +92,7 @@ fn failed(what: &str, error: &ClientError) -> ToolError {
     ))
 }
 
-/// Returns the current time in milliseconds since 1970.
-fn now_millis() -> i64 {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    now.map_or(0, |since| since.as_millis() as i64)
-}
-
-fn list(client: &mut ClusterClient, duration_millis: i64) -> Result<TextTable, ToolError> {
+fn list(client: &mut ClusterClient, duration_millis: i64) -> ToolResult<TextTable> {
     let listed = client.list_transactions(&[], duration_millis);
     let listed = listed.map_err(|error| failed("Failed to list transactions", &error))?;
     let mut table = TextTable::new(&[
@@ -133,7 +117,7 @@ fn list(client: &mut ClusterClient, duration_millis: i64) -> Result<TextTable, T
     Ok(table)
 }
 
-fn describe(client: &mut ClusterClient, id: &str) -> Result<TextTable, ToolError> {
+fn describe(client: &mut ClusterClient, id: &str) -> ToolResult<TextTable> {
     let described = client.describe_transaction(id);
     let (coordinator, transaction) = described.map_err(|error| {
         let what = format!("Failed to describe transaction state of transactional-id `{id}`");
@@ -151,18 +135,7 @@ fn describe(client: &mut ClusterClient, id: &str) -> Result<TextTable, ToolError
         "TopicPartitions",
     ]);
     let start = Some(transaction.transaction_start_time_ms).filter(|start| *start >= 0);
-    let or_none = |number: Option<i64>| number.map_or("None".to_owned(), |it| it.to_string());
-    let mut partitions = Vec::new();
-    for topic in &transaction.topics {
-        let of_topic = topic.partitions.iter();
-        partitions.extend(of_topic.map(|at| ClientTopicPartition::new(topic.topic.as_ref(), *at)));
-    }
-    let count = partitions.len();
-    let partitions = map_order(partitions, count, partition_hash);
-    let partitions: Vec<String> = partitions
-        .iter()
-        .map(ClientTopicPartition::to_string)
-        .collect();
+    let partitions = sized_map_order(partitions_of(&transaction), partition_hash);
     table.push(vec![
         coordinator.to_string(),
         id.to_owned(),
@@ -172,7 +145,7 @@ fn describe(client: &mut ClusterClient, id: &str) -> Result<TextTable, ToolError
         transaction.transaction_timeout_ms.to_string(),
         or_none(start),
         or_none(start.map(|start| now_millis() - start)),
-        partitions.join(","),
+        join(partitions, ","),
     ]);
     Ok(table)
 }
@@ -181,13 +154,10 @@ fn describe_producers(
     client: &mut ClusterClient,
     broker: Option<i32>,
     at: ClientTopicPartition,
-) -> Result<TextTable, ToolError> {
+) -> ToolResult<TextTable> {
     let replica = broker.map_or("leader".to_owned(), |id| format!("broker {id}"));
     let what = format!("Failed to describe producers for partition {at} on {replica}");
-    let described = client.describe_producers(broker, std::slice::from_ref(&at));
-    let mut described = described.map_err(|error| failed(&what, &error))?;
-    let producers = described.remove(&at).unwrap_or(Ok(Vec::new()));
-    let producers = producers.map_err(|error| failed(&what, &error))?;
+    let producers = producers_of(client, broker, &at).map_err(|error| failed(&what, &error))?;
     let mut table = TextTable::new(&[
         "ProducerId",
         "ProducerEpoch",
@@ -204,16 +174,29 @@ fn describe_producers(
             producer.coordinator_epoch.max(-1).to_string(),
             producer.last_sequence.to_string(),
             producer.last_timestamp.to_string(),
-            match start {
-                -1 => "None".to_owned(),
-                start => start.to_string(),
-            },
+            or_none((start != -1).then_some(start)),
         ]);
     }
     Ok(table)
 }
 
-/// Sorts topics in the order of Kafka's tool.
-fn in_map_order(names: Vec<String>) -> Vec<String> {
-    map_order(names, 16, |name| java_hash(name))
+fn producers_of(
+    client: &mut ClusterClient,
+    broker: Option<i32>,
+    at: &ClientTopicPartition,
+) -> ClientResult<Vec<ProducerState>> {
+    let mut described = client.describe_producers(broker, std::slice::from_ref(at))?;
+    described.remove(at).unwrap_or(Ok(Vec::new()))
+}
+
+fn partitions_of(transaction: &TransactionState<'_>) -> Vec<ClientTopicPartition> {
+    let partitions = transaction.topics.iter().flat_map(|topic| {
+        let indexes = topic.partitions.iter();
+        indexes.map(|index| ClientTopicPartition::new(&*topic.topic, *index))
+    });
+    partitions.collect()
+}
+
+fn or_none(number: Option<i64>) -> String {
+    number.map_or("None".to_owned(), |it| it.to_string())
 }

@@ -1,17 +1,17 @@
 //! Parses `bootstrap.servers` as Kafka's clients do: `[protocol://]host:port`, separated by commas.
 //! The host may be in brackets.
 
-use super::ClientError;
+use super::{ClientError, ClientResult};
 
 /// Returns each address as `host:port`.
-pub fn parse(list: &str) -> Result<Vec<String>, ClientError> {
+pub fn parse(list: &str) -> ClientResult<Vec<String>> {
     let names = list.split(',').map(str::trim);
     let names = names.filter(|name| !name.is_empty());
     let addresses = names.map(|name| {
         let wrong = || ClientError::Settings(format!("Invalid url in bootstrap.servers: {name}"));
         address(name).ok_or_else(wrong)
     });
-    let addresses = addresses.collect::<Result<Vec<String>, ClientError>>()?;
+    let addresses = addresses.collect::<ClientResult<Vec<String>>>()?;
     match addresses.is_empty() {
         true => Err(ClientError::Settings(
             "No resolvable bootstrap urls given in bootstrap.servers".to_owned(),
@@ -25,18 +25,21 @@ fn address(name: &str) -> Option<String> {
     let address = name.split_once("://").map_or(name, |(_, address)| address);
     let (host, port) = address.rsplit_once(':')?;
     let port: u16 = port.parse().ok()?;
-    let bare = host
-        .strip_prefix('[')
-        .and_then(|host| host.strip_suffix(']'));
+    let bare = host.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
     let host = match bare.unwrap_or(host) {
         "" => "localhost",
         host => host,
     };
     let is_host = !host.contains(|char: char| char.is_whitespace() || "/[]".contains(char));
-    is_host.then(|| match host.contains(':') {
+    is_host.then(|| host_and_port(host, port.into()))
+}
+
+/// Formats `host:port`, with an IPv6 address in brackets.
+pub fn host_and_port(host: &str, port: i32) -> String {
+    match host.contains(':') {
         true => format!("[{host}]:{port}"),
         false => format!("{host}:{port}"),
-    })
+    }
 }
 
 #[cfg(test)]

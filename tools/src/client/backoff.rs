@@ -6,14 +6,12 @@ use std::time::{Duration, Instant};
 use super::config::ClientSettings;
 use crate::interrupt::{self, CHECK_INTERVAL};
 
-/// The state of the backoff.
 pub struct ExponentialBackoff {
     next: Duration,
     longest: Duration,
 }
 
 impl ExponentialBackoff {
-    /// Creates a backoff in its initial state.
     pub fn new(settings: &ClientSettings) -> ExponentialBackoff {
         ExponentialBackoff {
             next: settings.retry_backoff,
@@ -40,10 +38,7 @@ impl ExponentialBackoff {
 /// Blocks for this time.
 pub fn pause(duration: Duration) {
     let end = Instant::now() + duration;
-    while let Some(left) = end.checked_duration_since(Instant::now()) {
-        if left.is_zero() {
-            break;
-        }
-        thread::park_timeout(left);
+    while Instant::now() < end {
+        thread::park_timeout(end.saturating_duration_since(Instant::now()));
     }
 }

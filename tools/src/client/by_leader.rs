@@ -8,12 +8,16 @@ use protocol::error::ErrorCode;
 
 use super::backoff::ExponentialBackoff;
 use super::{
-    ClientError, ClientTopicMetadata, ClientTopicPartition, ClusterClient, RETRIES_REPORTED_AFTER,
+    ClientError, ClientResult, ClientTopicMetadata, ClientTopicPartition, ClusterClient,
+    RETRIES_REPORTED_AFTER,
 };
 use crate::note::note;
 
 /// The result for each partition.
-pub type ResultsByPartition<T> = BTreeMap<ClientTopicPartition, Result<T, ClientError>>;
+pub type ResultsByPartition<T> = BTreeMap<ClientTopicPartition, ClientResult<T>>;
+
+/// The results of the partitions in a request, unless the whole request failed.
+type LeaderResponse<T> = ClientResult<ResultsByPartition<T>>;
 
 impl ClusterClient {
     /// Calls `send` for each leader with its partitions, and collects the results of the
@@ -22,12 +26,8 @@ impl ClusterClient {
     pub fn send_to_leaders<T>(
         &mut self,
         partitions: impl IntoIterator<Item = ClientTopicPartition>,
-        mut send: impl FnMut(
-            &mut ClusterClient,
-            i32,
-            &[ClientTopicPartition],
-        ) -> Result<ResultsByPartition<T>, ClientError>,
-    ) -> Result<ResultsByPartition<T>, ClientError> {
+        mut send: impl FnMut(&mut Self, i32, &[ClientTopicPartition]) -> LeaderResponse<T>,
+    ) -> ClientResult<ResultsByPartition<T>> {
         let begin = Instant::now();
         let deadline = self.deadline();
         let mut backoff = ExponentialBackoff::new(&self.settings);
@@ -73,12 +73,8 @@ impl ClusterClient {
     pub fn send_to_leaders_once<T>(
         &mut self,
         partitions: &[ClientTopicPartition],
-        mut send: impl FnMut(
-            &mut ClusterClient,
-            i32,
-            &[ClientTopicPartition],
-        ) -> Result<ResultsByPartition<T>, ClientError>,
-    ) -> Result<ResultsByPartition<T>, ClientError> {
+        mut send: impl FnMut(&mut Self, i32, &[ClientTopicPartition]) -> LeaderResponse<T>,
+    ) -> ClientResult<ResultsByPartition<T>> {
         let failed = |partitions: &[ClientTopicPartition], error: &ClientError| {
             let partitions = partitions.iter().cloned();
             let failed = partitions.map(|at| (at, Err(error.clone())));
@@ -103,10 +99,7 @@ impl ClusterClient {
     }
 
     /// Groups the partitions by leader, and returns an error for each partition without a leader.
-    fn leaders(
-        &mut self,
-        partitions: &[ClientTopicPartition],
-    ) -> Result<PartitionsByLeader, ClientError> {
+    fn leaders(&mut self, partitions: &[ClientTopicPartition]) -> ClientResult<PartitionsByLeader> {
         let mut leaders: BTreeMap<i32, Vec<ClientTopicPartition>> = BTreeMap::new();
         let mut without = Vec::new();
         let mut topics: BTreeMap<&str, Result<ClientTopicMetadata, ErrorCode>> = BTreeMap::new();
@@ -119,16 +112,12 @@ impl ClusterClient {
                 };
                 topics.insert(name, topic);
             }
-            let leader = match &topics[name] {
-                Err(code) => Err(*code),
-                Ok(topic) => {
-                    let mut known = topic.partitions.iter();
-                    match known.find(|known| known.index == at.partition) {
-                        None => Err(ErrorCode::UnknownTopicOrPartition),
-                        Some(known) => known.leader.ok_or(ErrorCode::LeaderNotAvailable),
-                    }
-                }
-            };
+            let topic = topics[name].as_ref().map_err(|code| *code);
+            let leader = topic.and_then(|topic| {
+                let known = topic.partition(at.partition);
+                let known = known.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+                known.leader.ok_or(ErrorCode::LeaderNotAvailable)
+            });
             match leader {
                 Ok(leader) => leaders.entry(leader).or_default().push(at.clone()),
                 Err(code) => without.push((at.clone(), ClientError::of(code))),

@@ -1,21 +1,14 @@
-//! Fetches the committed offsets of groups.
+//! Fetches and commits the offsets of groups.
 
 use std::collections::BTreeMap;
 
+use protocol::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+    OffsetCommitResponse,
+};
 use protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
 
-use super::{ClientError, ClientTopicPartition, ClusterClient, CoordinatorType};
-
-/// A group's committed offset of one partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupCommittedOffset {
-    /// The offset of the next record to be consumed.
-    pub offset: i64,
-    /// The leader epoch of the last consumed record; -1 if unknown.
-    pub leader_epoch: i32,
-    /// The metadata committed with the offset.
-    pub metadata: String,
-}
+use super::{ClientError, ClientResult, ClientTopicPartition, ClusterClient};
 
 impl ClusterClient {
     /// Returns the committed offsets of these partitions, or of all partitions.
@@ -23,16 +16,14 @@ impl ClusterClient {
         &mut self,
         group: &str,
         partitions: Option<&[ClientTopicPartition]>,
-    ) -> Result<BTreeMap<ClientTopicPartition, GroupCommittedOffset>, ClientError> {
+    ) -> ClientResult<BTreeMap<ClientTopicPartition, i64>> {
         let topics = partitions.map(|partitions| {
-            let topics = ClientTopicPartition::by_topic(partitions.iter().map(|at| (at, ())));
-            let topics = topics.into_iter();
-            topics
-                .map(|(name, indexes)| OffsetFetchRequestTopic {
-                    name: name.to_owned().into(),
-                    partition_indexes: indexes.into_iter().map(|(index, ())| index).collect(),
-                })
-                .collect()
+            let topic = |(name, partition_indexes): (&str, _)| OffsetFetchRequestTopic {
+                name: name.to_owned().into(),
+                partition_indexes,
+            };
+            let topics = ClientTopicPartition::indexes_by_topic(partitions);
+            topics.map(topic).collect()
         });
         let request = OffsetFetchRequest {
             group_id: group.into(),
@@ -40,29 +31,59 @@ impl ClusterClient {
             ..Default::default()
         };
         self.retry(|client| {
-            let coordinator = client.coordinator(CoordinatorType::Group, group)?;
-            let response = client.send_to_broker(coordinator, &request)?;
+            let response = client.send_to_group(group, &request)?;
             ClientError::check(response.error_code, None)?;
             let mut committed = BTreeMap::new();
             for topic in response.topics {
                 for partition in topic.partitions {
                     ClientError::check(partition.error_code, None)?;
-                    let at =
-                        ClientTopicPartition::new(topic.name.as_ref(), partition.partition_index);
                     if partition.committed_offset >= 0 {
-                        let metadata = partition.metadata.unwrap_or_default();
-                        committed.insert(
-                            at,
-                            GroupCommittedOffset {
-                                offset: partition.committed_offset,
-                                leader_epoch: partition.committed_leader_epoch,
-                                metadata: metadata.into_owned(),
-                            },
-                        );
+                        let at = ClientTopicPartition::new(&*topic.name, partition.partition_index);
+                        committed.insert(at, partition.committed_offset);
                     }
                 }
             }
             Ok(committed)
         })
     }
+
+    /// Commits offsets for a group that has no members.
+    pub fn alter_offsets(
+        &mut self,
+        group: &str,
+        offsets: &BTreeMap<ClientTopicPartition, i64>,
+    ) -> ClientResult {
+        let request = commit_request(group, offsets);
+        self.retry(|client| check_commit(&client.send_to_group(group, &request)?))
+    }
+}
+
+/// Creates the commit of a client that is no member of the group.
+pub fn commit_request<'a>(
+    group: &'a str,
+    offsets: &'a BTreeMap<ClientTopicPartition, i64>,
+) -> OffsetCommitRequest<'a> {
+    let partition = |(partition_index, offset): (i32, &i64)| OffsetCommitRequestPartition {
+        partition_index,
+        committed_offset: *offset,
+        committed_metadata: Some("".into()),
+        ..Default::default()
+    };
+    let topics = ClientTopicPartition::by_topic(offsets);
+    let topics = topics.map(|(name, offsets)| OffsetCommitRequestTopic {
+        name: name.into(),
+        partitions: offsets.into_iter().map(partition).collect(),
+    });
+    OffsetCommitRequest {
+        group_id: group.into(),
+        generation_id_or_member_epoch: -1,
+        topics: topics.collect(),
+        ..Default::default()
+    }
+}
+
+/// Returns the first error of a partition.
+pub fn check_commit(response: &OffsetCommitResponse<'_>) -> ClientResult {
+    let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+    partitions.try_for_each(|partition| ClientError::check(partition.error_code, None))
 }

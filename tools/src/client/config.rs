@@ -5,16 +5,14 @@ use std::time::Duration;
 
 use controller::config_values::ConfigValues;
 
-use super::ClientError;
+use super::{ClientError, ClientResult};
 
 /// An election takes a fraction of this once the cluster has noticed a failure. A partition that
 /// has no leader for longer waits for a broker to return.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The settings of a client.
 #[derive(Clone, Debug)]
 pub struct ClientSettings {
-    /// `client.id`.
     pub client_id: String,
     /// `request.timeout.ms`: the timeout of a single request.
     pub request_timeout: Duration,
@@ -32,7 +30,7 @@ pub struct ClientSettings {
 
 impl ClientSettings {
     /// Reads the settings from `values`. `client_id` is the default of `client.id`.
-    pub fn new(values: &ConfigValues, client_id: &str) -> Result<ClientSettings, ClientError> {
+    pub fn new(values: &ConfigValues, client_id: &str) -> ClientResult<ClientSettings> {
         let protocol = values.text("security.protocol").unwrap_or_default();
         if !protocol.eq_ignore_ascii_case("PLAINTEXT") {
             return Err(ClientError::Settings(format!(

@@ -11,7 +11,7 @@ use protocol::messages::api_versions::{ApiVersion, ApiVersionsRequest};
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::wire::{Decoder, Encoder};
 
-use super::{ClientError, ClientRequest, ClientSettings};
+use super::{ClientError, ClientRequest, ClientResult, ClientSettings};
 use crate::interrupt::{self, CHECK_INTERVAL};
 
 /// The version of ApiVersions requests. Every broker since 2.4 supports it.
@@ -50,7 +50,7 @@ impl ToolBrokerConnection {
         address: &str,
         settings: &ClientSettings,
         grace: Duration,
-    ) -> Result<ToolBrokerConnection, ClientError> {
+    ) -> ClientResult<ToolBrokerConnection> {
         let timeout = settings.connect_timeout.min(settings.request_timeout);
         let limits = WaitLimits { timeout, grace };
         let stream = connect_unless_interrupted(address, settings, grace);
@@ -72,7 +72,7 @@ impl ToolBrokerConnection {
     }
 
     /// Returns the newest version that both sides support; fails if it is older than `oldest`.
-    pub fn version_of<E: ClientRequest>(&self, oldest: i16) -> Result<i16, ClientError> {
+    pub fn version_of<E: ClientRequest>(&self, oldest: i16) -> ClientResult<i16> {
         let oldest = oldest.max(E::OLDEST);
         let key = E::KEY.code();
         let offered = self.versions.iter().find(|api| api.api_key == key);
@@ -94,7 +94,7 @@ impl ToolBrokerConnection {
         limits: WaitLimits,
         request: &E,
         oldest: i16,
-    ) -> Result<E::Response, ClientError> {
+    ) -> ClientResult<E::Response> {
         let version = self.version_of::<E>(oldest)?;
         self.send_in_version(limits, request, version)
     }
@@ -104,7 +104,7 @@ impl ToolBrokerConnection {
         limits: WaitLimits,
         request: &E,
         version: i16,
-    ) -> Result<E::Response, ClientError> {
+    ) -> ClientResult<E::Response> {
         self.correlation += 1;
         let frame = self.frame(request, version)?;
         let failed = |error| failed(&self.address, error, limits.grace);
@@ -122,34 +122,26 @@ impl ToolBrokerConnection {
         let header_version = E::KEY.spec().response_header_version(version);
         let header = ResponseHeader::decode(&mut decoder, header_version).map_err(unreadable)?;
         if header.correlation_id != self.correlation {
-            return Err(failed(io::Error::new(
-                ErrorKind::InvalidData,
-                "received the response to another request",
-            )));
+            let text = "received the response to another request";
+            return Err(failed(io::Error::new(ErrorKind::InvalidData, text)));
         }
         E::decode(&mut decoder, version).map_err(unreadable)
     }
 
-    fn frame<E: ClientRequest>(&self, request: &E, version: i16) -> Result<Vec<u8>, ClientError> {
-        let cannot_encode = |source| ClientError::Encode {
-            key: E::KEY,
-            source,
-        };
+    fn frame<E: ClientRequest>(&self, request: &E, version: i16) -> ClientResult<Vec<u8>> {
+        let key = E::KEY;
         let mut encoder = Encoder::with_capacity(256);
         encoder.i32(0);
         let header = RequestHeader {
-            request_api_key: E::KEY.code(),
+            request_api_key: key.code(),
             request_api_version: version,
             correlation_id: self.correlation,
             client_id: Some(self.client_id.as_str().into()),
         };
-        let header_version = E::KEY.spec().request_header_version(version);
-        header
-            .encode(&mut encoder, header_version)
-            .map_err(cannot_encode)?;
-        request
-            .encode(&mut encoder, version)
-            .map_err(cannot_encode)?;
+        let header_version = key.spec().request_header_version(version);
+        let encoded = header.encode(&mut encoder, header_version);
+        let encoded = encoded.and_then(|()| request.encode(&mut encoder, version));
+        encoded.map_err(|source| ClientError::Encode { key, source })?;
         let length = encoder.wire_len() - 4;
         encoder.patch_i32(0, length as i32);
         Ok(encoder.finish().bytes)

@@ -3,7 +3,8 @@
 use protocol::error::ErrorCode;
 
 use super::backoff::ExponentialBackoff;
-use super::{ClientError, ClusterClient, CoordinatorType};
+use super::{ClientError, ClientResult, ClusterClient, CoordinatorType};
+use crate::join::join;
 
 /// What the brokers returned.
 pub struct CoordinatorListing<T> {
@@ -28,8 +29,8 @@ impl ClusterClient {
     pub(super) fn send_to_coordinators<T>(
         &mut self,
         of: CoordinatorType,
-        mut send: impl FnMut(&mut ClusterClient, i32) -> Result<T, ClientError>,
-    ) -> Result<CoordinatorListing<T>, ClientError> {
+        mut send: impl FnMut(&mut ClusterClient, i32) -> ClientResult<T>,
+    ) -> ClientResult<CoordinatorListing<T>> {
         let deadline = self.deadline();
         let mut backoff = ExponentialBackoff::new(&self.settings);
         loop {
@@ -58,18 +59,19 @@ impl ClusterClient {
     fn without_coordinator(
         &mut self,
         of: CoordinatorType,
-    ) -> Result<Vec<(String, ClientError)>, ClientError> {
+    ) -> ClientResult<Vec<(String, ClientError)>> {
         let topic = match self.topic(of.topic()) {
             // The topic is not created yet, or this client may not describe it.
             Err(ClientError::Rejected { .. }) => return Ok(Vec::new()),
             topic => topic?,
         };
         let offline = topic.partitions.iter().filter(|it| it.leader.is_none());
-        let offline: Vec<String> = offline.map(|it| it.index.to_string()).collect();
-        let part = format!("partitions {} of {}", offline.join(","), topic.name);
+        let offline = join(offline.map(|it| it.index), ",");
+        if offline.is_empty() {
+            return Ok(Vec::new());
+        }
+        let part = format!("partitions {offline} of {}", topic.name);
         let error = ClientError::of(ErrorCode::CoordinatorNotAvailable);
-        Ok(Vec::from_iter(
-            (!offline.is_empty()).then_some((part, error)),
-        ))
+        Ok(vec![(part, error)])
     }
 }

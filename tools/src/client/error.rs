@@ -9,7 +9,9 @@ use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::wire::{DecodeError, EncodeError};
 
-/// Why a request failed.
+pub type ClientResult<T = ()> = Result<T, ClientError>;
+
+/// Why a request failed. An `address` is `host:port`.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ClientError {
     /// The settings are invalid.
@@ -18,24 +20,16 @@ pub enum ClientError {
     /// The broker cannot be reached, or the connection ended.
     #[error("Connection to {address} could not be used: {source}")]
     Connection {
-        /// `host:port`.
         address: String,
         source: Arc<io::Error>,
     },
     /// The broker returned an error.
     #[error("{}", message_of(*code, message.as_deref()))]
-    Rejected {
-        /// Kafka's error code.
-        code: i16,
-        /// The broker's error message, if it sent one.
-        message: Option<String>,
-    },
+    Rejected { code: i16, message: Option<String> },
     /// The broker supports no suitable version of the request.
     #[error("The broker {address} does not support {} in a version between {oldest} and {newest}", key.name())]
     Unsupported {
-        /// `host:port`.
         address: String,
-        /// The API of the request.
         key: ApiKey,
         /// The oldest suitable version.
         oldest: i16,
@@ -45,19 +39,13 @@ pub enum ClientError {
     /// The response cannot be decoded.
     #[error("the response of {address} to {} cannot be read: {source}", key.name())]
     Decode {
-        /// `host:port`.
         address: String,
-        /// The API of the request.
         key: ApiKey,
         source: DecodeError,
     },
     /// The request cannot be encoded in the version that the broker supports.
     #[error("{} cannot be sent to this broker: {source}", key.name())]
-    Encode {
-        /// The API of the request.
-        key: ApiKey,
-        source: EncodeError,
-    },
+    Encode { key: ApiKey, source: EncodeError },
     /// The metadata contain no broker with this id.
     #[error("There is no broker with id {0}")]
     NoSuchBroker(i32),
@@ -78,7 +66,6 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// Creates an error with this code.
     pub fn of(code: ErrorCode) -> ClientError {
         ClientError::Rejected {
             code: code.code(),
@@ -86,7 +73,6 @@ impl ClientError {
         }
     }
 
-    /// Creates an error with this code and message.
     pub fn with_message(code: ErrorCode, message: String) -> ClientError {
         ClientError::Rejected {
             code: code.code(),
@@ -95,7 +81,7 @@ impl ClientError {
     }
 
     /// Returns an error unless the code is 0.
-    pub fn check(code: i16, message: Option<Cow<'_, str>>) -> Result<(), ClientError> {
+    pub fn check(code: i16, message: Option<Cow<'_, str>>) -> ClientResult {
         match code {
             0 => Ok(()),
             code => Err(ClientError::Rejected {
@@ -108,10 +94,7 @@ impl ClientError {
     /// Like [`ClientError::check`], for one of several items in a response. The outer error means that
     /// another broker is responsible and the whole request must be repeated; the inner result is
     /// that of the item.
-    pub fn check_item(
-        code: i16,
-        message: Option<Cow<'_, str>>,
-    ) -> Result<Result<(), ClientError>, ClientError> {
+    pub fn check_item(code: i16, message: Option<Cow<'_, str>>) -> ClientResult<ClientResult> {
         match ClientError::check(code, message) {
             Err(error) if error.is_wrong_broker() => Err(error),
             outcomes => Ok(outcomes),
@@ -174,17 +157,15 @@ impl ClientError {
     /// Returns the class of the exception that Kafka's Java client throws for this error. Kafka's
     /// tools print it before the message.
     pub fn java_class(&self) -> String {
-        let name = match self.code() {
-            Some(code) => java_name(code),
-            None => match self {
-                ClientError::TimedOut { .. } => "Timeout".to_owned(),
-                ClientError::Unsupported { .. } | ClientError::Encode { .. } => {
-                    "UnsupportedVersion".to_owned()
-                }
-                ClientError::Connection { .. } => "Disconnect".to_owned(),
-                ClientError::Interrupted => "Interrupt".to_owned(),
-                _ => return "org.apache.kafka.common.KafkaException".to_owned(),
-            },
+        let name = match (self.code(), self) {
+            (Some(code), _) => &java_name(code),
+            (_, ClientError::TimedOut { .. }) => "Timeout",
+            (_, ClientError::Unsupported { .. } | ClientError::Encode { .. }) => {
+                "UnsupportedVersion"
+            }
+            (_, ClientError::Connection { .. }) => "Disconnect",
+            (_, ClientError::Interrupted) => "Interrupt",
+            _ => return "org.apache.kafka.common.KafkaException".to_owned(),
         };
         format!("org.apache.kafka.common.errors.{name}Exception")
     }

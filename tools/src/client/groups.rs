@@ -1,4 +1,4 @@
-//! Lists, describes and deletes consumer groups, and alters and deletes their offsets. Requests
+//! Lists, describes and deletes consumer groups, and deletes their offsets. Requests
 //! about a group go to its coordinator.
 
 use std::collections::BTreeMap;
@@ -7,9 +7,6 @@ use protocol::error::ErrorCode;
 use protocol::messages::delete_groups::DeleteGroupsRequest;
 use protocol::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
 use protocol::messages::list_groups::{ListGroupsRequest, ListedGroup};
-use protocol::messages::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
 use protocol::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
@@ -17,10 +14,10 @@ use protocol::records::consumer_protocol::ConsumerProtocolAssignment;
 use protocol::wire::Decoder;
 
 use super::{
-    ClientError, ClientTopicPartition, ClusterClient, CoordinatorType, ResultsByPartition,
+    ClientError, ClientRequest, ClientResult, ClientTopicPartition, ClusterClient, CoordinatorType,
+    ResultsByPartition,
 };
 
-/// The description of a group.
 #[derive(Clone, Debug)]
 pub struct ConsumerGroupDescription {
     pub id: String,
@@ -33,7 +30,6 @@ pub struct ConsumerGroupDescription {
     pub coordinator: (i32, String),
 }
 
-/// A member of a group.
 #[derive(Clone, Debug)]
 pub struct GroupMemberDescription {
     pub id: String,
@@ -52,7 +48,7 @@ impl ClusterClient {
         &mut self,
         states: &[String],
         types: &[String],
-    ) -> Result<Vec<ListedGroup<'static>>, ClientError> {
+    ) -> ClientResult<Vec<ListedGroup<'static>>> {
         let request = ListGroupsRequest {
             states_filter: states.iter().map(|state| state.as_str().into()).collect(),
             types_filter: types.iter().map(|kind| kind.as_str().into()).collect(),
@@ -66,11 +62,8 @@ impl ClusterClient {
             self.warn_lacking(&format!("The groups of {part} are not known"), error);
         }
         let mut groups = BTreeMap::new();
-        for (_, listed) in listing.found {
-            let is_of_consumers = |group: &ListedGroup<'_>| {
-                group.protocol_type == "consumer" || group.protocol_type.is_empty()
-            };
-            for group in listed.into_iter().filter(is_of_consumers) {
+        for group in listing.found.into_iter().flat_map(|(_, listed)| listed) {
+            if is_of_consumers(&group.protocol_type) {
                 groups.insert(group.group_id.clone(), group);
             }
         }
@@ -78,7 +71,7 @@ impl ClusterClient {
     }
 
     /// Describes a group. The state of a group that does not exist is `Dead`.
-    pub fn describe_group(&mut self, id: &str) -> Result<ConsumerGroupDescription, ClientError> {
+    pub fn describe_group(&mut self, id: &str) -> ClientResult<ConsumerGroupDescription> {
         let request = DescribeGroupsRequest {
             groups: vec![id.into()],
             include_authorized_operations: false,
@@ -95,17 +88,14 @@ impl ClusterClient {
     }
 
     /// Deletes a group and its offsets.
-    pub fn delete_group(&mut self, id: &str) -> Result<(), ClientError> {
+    pub fn delete_group(&mut self, id: &str) -> ClientResult {
         let request = DeleteGroupsRequest {
             groups_names: vec![id.into()],
         };
         self.retry(|client| {
-            let coordinator = client.coordinator(CoordinatorType::Group, id)?;
-            let response = client.send_to_broker(coordinator, &request)?;
-            response
-                .results
-                .iter()
-                .try_for_each(|result| ClientError::check(result.error_code, None))
+            let response = client.send_to_group(id, &request)?;
+            let mut results = response.results.iter();
+            results.try_for_each(|result| ClientError::check(result.error_code, None))
         })
     }
 
@@ -114,22 +104,19 @@ impl ClusterClient {
         &mut self,
         group: &str,
         partitions: &[ClientTopicPartition],
-    ) -> Result<ResultsByPartition<()>, ClientError> {
-        let topics =
-            ClientTopicPartition::by_topic(partitions.iter().map(|at| (at, ()))).into_iter();
-        let partition = |(partition_index, ())| OffsetDeleteRequestPartition { partition_index };
+    ) -> ClientResult<ResultsByPartition<()>> {
+        let partition = |partition_index| OffsetDeleteRequestPartition { partition_index };
+        let topics = ClientTopicPartition::indexes_by_topic(partitions);
+        let topics = topics.map(|(name, indexes)| OffsetDeleteRequestTopic {
+            name: name.into(),
+            partitions: indexes.into_iter().map(partition).collect(),
+        });
         let request = OffsetDeleteRequest {
             group_id: group.into(),
-            topics: topics
-                .map(|(name, indexes)| OffsetDeleteRequestTopic {
-                    name: name.into(),
-                    partitions: indexes.into_iter().map(partition).collect(),
-                })
-                .collect(),
+            topics: topics.collect(),
         };
         self.retry(|client| {
-            let coordinator = client.coordinator(CoordinatorType::Group, group)?;
-            let response = client.send_to_broker(coordinator, &request)?;
+            let response = client.send_to_group(group, &request)?;
             ClientError::check(response.error_code, None)?;
             let mut deleted = ResultsByPartition::new();
             for topic in response.topics {
@@ -143,61 +130,40 @@ impl ClusterClient {
         })
     }
 
-    /// Commits offsets for a group that has no members.
-    pub fn alter_offsets(
+    /// Sends a request to the coordinator of a group, which it looks up first.
+    pub(super) fn send_to_group<E: ClientRequest>(
         &mut self,
         group: &str,
-        offsets: &BTreeMap<ClientTopicPartition, i64>,
-    ) -> Result<(), ClientError> {
-        let partition = |(partition_index, offset): (i32, &i64)| OffsetCommitRequestPartition {
-            partition_index,
-            committed_offset: *offset,
-            committed_metadata: Some("".into()),
-            ..Default::default()
-        };
-        let topics = ClientTopicPartition::by_topic(offsets).into_iter();
-        let request = OffsetCommitRequest {
-            group_id: group.into(),
-            generation_id_or_member_epoch: -1,
-            topics: topics
-                .map(|(name, offsets)| OffsetCommitRequestTopic {
-                    name: name.into(),
-                    partitions: offsets.into_iter().map(partition).collect(),
-                })
-                .collect(),
-            ..Default::default()
-        };
-        self.retry(|client| {
-            let coordinator = client.coordinator(CoordinatorType::Group, group)?;
-            let response = client.send_to_broker(coordinator, &request)?;
-            let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-            partitions.try_for_each(|partition| ClientError::check(partition.error_code, None))
-        })
+        request: &E,
+    ) -> ClientResult<E::Response> {
+        let coordinator = self.coordinator(CoordinatorType::Group, group)?;
+        self.send_to_broker(coordinator, request)
     }
+}
+
+fn is_of_consumers(protocol_type: &str) -> bool {
+    matches!(protocol_type, "consumer" | "")
 }
 
 impl ConsumerGroupDescription {
     fn of(
         group: DescribedGroup<'_>,
         coordinator: (i32, String),
-    ) -> Result<ConsumerGroupDescription, ClientError> {
-        let is_of_consumers = group.protocol_type == "consumer" || group.protocol_type.is_empty();
-        if !is_of_consumers {
+    ) -> ClientResult<ConsumerGroupDescription> {
+        if !is_of_consumers(&group.protocol_type) {
             return Err(ClientError::Settings(format!(
                 "GroupId {} is not a consumer group ({}).",
                 group.group_id, group.protocol_type
             )));
         }
-        let members = group
-            .members
-            .into_iter()
-            .map(|member| GroupMemberDescription {
-                id: member.member_id.into_owned(),
-                instance_id: member.group_instance_id.map(|id| id.into_owned()),
-                client_id: member.client_id.into_owned(),
-                host: member.client_host.into_owned(),
-                assignment: assigned_partitions(&member.member_assignment),
-            });
+        let members = group.members.into_iter();
+        let members = members.map(|member| GroupMemberDescription {
+            id: member.member_id.into_owned(),
+            instance_id: member.group_instance_id.map(|id| id.into_owned()),
+            client_id: member.client_id.into_owned(),
+            host: member.client_host.into_owned(),
+            assignment: assigned_partitions(&member.member_assignment),
+        });
         Ok(ConsumerGroupDescription {
             id: group.group_id.into_owned(),
             state: group.group_state.into_owned(),

@@ -6,7 +6,7 @@ use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 
-use super::{ClientError, ClientTopicPartition, ClusterClient, ResultsByPartition};
+use super::{ClientError, ClientResult, ClientTopicPartition, ClusterClient, ResultsByPartition};
 
 /// The id in place of a broker's in requests of consumers.
 const CONSUMER: i32 = -1;
@@ -63,22 +63,13 @@ pub enum ClientIsolationLevel {
     ReadCommitted = 1,
 }
 
-/// The result of a lookup.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ListedOffset {
-    /// The offset; -1 if there is none.
-    pub offset: i64,
-    /// The timestamp of the record; -1 if unknown.
-    pub timestamp: i64,
-}
-
 impl ClusterClient {
-    /// Looks up offsets of partitions at their leaders.
+    /// Looks up offsets of partitions at their leaders. An offset is -1 if there is none.
     pub fn list_offsets(
         &mut self,
         wanted: &BTreeMap<ClientTopicPartition, OffsetSpec>,
         isolation: ClientIsolationLevel,
-    ) -> Result<ResultsByPartition<ListedOffset>, ClientError> {
+    ) -> ClientResult<ResultsByPartition<i64>> {
         self.send_to_leaders(wanted.keys().cloned(), |client, leader, partitions| {
             let requested = partitions.iter().map(|at| (at, wanted[at])).collect();
             client.list_offsets_of(leader, &requested, isolation)
@@ -90,7 +81,7 @@ impl ClusterClient {
         &mut self,
         wanted: &BTreeMap<ClientTopicPartition, OffsetSpec>,
         isolation: ClientIsolationLevel,
-    ) -> Result<ResultsByPartition<ListedOffset>, ClientError> {
+    ) -> ClientResult<ResultsByPartition<i64>> {
         let partitions: Vec<ClientTopicPartition> = wanted.keys().cloned().collect();
         self.send_to_leaders_once(&partitions, |client, leader, partitions| {
             let requested = partitions.iter().map(|at| (at, wanted[at])).collect();
@@ -103,18 +94,11 @@ impl ClusterClient {
         &mut self,
         broker: i32,
         partitions: &[ClientTopicPartition],
-    ) -> Result<ResultsByPartition<i64>, ClientError> {
-        let wanted = partitions.iter().map(|at| (at, OffsetSpec::Latest));
-        let request = request(
-            COMPARING,
-            &wanted.collect(),
-            ClientIsolationLevel::ReadUncommitted,
-        );
-        let response = self.send_to_broker_at_least(broker, &request, 1)?;
-        let ends = found(response).into_iter();
-        Ok(ends
-            .map(|(at, end)| (at, end.map(|end| end.offset)))
-            .collect())
+    ) -> ClientResult<ResultsByPartition<i64>> {
+        let latest = |at| (at, OffsetSpec::Latest);
+        let wanted = partitions.iter().map(latest).collect();
+        let request = request(COMPARING, &wanted, ClientIsolationLevel::ReadUncommitted);
+        Ok(found(self.send_to_broker_at_least(broker, &request, 1)?))
     }
 
     fn list_offsets_of(
@@ -122,18 +106,14 @@ impl ClusterClient {
         leader: i32,
         wanted: &BTreeMap<&ClientTopicPartition, OffsetSpec>,
         isolation: ClientIsolationLevel,
-    ) -> Result<ResultsByPartition<ListedOffset>, ClientError> {
+    ) -> ClientResult<ResultsByPartition<i64>> {
         let request = request(CONSUMER, wanted, isolation);
-        let oldest = wanted.values().map(|spec| spec.version_min());
-        let oldest =
-            oldest
-                .max()
-                .unwrap_or(1)
-                .max(if isolation == ClientIsolationLevel::ReadCommitted {
-                    2
-                } else {
-                    1
-                });
+        let oldest = match isolation {
+            ClientIsolationLevel::ReadUncommitted => 1,
+            ClientIsolationLevel::ReadCommitted => 2,
+        };
+        let versions = wanted.values().map(|spec| spec.version_min());
+        let oldest = versions.fold(oldest, i16::max);
         let response = self.send_to_broker_at_least(leader, &request, oldest)?;
         Ok(found(response))
     }
@@ -150,7 +130,7 @@ fn request<'a>(
         ..Default::default()
     };
     let topics = ClientTopicPartition::by_topic(wanted.iter().map(|(at, spec)| (*at, *spec)));
-    let topics = topics.into_iter().map(|(name, specs)| ListOffsetsTopic {
+    let topics = topics.map(|(name, specs)| ListOffsetsTopic {
         name: name.into(),
         partitions: specs.into_iter().map(partition).collect(),
     });
@@ -161,17 +141,13 @@ fn request<'a>(
     }
 }
 
-fn found(response: ListOffsetsResponse<'_>) -> ResultsByPartition<ListedOffset> {
+fn found(response: ListOffsetsResponse<'_>) -> ResultsByPartition<i64> {
     let mut found = ResultsByPartition::new();
     for topic in response.topics {
         for partition in topic.partitions {
             let at = ClientTopicPartition::new(topic.name.as_ref(), partition.partition_index);
-            let offset = ListedOffset {
-                offset: partition.offset,
-                timestamp: partition.timestamp,
-            };
             let checked = ClientError::check(partition.error_code, None);
-            found.insert(at, checked.map(|()| offset));
+            found.insert(at, checked.map(|()| partition.offset));
         }
     }
     found

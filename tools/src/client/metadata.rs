@@ -1,6 +1,6 @@
 //! Topics, their partitions and leaders.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, btree_map};
 use std::fmt;
 
 use protocol::error::ErrorCode;
@@ -9,7 +9,7 @@ use protocol::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
 };
 
-use super::{ClientError, ClusterClient};
+use super::{ClientError, ClientResult, ClusterClient, host_and_port};
 
 /// A partition of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -19,7 +19,6 @@ pub struct ClientTopicPartition {
 }
 
 impl ClientTopicPartition {
-    /// Creates the identifier of a partition.
     pub fn new(topic: impl Into<String>, partition: i32) -> ClientTopicPartition {
         ClientTopicPartition {
             topic: topic.into(),
@@ -30,13 +29,19 @@ impl ClientTopicPartition {
     /// Groups items by topic, as requests do.
     pub fn by_topic<'a, T>(
         items: impl IntoIterator<Item = (&'a ClientTopicPartition, T)>,
-    ) -> BTreeMap<&'a str, Vec<(i32, T)>> {
+    ) -> btree_map::IntoIter<&'a str, Vec<(i32, T)>> {
         let mut topics: BTreeMap<&str, Vec<(i32, T)>> = BTreeMap::new();
         for (at, item) in items {
             let of_topic = topics.entry(at.topic.as_str()).or_default();
             of_topic.push((at.partition, item));
         }
-        topics
+        topics.into_iter()
+    }
+
+    /// Groups the numbers of partitions by topic.
+    pub fn indexes_by_topic(partitions: &[Self]) -> impl Iterator<Item = (&str, Vec<i32>)> {
+        let topics = Self::by_topic(partitions.iter().map(|at| (at, ())));
+        topics.map(|(name, of_topic)| (name, of_topic.iter().map(|(index, ())| *index).collect()))
     }
 }
 
@@ -46,27 +51,21 @@ impl fmt::Display for ClientTopicPartition {
     }
 }
 
-/// The metadata of a topic.
 #[derive(Clone, Debug)]
 pub struct ClientTopicMetadata {
     pub name: String,
     /// Its id; zero if the broker does not support topic ids.
     pub id: Uuid,
-    /// Whether it is an internal topic.
     pub is_internal: bool,
     /// Its partitions, by number.
     pub partitions: Vec<ClientPartitionMetadata>,
 }
 
-/// The metadata of a partition.
 #[derive(Clone, Debug, Default)]
 pub struct ClientPartitionMetadata {
     pub index: i32,
-    /// Its leader, if it has one.
     pub leader: Option<i32>,
-    /// The ids of its replicas.
     pub replicas: Vec<i32>,
-    /// The ids of its in-sync replicas.
     pub in_sync: Vec<i32>,
     /// The eligible leader replicas, if the broker reports them.
     pub eligible_leaders: Option<Vec<i32>>,
@@ -76,39 +75,33 @@ pub struct ClientPartitionMetadata {
 
 impl ClusterClient {
     /// Returns all topics, sorted by name.
-    pub fn all_topics(&mut self) -> Result<Vec<ClientTopicMetadata>, ClientError> {
+    pub fn all_topics(&mut self) -> ClientResult<Vec<ClientTopicMetadata>> {
         let request = MetadataRequest {
             topics: None,
             allow_auto_topic_creation: true,
             ..Default::default()
         };
-        let response = self.retry(|client| client.send_to_any(&request))?;
+        let response = self.retry_at_any(&request)?;
         self.update_cluster(&response);
-        let usable = response
-            .topics
-            .into_iter()
-            .filter(|topic| topic.error_code == 0);
+        let topics = response.topics.into_iter();
+        let usable = topics.filter(|topic| topic.error_code == 0);
         let mut topics: Vec<ClientTopicMetadata> = usable.map(ClientTopicMetadata::of).collect();
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)
     }
 
     /// Returns a topic, without retrying. An unknown topic is an error and is not created.
-    pub fn topic(&mut self, name: &str) -> Result<ClientTopicMetadata, ClientError> {
+    pub fn topic(&mut self, name: &str) -> ClientResult<ClientTopicMetadata> {
         self.topic_if(name, false)
     }
 
     /// Returns a topic, without retrying. For an unknown topic this returns an error, but the
     /// broker may create it automatically.
-    pub fn topic_or_create(&mut self, name: &str) -> Result<ClientTopicMetadata, ClientError> {
+    pub fn topic_or_create(&mut self, name: &str) -> ClientResult<ClientTopicMetadata> {
         self.topic_if(name, true)
     }
 
-    fn topic_if(
-        &mut self,
-        name: &str,
-        may_be_created: bool,
-    ) -> Result<ClientTopicMetadata, ClientError> {
+    fn topic_if(&mut self, name: &str, may_be_created: bool) -> ClientResult<ClientTopicMetadata> {
         let request = MetadataRequest {
             topics: Some(vec![MetadataRequestTopic {
                 name: Some(name.into()),
@@ -127,13 +120,9 @@ impl ClusterClient {
 
     /// Updates the known brokers and the controller from a response.
     pub(super) fn update_cluster(&mut self, response: &MetadataResponse<'_>) {
-        let address = |host: &str, port| match host.contains(':') {
-            true => format!("[{host}]:{port}"),
-            false => format!("{host}:{port}"),
-        };
         let brokers = response.brokers.iter();
         self.brokers = brokers
-            .map(|broker| (broker.node_id, address(&broker.host, broker.port)))
+            .map(|broker| (broker.node_id, host_and_port(&broker.host, broker.port)))
             .collect();
         self.controller = Some(response.controller_id).filter(|id| *id >= 0);
     }
@@ -141,17 +130,14 @@ impl ClusterClient {
 
 impl ClientTopicMetadata {
     fn of(topic: MetadataResponseTopic<'_>) -> ClientTopicMetadata {
-        let partitions = topic
-            .partitions
-            .into_iter()
-            .map(|partition| ClientPartitionMetadata {
-                index: partition.partition_index,
-                leader: Some(partition.leader_id).filter(|id| *id >= 0),
-                replicas: partition.replica_nodes,
-                in_sync: partition.isr_nodes,
-                eligible_leaders: None,
-                last_known_eligible: None,
-            });
+        let partitions = topic.partitions.into_iter();
+        let partitions = partitions.map(|partition| ClientPartitionMetadata {
+            index: partition.partition_index,
+            leader: Some(partition.leader_id).filter(|id| *id >= 0),
+            replicas: partition.replica_nodes,
+            in_sync: partition.isr_nodes,
+            ..Default::default()
+        });
         let mut partitions: Vec<ClientPartitionMetadata> = partitions.collect();
         partitions.sort_by_key(|partition| partition.index);
         ClientTopicMetadata {
@@ -162,7 +148,10 @@ impl ClientTopicMetadata {
         }
     }
 
-    /// Returns all its partitions.
+    pub fn partition(&self, index: i32) -> Option<&ClientPartitionMetadata> {
+        self.partitions.iter().find(|known| known.index == index)
+    }
+
     pub fn all_partitions(&self) -> impl Iterator<Item = ClientTopicPartition> {
         let indexes = self.partitions.iter().map(|partition| partition.index);
         indexes.map(|index| ClientTopicPartition::new(&self.name, index))

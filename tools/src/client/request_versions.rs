@@ -12,7 +12,6 @@ pub trait ClientRequest {
     const OLDEST: i16;
     /// The newest version that the tools fill in correctly.
     const NEWEST: i16;
-    /// The type of the response.
     type Response: Default;
     /// Encodes the body of the request.
     fn encode(&self, encoder: &mut Encoder, version: i16) -> Result<(), EncodeError>;

@@ -11,8 +11,8 @@ use protocol::messages::write_txn_markers::{
 };
 
 use super::{
-    ClientError, ClientTopicPartition, ClusterClient, CoordinatorListing, CoordinatorType,
-    ResultsByPartition,
+    ClientError, ClientResult, ClientTopicPartition, ClusterClient, CoordinatorListing,
+    CoordinatorType, ResultsByPartition,
 };
 
 /// The transaction to abort.
@@ -32,8 +32,7 @@ impl ClusterClient {
         &mut self,
         producers: &[i64],
         duration_millis: i64,
-    ) -> Result<CoordinatorListing<Vec<list_transactions::TransactionState<'static>>>, ClientError>
-    {
+    ) -> ClientResult<CoordinatorListing<Vec<list_transactions::TransactionState<'static>>>> {
         let request = ListTransactionsRequest {
             producer_id_filters: producers.to_vec(),
             duration_filter: duration_millis,
@@ -50,7 +49,7 @@ impl ClusterClient {
     pub fn describe_transaction(
         &mut self,
         id: &str,
-    ) -> Result<(i32, describe_transactions::TransactionState<'static>), ClientError> {
+    ) -> ClientResult<(i32, describe_transactions::TransactionState<'static>)> {
         let request = DescribeTransactionsRequest {
             transactional_ids: vec![id.into()],
         };
@@ -70,7 +69,7 @@ impl ClusterClient {
         &mut self,
         broker: Option<i32>,
         partitions: &[ClientTopicPartition],
-    ) -> Result<ResultsByPartition<Vec<ProducerState>>, ClientError> {
+    ) -> ClientResult<ResultsByPartition<Vec<ProducerState>>> {
         match broker {
             Some(broker) => self.retry(|client| client.describe_producers_of(broker, partitions)),
             None => self
@@ -84,17 +83,14 @@ impl ClusterClient {
         &mut self,
         broker: i32,
         partitions: &[ClientTopicPartition],
-    ) -> Result<ResultsByPartition<Vec<ProducerState>>, ClientError> {
-        let topics =
-            ClientTopicPartition::by_topic(partitions.iter().map(|at| (at, ()))).into_iter();
-        let request = DescribeProducersRequest {
-            topics: topics
-                .map(|(name, indexes)| TopicRequest {
-                    name: name.into(),
-                    partition_indexes: indexes.into_iter().map(|(index, ())| index).collect(),
-                })
-                .collect(),
-        };
+    ) -> ClientResult<ResultsByPartition<Vec<ProducerState>>> {
+        let topics = ClientTopicPartition::indexes_by_topic(partitions);
+        let topics = topics.map(|(name, partition_indexes)| TopicRequest {
+            name: name.into(),
+            partition_indexes,
+        });
+        let topics = topics.collect();
+        let request = DescribeProducersRequest { topics };
         let response = self.send_to_broker(broker, &request)?;
         let mut producers = ResultsByPartition::new();
         for topic in response.topics {
@@ -112,7 +108,7 @@ impl ClusterClient {
         &mut self,
         at: &ClientTopicPartition,
         transaction: HangingTransaction,
-    ) -> Result<(), ClientError> {
+    ) -> ClientResult {
         let request = WriteTxnMarkersRequest {
             markers: vec![WritableTxnMarker {
                 producer_id: transaction.producer_id,
@@ -127,10 +123,7 @@ impl ClusterClient {
         };
         let responses = self.send_to_leaders([at.clone()], |client, leader, _| {
             let response = client.send_to_broker(leader, &request)?;
-            let topics = response
-                .markers
-                .into_iter()
-                .flat_map(|marker| marker.topics);
+            let topics = response.markers.into_iter().flat_map(|it| it.topics);
             let partitions = topics.flat_map(|topic| topic.partitions);
             let responses = partitions
                 .map(|partition| (at.clone(), ClientError::check(partition.error_code, None)));

@@ -5,9 +5,8 @@ use std::io::{self, Write};
 use serde_json::{Value, json};
 
 use super::{BrokerOverview, ClusterOverview, PartitionOverview};
-use crate::table::TextTable;
-
-const NOTHING: &str = "-";
+use crate::join::join;
+use crate::table::{NOTHING, TextTable, or_nothing};
 
 /// The replicas of one broker.
 #[derive(Default)]
@@ -75,8 +74,8 @@ impl ClusterOverview {
                 partition.at.topic.clone(),
                 partition.at.partition.to_string(),
                 or_nothing(partition.leader),
-                joined(&partition.replicas),
-                joined(&partition.in_sync),
+                join(&partition.replicas, ","),
+                join(&partition.in_sync, ","),
             ]);
         }
         print_unless_empty(&table, out)?;
@@ -181,15 +180,6 @@ fn print_unless_empty(table: &TextTable, out: &mut dyn Write) -> io::Result<()> 
     }
     writeln!(out)?;
     table.print(false, out)
-}
-
-fn or_nothing(value: Option<impl ToString>) -> String {
-    value.map_or_else(|| NOTHING.to_owned(), |value| value.to_string())
-}
-
-fn joined(ids: &[i32]) -> String {
-    let ids: Vec<String> = ids.iter().map(i32::to_string).collect();
-    ids.join(",")
 }
 
 #[cfg(test)]

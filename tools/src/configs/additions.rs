@@ -3,15 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::ConfigCommandOptions;
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::input_file;
 
 /// Reads `--add-config-file` or `--add-config`.
-pub fn read(options: &ConfigCommandOptions) -> Result<BTreeMap<String, String>, ToolError> {
-    let mut additions = match &options.add_config_file {
-        Some(path) => input_file::properties(path)?,
-        None => BTreeMap::new(),
-    };
+pub fn read(options: &ConfigCommandOptions) -> ToolResult<BTreeMap<String, String>> {
+    let mut additions = input_file::properties(options.add_config_file.as_deref())?;
     for value in additions.values_mut() {
         *value = value.trim().to_owned();
     }
@@ -27,7 +24,7 @@ pub fn read(options: &ConfigCommandOptions) -> Result<BTreeMap<String, String>, 
     }
 }
 
-fn parse(text: &str) -> Result<Vec<(String, String)>, ToolError> {
+fn parse(text: &str) -> ToolResult<Vec<(String, String)>> {
     let pair = |piece: &str| {
         let sides = split_outside_brackets(piece, '=');
         let [key, value] = &sides[..] else {
@@ -39,28 +36,21 @@ fn parse(text: &str) -> Result<Vec<(String, String)>, ToolError> {
         let value = value.replace(['[', ']'], "");
         Ok((key.trim().to_owned(), value.trim().to_owned()))
     };
-    split_outside_brackets(text, ',')
-        .iter()
-        .map(|piece| pair(piece))
-        .collect()
+    let pieces = split_outside_brackets(text, ',');
+    pieces.into_iter().map(pair).collect()
 }
 
-fn split_outside_brackets(text: &str, separator: char) -> Vec<String> {
-    let mut pieces = vec![String::new()];
+fn split_outside_brackets(text: &str, separator: char) -> Vec<&str> {
     let mut depth = 0;
-    for letter in text.chars() {
+    let pieces = text.split(|letter| {
         match letter {
             '[' => depth += 1,
             ']' => depth -= 1,
             _ => {}
         }
-        if letter == separator && depth == 0 {
-            pieces.push(String::new());
-        } else {
-            pieces.last_mut().expect("there is one").push(letter);
-        }
-    }
-    pieces
+        letter == separator && depth == 0
+    });
+    pieces.collect()
 }
 
 #[cfg(test)]

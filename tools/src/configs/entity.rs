@@ -5,9 +5,8 @@ use clap::error::Error as ClapError;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
 use super::resources::ConfigResourceKind;
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 
-/// A type of entity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigEntityType {
     Topics,
@@ -42,13 +41,10 @@ impl ConfigEntityType {
     ];
 
     /// Parses the value of `--entity-type`.
-    pub fn parse(text: &str) -> Result<ConfigEntityType, ToolError> {
+    pub fn parse(text: &str) -> ToolResult<ConfigEntityType> {
         let mut all = ConfigEntityType::ALL.into_iter();
         all.find(|kind| kind.plural() == text).ok_or_else(|| {
-            let names: Vec<&str> = ConfigEntityType::ALL
-                .iter()
-                .map(|kind| kind.plural())
-                .collect();
+            let names = ConfigEntityType::ALL.map(ConfigEntityType::plural);
             ToolError::usage(format!(
                 "Invalid entity type {text}, the entity type must be one of {} with a \
                  --bootstrap-server or --bootstrap-controller argument",
@@ -114,9 +110,8 @@ impl FromArgMatches for ConfigEntityNames {
             names.extend(places.zip(values.cloned()));
         }
         names.sort();
-        Ok(ConfigEntityNames(
-            names.into_iter().map(|(_, name)| name).collect(),
-        ))
+        let names = names.into_iter().map(|(_, name)| name);
+        Ok(ConfigEntityNames(names.collect()))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), ClapError> {

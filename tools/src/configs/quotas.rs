@@ -9,15 +9,16 @@ use protocol::messages::alter_client_quotas::{
     AlterClientQuotasRequest, OpData, RequestEntityData, RequestEntryData,
 };
 use protocol::messages::describe_client_quotas::{
-    ComponentData, DescribeClientQuotasRequest, EntityData, EntryData,
+    ComponentData, DescribeClientQuotasRequest, EntryData, ValueData,
 };
 use serde_json::{Value, json};
 
 use super::entity::{ConfigEntitySelector, ConfigEntityType};
 use super::{ConfigCommandOptions, scram};
 use crate::client::{ClientError, ClusterClient};
-use crate::failure::ToolError;
-use crate::java_order::{java_hash, map_order};
+use crate::failure::{ToolError, ToolResult};
+use crate::java_order::{java_hash, sized_map_order};
+use crate::join::join;
 
 /// Matches the entity with this name.
 const EXACT: i8 = 0;
@@ -40,11 +41,9 @@ pub fn describe(
     entities: &[ConfigEntitySelector],
     options: &ConfigCommandOptions,
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
-    let quotas = in_order(quotas(client, entities)?);
-    let of_users = entities
-        .iter()
-        .all(|entity| entity.kind == ConfigEntityType::Users);
+) -> ToolResult {
+    let quotas = quotas(client, entities)?;
+    let of_users = entities.iter().all(|it| it.kind == ConfigEntityType::Users);
     let names_default = entities.iter().any(ConfigEntitySelector::is_default);
     let has_credentials = of_users && !names_default;
     let user = entities[0].name.as_deref();
@@ -71,35 +70,15 @@ pub fn describe(
                 });
             }
         }
-        let count = quota.values.len();
-        let values = map_order(quota.values, count, |value| java_hash(&value.key));
-        let values = values
-            .iter()
-            .map(|value| format!("{}={}", value.key, java_double(value.value)));
-        writeln!(
-            out,
-            "Quota configs for {} are {}",
-            names.join(", "),
-            values.collect::<Vec<String>>().join(", ")
-        )?;
+        let values = sized_map_order(quota.values, |value| java_hash(&value.key));
+        let text = |it: &ValueData<'_>| format!("{}={}", it.key, java_double(it.value));
+        let (names, values) = (names.join(", "), join(values.iter().map(text), ", "));
+        writeln!(out, "Quota configs for {names} are {values}")?;
     }
     match has_credentials {
         true => scram::describe(client, user, out),
         false => Ok(()),
     }
-}
-
-/// Sorts quotas in the order of Kafka's tool.
-fn in_order(quotas: Vec<EntryData<'static>>) -> Vec<EntryData<'static>> {
-    let count = quotas.len();
-    map_order(quotas, count, |quota| {
-        let hash = |part: &EntityData<'_>| {
-            java_hash(&part.entity_type) ^ part.entity_name.as_deref().map_or(0, java_hash)
-        };
-        // The hash code of a list with one map.
-        let parts = quota.entity.iter().map(hash);
-        31i32.wrapping_add(parts.fold(0, i32::wrapping_add))
-    })
 }
 
 /// What to alter. Quotas and credentials cannot be altered together.
@@ -114,7 +93,7 @@ pub fn alter(
     entities: &[ConfigEntitySelector],
     additions: &BTreeMap<String, String>,
     deletions: &[String],
-) -> Result<(), ToolError> {
+) -> ToolResult {
     match kind_of_change(entities, additions, deletions)? {
         UserAlterationKind::Quotas => alter_quotas(client, entities, additions, deletions),
         UserAlterationKind::Credentials => {
@@ -129,19 +108,15 @@ fn alter_quotas(
     entities: &[ConfigEntitySelector],
     additions: &BTreeMap<String, String>,
     deletions: &[String],
-) -> Result<(), ToolError> {
+) -> ToolResult {
     let old = quotas(client, entities)?;
     let is_old = |key: &str| {
         let mut values = old.first().into_iter().flat_map(|entry| &entry.values);
         values.any(|value| value.key == key)
     };
-    let unknown: Vec<&str> = deletions
-        .iter()
-        .map(String::as_str)
-        .filter(|key| !is_old(key))
-        .collect();
+    let unknown: Vec<&String> = deletions.iter().filter(|key| !is_old(key)).collect();
     if !unknown.is_empty() {
-        let unknown = unknown.join(",");
+        let unknown = join(unknown, ",");
         return Err(ToolError::message(format!("Invalid config(s): {unknown}")));
     }
     let mut ops = Vec::new();
@@ -190,7 +165,7 @@ fn kind_of_change(
     entities: &[ConfigEntitySelector],
     additions: &BTreeMap<String, String>,
     deletions: &[String],
-) -> Result<UserAlterationKind, ToolError> {
+) -> ToolResult<UserAlterationKind> {
     let keys = || additions.keys().chain(deletions).map(String::as_str);
     let is_scram = |key: &str| ScramMechanism::from_name(key).is_some();
     if entities[0].kind == ConfigEntityType::Ips {
@@ -205,33 +180,24 @@ fn kind_of_change(
         };
     }
     let of_a_client = entities.len() == 2 || entities[0].kind == ConfigEntityType::Clients;
-    let is_unknown = |key: &&str| !CLIENT_QUOTAS.contains(key) && (of_a_client || !is_scram(key));
+    let is_unknown = |key: &str| !CLIENT_QUOTAS.contains(&key) && (of_a_client || !is_scram(key));
     let (what, whose) = match of_a_client {
         true => ("quota", "clients"),
         false => ("quota and SCRAM credential", "users"),
     };
-    let reject = |done: &str, collection: &str, unknown: &[&str]| {
-        let unknown = unknown.join(", ");
-        ToolError::usage(format!(
-            "Only {what} configs can be {done} for '{whose}' using --bootstrap-server. \
-             Unexpected config names: {collection}({unknown})"
-        ))
-    };
-    let unknown: Vec<&str> = additions
-        .keys()
-        .map(|key| &**key)
-        .filter(is_unknown)
-        .collect();
-    if !unknown.is_empty() {
-        return Err(reject("added", "Set", &unknown));
-    }
-    let unknown: Vec<&str> = deletions
-        .iter()
-        .map(|key| &**key)
-        .filter(is_unknown)
-        .collect();
-    if !unknown.is_empty() {
-        return Err(reject("deleted", "ArrayBuffer", &unknown));
+    let changes = [
+        ("added", "Set", Vec::from_iter(additions.keys())),
+        ("deleted", "ArrayBuffer", Vec::from_iter(deletions)),
+    ];
+    for (done, collection, mut unknown) in changes {
+        unknown.retain(|key| is_unknown(key));
+        if !unknown.is_empty() {
+            let unknown = join(unknown, ", ");
+            return Err(ToolError::usage(format!(
+                "Only {what} configs can be {done} for '{whose}' using --bootstrap-server. \
+                 Unexpected config names: {collection}({unknown})"
+            )));
+        }
     }
     if !keys().any(is_scram) {
         return Ok(UserAlterationKind::Quotas);
@@ -251,10 +217,11 @@ fn kind_of_change(
     }
 }
 
+/// Returns the quotas in the order of Kafka's tool.
 fn quotas(
     client: &mut ClusterClient,
     entities: &[ConfigEntitySelector],
-) -> Result<Vec<EntryData<'static>>, ToolError> {
+) -> ToolResult<Vec<EntryData<'static>>> {
     let component = |entity: &ConfigEntitySelector| {
         let (match_type, matched) = match entity.name.as_deref() {
             None => (SPECIFIED, None),
@@ -271,15 +238,15 @@ fn quotas(
         components: entities.iter().map(component).collect(),
         strict: true,
     };
-    let response = client.retry(|client| client.send_to_any(&request))?;
+    let response = client.retry_at_any(&request)?;
     ClientError::check(response.error_code, response.error_message)?;
     let entries = response.entries.unwrap_or_default();
-    let count = entries.len();
-    Ok(map_order(entries, count, |entry| {
+    Ok(sized_map_order(entries, |entry| {
         let hashes = entry.entity.iter().map(|entity| {
             let name = entity.entity_name.as_deref().map_or(0, java_hash);
             java_hash(&entity.entity_type) ^ name
         });
+        // The hash code of a list with one map.
         hashes.fold(31, i32::wrapping_add)
     }))
 }

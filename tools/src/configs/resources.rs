@@ -13,9 +13,11 @@ use protocol::messages::list_client_metrics_resources::ListClientMetricsResource
 use serde_json::{Value, json};
 
 use super::ConfigCommandOptions;
+use super::entity::ConfigEntitySelector;
 use crate::client::{ClientError, ClusterClient};
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::java_order::{java_hash, map_order};
+use crate::join::join;
 
 /// The operation that sets a value.
 const SET: i8 = 0;
@@ -34,20 +36,6 @@ pub enum ConfigResourceKind {
 type ResourceConfigEntry = DescribeConfigsResourceResult<'static>;
 
 impl ConfigResourceKind {
-    fn plural(self) -> &'static str {
-        match self {
-            ConfigResourceKind::Topic => "topics",
-            ConfigResourceKind::Broker => "brokers",
-            ConfigResourceKind::BrokerLogger => "broker-loggers",
-            ConfigResourceKind::ClientMetrics => "client-metrics",
-        }
-    }
-
-    fn singular(self) -> &'static str {
-        let plural = self.plural();
-        &plural[..plural.len() - 1]
-    }
-
     /// Returns the source of values set with this tool; `None` if all sources are to be printed.
     fn own_source(self, name: &str) -> Option<i8> {
         match self {
@@ -72,11 +60,12 @@ impl ConfigResourceKind {
 pub fn describe(
     client: &mut ClusterClient,
     resource: ConfigResourceKind,
-    name: Option<&str>,
+    entity: &ConfigEntitySelector,
     options: &ConfigCommandOptions,
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
-    let names = match name {
+) -> ToolResult {
+    let (plural, singular) = (entity.kind.plural(), entity.kind.singular());
+    let names = match &entity.name {
         Some(name) => vec![name.to_owned()],
         None => all_of(client, resource)?,
     };
@@ -84,33 +73,25 @@ pub fn describe(
     let mut rows = Vec::new();
     for name in names {
         if !options.output.is_json() {
-            let plural = resource.plural();
             let which = if options.all { "All" } else { "Dynamic" };
             match name.as_str() {
                 "" => writeln!(out, "Default configs for {plural} in the cluster are:")?,
-                name => writeln!(
-                    out,
-                    "{which} configs for {} {name} are:",
-                    resource.singular()
-                )?,
+                name => writeln!(out, "{which} configs for {singular} {name} are:")?,
             }
         }
         let settings = match settings(client, resource, &name, options.all) {
             Err(ToolError::Client(error))
                 if !is_only && resource.broker(&name).is_some() && error.is_unavailable() =>
             {
-                client.warn_lacking(
-                    &format!("The configs of broker {name} are not known"),
-                    &error,
-                );
+                let what = format!("The configs of broker {name} are not known");
+                client.warn_lacking(&what, &error);
                 continue;
             }
             settings => settings?,
         };
         if options.output.is_json() {
             let configs: Vec<Value> = settings.iter().map(json_of).collect();
-            let kind = resource.plural();
-            rows.push(json!({"entityType": kind, "entityName": name, "configs": configs}));
+            rows.push(json!({"entityType": plural, "entityName": name, "configs": configs}));
             continue;
         }
         for setting in settings {
@@ -124,7 +105,7 @@ pub fn describe(
                 "  {}={value} sensitive={} synonyms={{{}}}",
                 setting.name,
                 setting.is_sensitive,
-                synonyms.collect::<Vec<String>>().join(", ")
+                join(synonyms, ", ")
             )?;
         }
     }
@@ -141,26 +122,19 @@ pub fn alter(
     name: &str,
     additions: &BTreeMap<String, String>,
     deletions: &[String],
-) -> Result<(), ToolError> {
+) -> ToolResult {
     let old = settings(client, resource, name, false)?;
     let is_old = |key: &str| old.iter().any(|setting| setting.name == key);
-    let unknown = deletions.iter().filter(|key| !is_old(key));
-    let mut unknown: Vec<&str> = unknown.map(String::as_str).collect();
+    let mut unknown: Vec<&String> = deletions.iter().collect();
     let mut what = "config";
     if resource == ConfigResourceKind::BrokerLogger {
         what = "broker logger";
-        unknown.extend(
-            additions
-                .keys()
-                .map(String::as_str)
-                .filter(|key| !is_old(key)),
-        );
+        unknown.extend(additions.keys());
     }
+    unknown.retain(|key| !is_old(key));
     if !unknown.is_empty() {
-        return Err(ToolError::message(format!(
-            "Invalid {what}(s): {}",
-            unknown.join(",")
-        )));
+        let unknown = join(unknown, ",");
+        return Err(ToolError::message(format!("Invalid {what}(s): {unknown}")));
     }
     let set = additions.iter().map(|(key, value)| AlterableConfig {
         name: key.as_str().into(),
@@ -198,7 +172,7 @@ fn settings(
     resource: ConfigResourceKind,
     name: &str,
     all: bool,
-) -> Result<Vec<ResourceConfigEntry>, ToolError> {
+) -> ToolResult<Vec<ResourceConfigEntry>> {
     let request = DescribeConfigsRequest {
         resources: vec![DescribeConfigsResource {
             resource_type: resource as i8,
@@ -224,14 +198,11 @@ fn settings(
     Ok(settings)
 }
 
-fn all_of(
-    client: &mut ClusterClient,
-    resource: ConfigResourceKind,
-) -> Result<Vec<String>, ToolError> {
+fn all_of(client: &mut ClusterClient, resource: ConfigResourceKind) -> ToolResult<Vec<String>> {
     Ok(match resource {
         ConfigResourceKind::Topic => {
             let topics = client.all_topics()?.into_iter().map(|topic| topic.name);
-            map_order(topics.collect(), 16, |name: &String| java_hash(name))
+            map_order(topics, |name| java_hash(name))
         }
         ConfigResourceKind::Broker | ConfigResourceKind::BrokerLogger => {
             client.retry(ClusterClient::refresh)?;
@@ -240,7 +211,7 @@ fn all_of(
         }
         ConfigResourceKind::ClientMetrics => {
             let request = ListClientMetricsResourcesRequest {};
-            let response = client.retry(|client| client.send_to_any(&request))?;
+            let response = client.retry_at_any(&request)?;
             ClientError::check(response.error_code, None)?;
             let names = response.client_metrics_resources.into_iter();
             names.map(|resource| resource.name.into_owned()).collect()

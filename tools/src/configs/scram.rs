@@ -15,7 +15,8 @@ use protocol::messages::describe_user_scram_credentials::{
 use serde_json::{Value, json};
 
 use crate::client::{ClientError, ClusterClient};
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
+use crate::join::join;
 
 const ITERATIONS_MIN: i32 = 4096;
 /// The length of a salt: 130 random bits, encoded in 32 letters and digits.
@@ -28,7 +29,7 @@ pub fn alter(
     user: &str,
     additions: &BTreeMap<String, String>,
     deletions: &[String],
-) -> Result<(), ToolError> {
+) -> ToolResult {
     let deletions = deletions.iter().filter_map(|name| {
         Some(ScramCredentialDeletion {
             name: user.into(),
@@ -41,7 +42,7 @@ pub fn alter(
     });
     let request = AlterUserScramCredentialsRequest {
         deletions: deletions.collect(),
-        upsertions: upsertions.collect::<Result<_, ToolError>>()?,
+        upsertions: upsertions.collect::<ToolResult<_>>()?,
     };
     client.change(|client| {
         let results = client.send_to_controller(&request)?.results.into_iter();
@@ -55,7 +56,7 @@ fn upsertion<'a>(
     user: &'a str,
     mechanism: ScramMechanism,
     value: &str,
-) -> Result<ScramCredentialUpsertion<'a>, ToolError> {
+) -> ToolResult<ScramCredentialUpsertion<'a>> {
     let (iterations, password) = parse(mechanism, value)?;
     if user.is_empty() {
         return Err(unacceptable("Username must not be empty"));
@@ -76,15 +77,12 @@ fn upsertion<'a>(
 
 /// Creates the error with which Kafka's client rejects a credential.
 fn unacceptable(text: &str) -> ToolError {
-    ToolError::Client(ClientError::Rejected {
-        code: ErrorCode::UnacceptableCredential.code(),
-        message: Some(text.to_owned()),
-    })
+    ClientError::with_message(ErrorCode::UnacceptableCredential, text.to_owned()).into()
 }
 
 /// Parses `[iterations=<n>,]password=<password>`. Without iterations or with -1, returns the
 /// minimum.
-fn parse(mechanism: ScramMechanism, value: &str) -> Result<(i32, &str), ToolError> {
+fn parse(mechanism: ScramMechanism, value: &str) -> ToolResult<(i32, &str)> {
     let name = mechanism.name();
     let invalid = || {
         // Kafka prints the name of the Java constant.
@@ -115,7 +113,7 @@ fn parse(mechanism: ScramMechanism, value: &str) -> Result<(i32, &str), ToolErro
     }
 }
 
-fn salt() -> Result<Vec<u8>, ToolError> {
+fn salt() -> ToolResult<Vec<u8>> {
     let mut salt = vec![0; SALT_LETTERS];
     getrandom::fill(&mut salt).map_err(|error| ToolError::message(error.to_string()))?;
     for byte in &mut salt {
@@ -125,48 +123,39 @@ fn salt() -> Result<Vec<u8>, ToolError> {
 }
 
 /// Prints the credentials of one user or of all users.
-pub fn describe(
-    client: &mut ClusterClient,
-    user: Option<&str>,
-    out: &mut dyn Write,
-) -> Result<(), ToolError> {
+pub fn describe(client: &mut ClusterClient, user: Option<&str>, out: &mut dyn Write) -> ToolResult {
     for found in credentials(client, user)? {
         let infos = found.credential_infos.iter();
-        let infos: Vec<String> = infos
-            .map(|info| format!("{}=iterations={}", name(info.mechanism), info.iterations))
-            .collect();
+        let infos = infos.map(|it| format!("{}=iterations={}", name(it.mechanism), it.iterations));
         writeln!(
             out,
             "SCRAM credential configs for user-principal '{}' are {}",
             found.user,
-            infos.join(", ")
+            join(infos, ", ")
         )?;
     }
     Ok(())
 }
 
 /// Returns the credentials as JSON, with one value per user.
-pub fn described(client: &mut ClusterClient, user: Option<&str>) -> Result<Vec<Value>, ToolError> {
+pub fn described(client: &mut ClusterClient, user: Option<&str>) -> ToolResult<Vec<Value>> {
     let found = credentials(client, user)?.into_iter();
-    Ok(found
-        .map(|found| {
-            let infos = found.credential_infos.iter();
-            let infos: BTreeMap<&str, Value> = infos
-                .map(|info| (name(info.mechanism), json!({"iterations": info.iterations})))
-                .collect();
-            json!({"entity": {"user": found.user}, "scram": infos})
-        })
-        .collect())
+    let rows = found.map(|found| {
+        let infos = found.credential_infos.iter();
+        let infos = infos.map(|it| (name(it.mechanism), json!({"iterations": it.iterations})));
+        json!({"entity": {"user": found.user}, "scram": BTreeMap::from_iter(infos)})
+    });
+    Ok(rows.collect())
 }
 
 fn credentials(
     client: &mut ClusterClient,
     user: Option<&str>,
-) -> Result<Vec<DescribeUserScramCredentialsResult<'static>>, ToolError> {
+) -> ToolResult<Vec<DescribeUserScramCredentialsResult<'static>>> {
     let request = DescribeUserScramCredentialsRequest {
         users: user.map(|name| vec![UserName { name: name.into() }]),
     };
-    let response = client.retry(|client| client.send_to_any(&request))?;
+    let response = client.retry_at_any(&request)?;
     ClientError::check(response.error_code, response.error_message)?;
     // The result of a user without credentials has an error code.
     let found = response.results.into_iter();

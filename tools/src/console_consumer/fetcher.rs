@@ -17,8 +17,8 @@ use protocol::wire::Records;
 use super::unavailable_partitions::UnavailablePartitions;
 use crate::client::backoff::pause;
 use crate::client::{
-    ClientError, ClientIsolationLevel, ClientTopicPartition, ClusterClient, OffsetSpec,
-    ResultsByPartition,
+    ClientError, ClientIsolationLevel, ClientResult, ClientTopicPartition, ClusterClient,
+    OffsetSpec, ResultsByPartition,
 };
 
 /// `fetch.max.bytes`; the default of Kafka's consumer.
@@ -40,9 +40,7 @@ pub struct ConsumerRecord {
     pub offset: i64,
     /// The timestamp and its type; messages of Kafka before 0.10 have none.
     pub timestamp: Option<(TimestampType, i64)>,
-    /// The key; `None` if it is null.
     pub key: Option<Vec<u8>>,
-    /// The value; `None` if it is null.
     pub value: Option<Vec<u8>>,
     /// The names and values of the headers, in order.
     pub headers: Vec<(String, Option<Vec<u8>>)>,
@@ -62,7 +60,6 @@ pub struct ConsumerFetcher {
 }
 
 impl ConsumerFetcher {
-    /// Creates a fetcher without partitions.
     pub fn new(isolation: ClientIsolationLevel, reset: Option<OffsetSpec>) -> ConsumerFetcher {
         ConsumerFetcher {
             isolation,
@@ -105,7 +102,7 @@ impl ConsumerFetcher {
 
     /// Fetches once from each leader, which waits a little for new records. Returns the number of
     /// partitions whose start offset was found.
-    pub fn fetch(&mut self, client: &mut ClusterClient) -> Result<usize, ClientError> {
+    pub fn fetch(&mut self, client: &mut ClusterClient) -> ClientResult<usize> {
         let unpositioned_before = self.unpositioned.len();
         let is_complete = unpositioned_before == 0 && self.leaders.len() == self.positions.len();
         if !is_complete && Instant::now() >= self.missing.next_search() {
@@ -150,13 +147,13 @@ impl ConsumerFetcher {
     }
 
     /// Looks up missing start offsets and leaders, without retrying.
-    fn search(&mut self, client: &mut ClusterClient) -> Result<(), ClientError> {
+    fn search(&mut self, client: &mut ClusterClient) -> ClientResult {
         let mut searched = ResultsByPartition::new();
         if !self.unpositioned.is_empty() {
             for (at, found) in client.list_offsets_once(&self.unpositioned, self.isolation)? {
                 if let Ok(found) = &found {
                     self.unpositioned.remove(&at);
-                    self.positions.insert(at.clone(), found.offset);
+                    self.positions.insert(at.clone(), *found);
                 }
                 searched.insert(at, found.map(|_| ()));
             }
@@ -184,15 +181,19 @@ impl ConsumerFetcher {
         leader: i32,
         partitions: &[ClientTopicPartition],
         wait: Duration,
-    ) -> Result<(), ClientError> {
+    ) -> ClientResult {
         let wanted = partitions.iter().map(|at| (at, self.positions[at]));
-        let topics = ClientTopicPartition::by_topic(wanted).into_iter();
         let partition = |(partition, fetch_offset)| FetchPartition {
             partition,
             fetch_offset,
             partition_max_bytes: PARTITION_BYTES_MAX,
             ..Default::default()
         };
+        let topics = ClientTopicPartition::by_topic(wanted).map(|(name, wanted)| FetchTopic {
+            topic: name.into(),
+            partitions: wanted.into_iter().map(partition).collect(),
+            ..Default::default()
+        });
         let request = FetchRequest {
             replica_id: -1,
             max_wait_ms: wait.as_millis() as i32,
@@ -200,13 +201,7 @@ impl ConsumerFetcher {
             max_bytes: FETCH_BYTES_MAX,
             isolation_level: self.isolation as i8,
             session_epoch: -1,
-            topics: topics
-                .map(|(name, wanted)| FetchTopic {
-                    topic: name.into(),
-                    partitions: wanted.into_iter().map(partition).collect(),
-                    ..Default::default()
-                })
-                .collect(),
+            topics: topics.collect(),
             ..Default::default()
         };
         let response = client.send_to_broker(leader, &request)?;
@@ -220,11 +215,7 @@ impl ConsumerFetcher {
         Ok(())
     }
 
-    fn take(
-        &mut self,
-        at: ClientTopicPartition,
-        data: PartitionData<'_>,
-    ) -> Result<(), ClientError> {
+    fn take(&mut self, at: ClientTopicPartition, data: PartitionData<'_>) -> ClientResult {
         let checked = ClientError::check(data.error_code, None);
         self.missing.on_fetch(at.clone(), checked.clone());
         match checked {
@@ -246,24 +237,23 @@ impl ConsumerFetcher {
             Err(error) => return Err(error),
         }
         let records = data.records.unwrap_or(Records::EMPTY);
-        let bytes = records.bytes().unwrap_or_default();
-        let mut aborted =
-            AbortedTransactionFilter::new(data.aborted_transactions.unwrap_or_default());
-        let mut rest = bytes;
+        let mut rest = records.bytes().unwrap_or_default();
+        let aborted = data.aborted_transactions.unwrap_or_default();
+        let mut aborted = AbortedTransactionFilter::new(aborted);
         // The last batch or message may be incomplete because of the size limit.
         while let Some(magic) = legacy_record_set::magic_of(rest) {
             let taken = if LEGACY_MAGICS.contains(&magic) {
                 let mut entries = LegacyEntryIter::new(rest);
                 match entries.next() {
                     None | Some(Err(LegacyRecordError::Truncated)) => break,
-                    Some(entry) => entry.map_err(|_| ClientError::of(ErrorCode::CorruptMessage))?,
+                    Some(entry) => entry.map_err(corrupt)?,
                 };
                 self.take_message(&at, &rest[..entries.position()])?;
                 entries.position()
             } else {
                 let batch = match BatchView::first_of(rest) {
                     Err(BatchError::Truncated { .. }) => break,
-                    batch => batch.map_err(|_| ClientError::of(ErrorCode::CorruptMessage))?,
+                    batch => batch.map_err(corrupt)?,
                 };
                 self.take_batch(&at, &batch, &mut aborted)?;
                 batch.bytes.len()
@@ -274,11 +264,7 @@ impl ConsumerFetcher {
     }
 
     /// Adds a message of a format before Kafka 0.11, or all messages compressed in it.
-    fn take_message(
-        &mut self,
-        at: &ClientTopicPartition,
-        message: &[u8],
-    ) -> Result<(), ClientError> {
+    fn take_message(&mut self, at: &ClientTopicPartition, message: &[u8]) -> ClientResult {
         let mut position = self.positions[at];
         let mut take = |record: LegacyRecord<'_>| {
             if record.offset.0 < position {
@@ -294,8 +280,7 @@ impl ConsumerFetcher {
                 headers: Vec::new(),
             });
         };
-        legacy_record_set::read(message, BATCH_BYTES_MAX, &mut take)
-            .map_err(|_| ClientError::of(ErrorCode::CorruptMessage))?;
+        legacy_record_set::read(message, BATCH_BYTES_MAX, &mut take).map_err(corrupt)?;
         self.positions.insert(at.clone(), position);
         Ok(())
     }
@@ -305,7 +290,7 @@ impl ConsumerFetcher {
         at: &ClientTopicPartition,
         batch: &BatchView<'_>,
         aborted: &mut AbortedTransactionFilter,
-    ) -> Result<(), ClientError> {
+    ) -> ClientResult {
         let position = self.positions[at];
         let next = batch.header.next_offset().0;
         let is_skipped = aborted.skips(batch);
@@ -313,14 +298,11 @@ impl ConsumerFetcher {
             return Ok(());
         }
         if !is_skipped {
-            let corrupt = |_| ClientError::of(ErrorCode::CorruptMessage);
             batch.validate_relaxed().map_err(corrupt)?;
             let timestamp_type = batch.header.attributes.timestamp_type();
             let mut scratch = Vec::new();
-            let records = batch
-                .records_in(&mut scratch, BATCH_BYTES_MAX)
-                .map_err(corrupt)?;
-            for record in records {
+            let records = batch.records_in(&mut scratch, BATCH_BYTES_MAX);
+            for record in records.map_err(corrupt)? {
                 let record = record.map_err(corrupt)?;
                 if record.offset.0 < position {
                     continue;
@@ -341,6 +323,10 @@ impl ConsumerFetcher {
         self.positions.insert(at.clone(), next);
         Ok(())
     }
+}
+
+fn corrupt<E>(_: E) -> ClientError {
+    ClientError::of(ErrorCode::CorruptMessage)
 }
 
 /// The aborted transactions in a fetch response.
@@ -370,14 +356,12 @@ impl AbortedTransactionFilter {
         let producer = batch.header.producer_id.0;
         if batch.header.attributes.is_control() {
             let mut scratch = Vec::new();
-            let records = batch
-                .records_in(&mut scratch, BATCH_BYTES_MAX)
-                .into_iter()
-                .flatten();
+            let records = batch.records_in(&mut scratch, BATCH_BYTES_MAX);
+            let mut records = records.into_iter().flatten().flatten();
             let is_abort = |key: Option<&[u8]>| {
                 key.and_then(ControlRecordType::from_key) == Some(ControlRecordType::Abort)
             };
-            if records.flatten().any(|record| is_abort(record.key)) {
+            if records.any(|record| is_abort(record.key)) {
                 self.producers.remove(&producer);
             }
             return true;

@@ -10,10 +10,9 @@ use serde_json::{Value, json};
 use super::fetcher::ConsumerRecord;
 use super::internal_records::InternalRecordKind;
 use crate::connect::OutputOptions;
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::note::note;
 
-/// A formatter of records.
 pub enum MessageFormatter {
     /// Prints the columns that the properties select.
     Default(Box<FormatterColumns>),
@@ -60,7 +59,7 @@ impl MessageFormatter {
         class: &str,
         values: &ConfigValues,
         output: &OutputOptions,
-    ) -> Result<MessageFormatter, ToolError> {
+    ) -> ToolResult<MessageFormatter> {
         if let Some(internal) = InternalRecordKind::of_class(class) {
             let end = if output.is_json() { "\n" } else { "" };
             return Ok(MessageFormatter::Internal(internal, end));

@@ -39,9 +39,8 @@ impl InternalRecordKind {
             None => OrderedJsonValue::Null,
             Some(value) => read(&[self.value_schema()], value)?.1,
         };
-        Ok(Some(
-            OrderedJsonValue::object([("key", key), ("value", value)]).to_string(),
-        ))
+        let json = OrderedJsonValue::object([("key", key), ("value", value)]);
+        Ok(Some(json.to_string()))
     }
 
     fn key(self, bytes: &[u8]) -> Result<Option<OrderedJsonValue>, String> {
@@ -83,8 +82,6 @@ fn read(
         None => OrderedJsonValue::Text("unknown".to_owned()),
     };
     let version = OrderedJsonValue::Integer(version.into());
-    Ok((
-        schema,
-        OrderedJsonValue::object([("version", version), ("data", data)]),
-    ))
+    let json = OrderedJsonValue::object([("version", version), ("data", data)]);
+    Ok((schema, json))
 }

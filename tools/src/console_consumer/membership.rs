@@ -10,20 +10,19 @@ use protocol::messages::join_group::{
     JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse, JoinGroupResponseMember,
 };
 use protocol::messages::leave_group::LeaveGroupRequest;
-use protocol::messages::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
+use protocol::messages::offset_commit::OffsetCommitRequest;
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use protocol::records::consumer_protocol::{
     ConsumerProtocolAssignment, ConsumerProtocolAssignmentTopicPartition,
     ConsumerProtocolSubscription,
 };
-use protocol::wire::{Decoder, Encoder};
+use protocol::wire::{Decoder, EncodeError, Encoder};
 
 use super::ConsumerSettings;
+use crate::client::backoff::pause;
 use crate::client::{
-    ClientError, ClientTopicPartition, ClusterClient, CoordinatorType, RETRIES_REPORTED_AFTER,
-    assigned_partitions,
+    ClientError, ClientResult, ClientTopicPartition, ClusterClient, CoordinatorType,
+    RETRIES_REPORTED_AFTER, assigned_partitions, check_commit, commit_request,
 };
 use crate::note::note;
 
@@ -35,9 +34,8 @@ const REBALANCE_MARGIN: Duration = Duration::from_secs(5);
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 const RANGE: &str = "range";
 
-/// A member of a group.
 pub struct ConsoleGroupMember {
-    client: ClusterClient,
+    pub client: ClusterClient,
     group: String,
     settings: ConsumerSettings,
     member_id: String,
@@ -46,7 +44,6 @@ pub struct ConsoleGroupMember {
     next_heartbeat: Instant,
 }
 
-/// The state of the membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConsumerMemberState {
     /// The member keeps its partitions.
@@ -73,21 +70,9 @@ impl ConsoleGroupMember {
         }
     }
 
-    /// Sets a deadline for all later calls.
-    pub fn set_deadline(&mut self, end: Option<Instant>) {
-        self.client.set_deadline(end);
-    }
-
-    /// Lets calls go on for this time after a signal.
-    pub fn set_grace(&mut self, grace: Duration) {
-        self.client.set_grace(grace);
-    }
-
     /// Joins the group with a subscription to `topics`, and returns the assigned partitions.
-    pub fn join(&mut self, topics: &[String]) -> Result<Vec<ClientTopicPartition>, ClientError> {
-        self.coordinator = self
-            .client
-            .coordinator(CoordinatorType::Group, &self.group)?;
+    pub fn join(&mut self, topics: &[String]) -> ClientResult<Vec<ClientTopicPartition>> {
+        self.find_coordinator()?;
         let deadline = self.client.deadline();
         let (begin, mut has_warned) = (Instant::now(), false);
         loop {
@@ -106,11 +91,8 @@ impl ConsoleGroupMember {
                             has_warned = true;
                             note!("WARN Group {} is not joined yet: {error}", self.group);
                         }
-                        crate::client::backoff::pause(self.client.settings().retry_backoff);
-                        let found = self
-                            .client
-                            .coordinator(CoordinatorType::Group, &self.group)?;
-                        self.coordinator = found;
+                        pause(self.client.settings().retry_backoff);
+                        self.find_coordinator()?;
                     }
                     _ => return Err(error),
                 },
@@ -118,7 +100,13 @@ impl ConsoleGroupMember {
         }
     }
 
-    fn join_once(&mut self, topics: &[String]) -> Result<Vec<ClientTopicPartition>, ClientError> {
+    fn find_coordinator(&mut self) -> ClientResult {
+        let group = &self.group;
+        self.coordinator = self.client.coordinator(CoordinatorType::Group, group)?;
+        Ok(())
+    }
+
+    fn join_once(&mut self, topics: &[String]) -> ClientResult<Vec<ClientTopicPartition>> {
         let subscription = ConsumerProtocolSubscription {
             topics: topics.iter().map(|topic| topic.as_str().into()).collect(),
             ..Default::default()
@@ -149,15 +137,11 @@ impl ConsoleGroupMember {
         self.sync(&joined)
     }
 
-    fn sync(
-        &mut self,
-        joined: &JoinGroupResponse<'_>,
-    ) -> Result<Vec<ClientTopicPartition>, ClientError> {
+    fn sync(&mut self, joined: &JoinGroupResponse<'_>) -> ClientResult<Vec<ClientTopicPartition>> {
         let leads = joined.leader == self.member_id && !joined.skip_assignment;
-        let assignments = if leads {
-            self.assign(&joined.members)?
-        } else {
-            Vec::new()
+        let assignments = match leads {
+            true => self.assign(&joined.members)?,
+            false => Vec::new(),
         };
         let request = SyncGroupRequest {
             group_id: self.group.as_str().into(),
@@ -182,7 +166,7 @@ impl ConsoleGroupMember {
     fn assign(
         &mut self,
         members: &[JoinGroupResponseMember<'_>],
-    ) -> Result<Vec<SyncGroupRequestAssignment<'static>>, ClientError> {
+    ) -> ClientResult<Vec<SyncGroupRequestAssignment<'static>>> {
         let mut subscribed: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for member in members {
             for topic in subscribed_topics(&member.metadata) {
@@ -202,10 +186,8 @@ impl ConsoleGroupMember {
             }
         }
         let assignment = |member: &JoinGroupResponseMember<'_>| {
-            let topics = assignments
-                .remove(member.member_id.as_ref())
-                .unwrap_or_default();
-            let topics = topics.into_iter().map(|(topic, partitions)| {
+            let topics = assignments.remove(member.member_id.as_ref());
+            let topics = topics.into_iter().flatten().map(|(topic, partitions)| {
                 ConsumerProtocolAssignmentTopicPartition {
                     topic: topic.into(),
                     partitions,
@@ -225,7 +207,7 @@ impl ConsoleGroupMember {
     }
 
     /// Sends a heartbeat if one is due.
-    pub fn heartbeat(&mut self) -> Result<ConsumerMemberState, ClientError> {
+    pub fn heartbeat(&mut self) -> ClientResult<ConsumerMemberState> {
         if Instant::now() < self.next_heartbeat {
             return Ok(ConsumerMemberState::Stable);
         }
@@ -240,75 +222,34 @@ impl ConsoleGroupMember {
         let checked = response.and_then(|response| ClientError::check(response.error_code, None));
         match checked {
             Ok(()) => Ok(ConsumerMemberState::Stable),
-            Err(error) => match error.code() {
-                Some(
-                    ErrorCode::RebalanceInProgress
-                    | ErrorCode::UnknownMemberId
-                    | ErrorCode::IllegalGeneration,
-                ) => Ok(ConsumerMemberState::MustJoin),
-                _ if error.is_retriable() => Ok(ConsumerMemberState::MustJoin),
-                _ => Err(error),
-            },
+            Err(error) if is_of_old_generation(&error) || error.is_retriable() => {
+                Ok(ConsumerMemberState::MustJoin)
+            }
+            Err(error) => Err(error),
         }
     }
 
     /// Commits these positions. Errors about the generation are ignored, because another member has
     /// the partitions then.
-    pub fn commit(
-        &mut self,
-        positions: &BTreeMap<ClientTopicPartition, i64>,
-    ) -> Result<(), ClientError> {
+    pub fn commit(&mut self, positions: &BTreeMap<ClientTopicPartition, i64>) -> ClientResult {
         if positions.is_empty() || self.generation < 0 {
             return Ok(());
         }
-        let partition = |(partition_index, offset): (i32, &i64)| OffsetCommitRequestPartition {
-            partition_index,
-            committed_offset: *offset,
-            committed_metadata: Some("".into()),
-            ..Default::default()
-        };
-        let topics = ClientTopicPartition::by_topic(positions).into_iter();
         let request = OffsetCommitRequest {
-            group_id: self.group.as_str().into(),
             generation_id_or_member_epoch: self.generation,
             member_id: self.member_id.as_str().into(),
             group_instance_id: self.settings.instance_id.as_deref().map(Into::into),
-            topics: topics
-                .map(|(name, offsets)| OffsetCommitRequestTopic {
-                    name: name.into(),
-                    partitions: offsets.into_iter().map(partition).collect(),
-                })
-                .collect(),
-            ..Default::default()
+            ..commit_request(&self.group, positions)
         };
         let mut is_retry = false;
         let committed = self.client.retry(|client| {
             if std::mem::replace(&mut is_retry, true) {
                 self.coordinator = client.coordinator(CoordinatorType::Group, &self.group)?;
             }
-            let response = client.send_to_broker(self.coordinator, &request)?;
-            let partitions = response
-                .topics
-                .into_iter()
-                .flat_map(|topic| topic.partitions);
-            for partition in partitions {
-                ClientError::check(partition.error_code, None)?;
-            }
-            Ok(())
+            check_commit(&client.send_to_broker(self.coordinator, &request)?)
         });
         match committed {
-            Err(error)
-                if matches!(
-                    error.code(),
-                    Some(
-                        ErrorCode::UnknownMemberId
-                            | ErrorCode::IllegalGeneration
-                            | ErrorCode::RebalanceInProgress
-                    )
-                ) =>
-            {
-                Ok(())
-            }
+            Err(error) if is_of_old_generation(&error) => Ok(()),
             other => other,
         }
     }
@@ -317,14 +258,8 @@ impl ConsoleGroupMember {
     pub fn committed(
         &mut self,
         partitions: &[ClientTopicPartition],
-    ) -> Result<BTreeMap<ClientTopicPartition, i64>, ClientError> {
-        let offsets = self
-            .client
-            .committed_offsets(&self.group, Some(partitions))?;
-        let offsets = offsets
-            .into_iter()
-            .map(|(at, committed)| (at, committed.offset));
-        Ok(offsets.collect())
+    ) -> ClientResult<BTreeMap<ClientTopicPartition, i64>> {
+        self.client.committed_offsets(&self.group, Some(partitions))
     }
 
     /// Leaves the group, unless this is a static member, which stays until its session expires.
@@ -344,6 +279,15 @@ impl ConsoleGroupMember {
     }
 }
 
+/// Returns whether the group has left, or is leaving, the generation of the member.
+fn is_of_old_generation(error: &ClientError) -> bool {
+    use ErrorCode as E;
+    matches!(
+        error.code(),
+        Some(E::UnknownMemberId | E::IllegalGeneration | E::RebalanceInProgress)
+    )
+}
+
 /// Assigns the partitions of a topic as Kafka's range assignor does: members, sorted by id, get
 /// contiguous ranges, and the first ones get one more partition if there is a remainder.
 fn range<'m>(members: &[&'m str], partitions: usize) -> Vec<(&'m str, Vec<i32>)> {
@@ -359,9 +303,7 @@ fn range<'m>(members: &[&'m str], partitions: usize) -> Vec<(&'m str, Vec<i32>)>
     members.into_iter().enumerate().map(take).collect()
 }
 
-fn with_version(
-    write: impl FnOnce(&mut Encoder) -> Result<(), protocol::wire::EncodeError>,
-) -> Vec<u8> {
+fn with_version(write: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>) -> Vec<u8> {
     let mut encoder = Encoder::new();
     encoder.i16(PROTOCOL_VERSION);
     write(&mut encoder).expect("version 1 is supported");
@@ -374,9 +316,7 @@ fn subscribed_topics(metadata: &[u8]) -> Vec<String> {
         .i16()
         .clamp(0, ConsumerProtocolSubscription::VERSION_MAX);
     let read = ConsumerProtocolSubscription::decode(&mut decoder, version);
-    let topics = read
-        .map(|subscription| subscription.topics)
-        .unwrap_or_default();
+    let topics = read.map(|it| it.topics).unwrap_or_default();
     topics.into_iter().map(|topic| topic.into_owned()).collect()
 }
 

@@ -1,7 +1,7 @@
 //! The settings of the consumer, from options and properties files, with Kafka's names and
 //! defaults.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use controller::config_values::ConfigValues;
@@ -9,10 +9,9 @@ use controller::config_values::ConfigValues;
 use super::{ConsoleConsumerOptions, ConsumerStartOffset};
 use crate::client::{ClientIsolationLevel, OffsetSpec, known_properties};
 use crate::connect::key_values;
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::input_file;
 
-/// The settings of the consumer.
 #[derive(Clone, Debug)]
 pub struct ConsumerSettings {
     /// The group to join.
@@ -39,13 +38,8 @@ pub struct ConsumerSettings {
 
 impl ConsumerSettings {
     /// Returns the settings and the properties that they were read from.
-    pub fn new(
-        options: &ConsoleConsumerOptions,
-    ) -> Result<(ConsumerSettings, ConfigValues), ToolError> {
-        let mut properties = match &options.consumer_config {
-            Some(path) => input_file::properties(path)?,
-            None => BTreeMap::new(),
-        };
+    pub fn new(options: &ConsoleConsumerOptions) -> ToolResult<(ConsumerSettings, ConfigValues)> {
+        let mut properties = input_file::properties(options.consumer_config.as_deref())?;
         let in_file = properties.get("group.id").cloned();
         let given = key_values(&options.consumer_property);
         let on_command_line = given.get("group.id").cloned();
@@ -95,11 +89,8 @@ impl ConsumerSettings {
 }
 
 /// Returns the properties of the formatter.
-pub fn formatter_values(options: &ConsoleConsumerOptions) -> Result<ConfigValues, ToolError> {
-    let mut properties = match &options.formatter_config {
-        Some(path) => input_file::separators(path)?,
-        None => BTreeMap::new(),
-    };
+pub fn formatter_values(options: &ConsoleConsumerOptions) -> ToolResult<ConfigValues> {
+    let mut properties = input_file::separators(options.formatter_config.as_deref())?;
     for (key, value) in [
         ("key.deserializer", &options.key_deserializer),
         ("value.deserializer", &options.value_deserializer),
@@ -112,7 +103,7 @@ pub fn formatter_values(options: &ConsoleConsumerOptions) -> Result<ConfigValues
     Ok(ConfigValues::new(properties, known_properties::console)?)
 }
 
-fn begin(options: &ConsoleConsumerOptions) -> Result<ConsumerStartOffset, ToolError> {
+fn begin(options: &ConsoleConsumerOptions) -> ToolResult<ConsumerStartOffset> {
     let Some(text) = &options.offset else {
         return Ok(match options.from_beginning {
             true => ConsumerStartOffset::Earliest,
@@ -132,7 +123,7 @@ fn begin(options: &ConsoleConsumerOptions) -> Result<ConsumerStartOffset, ToolEr
     }
 }
 
-fn reset_to(given: Option<&str>, from_beginning: bool) -> Result<Option<OffsetSpec>, ToolError> {
+fn reset_to(given: Option<&str>, from_beginning: bool) -> ToolResult<Option<OffsetSpec>> {
     match given {
         None if from_beginning => Ok(Some(OffsetSpec::Earliest)),
         None => Ok(Some(OffsetSpec::Latest)),

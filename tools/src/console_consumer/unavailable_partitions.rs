@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crate::client::{ClientError, ClientSettings, ClientTopicPartition, ResultsByPartition};
+use crate::client::{
+    ClientError, ClientResult, ClientSettings, ClientTopicPartition, ResultsByPartition,
+};
 use crate::note::note;
 
 /// How long a partition is missing before it is reported. Those of a new topic may be missing
@@ -38,7 +40,6 @@ pub struct UnavailablePartitions {
 }
 
 impl UnavailablePartitions {
-    /// Creates an empty set.
     pub fn new() -> UnavailablePartitions {
         UnavailablePartitions {
             partitions: BTreeMap::new(),
@@ -48,7 +49,6 @@ impl UnavailablePartitions {
         }
     }
 
-    /// Returns the time of the next search.
     pub fn next_search(&self) -> Instant {
         self.next_search
     }
@@ -59,7 +59,7 @@ impl UnavailablePartitions {
     }
 
     /// Records the result of a fetch.
-    pub fn on_fetch(&mut self, at: ClientTopicPartition, result: Result<(), ClientError>) {
+    pub fn on_fetch(&mut self, at: ClientTopicPartition, result: ClientResult) {
         let before = self.failing.remove(&at);
         if let Some(error) = result.err().filter(ClientError::is_retriable) {
             self.failing
@@ -80,7 +80,7 @@ impl UnavailablePartitions {
         failed: ResultsByPartition<()>,
         wanted: usize,
         settings: &ClientSettings,
-    ) -> Result<(), ClientError> {
+    ) -> ClientResult {
         let mut before = std::mem::take(&mut self.partitions);
         for (at, found) in failed {
             let Err(error) = found else { continue };

@@ -4,19 +4,19 @@
 //! new records, and only until it is sent for the first time.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use protocol::batch::{BatchBuilder, BatchOptions, Compression, NewRecord};
 use protocol::ids::{ProducerEpoch, ProducerId, TimestampMs};
 
 use super::parse_line::ProducerRecord;
+use crate::clock::now_millis;
 
 /// The maximum overhead of a record: lengths, timestamp and offset.
 const RECORD_OVERHEAD_MAX: usize = 21;
 /// The maximum overhead of a header.
 const HEADER_OVERHEAD_MAX: usize = 10;
 
-/// A record in a queue.
 #[derive(Debug)]
 pub struct QueuedRecord {
     /// The number of its line in the input, from 1.
@@ -28,11 +28,10 @@ pub struct QueuedRecord {
 impl QueuedRecord {
     /// Creates a record with the current time as its timestamp.
     pub fn new(line: u64, record: ProducerRecord) -> QueuedRecord {
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         QueuedRecord {
             line,
             record,
-            timestamp: TimestampMs(now.map_or(0, |since| since.as_millis() as i64)),
+            timestamp: TimestampMs(now_millis()),
         }
     }
 
@@ -40,10 +39,8 @@ impl QueuedRecord {
     pub fn data_bytes(&self) -> usize {
         let length = |bytes: &Option<Vec<u8>>| bytes.as_ref().map_or(0, Vec::len);
         let headers = self.record.headers.iter();
-        let headers: usize = headers
-            .map(|(name, value)| name.len() + length(value))
-            .sum();
-        length(&self.record.key) + length(&self.record.value) + headers
+        let headers = headers.map(|(name, value)| name.len() + length(value));
+        length(&self.record.key) + length(&self.record.value) + headers.sum::<usize>()
     }
 
     /// Returns the maximum size of the record in an uncompressed batch.
@@ -80,7 +77,6 @@ pub struct ProducerBatch {
     pub records: Vec<QueuedRecord>,
     /// When the first record was added.
     pub since: Instant,
-    /// The number of retries.
     pub retries: u32,
     /// The fields that it was sent with; `None` until then.
     pub sent_as: Option<ProducerBatchIdentity>,
@@ -199,9 +195,7 @@ impl RecordAccumulator {
     /// Returns when to send the next batch, if incomplete batches wait for `linger`.
     pub fn next_deadline(&self, linger: Duration) -> Option<Instant> {
         let queues = self.partitions.values();
-        queues
-            .filter_map(|queue| self.ready_at(queue, linger))
-            .min()
+        queues.filter_map(|it| self.ready_at(it, linger)).min()
     }
 
     /// Removes and returns the first batch of each partition if it is due.

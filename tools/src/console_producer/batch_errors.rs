@@ -50,10 +50,8 @@ impl BatchRejection {
             let rejected = response.record_errors.into_iter().map(|rejected| {
                 let message = rejected.batch_index_error_message;
                 let message = message.map(|text| text.into_owned());
-                (
-                    rejected.batch_index as usize,
-                    ClientError::Rejected { code, message },
-                )
+                let error = ClientError::Rejected { code, message };
+                (rejected.batch_index as usize, error)
             });
             BatchRejection {
                 error,

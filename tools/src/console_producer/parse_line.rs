@@ -3,12 +3,11 @@
 use controller::config_values::ConfigValues;
 use regex::Regex;
 
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 
 /// A header: its name and value.
 pub type ProducerRecordHeader = (String, Option<Vec<u8>>);
 
-/// A record to send.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProducerRecord {
     pub key: Option<Vec<u8>>,
@@ -31,7 +30,7 @@ pub struct LineMessageReader {
 
 impl LineMessageReader {
     /// Creates a reader with these properties and Kafka's defaults.
-    pub fn new(values: &ConfigValues) -> Result<LineMessageReader, ToolError> {
+    pub fn new(values: &ConfigValues) -> ToolResult<LineMessageReader> {
         let text = |key: &str, default: &str| {
             let given = values.given().get(key);
             given.map_or(default, String::as_str).to_owned()
@@ -49,17 +48,11 @@ impl LineMessageReader {
             null_marker: values.given().get("null.marker").cloned(),
             line_number: 0,
         };
-        let marker = reader
-            .null_marker
-            .as_deref()
-            .map(|text| ("null.marker", text));
+        let marker = reader.null_marker.as_deref().map(|it| ("null.marker", it));
         let key = ("key.separator", reader.key_separator.as_str());
         let delimiter = ("headers.delimiter", reader.headers_delimiter.as_str());
         let separator = ("headers.separator", separator.as_str());
-        let header_key = (
-            "headers.key.separator",
-            reader.headers_key_separator.as_str(),
-        );
+        let header_key = ("headers.key.separator", &*reader.headers_key_separator);
         let mut pairs = vec![
             (delimiter, separator),
             (delimiter, header_key),
@@ -82,19 +75,18 @@ impl LineMessageReader {
     }
 
     /// Parses the next line.
-    pub fn record(&mut self, line: &[u8]) -> Result<ProducerRecord, ToolError> {
+    pub fn record(&mut self, line: &[u8]) -> ToolResult<ProducerRecord> {
         self.line_number += 1;
         let mut rest = line;
         let mut record = ProducerRecord::default();
         if self.parses_headers {
-            let delimiter = self.headers_delimiter.clone();
-            if let Some(headers) = self.cut(&mut rest, &delimiter, "headers delimiter", line)? {
+            let delimiter = &self.headers_delimiter;
+            if let Some(headers) = self.cut(&mut rest, delimiter, "headers delimiter", line)? {
                 record.headers = self.headers(headers)?;
             }
         }
         if self.parses_key {
-            let separator = self.key_separator.clone();
-            let key = self.cut(&mut rest, &separator, "key separator", line)?;
+            let key = self.cut(&mut rest, &self.key_separator, "key separator", line)?;
             record.key = key.and_then(|key| self.unless_null(key));
         }
         record.value = self.unless_null(rest);
@@ -108,7 +100,7 @@ impl LineMessageReader {
         separator: &str,
         what: &str,
         line: &[u8],
-    ) -> Result<Option<&'l [u8]>, ToolError> {
+    ) -> ToolResult<Option<&'l [u8]>> {
         match find(rest, separator.as_bytes()) {
             Some(at) => {
                 let before = &rest[..at];
@@ -124,7 +116,7 @@ impl LineMessageReader {
         }
     }
 
-    fn headers(&self, text: &[u8]) -> Result<Vec<ProducerRecordHeader>, ToolError> {
+    fn headers(&self, text: &[u8]) -> ToolResult<Vec<ProducerRecordHeader>> {
         if self.unless_null(text).is_none() {
             return Ok(Vec::new());
         }
@@ -136,7 +128,7 @@ impl LineMessageReader {
         pairs.into_iter().map(|pair| self.header(pair)).collect()
     }
 
-    fn header(&self, pair: &str) -> Result<ProducerRecordHeader, ToolError> {
+    fn header(&self, pair: &str) -> ToolResult<ProducerRecordHeader> {
         let number = self.line_number;
         match pair.split_once(&self.headers_key_separator) {
             None if self.ignores_errors => Ok((pair.to_owned(), None)),
@@ -162,9 +154,7 @@ impl LineMessageReader {
 fn find(bytes: &[u8], piece: &[u8]) -> Option<usize> {
     match piece.is_empty() {
         true => Some(0),
-        false => bytes
-            .windows(piece.len())
-            .position(|window| window == piece),
+        false => bytes.windows(piece.len()).position(|it| it == piece),
     }
 }
 
@@ -173,7 +163,7 @@ mod tests {
     use super::*;
     use crate::client::known_properties;
 
-    fn reader(pairs: &[(&str, &str)]) -> Result<LineMessageReader, ToolError> {
+    fn reader(pairs: &[(&str, &str)]) -> ToolResult<LineMessageReader> {
         let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
         LineMessageReader::new(&ConfigValues::new(
             pairs.iter().map(owned).collect(),

@@ -20,7 +20,7 @@ use super::batch_errors::{BatchErrorHandling, BatchRejection, split};
 use super::parse_line::ProducerRecord;
 use super::partitioner::{StickyPartitioner, of_key};
 use crate::client::backoff::pause;
-use crate::client::{ClientError, ClientTopicMetadata, ClusterClient};
+use crate::client::{ClientError, ClientResult, ClientTopicMetadata, ClusterClient};
 use crate::note::note;
 
 /// The length to which keys are truncated in messages.
@@ -65,7 +65,7 @@ impl ProducerSender {
     }
 
     /// Queues the record of a line. Sends batches while `buffer.memory` is exceeded.
-    pub fn add(&mut self, line: u64, record: ProducerRecord) -> Result<(), ClientError> {
+    pub fn add(&mut self, line: u64, record: ProducerRecord) -> ClientResult {
         if self.topic.is_none() {
             let name = &self.sending.topic;
             match self.client.retry(|client| client.topic_or_create(name)) {
@@ -80,10 +80,8 @@ impl ProducerSender {
         let (bytes, bytes_max) = (queued.bytes_max(), self.sending.record_bytes_max);
         if bytes > bytes_max {
             let text = format!("It takes {bytes} bytes, and max.request.size is {bytes_max}.");
-            self.report_failed(
-                &queued,
-                &ClientError::with_message(ErrorCode::MessageTooLarge, text),
-            );
+            let error = ClientError::with_message(ErrorCode::MessageTooLarge, text);
+            self.report_failed(&queued, &error);
             return Ok(());
         }
         let partition = self.partition_of(&queued);
@@ -112,7 +110,7 @@ impl ProducerSender {
     }
 
     /// Returns and clears the last error that affects later records too.
-    pub fn take_failure(&mut self) -> Result<(), ClientError> {
+    pub fn take_failure(&mut self) -> ClientResult {
         self.last_failure.take().map_or(Ok(()), Err)
     }
 
@@ -140,28 +138,25 @@ impl ProducerSender {
             }
             return;
         }
-        for (leader, batches) in self.requests(ready) {
+        for (leader, mut batches) in self.requests(ready) {
             if let Err(error) = self.client.connect_to(leader) {
                 for batch in batches {
                     self.retry_later(batch, error.clone());
                 }
                 continue;
             }
-            let (batches, mut outcomes) = self.send(leader, batches);
+            let mut outcomes = self.send(leader, &mut batches);
             for batch in batches {
-                let in_flight = || {
-                    Err(BatchRejection::of(ClientError::of(
-                        ErrorCode::UnknownServerError,
-                    )))
-                };
+                let missing = || ClientError::of(ErrorCode::UnknownServerError);
                 let outcome = outcomes.remove(&batch.partition);
-                self.handle_outcome(batch, outcome.unwrap_or_else(in_flight));
+                let outcome = outcome.unwrap_or_else(|| Err(BatchRejection::of(missing())));
+                self.handle_outcome(batch, outcome);
             }
         }
     }
 
     /// Refreshes the leaders and requests a producer id, if necessary.
-    fn prepare(&mut self) -> Result<(), ClientError> {
+    fn prepare(&mut self) -> ClientResult {
         if self.is_topic_stale {
             self.topic = Some(self.client.topic_or_create(&self.sending.topic)?);
             self.is_topic_stale = false;
@@ -186,9 +181,8 @@ impl ProducerSender {
         let mut requests: Vec<(i32, Vec<ProducerBatch>)> = Vec::new();
         let mut open: BTreeMap<i32, (usize, usize)> = BTreeMap::new();
         for batch in batches {
-            let partitions = self.topic.iter().flat_map(|topic| &topic.partitions);
-            let mut partitions = partitions.filter(|known| known.index == batch.partition);
-            let Some(leader) = partitions.next().and_then(|known| known.leader) else {
+            let topic = self.topic.as_ref();
+            let Some(leader) = topic.and_then(|it| it.partition(batch.partition)?.leader) else {
                 self.retry_later(batch, ClientError::of(ErrorCode::LeaderNotAvailable));
                 continue;
             };
@@ -206,14 +200,10 @@ impl ProducerSender {
         requests
     }
 
-    fn send(
-        &mut self,
-        leader: i32,
-        mut batches: Vec<ProducerBatch>,
-    ) -> (Vec<ProducerBatch>, BatchResults) {
+    fn send(&mut self, leader: i32, batches: &mut [ProducerBatch]) -> BatchResults {
         let compression = self.sending.compression;
         let mut partition_data = Vec::new();
-        for batch in &mut batches {
+        for batch in batches.iter_mut() {
             // Retries keep these fields, so that the broker detects duplicates.
             let identity = *batch.sent_as.get_or_insert_with(|| match self.producer {
                 Some((producer_id, producer_epoch)) => ProducerBatchIdentity {
@@ -237,7 +227,7 @@ impl ProducerSender {
                 partition_data,
             }],
         };
-        let outcomes = match self.client.send_to_broker(leader, &request) {
+        match self.client.send_to_broker(leader, &request) {
             Ok(_) if self.sending.acks == 0 => {
                 let partitions = batches.iter().map(|batch| batch.partition);
                 partitions.map(|partition| (partition, Ok(()))).collect()
@@ -255,11 +245,9 @@ impl ProducerSender {
                 let rejected = |partition| (partition, Err(BatchRejection::of(error.clone())));
                 partitions.map(rejected).collect()
             }
-        };
-        (batches, outcomes)
+        }
     }
 
-    /// Handles the result of a batch.
     fn handle_outcome(&mut self, mut batch: ProducerBatch, outcome: Result<(), BatchRejection>) {
         let Err(rejection) = outcome else {
             self.has_warned = false;
@@ -305,10 +293,8 @@ impl ProducerSender {
         }
         if batch.since.elapsed() >= after {
             let last = Box::new(error);
-            return self.fail(
-                &batch,
-                BatchRejection::of(ClientError::TimedOut { after, last }),
-            );
+            let error = ClientError::TimedOut { after, last };
+            return self.fail(&batch, BatchRejection::of(error));
         }
         if !std::mem::replace(&mut self.has_warned, true) {
             let (topic, partition) = (&self.sending.topic, batch.partition);
@@ -343,10 +329,7 @@ impl ProducerSender {
     /// Advances the sequence number of the partition, if the batch has the current producer id.
     fn count(&mut self, batch: &ProducerBatch) {
         let current = self.producer.map(|(id, _)| id);
-        if let Some(sent) = batch
-            .sent_as
-            .filter(|sent| Some(sent.producer_id) == current)
-        {
+        if let Some(sent) = batch.sent_as.filter(|it| Some(it.producer_id) == current) {
             let next = sequence_after(sent.sequence, batch.records.len() as i32);
             self.sequences.insert(batch.partition, next);
         }
@@ -372,16 +355,12 @@ impl ProducerSender {
     /// Returns the partition of a record. Records without a key go to a partition with a leader, if
     /// there is one.
     fn partition_of(&mut self, queued: &QueuedRecord) -> i32 {
-        let partitions = self
-            .topic
-            .as_ref()
-            .map_or(&[][..], |topic| &topic.partitions);
+        let topic = self.topic.as_ref();
+        let partitions = topic.map_or(&[][..], |topic| &topic.partitions);
         if let Some(key) = &queued.record.key {
             return of_key(key, partitions.len()) as i32;
         }
-        let led = partitions
-            .iter()
-            .filter(|partition| partition.leader.is_some());
+        let led = partitions.iter().filter(|it| it.leader.is_some());
         let mut choice: Vec<i32> = led.map(|partition| partition.index).collect();
         if choice.is_empty() {
             choice = partitions.iter().map(|partition| partition.index).collect();

@@ -12,7 +12,6 @@ pub struct InputLines<R> {
 }
 
 impl<R: BufRead> InputLines<R> {
-    /// Creates a reader of lines.
     pub fn new(input: R) -> InputLines<R> {
         InputLines {
             input,

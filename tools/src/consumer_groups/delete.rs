@@ -6,15 +6,15 @@ use protocol::error::ErrorCode;
 use serde_json::{Value, json};
 
 use super::{ConsumerGroupsOptions, chosen_groups, print_error, topics};
-use crate::client::{ClientError, ClientTopicPartition, ClusterClient};
-use crate::failure::ToolError;
+use crate::client::{ClientError, ClientResult, ClientTopicPartition, ClusterClient};
+use crate::failure::{ToolError, ToolResult};
 
 /// Deletes groups, and prints the errors.
 pub fn delete_groups(
     client: &mut ClusterClient,
     options: &ConsumerGroupsOptions,
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
+) -> ToolResult {
     let mut deleted = Vec::new();
     let mut failed = Vec::new();
     for group in chosen_groups(client, options)? {
@@ -30,13 +30,10 @@ pub fn delete_groups(
         let deleted = deleted.iter().map(|group| (group, None));
         let failed = failed
             .iter()
-            .map(|(group, error)| (group, Some(error_text(error))));
+            .map(|(id, error)| (id, Some(error_text(error))));
         let rows = deleted.chain(failed);
-        let rows: Vec<Value> = rows
-            .map(|(group, error)| json!({"group": group, "error": error}))
-            .collect();
-        writeln!(out, "{}", json!(rows))?;
-        return Ok(());
+        let rows = rows.map(|(group, error)| json!({"group": group, "error": error}));
+        return Ok(writeln!(out, "{}", Value::from_iter(rows))?);
     }
     if failed.is_empty() {
         writeln!(
@@ -70,14 +67,14 @@ pub fn delete_offsets(
     client: &mut ClusterClient,
     options: &ConsumerGroupsOptions,
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
+) -> ToolResult {
     let [group] = &options.group[..] else {
         return Err(ToolError::message(
             "Found multiple arguments for option group, but you asked for only one",
         ));
     };
     let (mut partitions, without) = topics::parse(&options.topic)?;
-    let mut results: Vec<(ClientTopicPartition, Result<(), ClientError>)> = Vec::new();
+    let mut results: Vec<(ClientTopicPartition, ClientResult)> = Vec::new();
     for topic in without {
         match client.topic(&topic) {
             Ok(topic) => partitions.extend(topic.all_partitions()),
@@ -88,9 +85,7 @@ pub fn delete_offsets(
     partitions.dedup();
     let responses = client.delete_offsets(group, &partitions);
     let first_error = match &responses {
-        Ok(responses) => responses
-            .values()
-            .find_map(|response| response.as_ref().err()),
+        Ok(responses) => responses.values().find_map(|it| it.as_ref().err()),
         Err(error) => Some(error),
     };
     let errors = results.iter().filter_map(|(_, it)| it.as_ref().err());
@@ -118,8 +113,7 @@ pub fn delete_offsets(
                 "error": result.as_ref().err().map(error_text),
             })
         });
-        writeln!(out, "{}", json!(rows.collect::<Vec<Value>>()))?;
-        return Ok(());
+        return Ok(writeln!(out, "{}", Value::from_iter(rows))?);
     }
     write!(out, "\n{:30} {:15} {:15}", "TOPIC", "PARTITION", "STATUS")?;
     for (at, result) in results {
@@ -149,7 +143,7 @@ fn print_result(
     options: &ConsumerGroupsOptions,
     error: Option<&ClientError>,
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
+) -> ToolResult {
     let Some(error) = error else {
         writeln!(
             out,
@@ -177,6 +171,5 @@ fn print_result(
             code.map_or("UNKNOWN_SERVER_ERROR", ErrorCode::name)
         ),
     };
-    print_error(out, &text)?;
-    Ok(())
+    Ok(print_error(out, &text)?)
 }

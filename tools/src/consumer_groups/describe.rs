@@ -2,6 +2,7 @@
 //! of some tables start with a line break instead of ending with one.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::io::Write;
 
 use serde_json::{Value, json};
@@ -9,13 +10,13 @@ use serde_json::{Value, json};
 use super::{ConsumerGroupsOptions, chosen_groups, print_error};
 use crate::client::{
     ClientIsolationLevel, ClientTopicPartition, ClusterClient, ConsumerGroupDescription,
-    GroupCommittedOffset, GroupMemberDescription, OffsetSpec,
+    GroupMemberDescription, OffsetSpec,
 };
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::java_order::{map_order, partition_hash};
+use crate::join::join;
 use crate::note::note;
-
-const NOTHING: &str = "-";
+use crate::table::{NOTHING, or_nothing};
 
 /// A row of the table of offsets.
 struct GroupOffsetRow {
@@ -31,17 +32,15 @@ pub fn describe(
     client: &mut ClusterClient,
     options: &ConsumerGroupsOptions,
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
+) -> ToolResult {
     let mut ids = chosen_groups(client, options)?;
     ids.sort();
     let mut groups: Vec<ConsumerGroupDescription> = Vec::new();
     for id in &ids {
         match client.describe_group(id) {
             Err(error) if ids.len() > 1 => {
-                client.warn_lacking(
-                    &format!("Consumer group '{id}' cannot be described"),
-                    &error,
-                );
+                let what = format!("Consumer group '{id}' cannot be described");
+                client.warn_lacking(&what, &error);
             }
             group => groups.push(group?),
         }
@@ -85,7 +84,7 @@ fn has_rows(
     group: &ConsumerGroupDescription,
     rows: usize,
     out: &mut dyn Write,
-) -> Result<bool, ToolError> {
+) -> ToolResult<bool> {
     let id = &group.id;
     match group.state.as_str() {
         "Dead" => print_error(out, &format!("Consumer group '{id}' does not exist."))?,
@@ -101,13 +100,13 @@ fn has_rows(
 fn rows(
     client: &mut ClusterClient,
     group: &ConsumerGroupDescription,
-) -> Result<Vec<GroupOffsetRow>, ToolError> {
+) -> ToolResult<Vec<GroupOffsetRow>> {
     let committed = client.committed_offsets(&group.id, None)?;
     let mut members: Vec<&GroupMemberDescription> = group.members.iter().collect();
     members.retain(|member| !member.assignment.is_empty());
     members.sort_by_key(|member| std::cmp::Reverse(member.assignment.len()));
     let mut rows = Vec::new();
-    let mut unassigned: BTreeMap<ClientTopicPartition, GroupCommittedOffset> = committed.clone();
+    let mut unassigned = committed.clone();
     for member in members {
         let named = [&member.id, &member.host, &member.client_id].map(String::clone);
         unassigned.retain(|at, _| !member.assignment.contains(at));
@@ -122,24 +121,24 @@ fn rows(
 fn rows_of(
     client: &mut ClusterClient,
     partitions: &[ClientTopicPartition],
-    committed: &BTreeMap<ClientTopicPartition, GroupCommittedOffset>,
+    committed: &BTreeMap<ClientTopicPartition, i64>,
     member: &[String; 3],
-) -> Result<Vec<GroupOffsetRow>, ToolError> {
+) -> ToolResult<Vec<GroupOffsetRow>> {
     let mut sorted = partitions.to_vec();
     sorted.sort_by_key(|at| at.partition);
     let wanted = sorted.iter().map(|at| (at.clone(), OffsetSpec::Latest));
     let mut ends = client.list_offsets(&wanted.collect(), ClientIsolationLevel::ReadUncommitted)?;
     let mut rows = Vec::new();
-    for at in map_order(sorted, 16, partition_hash) {
+    for at in map_order(sorted, partition_hash) {
         let end = match ends.remove(&at) {
             Some(Err(error)) if error.is_temporary() => {
                 client.warn_lacking(&format!("The end of partition {at} is not known"), &error);
                 None
             }
-            end => end.transpose()?.map(|end| end.offset),
+            end => end.transpose()?,
         };
         rows.push(GroupOffsetRow {
-            current: committed.get(&at).map(|committed| committed.offset),
+            current: committed.get(&at).copied(),
             end,
             at,
             member: member.clone(),
@@ -158,7 +157,7 @@ fn print_offsets(
     group: &ConsumerGroupDescription,
     rows: &[GroupOffsetRow],
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
+) -> ToolResult {
     if !has_rows(group, rows.len(), out)? {
         return Ok(());
     }
@@ -168,150 +167,95 @@ fn print_offsets(
     let topic_width = widest(&|row| row.at.topic.chars().count());
     let id_width = widest(&|row| row.member[0].chars().count());
     let host_width = widest(&|row| row.member[1].chars().count());
-    let mut print = |cells: [&str; 9]| {
-        let [
-            id,
-            topic,
-            partition,
-            current,
-            end,
-            lag,
-            member,
-            host,
-            client,
-        ] = cells;
-        write!(
-            out,
-            "\n{id:group_width$} {topic:topic_width$} {partition:10} {current:15} {end:15} \
-             {lag:15} {member:id_width$} {host:host_width$} {client}"
-        )
-    };
-    print([
-        "GROUP",
-        "TOPIC",
-        "PARTITION",
-        "CURRENT-OFFSET",
-        "LOG-END-OFFSET",
-        "LAG",
-        "CONSUMER-ID",
-        "HOST",
-        "CLIENT-ID",
-    ])?;
-    let or_nothing = |number: Option<i64>| match number {
-        Some(number) => number.to_string(),
-        None => NOTHING.to_owned(),
-    };
+    let widths = [
+        group_width,
+        topic_width,
+        10,
+        15,
+        15,
+        15,
+        id_width,
+        host_width,
+        0,
+    ];
+    let heading =
+        "GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG CONSUMER-ID HOST CLIENT-ID";
+    write!(out, "\n{}", padded(heading.split(' '), &widths))?;
     for row in rows {
-        let [member, host, client] = &row.member;
-        print([
-            &group.id,
-            &row.at.topic,
-            &row.at.partition.to_string(),
-            &or_nothing(row.current),
-            &or_nothing(row.end),
-            &or_nothing(row.lag()),
-            member,
-            host,
-            client,
-        ])?;
+        let place = [&group.id, &row.at.topic, &row.at.partition.to_string()];
+        let offsets = [row.current, row.end, row.lag()].map(or_nothing);
+        let cells = place.into_iter().chain(&offsets).chain(&row.member);
+        write!(out, "\n{}", padded(cells, &widths))?;
     }
     Ok(())
+}
+
+/// Pads each cell to its width, and separates the cells by a blank.
+fn padded(cells: impl IntoIterator<Item = impl Display>, widths: &[usize]) -> String {
+    let cells = cells.into_iter().zip(widths);
+    join(cells.map(|(cell, width)| format!("{cell:width$}")), " ")
 }
 
 fn print_members(
     group: &ConsumerGroupDescription,
     verbose: bool,
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
-    let mut widths = [15; 5];
-    widths[2] = 17;
+) -> ToolResult {
+    const INSTANCE_COLUMN: usize = 2;
+    let mut widths = vec![15, 15, 17, 15, 15, 15];
     let mut has_instances = false;
     if has_rows(group, group.members.len(), out)? {
         for member in &group.members {
-            let instance = member.instance_id.as_deref().unwrap_or_default();
-            has_instances |= !instance.is_empty();
-            let cells = [
-                &group.id,
-                &member.id,
-                instance,
-                &member.host,
-                &member.client_id,
-            ];
+            let cells = member_cells(group, member);
+            has_instances |= !cells[INSTANCE_COLUMN].is_empty();
             for (width, cell) in widths.iter_mut().zip(cells) {
                 *width = (*width).max(cell.chars().count());
             }
         }
     }
+    if !has_instances {
+        widths.remove(INSTANCE_COLUMN);
+    }
     writeln!(out)?;
-    let mut print = |cells: [&str; 6], assignment: &str| {
-        let [id, member, instance, host, client, count] = cells;
-        let [
-            group_width,
-            member_width,
-            instance_width,
-            host_width,
-            client_width,
-        ] = widths;
-        write!(out, "{id:group_width$} {member:member_width$} ")?;
-        if has_instances {
-            write!(out, "{instance:instance_width$} ")?;
+    let mut print = |mut cells: Vec<String>, assignment: &str| {
+        if !has_instances {
+            cells.remove(INSTANCE_COLUMN);
         }
-        write!(out, "{host:host_width$} {client:client_width$} {count:15} ")?;
-        writeln!(out, "{}", if verbose { assignment } else { "" })
+        let assignment = if verbose { assignment } else { "" };
+        writeln!(out, "{} {assignment}", padded(cells, &widths))
     };
-    let head = [
-        "GROUP",
-        "CONSUMER-ID",
-        "GROUP-INSTANCE-ID",
-        "HOST",
-        "CLIENT-ID",
-        "#PARTITIONS",
-    ];
-    print(head, "ASSIGNMENT")?;
+    let heading = "GROUP CONSUMER-ID GROUP-INSTANCE-ID HOST CLIENT-ID #PARTITIONS";
+    print(heading.split(' ').map(String::from).collect(), "ASSIGNMENT")?;
     for member in &group.members {
-        let cells = [
-            &group.id,
-            &member.id,
-            member.instance_id.as_deref().unwrap_or_default(),
-            &member.host,
-            &member.client_id,
-            &member.assignment.len().to_string(),
-        ];
-        print(cells, &assignment_text(&member.assignment))?;
+        let assignment = assignment_text(&member.assignment);
+        print(member_cells(group, member), &assignment)?;
     }
     Ok(())
 }
 
-fn print_state(group: &ConsumerGroupDescription, out: &mut dyn Write) -> Result<(), ToolError> {
+fn member_cells(group: &ConsumerGroupDescription, member: &GroupMemberDescription) -> Vec<String> {
+    vec![
+        group.id.clone(),
+        member.id.clone(),
+        member.instance_id.clone().unwrap_or_default(),
+        member.host.clone(),
+        member.client_id.clone(),
+        member.assignment.len().to_string(),
+    ]
+}
+
+fn print_state(group: &ConsumerGroupDescription, out: &mut dyn Write) -> ToolResult {
     if !has_rows(group, 1, out)? {
         return Ok(());
     }
     let (id, address) = &group.coordinator;
     let coordinator = format!("{address}  ({id})");
-    let width = coordinator.chars().count().max(25);
-    for [group, coordinator, assignor, state, members] in [
-        [
-            "GROUP",
-            "COORDINATOR (ID)",
-            "ASSIGNMENT-STRATEGY",
-            "STATE",
-            "#MEMBERS",
-        ],
-        [
-            &group.id,
-            &coordinator,
-            &group.assignor,
-            &group.state,
-            &group.members.len().to_string(),
-        ],
-    ] {
-        write!(
-            out,
-            "\n{group:width$} {coordinator:25} {assignor:20} {state:15} {members}"
-        )?;
-    }
-    writeln!(out)?;
-    Ok(())
+    let widths = [coordinator.chars().count().max(25), 25, 20, 15, 0];
+    let heading = "GROUP,COORDINATOR (ID),ASSIGNMENT-STRATEGY,STATE,#MEMBERS";
+    let (assignor, members) = (&group.assignor, &group.members.len().to_string());
+    let cells = [&group.id, &coordinator, assignor, &group.state, members];
+    writeln!(out, "\n{}", padded(heading.split(','), &widths))?;
+    Ok(writeln!(out, "{}", padded(cells, &widths))?)
 }
 
 /// Formats the partitions of each topic, without its name: `(0,1), (2)`.
@@ -319,14 +263,10 @@ fn assignment_text(partitions: &[ClientTopicPartition]) -> String {
     if partitions.is_empty() {
         return NOTHING.to_owned();
     }
-    let topics = ClientTopicPartition::by_topic(partitions.iter().map(|at| (at, ())));
     let mut texts: Vec<String> = Vec::new();
-    for indexes in topics.into_values() {
+    for (_, indexes) in ClientTopicPartition::indexes_by_topic(partitions) {
         // Kafka's tool sorts them as strings.
-        let mut indexes: Vec<String> = indexes
-            .iter()
-            .map(|(index, ())| index.to_string())
-            .collect();
+        let mut indexes: Vec<String> = indexes.iter().map(i32::to_string).collect();
         indexes.sort();
         texts.push(format!("({})", indexes.join(",")));
     }
@@ -336,10 +276,8 @@ fn assignment_text(partitions: &[ClientTopicPartition]) -> String {
 
 fn offsets_json(group: &ConsumerGroupDescription, rows: &[GroupOffsetRow]) -> Value {
     let rows = rows.iter().map(|row| {
-        let [member, host, client] = row
-            .member
-            .each_ref()
-            .map(|text| Some(text.as_str()).filter(|text| *text != NOTHING));
+        let cells = row.member.each_ref();
+        let [member, host, client] = cells.map(|text| (text != NOTHING).then_some(text));
         json!({
             "topic": row.at.topic,
             "partition": row.at.partition,

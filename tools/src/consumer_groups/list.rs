@@ -2,11 +2,11 @@
 
 use std::io::Write;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::ConsumerGroupsOptions;
 use crate::client::ClusterClient;
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::java_order::{java_hash, map_order};
 
 const STATES: [&str; 7] = [
@@ -24,11 +24,11 @@ pub fn list(
     client: &mut ClusterClient,
     options: &ConsumerGroupsOptions,
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
+) -> ToolResult {
     let states = names(options.state.as_deref(), &STATES, "state list", "states")?;
     let types = names(options.kind.as_deref(), &TYPES, "types list", "types")?;
     let groups = client.list_groups(&states, &types)?;
-    let groups = map_order(groups, 16, |group| java_hash(&group.group_id));
+    let groups = map_order(groups, |group| java_hash(&group.group_id));
     let kind = |text: &str| known(text, &TYPES).unwrap_or("Unknown");
     let state = |text: &str| known(text, &STATES).unwrap_or("Unknown");
     if options.output.is_json() {
@@ -39,8 +39,7 @@ pub fn list(
                 "type": kind(&group.group_type),
             })
         });
-        writeln!(out, "{}", json!(rows.collect::<Vec<_>>()))?;
-        return Ok(());
+        return Ok(writeln!(out, "{}", Value::from_iter(rows))?);
     }
     let (with_type, with_state) = (options.kind.is_some(), options.state.is_some());
     if !with_type && !with_state {
@@ -63,11 +62,8 @@ pub fn list(
     };
     row("GROUP", "TYPE", "STATE")?;
     for group in groups {
-        row(
-            &group.group_id,
-            kind(&group.group_type),
-            state(&group.group_state),
-        )?;
+        let id = &group.group_id;
+        row(id, kind(&group.group_type), state(&group.group_state))?;
     }
     Ok(())
 }
@@ -78,18 +74,17 @@ fn names(
     all: &[&'static str],
     what: &str,
     plural: &str,
-) -> Result<Vec<String>, ToolError> {
+) -> ToolResult<Vec<String>> {
     let Some(list) = list.filter(|list| !list.is_empty()) else {
         return Ok(Vec::new());
     };
-    let name = |text: &str| {
-        known(text.trim(), all).map(str::to_owned).ok_or_else(|| {
-            ToolError::usage(format!(
-                "Invalid {what} '{list}'. Valid {plural} are: {}",
-                all.join(", ")
-            ))
-        })
+    let valid = all.join(", ");
+    let invalid = || {
+        ToolError::usage(format!(
+            "Invalid {what} '{list}'. Valid {plural} are: {valid}"
+        ))
     };
+    let name = |text: &str| Ok(known(text.trim(), all).ok_or_else(invalid)?.to_owned());
     list.split(',').map(name).collect()
 }
 

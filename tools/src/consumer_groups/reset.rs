@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
-use std::time::SystemTime;
 
 use serde_json::{Value, json};
 
 use super::reset_plan::{self, OffsetResetPlan};
 use super::{ConsumerGroupsOptions, chosen_groups, print_error, reset_time, topics};
 use crate::client::{ClientIsolationLevel, ClientTopicPartition, ClusterClient, OffsetSpec};
-use crate::failure::ToolError;
+use crate::clock::now_millis;
+use crate::failure::{ToolError, ToolResult};
 use crate::java_order::{map_order, partition_hash};
 use crate::note::note;
 
@@ -19,7 +19,7 @@ pub fn reset(
     client: &mut ClusterClient,
     options: &ConsumerGroupsOptions,
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
+) -> ToolResult {
     let mut plans: Vec<(String, Vec<(ClientTopicPartition, i64)>)> = Vec::new();
     let groups = chosen_groups(client, options)?;
     let is_only = groups.len() == 1;
@@ -47,7 +47,7 @@ fn reset_group(
     options: &ConsumerGroupsOptions,
     id: &str,
     out: &mut dyn Write,
-) -> Result<Vec<(ClientTopicPartition, i64)>, ToolError> {
+) -> ToolResult<Vec<(ClientTopicPartition, i64)>> {
     let group = client.describe_group(id)?;
     if !matches!(group.state.as_str(), "Empty" | "Dead") {
         let text = format!(
@@ -63,15 +63,13 @@ fn reset_group(
     if options.reset.execute {
         client.alter_offsets(id, &plan)?;
     }
-    Ok(map_order(plan.into_iter().collect(), 16, |(at, _)| {
-        partition_hash(at)
-    }))
+    Ok(map_order(plan, |(at, _)| partition_hash(at)))
 }
 
 /// The new offsets of each group, in the order in which Kafka's tool prints them.
 type OffsetResetPlans = [(String, Vec<(ClientTopicPartition, i64)>)];
 
-fn print_json(plans: &OffsetResetPlans, out: &mut dyn Write) -> Result<(), ToolError> {
+fn print_json(plans: &OffsetResetPlans, out: &mut dyn Write) -> ToolResult {
     let rows = plans.iter().flat_map(|(group, plan)| {
         plan.iter().map(move |(at, offset)| {
             json!({
@@ -82,15 +80,14 @@ fn print_json(plans: &OffsetResetPlans, out: &mut dyn Write) -> Result<(), ToolE
             })
         })
     });
-    writeln!(out, "{}", json!(rows.collect::<Vec<Value>>()))?;
-    Ok(())
+    Ok(writeln!(out, "{}", Value::from_iter(rows))?)
 }
 
 fn print_csv(
     plans: &OffsetResetPlans,
     options: &ConsumerGroupsOptions,
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
+) -> ToolResult {
     let with_groups = options.group.len() != 1;
     for (group, plan) in plans {
         for (at, offset) in plan {
@@ -103,26 +100,14 @@ fn print_csv(
 }
 
 /// Prints the table. Like Kafka's tool, it has a line break before the heading and no others.
-fn print_table(plans: &OffsetResetPlans, out: &mut dyn Write) -> Result<(), ToolError> {
-    let mut print = |group: &str, topic: &str, partition: &str, offset: &str| {
-        write!(out, "{group:30} {topic:30} {partition:10} {offset:15}")
-    };
+fn print_table(plans: &OffsetResetPlans, out: &mut dyn Write) -> ToolResult {
     if !plans.is_empty() {
-        print(
-            "\nGROUP                         ",
-            "TOPIC",
-            "PARTITION",
-            "NEW-OFFSET",
-        )?;
+        write!(out, "\n{:30} {:30} ", "GROUP", "TOPIC")?;
+        write!(out, "{:10} {:15}", "PARTITION", "NEW-OFFSET")?;
     }
     for (group, plan) in plans {
-        for (at, offset) in plan {
-            print(
-                group,
-                &at.topic,
-                &at.partition.to_string(),
-                &offset.to_string(),
-            )?;
+        for (ClientTopicPartition { topic, partition }, offset) in plan {
+            write!(out, "{group:30} {topic:30} {partition:<10} {offset:<15}")?;
         }
     }
     Ok(())
@@ -133,7 +118,7 @@ fn scope(
     client: &mut ClusterClient,
     options: &ConsumerGroupsOptions,
     group: &str,
-) -> Result<BTreeSet<ClientTopicPartition>, ToolError> {
+) -> ToolResult<BTreeSet<ClientTopicPartition>> {
     if options.all_topics {
         let committed = client.committed_offsets(group, None)?;
         Ok(committed.into_keys().collect())
@@ -155,7 +140,7 @@ fn plan(
     group: &str,
     partitions: BTreeSet<ClientTopicPartition>,
     out: &mut dyn Write,
-) -> Result<OffsetResetPlan, ToolError> {
+) -> ToolResult<OffsetResetPlan> {
     let reset = &options.reset;
     if let Some(offset) = reset.to_offset {
         let wanted = partitions.into_iter().map(|at| (at, offset));
@@ -174,16 +159,14 @@ fn plan(
                      offset"
                 )));
             };
-            wanted.insert(at, committed.offset.saturating_add(shift));
+            wanted.insert(at, committed.saturating_add(shift));
         }
         within_logs(client, wanted)
     } else if let Some(text) = &reset.to_datetime {
         let timestamp = reset_time::datetime(text)?;
         at_time(client, &partitions, timestamp, out)
     } else if let Some(text) = &reset.by_duration {
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-        let now = now.map_or(0, |since| since.as_millis() as i64);
-        let timestamp = now.saturating_sub(reset_time::duration_millis(text)?);
+        let timestamp = now_millis().saturating_sub(reset_time::duration_millis(text)?);
         at_time(client, &partitions, timestamp, out)
     } else if let Some(path) = &reset.from_file {
         let only_group = match &options.group[..] {
@@ -203,7 +186,7 @@ fn plan(
         let mut plan = offsets(client, &without.cloned().collect(), OffsetSpec::Latest)?;
         for at in partitions {
             if let Some(committed) = committed.get(&at) {
-                plan.insert(at, committed.offset);
+                plan.insert(at, *committed);
             }
         }
         Ok(plan)
@@ -216,7 +199,7 @@ fn offsets(
     client: &mut ClusterClient,
     partitions: &BTreeSet<ClientTopicPartition>,
     spec: OffsetSpec,
-) -> Result<OffsetResetPlan, ToolError> {
+) -> ToolResult<OffsetResetPlan> {
     let wanted = partitions.iter().map(|at| (at.clone(), spec)).collect();
     let found = client.list_offsets(&wanted, ClientIsolationLevel::ReadUncommitted)?;
     let is_only = found.len() == 1;
@@ -224,13 +207,11 @@ fn offsets(
     for (at, found) in found {
         match found {
             Err(error) if !is_only && error.is_unavailable() => {
-                client.warn_lacking(
-                    &format!("The offset of partition {at} is not reset"),
-                    &error,
-                );
+                let what = format!("The offset of partition {at} is not reset");
+                client.warn_lacking(&what, &error);
             }
             found => {
-                plan.insert(at, found?.offset);
+                plan.insert(at, found?);
             }
         }
     }
@@ -244,16 +225,11 @@ fn at_time(
     partitions: &BTreeSet<ClientTopicPartition>,
     timestamp: i64,
     out: &mut dyn Write,
-) -> Result<OffsetResetPlan, ToolError> {
+) -> ToolResult<OffsetResetPlan> {
     let mut plan = offsets(client, partitions, OffsetSpec::Timestamp(timestamp))?;
     let without = plan.iter().filter(|(_, offset)| **offset == -1);
     let without: BTreeSet<ClientTopicPartition> = without.map(|(at, _)| at.clone()).collect();
-    let ordered = map_order(
-        without.iter().collect(),
-        16,
-        |at: &&ClientTopicPartition| partition_hash(at),
-    );
-    for at in ordered {
+    for at in map_order(&without, |at| partition_hash(at)) {
         writeln!(
             out,
             "\nWarn: Partition {} from topic {} is empty. Falling back to latest known offset.",
@@ -266,10 +242,7 @@ fn at_time(
 }
 
 /// Limits offsets to those in the logs, with a warning.
-fn within_logs(
-    client: &mut ClusterClient,
-    wanted: OffsetResetPlan,
-) -> Result<OffsetResetPlan, ToolError> {
+fn within_logs(client: &mut ClusterClient, wanted: OffsetResetPlan) -> ToolResult<OffsetResetPlan> {
     let partitions: BTreeSet<ClientTopicPartition> = wanted.keys().cloned().collect();
     let first = offsets(client, &partitions, OffsetSpec::Earliest)?;
     let ends = offsets(client, &first.keys().cloned().collect(), OffsetSpec::Latest)?;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::client::ClientTopicPartition;
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::input_file;
 
 /// The new offset of each partition.
@@ -15,14 +15,11 @@ pub type OffsetResetPlan = BTreeMap<ClientTopicPartition, i64>;
 pub fn read(
     path: &Path,
     only_group: Option<&str>,
-) -> Result<BTreeMap<String, OffsetResetPlan>, ToolError> {
+) -> ToolResult<BTreeMap<String, OffsetResetPlan>> {
     parse(&input_file::text(path)?, only_group)
 }
 
-fn parse(
-    text: &str,
-    only_group: Option<&str>,
-) -> Result<BTreeMap<String, OffsetResetPlan>, ToolError> {
+fn parse(text: &str, only_group: Option<&str>) -> ToolResult<BTreeMap<String, OffsetResetPlan>> {
     let mut plans: BTreeMap<String, OffsetResetPlan> = BTreeMap::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {
         let wrong = || ToolError::message(format!("This line is not part of a reset plan: {line}"));
@@ -64,9 +61,7 @@ fn cells(line: &str) -> Vec<String> {
     });
     let cell = |text: &str| {
         let text = text.trim();
-        let quoted = text
-            .strip_prefix('"')
-            .and_then(|text| text.strip_suffix('"'));
+        let quoted = text.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
         quoted.map_or(text.to_owned(), |quoted| quoted.replace("\"\"", "\""))
     };
     cells.map(cell).collect()

@@ -3,12 +3,12 @@
 use chrono::NaiveDate;
 use regex::Regex;
 
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 
 /// Parses a time to milliseconds since 1970. A time without a zone is UTC. As in Kafka's tool, text
 /// after the time is ignored, and digits after the seconds are a number of milliseconds: `.5` is 5
 /// ms.
-pub fn datetime(text: &str) -> Result<i64, ToolError> {
+pub fn datetime(text: &str) -> ToolResult<i64> {
     let Some((_, time)) = text.split_once('T').filter(|(_, time)| !time.is_empty()) else {
         return Err(ToolError::message(
             "java.text.ParseException: Error parsing timestamp. It does not contain a 'T' according to ISO8601 format",
@@ -50,7 +50,7 @@ pub fn datetime(text: &str) -> Result<i64, ToolError> {
 
 /// Parses ISO 8601's `PnDTnHnMn.nS` to milliseconds. Each number and the whole duration may have a
 /// sign.
-pub fn duration_millis(text: &str) -> Result<i64, ToolError> {
+pub fn duration_millis(text: &str) -> ToolResult<i64> {
     let wrong = || ToolError::message("Text cannot be parsed to a Duration".to_owned());
     let pattern = r"(?i)^([-+]?)P(?:([-+]?\d+)D)?(T(?:([-+]?\d+)H)?(?:([-+]?\d+)M)?(?:([-+]?\d+(?:[.,]\d{0,9})?)S)?)?$";
     let pattern = Regex::new(pattern).expect("it is a regular expression");
@@ -69,11 +69,8 @@ pub fn duration_millis(text: &str) -> Result<i64, ToolError> {
         }
     }
     if let Some(seconds) = parts.get(6) {
-        let seconds: f64 = seconds
-            .as_str()
-            .replace(',', ".")
-            .parse()
-            .map_err(|_| wrong())?;
+        let seconds = seconds.as_str().replace(',', ".");
+        let seconds: f64 = seconds.parse().map_err(|_| wrong())?;
         millis = millis.saturating_add((seconds * 1000.0) as i64);
     }
     Ok(if &parts[1] == "-" { -millis } else { millis })

@@ -1,10 +1,10 @@
 //! Parses `--topic`: `topic` selects all partitions, `topic:0,1,2` some of them.
 
 use crate::client::{ClientTopicPartition, ClusterClient};
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 
 /// Returns the listed partitions, and the topics of which all partitions are selected.
-pub fn parse(arguments: &[String]) -> Result<(Vec<ClientTopicPartition>, Vec<String>), ToolError> {
+pub fn parse(arguments: &[String]) -> ToolResult<(Vec<ClientTopicPartition>, Vec<String>)> {
     let mut partitions = Vec::new();
     let mut topics = Vec::new();
     for argument in arguments {
@@ -33,7 +33,7 @@ pub fn parse(arguments: &[String]) -> Result<(Vec<ClientTopicPartition>, Vec<Str
 pub fn partitions(
     client: &mut ClusterClient,
     arguments: &[String],
-) -> Result<Vec<ClientTopicPartition>, ToolError> {
+) -> ToolResult<Vec<ClientTopicPartition>> {
     let (mut partitions, topics) = parse(arguments)?;
     for topic in topics {
         partitions.extend(client.topic(&topic)?.all_partitions());

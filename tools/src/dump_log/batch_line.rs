@@ -4,7 +4,7 @@ use std::io::Write;
 
 use protocol::batch::{BatchAttributes, BatchHeader, BatchView, TimestampType};
 
-use super::fatal_error::FatalDumpError;
+use super::fatal_error::{DumpResult, FatalDumpError};
 use super::legacy_messages;
 use super::segment_file::UndecodedBatch;
 
@@ -15,10 +15,7 @@ const MAGIC_BATCH: i8 = 2;
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
 /// Prints the line of a batch, and returns the data for the lines of its records.
-pub fn print(
-    batch: &UndecodedBatch,
-    out: &mut dyn Write,
-) -> Result<DumpedBatchFormat, FatalDumpError> {
+pub fn print(batch: &UndecodedBatch, out: &mut dyn Write) -> DumpResult<DumpedBatchFormat> {
     let size = batch.bytes.len();
     if batch.magic < MAGIC_BATCH {
         let message = legacy_messages::DumpedLegacyMessage::parse(&batch.bytes)?;
@@ -77,32 +74,24 @@ pub fn print(
 /// The data of a batch that the lines of its records need.
 pub enum DumpedBatchFormat {
     /// A message of a format before Kafka 0.11.
-    Legacy {
-        /// The printed name of the timestamp type.
-        timestamp_type: &'static str,
-    },
+    Legacy { timestamp_type: &'static str },
     /// A record batch of magic 2.
     Batch {
-        /// The printed name of the timestamp type.
         timestamp_type: &'static str,
         header: Box<BatchHeader>,
     },
 }
 
-/// Parses the header of a batch.
-pub fn header(batch: &UndecodedBatch) -> Result<BatchHeader, FatalDumpError> {
-    BatchHeader::parse(&batch.bytes)
-        .map_err(|error| FatalDumpError::corrupt_record(error.to_string()))
+pub fn header(batch: &UndecodedBatch) -> DumpResult<BatchHeader> {
+    BatchHeader::parse(&batch.bytes).map_err(FatalDumpError::corrupt_record)
 }
 
-/// Returns a view of the batch.
-pub fn view(batch: &UndecodedBatch) -> Result<BatchView<'_>, FatalDumpError> {
-    BatchView::first_of(&batch.bytes)
-        .map_err(|error| FatalDumpError::corrupt_record(error.to_string()))
+pub fn view(batch: &UndecodedBatch) -> DumpResult<BatchView<'_>> {
+    BatchView::first_of(&batch.bytes).map_err(FatalDumpError::corrupt_record)
 }
 
 /// Returns the last offset of a batch of any format.
-pub fn last_offset(batch: &UndecodedBatch) -> Result<i64, FatalDumpError> {
+pub fn last_offset(batch: &UndecodedBatch) -> DumpResult<i64> {
     match batch.magic < MAGIC_BATCH {
         true => Ok(legacy_messages::DumpedLegacyMessage::parse(&batch.bytes)?.offset),
         false => Ok(header(batch)?.last_offset().0),
@@ -117,12 +106,8 @@ pub fn timestamp_type_name(kind: TimestampType) -> &'static str {
     }
 }
 
-fn codec_name(attributes: BatchAttributes) -> Result<&'static str, FatalDumpError> {
+fn codec_name(attributes: BatchAttributes) -> DumpResult<&'static str> {
     let id = usize::from(attributes.0.unsigned_abs() & 7);
-    CODECS.get(id).copied().ok_or_else(|| {
-        FatalDumpError::new(
-            "java.lang.IllegalArgumentException",
-            format!("Unknown compression type id: {id}"),
-        )
-    })
+    let unknown = || FatalDumpError::illegal_argument(format!("Unknown compression type id: {id}"));
+    CODECS.get(id).copied().ok_or_else(unknown)
 }

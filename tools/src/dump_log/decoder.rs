@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use super::fatal_error::FatalDumpError;
+use super::fatal_error::{DumpResult, FatalDumpError};
 use super::{group_decoder, metadata_decoder, transaction_decoder};
 
 /// The fields of a record that decoders need.
@@ -26,9 +26,7 @@ pub struct DecodedKeyAndPayload {
 pub enum RecordDecoder {
     /// Separate decoders for keys and values.
     Plain {
-        /// The decoder of keys.
         key: BuiltInDecoder,
-        /// The decoder of values.
         value: BuiltInDecoder,
     },
     /// The records of `__consumer_offsets`.
@@ -53,7 +51,7 @@ pub enum BuiltInDecoder {
 }
 
 /// Returns the decoder for a Java class, by its current or deprecated name.
-pub fn by_class(class: &str, out: &mut dyn Write) -> Result<BuiltInDecoder, FatalDumpError> {
+pub fn by_class(class: &str, out: &mut dyn Write) -> DumpResult<BuiltInDecoder> {
     let known = [
         ("StringDecoder", BuiltInDecoder::Text),
         ("IntegerDecoder", BuiltInDecoder::Integer),
@@ -72,15 +70,13 @@ pub fn by_class(class: &str, out: &mut dyn Write) -> Result<BuiltInDecoder, Fata
             return Ok(plain);
         }
     }
-    Err(FatalDumpError::new(
-        "java.lang.ClassNotFoundException",
-        class,
-    ))
+    let exception = "java.lang.ClassNotFoundException";
+    Err(FatalDumpError::new(exception, class))
 }
 
 impl BuiltInDecoder {
-    fn decode(self, bytes: &[u8]) -> Result<String, FatalDumpError> {
-        let underflow = || FatalDumpError::bare("java.nio.BufferUnderflowException");
+    fn decode(self, bytes: &[u8]) -> DumpResult<String> {
+        let underflow = FatalDumpError::buffer_underflow;
         match self {
             Self::Text => Ok(String::from_utf8_lossy(bytes).into_owned()),
             Self::Integer => {
@@ -97,11 +93,7 @@ impl BuiltInDecoder {
 }
 
 impl RecordDecoder {
-    /// Formats the content of a record.
-    pub fn decode(
-        &self,
-        record: &RecordToDecode<'_>,
-    ) -> Result<DecodedKeyAndPayload, FatalDumpError> {
+    pub fn decode(&self, record: &RecordToDecode<'_>) -> DumpResult<DecodedKeyAndPayload> {
         match self {
             Self::Plain { key, value } => Ok(DecodedKeyAndPayload {
                 key: record.key.map(|bytes| key.decode(bytes)).transpose()?,

@@ -5,6 +5,8 @@ use std::fmt;
 use std::io;
 use std::path::Path;
 
+pub type DumpResult<T = ()> = Result<T, FatalDumpError>;
+
 /// An error that ends the tool.
 #[derive(Debug, PartialEq, Eq)]
 pub struct FatalDumpError {
@@ -16,11 +18,10 @@ pub struct FatalDumpError {
 
 impl FatalDumpError {
     /// Creates an error with the class and message of an exception.
-    pub fn new(class: &'static str, message: impl Into<String>) -> Self {
+    pub fn new(class: &'static str, message: impl ToString) -> Self {
         Self {
-            class,
-            message: Some(message.into()),
-            is_broken_pipe: false,
+            message: Some(message.to_string()),
+            ..Self::bare(class)
         }
     }
 
@@ -35,33 +36,41 @@ impl FatalDumpError {
 
     /// Creates the error for a file that cannot be opened or read.
     pub fn file(path: &Path, error: &io::Error) -> Self {
-        match error.kind() {
-            io::ErrorKind::NotFound => Self::new(
-                "java.nio.file.NoSuchFileException",
-                path.display().to_string(),
-            ),
-            io::ErrorKind::PermissionDenied => Self::new(
-                "java.nio.file.AccessDeniedException",
-                path.display().to_string(),
-            ),
-            _ => Self::new(
-                "java.io.IOException",
-                format!("{}: {error}", path.display()),
-            ),
-        }
+        let path = path.display();
+        let class = match error.kind() {
+            io::ErrorKind::NotFound => "java.nio.file.NoSuchFileException",
+            io::ErrorKind::PermissionDenied => "java.nio.file.AccessDeniedException",
+            _ => return Self::new("java.io.IOException", format!("{path}: {error}")),
+        };
+        Self::new(class, path)
     }
 
     /// Creates the error for records that do not match their batch.
-    pub fn invalid_record(message: impl Into<String>) -> Self {
+    pub fn invalid_record(message: impl ToString) -> Self {
         Self::new("org.apache.kafka.common.InvalidRecordException", message)
     }
 
     /// Creates the error for a malformed batch.
-    pub fn corrupt_record(message: impl Into<String>) -> Self {
-        Self::new(
-            "org.apache.kafka.common.errors.CorruptRecordException",
-            message,
-        )
+    pub fn corrupt_record(message: impl ToString) -> Self {
+        let class = "org.apache.kafka.common.errors.CorruptRecordException";
+        Self::new(class, message)
+    }
+
+    pub fn corrupt_index(message: String) -> Self {
+        let class = "org.apache.kafka.storage.internals.log.CorruptIndexException";
+        Self::new(class, message)
+    }
+
+    pub fn illegal_argument(message: String) -> Self {
+        Self::new("java.lang.IllegalArgumentException", message)
+    }
+
+    pub fn runtime(message: impl ToString) -> Self {
+        Self::new("java.lang.RuntimeException", message)
+    }
+
+    pub fn buffer_underflow() -> Self {
+        Self::bare("java.nio.BufferUnderflowException")
     }
 }
 
@@ -80,7 +89,7 @@ impl From<io::Error> for FatalDumpError {
     fn from(error: io::Error) -> Self {
         Self {
             is_broken_pipe: error.kind() == io::ErrorKind::BrokenPipe,
-            ..Self::new("java.io.IOException", error.to_string())
+            ..Self::new("java.io.IOException", error)
         }
     }
 }

@@ -1,73 +1,48 @@
 //! Formats the records of `__consumer_offsets`.
 
 use super::decoder::{DecodedKeyAndPayload, RecordToDecode};
-use super::fatal_error::FatalDumpError;
+use super::fatal_error::{DumpResult, FatalDumpError};
 use super::json::{OrderedJsonValue, message_json};
 
-/// The schemas of key and value, indexed by the version at the start of the key.
-const SCHEMAS: [(&str, &str); 9] = [
-    ("OffsetCommitKey", "OffsetCommitValue"),
-    ("OffsetCommitKey", "OffsetCommitValue"),
-    ("GroupMetadataKey", "GroupMetadataValue"),
-    ("ConsumerGroupMetadataKey", "ConsumerGroupMetadataValue"),
-    (
-        "ConsumerGroupPartitionMetadataKey",
-        "ConsumerGroupPartitionMetadataValue",
-    ),
-    (
-        "ConsumerGroupMemberMetadataKey",
-        "ConsumerGroupMemberMetadataValue",
-    ),
-    (
-        "ConsumerGroupTargetAssignmentMetadataKey",
-        "ConsumerGroupTargetAssignmentMetadataValue",
-    ),
-    (
-        "ConsumerGroupTargetAssignmentMemberKey",
-        "ConsumerGroupTargetAssignmentMemberValue",
-    ),
-    (
-        "ConsumerGroupCurrentMemberAssignmentKey",
-        "ConsumerGroupCurrentMemberAssignmentValue",
-    ),
+/// The schemas of key and value without the suffixes `Key` and `Value`, indexed by the version at the
+/// start of the key.
+const SCHEMAS: [&str; 9] = [
+    "OffsetCommit",
+    "OffsetCommit",
+    "GroupMetadata",
+    "ConsumerGroupMetadata",
+    "ConsumerGroupPartitionMetadata",
+    "ConsumerGroupMemberMetadata",
+    "ConsumerGroupTargetAssignmentMetadata",
+    "ConsumerGroupTargetAssignmentMember",
+    "ConsumerGroupCurrentMemberAssignment",
 ];
 
 /// The protocol type whose subscriptions and assignments are decoded.
 const CONSUMER_PROTOCOL: &str = "consumer";
 
 /// Formats key and value as JSON, or the reason why they cannot be decoded.
-pub fn decode(record: &RecordToDecode<'_>) -> Result<DecodedKeyAndPayload, FatalDumpError> {
+pub fn decode(record: &RecordToDecode<'_>) -> DumpResult<DecodedKeyAndPayload> {
+    let offset = record.offset;
     let Some(key) = record.key else {
-        return Err(FatalDumpError::new(
-            "java.lang.RuntimeException",
-            format!(
-                "Failed to decode message at offset {} using offset topic decoder \
-                 (message had a missing key)",
-                record.offset
-            ),
-        ));
+        return Err(FatalDumpError::runtime(format!(
+            "Failed to decode message at offset {offset} using offset topic decoder \
+             (message had a missing key)"
+        )));
     };
-    Ok(match texts(key, record.value) {
-        Ok((key, payload)) => DecodedKeyAndPayload {
-            key: Some(key),
-            payload: Some(payload),
-        },
-        Err(GroupRecordDecodeError::UnknownType(kind)) => only_key(format!(
-            "Unknown record type {kind} at offset {}, skipping.",
-            record.offset
-        )),
-        Err(GroupRecordDecodeError::Malformed(reason)) => only_key(format!(
-            "Error at offset {}, skipping. {reason}",
-            record.offset
-        )),
-    })
-}
-
-fn only_key(key: String) -> DecodedKeyAndPayload {
-    DecodedKeyAndPayload {
-        key: Some(key),
-        payload: None,
-    }
+    let (key, payload) = match texts(key, record.value) {
+        Ok((key, payload)) => (key, Some(payload)),
+        Err(GroupRecordDecodeError::UnknownType(kind)) => {
+            let key = format!("Unknown record type {kind} at offset {offset}, skipping.");
+            (key, None)
+        }
+        Err(GroupRecordDecodeError::Malformed(reason)) => (
+            format!("Error at offset {offset}, skipping. {reason}"),
+            None,
+        ),
+    };
+    let key = Some(key);
+    Ok(DecodedKeyAndPayload { key, payload })
 }
 
 enum GroupRecordDecodeError {
@@ -77,10 +52,9 @@ enum GroupRecordDecodeError {
 
 fn texts(key: &[u8], value: Option<&[u8]>) -> Result<(String, String), GroupRecordDecodeError> {
     let (kind, key) = versioned(key, "key")?;
-    let at = usize::try_from(kind).ok().filter(|at| *at < SCHEMAS.len());
-    let (key_schema, value_schema) =
-        SCHEMAS[at.ok_or(GroupRecordDecodeError::UnknownType(kind))?];
-    let key = read(key_schema, key, kind, "key")?;
+    let schema = usize::try_from(kind).ok().and_then(|at| SCHEMAS.get(at));
+    let schema = *schema.ok_or(GroupRecordDecodeError::UnknownType(kind))?;
+    let key = read(&format!("{schema}Key"), key, kind, "key")?;
     let key = OrderedJsonValue::object([
         ("type", OrderedJsonValue::Text(kind.to_string())),
         ("data", key),
@@ -89,8 +63,8 @@ fn texts(key: &[u8], value: Option<&[u8]>) -> Result<(String, String), GroupReco
         return Ok((key.to_string(), "<DELETE>".into()));
     };
     let (version, value) = versioned(value, "value")?;
-    let mut value = read(value_schema, value, version, "value")?;
-    if value_schema == "GroupMetadataValue" {
+    let mut value = read(&format!("{schema}Value"), value, version, "value")?;
+    if schema == "GroupMetadata" {
         decode_members(&mut value);
     }
     let value = OrderedJsonValue::object([
@@ -138,16 +112,11 @@ fn decode_members(group: &mut OrderedJsonValue) {
 
 /// Decodes a field of a member. Malformed fields remain bytes.
 fn decode_field(member: &mut OrderedJsonValue, field: &str, schema: &str) {
-    let Some(value) = member.member(field) else {
-        return;
-    };
-    let OrderedJsonValue::Bytes(bytes) = value else {
-        return;
-    };
-    let Some((version, rest)) = bytes.split_first_chunk() else {
-        return;
-    };
-    if let Ok(json) = message_json(schema, rest, i16::from_be_bytes(*version)) {
+    if let Some(value) = member.member(field)
+        && let OrderedJsonValue::Bytes(bytes) = value
+        && let Some((version, rest)) = bytes.split_first_chunk()
+        && let Ok(json) = message_json(schema, rest, i16::from_be_bytes(*version))
+    {
         *value = json;
     }
 }

@@ -24,23 +24,16 @@ pub enum OrderedJsonValue {
 
 impl OrderedJsonValue {
     pub fn object<const N: usize>(members: [(&str, OrderedJsonValue); N]) -> Self {
-        Self::Object(
-            members
-                .into_iter()
-                .map(|(name, value)| (name.to_owned(), value))
-                .collect(),
-        )
+        Self::Object(members.map(|(name, value)| (name.to_owned(), value)).into())
     }
 
     /// Returns a member of an object.
     pub fn member(&mut self, name: &str) -> Option<&mut OrderedJsonValue> {
-        match self {
-            Self::Object(members) => members
-                .iter_mut()
-                .find(|(other, _)| other == name)
-                .map(|(_, value)| value),
-            _ => None,
-        }
+        let Self::Object(members) = self else {
+            return None;
+        };
+        let member = members.iter_mut().find(|(other, _)| other == name);
+        member.map(|(_, value)| value)
     }
 }
 
@@ -61,10 +54,9 @@ pub fn read_message(
     }
     let flexible = message.flexible.contains(&version);
     let mut input = Decoder::new(bytes);
-    input.set_layout(if flexible {
-        Layout::Flexible
-    } else {
-        Layout::Fixed
+    input.set_layout(match flexible {
+        true => Layout::Flexible,
+        false => Layout::Fixed,
     });
     let mut reader = RecordJsonReader {
         input,
@@ -90,8 +82,7 @@ struct RecordJsonReader<'a> {
 impl RecordJsonReader<'_> {
     /// After an error, the decoder returns default values, and the caller discards the result.
     fn read_struct(&mut self, name: &str) -> OrderedJsonValue {
-        let message = self.message;
-        let fields = message.structs.get(name).expect("a struct of the message");
+        let fields = self.message.fields_of(name);
         let mut values: Vec<Option<OrderedJsonValue>> = Vec::with_capacity(fields.len());
         for field in fields {
             let is_plain = field.plain.contains(&self.version);
@@ -107,10 +98,8 @@ impl RecordJsonReader<'_> {
                 None => self.input.skip_tag(&tags),
             }
         }
-        let members = fields
-            .iter()
-            .zip(values)
-            .filter_map(|(field, value)| Some((field.json_name.clone(), value?)));
+        let members = fields.iter().zip(values);
+        let members = members.filter_map(|(field, value)| Some((field.json_name.clone(), value?)));
         OrderedJsonValue::Object(members.collect())
     }
 
@@ -201,14 +190,8 @@ impl RecordJsonReader<'_> {
             LayoutFieldType::Bytes => OrderedJsonValue::Bytes(Vec::new()),
             LayoutFieldType::Array(_) => OrderedJsonValue::Array(Vec::new()),
             LayoutFieldType::Struct(name) => {
-                let fields = self
-                    .message
-                    .structs
-                    .get(name)
-                    .expect("a struct of the message");
-                let plain = fields
-                    .iter()
-                    .filter(|field| field.plain.contains(&self.version));
+                let fields = self.message.fields_of(name).iter();
+                let plain = fields.filter(|field| field.plain.contains(&self.version));
                 let members = plain.map(|field| (field.json_name.clone(), self.default_of(field)));
                 OrderedJsonValue::Object(members.collect())
             }

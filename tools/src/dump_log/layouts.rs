@@ -16,7 +16,6 @@ pub struct InternalRecordLayout {
     pub name: &'static str,
     /// Its type, if it is a metadata record.
     pub key: Option<i16>,
-    /// The supported versions.
     pub versions: RangeInclusive<i16>,
     /// The flexible versions, which have tagged fields and compact lengths.
     pub flexible: RangeInclusive<i16>,
@@ -24,7 +23,6 @@ pub struct InternalRecordLayout {
     pub structs: HashMap<&'static str, Vec<LayoutField>>,
 }
 
-/// A field of a struct.
 pub struct LayoutField {
     /// Its name in JSON.
     pub json_name: String,
@@ -39,7 +37,6 @@ pub struct LayoutField {
     pub default: Option<&'static str>,
 }
 
-/// The type of a field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LayoutFieldType {
     /// One byte, 0 or 1.
@@ -62,9 +59,14 @@ pub enum LayoutFieldType {
     Array(Box<LayoutFieldType>),
 }
 
+impl InternalRecordLayout {
+    pub fn fields_of(&self, name: &str) -> &[LayoutField] {
+        self.structs.get(name).expect("a struct of the message")
+    }
+}
+
 static MESSAGES: LazyLock<Vec<InternalRecordLayout>> = LazyLock::new(parse);
 
-/// Returns the schema with this name.
 pub fn by_name(name: &str) -> Option<&'static InternalRecordLayout> {
     MESSAGES.iter().find(|message| message.name == name)
 }
@@ -85,15 +87,12 @@ fn parse() -> Vec<InternalRecordLayout> {
                 last(&mut messages).structs.insert(name, Vec::new());
             }
             [kind @ ("metadata" | "data"), name, key, versions, flexible] => {
-                let key = key.parse().ok().filter(|_| kind == "metadata");
-                let (versions, flexible) = (span(versions), span(flexible));
-                let structs = HashMap::new();
                 messages.push(InternalRecordLayout {
                     name,
-                    key,
-                    versions,
-                    flexible,
-                    structs,
+                    key: key.parse().ok().filter(|_| kind == "metadata"),
+                    versions: span(versions),
+                    flexible: span(flexible),
+                    structs: HashMap::new(),
                 });
             }
             [name, kind, plain, ref more @ ..] => {
@@ -111,12 +110,7 @@ fn last(messages: &mut [InternalRecordLayout]) -> &mut InternalRecordLayout {
     messages.last_mut().expect("a struct follows its message")
 }
 
-fn parse_field(
-    name: &str,
-    kind: &'static str,
-    plain: &'static str,
-    more: &[&'static str],
-) -> LayoutField {
+fn parse_field(name: &str, kind: &'static str, plain: &str, more: &[&'static str]) -> LayoutField {
     let mut field = LayoutField {
         json_name: json_name(name),
         kind: parse_kind(kind),

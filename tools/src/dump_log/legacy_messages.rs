@@ -8,7 +8,7 @@ use protocol::batch::{BatchAttributes, Compression, TimestampType};
 use protocol::legacy_record_set;
 use protocol::{checksum, compression};
 
-use super::fatal_error::FatalDumpError;
+use super::fatal_error::{DumpResult, FatalDumpError};
 
 /// The size of the fields before the message, offset and size.
 const OVERHEAD: usize = 12;
@@ -39,21 +39,16 @@ pub struct DumpedLegacyMessage<'a> {
 struct LegacyMessageReader<'a>(&'a [u8]);
 
 impl<'a> LegacyMessageReader<'a> {
-    fn take(&mut self, len: usize) -> Result<&'a [u8], FatalDumpError> {
-        match self.0.split_at_checked(len) {
-            Some((front, rest)) => {
-                self.0 = rest;
-                Ok(front)
-            }
-            None => Err(FatalDumpError::bare("java.nio.BufferUnderflowException")),
-        }
+    fn take(&mut self, len: usize) -> DumpResult<&'a [u8]> {
+        let front = self.0.split_off(..len);
+        front.ok_or_else(FatalDumpError::buffer_underflow)
     }
 
-    fn number<const N: usize>(&mut self) -> Result<[u8; N], FatalDumpError> {
+    fn number<const N: usize>(&mut self) -> DumpResult<[u8; N]> {
         Ok(self.take(N)?.try_into().expect("the slice has N bytes"))
     }
 
-    fn bytes(&mut self) -> Result<Option<&'a [u8]>, FatalDumpError> {
+    fn bytes(&mut self) -> DumpResult<Option<&'a [u8]>> {
         match i32::from_be_bytes(self.number()?) {
             negative if negative < 0 => Ok(None),
             len => Ok(Some(self.take(len as usize)?)),
@@ -63,7 +58,7 @@ impl<'a> LegacyMessageReader<'a> {
 
 impl<'a> DumpedLegacyMessage<'a> {
     /// Parses the message at the start of `bytes`.
-    pub fn parse(bytes: &'a [u8]) -> Result<Self, FatalDumpError> {
+    pub fn parse(bytes: &'a [u8]) -> DumpResult<Self> {
         let mut input = LegacyMessageReader(bytes);
         let offset = i64::from_be_bytes(input.number()?);
         let size = i32::from_be_bytes(input.number()?);
@@ -109,13 +104,10 @@ impl<'a> DumpedLegacyMessage<'a> {
     pub fn for_each(
         &self,
         bytes: &[u8],
-        each: &mut dyn FnMut(&DumpedLegacyMessage<'_>) -> Result<(), FatalDumpError>,
-    ) -> Result<(), FatalDumpError> {
-        let codec = self
-            .attributes
-            .compression()
-            .map_err(|error| FatalDumpError::corrupt_record(error.to_string()))?;
-        match (codec, self.magic) {
+        each: &mut dyn FnMut(&DumpedLegacyMessage<'_>) -> DumpResult,
+    ) -> DumpResult {
+        let codec = self.attributes.compression();
+        match (codec.map_err(FatalDumpError::corrupt_record)?, self.magic) {
             (Compression::None, _) => each(self),
             (_, 0) => for_each_of_magic_0(bytes, each),
             (codec, _) => self.for_each_wrapped(codec, each),
@@ -125,12 +117,12 @@ impl<'a> DumpedLegacyMessage<'a> {
     fn for_each_wrapped(
         &self,
         codec: Compression,
-        each: &mut dyn FnMut(&DumpedLegacyMessage<'_>) -> Result<(), FatalDumpError>,
-    ) -> Result<(), FatalDumpError> {
+        each: &mut dyn FnMut(&DumpedLegacyMessage<'_>) -> DumpResult,
+    ) -> DumpResult {
         let mut content = Vec::new();
         let value = self.value.unwrap_or_default();
         compression::decompress(codec, value, WRAPPED_BYTES_MAX, &mut content)
-            .map_err(|error| FatalDumpError::corrupt_record(error.to_string()))?;
+            .map_err(FatalDumpError::corrupt_record)?;
         let mut wrapped = Vec::new();
         let mut rest = &content[..];
         while !rest.is_empty() {
@@ -139,9 +131,8 @@ impl<'a> DumpedLegacyMessage<'a> {
             wrapped.push(message);
         }
         let Some(last) = wrapped.last().map(|message| message.offset) else {
-            return Err(FatalDumpError::invalid_record(
-                "Found no records in the compressed set",
-            ));
+            let text = "Found no records in the compressed set";
+            return Err(FatalDumpError::invalid_record(text));
         };
         for message in &mut wrapped {
             message.offset += self.offset - last;
@@ -158,8 +149,8 @@ impl<'a> DumpedLegacyMessage<'a> {
 /// returns no CRC, so the CRC is computed.
 fn for_each_of_magic_0(
     bytes: &[u8],
-    each: &mut dyn FnMut(&DumpedLegacyMessage<'_>) -> Result<(), FatalDumpError>,
-) -> Result<(), FatalDumpError> {
+    each: &mut dyn FnMut(&DumpedLegacyMessage<'_>) -> DumpResult,
+) -> DumpResult {
     let mut result = Ok(());
     let read = legacy_record_set::read(bytes, WRAPPED_BYTES_MAX, &mut |record| {
         if result.is_err() {
@@ -177,7 +168,7 @@ fn for_each_of_magic_0(
             is_valid: true,
         });
     });
-    read.map_err(|error| FatalDumpError::corrupt_record(error.to_string()))?;
+    read.map_err(FatalDumpError::corrupt_record)?;
     result
 }
 

@@ -24,12 +24,10 @@ fn json(value: &[u8]) -> Result<OrderedJsonValue, String> {
     let mut input = Decoder::new(value);
     let frame = number(&mut input, "frame version")?;
     if frame == 0 {
-        return Err(
-            "Could not deserialize metadata record with frame version 0. Note that \
+        let text = "Could not deserialize metadata record with frame version 0. Note that \
                     upgrades from the preview release of KRaft in 2.8 to newer versions are not \
-                    supported."
-                .into(),
-        );
+                    supported.";
+        return Err(text.into());
     }
     if u32::from(frame.unsigned_abs()) != FRAME_VERSION {
         return Err(format!(

@@ -21,13 +21,12 @@ pub struct IndexMismatches {
 
 fn list<'a>(files: &'a mut MismatchesByFile, path: &Path) -> &'a mut Vec<(i64, i64)> {
     let path = super::absolute(path);
-    match files.iter().position(|(other, _)| *other == path) {
-        Some(at) => &mut files[at].1,
-        None => {
-            files.push((path, Vec::new()));
-            &mut files.last_mut().expect("just pushed").1
-        }
-    }
+    let known = files.iter().position(|(other, _)| *other == path);
+    let at = known.unwrap_or_else(|| {
+        files.push((path, Vec::new()));
+        files.len() - 1
+    });
+    &mut files[at].1
 }
 
 /// Returns the files in the order of Kafka's tool.
@@ -89,10 +88,8 @@ impl IndexMismatches {
             }
         }
         for (_, pairs) in in_order(&self.time_offsets) {
-            writeln!(
-                out,
-                "The following indexed offsets are not found in the log."
-            )?;
+            let heading = "The following indexed offsets are not found in the log.";
+            writeln!(out, "{heading}")?;
             for (index, log) in pairs {
                 writeln!(out, "Indexed offset: {index}, found log offset: {log}")?;
             }

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::Path;
 
 use super::batch_line::last_offset;
-use super::fatal_error::FatalDumpError;
+use super::fatal_error::{DumpResult, FatalDumpError};
 use super::index_file::DumpedIndexFile;
 use super::mismatches::IndexMismatches;
 use super::segment_file::DumpedSegmentFile;
@@ -29,7 +29,7 @@ pub struct DumpedOffsetEntry {
 }
 
 impl DumpedOffsetIndex {
-    pub fn open(path: &Path) -> Result<Self, FatalDumpError> {
+    pub fn open(path: &Path) -> DumpResult<Self> {
         Ok(Self(DumpedIndexFile::open(path)?))
     }
 
@@ -45,13 +45,9 @@ impl DumpedOffsetIndex {
 
     /// Returns the used entries. The file of an active segment has unused ones at the end.
     fn written(&self) -> impl Iterator<Item = DumpedOffsetEntry> + '_ {
-        let is_unwritten = move |at: usize, entry: &DumpedOffsetEntry| {
-            at > 0 && entry.offset == self.0.base_offset
-        };
-        (0..self.0.entries())
-            .map(|at| (at, self.entry(at)))
-            .take_while(move |(at, entry)| !is_unwritten(*at, entry))
-            .map(|(_, entry)| entry)
+        let is_written = |at: &usize| *at == 0 || self.entry(*at).offset != self.0.base_offset;
+        let written = (0..self.0.entries()).take_while(is_written);
+        written.map(|at| self.entry(at))
     }
 
     /// Returns the position of the last entry at or below `offset`, or 0 if there is none. Uses
@@ -84,17 +80,11 @@ impl DumpedOffsetIndex {
         self.entry(low).position
     }
 
-    fn sanity_check(&self, path: &Path) -> Result<(), FatalDumpError> {
-        let corrupt = |text: String| {
-            FatalDumpError::new(
-                "org.apache.kafka.storage.internals.log.CorruptIndexException",
-                text,
-            )
-        };
+    fn sanity_check(&self, path: &Path) -> DumpResult {
         let path = absolute(path);
         let last = self.entry(self.0.entries() - 1).offset;
         if last < self.0.base_offset {
-            return Err(corrupt(format!(
+            return Err(FatalDumpError::corrupt_index(format!(
                 "Corrupt index found, index file {} has non-zero size but the last offset is \
                  {last} which is less than the base offset {}",
                 path.display(),
@@ -102,7 +92,7 @@ impl DumpedOffsetIndex {
             )));
         }
         if !self.0.has_complete_entries() {
-            return Err(corrupt(format!(
+            return Err(FatalDumpError::corrupt_index(format!(
                 "Index file {} is corrupt, found {} bytes which is neither positive nor a \
                  multiple of {ENTRY_BYTES}",
                 path.display(),
@@ -119,7 +109,7 @@ pub fn dump(
     options: &DumpLogOptions,
     out: &mut dyn Write,
     mismatches: &mut IndexMismatches,
-) -> Result<(), FatalDumpError> {
+) -> DumpResult {
     let log = DumpedSegmentFile::open(&sibling(path, "log"))?;
     let index = DumpedOffsetIndex::open(path)?;
     if index.0.entries() == 0 {

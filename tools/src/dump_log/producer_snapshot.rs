@@ -5,28 +5,19 @@ use std::path::Path;
 
 use protocol::checksum::crc32c;
 
-use super::fatal_error::FatalDumpError;
+use super::fatal_error::{DumpResult, FatalDumpError};
 
 const VERSION: i16 = 1;
 /// The size of version and CRC, which the CRC does not cover.
 const HEAD_BYTES: usize = 6;
 
 /// Prints a snapshot. If it is damaged, prints an error and continues.
-pub fn dump(
-    path: &Path,
-    out: &mut dyn Write,
-    errors: &mut dyn Write,
-) -> Result<(), FatalDumpError> {
+pub fn dump(path: &Path, out: &mut dyn Write, errors: &mut dyn Write) -> DumpResult {
     let bytes = std::fs::read(path).map_err(|error| FatalDumpError::file(path, &error))?;
     match read(&bytes) {
-        Ok(entries) => {
-            for entry in entries {
-                print(&entry, out)?;
-            }
-        }
-        Err(reason) => writeln!(errors, "{reason}")?,
+        Ok(entries) => entries.iter().try_for_each(|entry| print(entry, out)),
+        Err(reason) => Ok(writeln!(errors, "{reason}")?),
     }
-    Ok(())
 }
 
 struct DumpedProducerEntry {
@@ -63,11 +54,7 @@ fn read(bytes: &[u8]) -> Result<Vec<DumpedProducerEntry>, String> {
 }
 
 fn read_entries(input: &mut SnapshotFieldReader<'_>) -> Result<Vec<DumpedProducerEntry>, String> {
-    let count = input
-        .0
-        .split_off(..4)
-        .and_then(|bytes| bytes.try_into().ok());
-    let count = i32::from_be_bytes(count.ok_or("java.nio.BufferUnderflowException")?);
+    let count = i32::from_be_bytes(input.next().ok_or("java.nio.BufferUnderflowException")?);
     let count =
         usize::try_from(count).map_err(|_| format!("Array size {count} cannot be negative"))?;
     if count > input.0.len() {
@@ -95,18 +82,18 @@ fn read_entries(input: &mut SnapshotFieldReader<'_>) -> Result<Vec<DumpedProduce
 struct SnapshotFieldReader<'a>(&'a [u8]);
 
 impl SnapshotFieldReader<'_> {
+    fn next<const N: usize>(&mut self) -> Option<[u8; N]> {
+        self.0.split_off(..N)?.try_into().ok()
+    }
+
     fn take<const N: usize>(&mut self, field: &str) -> Result<[u8; N], String> {
-        let bytes = self
-            .0
-            .split_off(..N)
-            .and_then(|bytes| bytes.try_into().ok());
-        bytes.ok_or_else(|| {
+        self.next().ok_or_else(|| {
             format!("Error reading field '{field}': java.nio.BufferUnderflowException")
         })
     }
 }
 
-fn print(entry: &DumpedProducerEntry, out: &mut dyn Write) -> Result<(), FatalDumpError> {
+fn print(entry: &DumpedProducerEntry, out: &mut dyn Write) -> DumpResult {
     let first_offset = match entry.transaction_first_offset {
         offset if offset >= 0 => format!("OptionalLong[{offset}]"),
         _ => "OptionalLong.empty".into(),

@@ -5,11 +5,11 @@ use std::io::Write;
 use protocol::batch::control::{ControlRecordType, EndTransactionMarker, TransactionResult};
 
 use super::decoder::RecordToDecode;
-use super::fatal_error::FatalDumpError;
+use super::fatal_error::{DumpResult, FatalDumpError};
 use super::json::message_json;
 
 /// Prints the end of the line of a control record.
-pub fn print(record: &RecordToDecode<'_>, out: &mut dyn Write) -> Result<(), FatalDumpError> {
+pub fn print(record: &RecordToDecode<'_>, out: &mut dyn Write) -> DumpResult {
     let key = record.key.unwrap_or_default();
     let [_, _, high, low, ..] = key else {
         return Err(FatalDumpError::invalid_record(format!(
@@ -19,7 +19,7 @@ pub fn print(record: &RecordToDecode<'_>, out: &mut dyn Write) -> Result<(), Fat
         )));
     };
     let id = i16::from_be_bytes([*high, *low]);
-    let message = match ControlRecordType::from_key(key) {
+    let (label, schema) = match ControlRecordType::from_key(key) {
         Some(ControlRecordType::Abort | ControlRecordType::Commit) => {
             return print_marker(record, out);
         }
@@ -28,41 +28,27 @@ pub fn print(record: &RecordToDecode<'_>, out: &mut dyn Write) -> Result<(), Fat
         Some(ControlRecordType::KraftVersion) => ("KRaftVersion", "KRaftVersionRecord"),
         Some(ControlRecordType::KraftVoters) => ("KRaftVoters", "VotersRecord"),
         Some(ControlRecordType::LeaderChange) => {
-            write!(out, " controlType: LEADER_CHANGE({id})")?;
-            return Ok(());
+            return Ok(write!(out, " controlType: LEADER_CHANGE({id})")?);
         }
-        None => {
-            write!(out, " controlType: UNKNOWN({id})")?;
-            return Ok(());
-        }
+        None => return Ok(write!(out, " controlType: UNKNOWN({id})")?),
     };
-    let (label, schema) = message;
     let value = record.value.unwrap_or_default();
     // All these records start with their version.
-    let version = value
-        .first_chunk()
-        .map_or(0, |bytes| i16::from_be_bytes(*bytes));
-    let json = message_json(schema, value, version)
-        .map_err(|error| FatalDumpError::new("java.lang.IllegalArgumentException", error))?;
+    let version = value.first_chunk().map_or(0, |it| i16::from_be_bytes(*it));
+    let json = message_json(schema, value, version).map_err(FatalDumpError::illegal_argument)?;
     write!(out, " {label} {json}")?;
     Ok(())
 }
 
-fn print_marker(record: &RecordToDecode<'_>, out: &mut dyn Write) -> Result<(), FatalDumpError> {
+fn print_marker(record: &RecordToDecode<'_>, out: &mut dyn Write) -> DumpResult {
     let marker = EndTransactionMarker::parse(record.key.unwrap_or_default(), record.value);
-    let Some(marker) = marker else {
-        return Err(FatalDumpError::invalid_record(
-            "Invalid end transaction marker",
-        ));
-    };
+    let invalid = || FatalDumpError::invalid_record("Invalid end transaction marker");
+    let marker = marker.ok_or_else(invalid)?;
     let result = match marker.result {
         TransactionResult::Abort => "ABORT",
         TransactionResult::Commit => "COMMIT",
     };
-    write!(
-        out,
-        " endTxnMarker: {result} coordinatorEpoch: {}",
-        marker.coordinator_epoch
-    )?;
+    let epoch = marker.coordinator_epoch;
+    write!(out, " endTxnMarker: {result} coordinatorEpoch: {epoch}")?;
     Ok(())
 }

@@ -8,7 +8,7 @@ use protocol::batch::{BatchHeader, sequence_after};
 
 use super::batch_line::{self, DumpedBatchFormat};
 use super::decoder::{RecordDecoder, RecordToDecode};
-use super::fatal_error::FatalDumpError;
+use super::fatal_error::{DumpResult, FatalDumpError};
 use super::mismatches::IndexMismatches;
 use super::segment_file::{DumpedSegmentFile, UndecodedBatch};
 use super::{SegmentDumpOptions, legacy_messages, raft_control};
@@ -24,7 +24,7 @@ pub fn dump(
     decoders: &RecordDecoder,
     out: &mut dyn Write,
     mismatches: &mut IndexMismatches,
-) -> Result<(), FatalDumpError> {
+) -> DumpResult {
     print_head(path, out)?;
     let file = DumpedSegmentFile::open(path)?;
     let end = file.len().min(options.bytes_max);
@@ -55,30 +55,21 @@ pub fn dump(
     Ok(())
 }
 
-fn print_head(path: &Path, out: &mut dyn Write) -> Result<(), FatalDumpError> {
-    let name = path
-        .file_name()
-        .and_then(|name| name.to_str())
-        .unwrap_or_default();
+fn print_head(path: &Path, out: &mut dyn Write) -> DumpResult {
+    let name = super::file_name(path);
     if name.ends_with(".log") {
         writeln!(out, "Log starting offset: {}", super::base_offset(path)?)?;
     } else if name == BOOTSTRAP_SNAPSHOT {
         writeln!(out, "KRaft bootstrap snapshot")?;
     } else {
         // The end offset and the epoch, as in 00000000000000000048-0000000001.checkpoint.
-        let parts = name
-            .strip_suffix(".checkpoint")
-            .and_then(|stem| stem.split_once('-'));
-        let id = parts.and_then(|(offset, epoch)| {
+        let stem = name.strip_suffix(".checkpoint");
+        let id = stem.and_then(|stem| {
+            let (offset, epoch) = stem.split_once('-')?;
             Some((offset.parse::<i64>().ok()?, epoch.parse::<i32>().ok()?))
         });
-        let Some((offset, epoch)) = id else {
-            let text = "No value present";
-            return Err(FatalDumpError::new(
-                "java.util.NoSuchElementException",
-                text,
-            ));
-        };
+        let none = || FatalDumpError::new("java.util.NoSuchElementException", "No value present");
+        let (offset, epoch) = id.ok_or_else(none)?;
         writeln!(out, "Snapshot end offset: {offset}, epoch: {epoch}")?;
     }
     Ok(())
@@ -98,7 +89,7 @@ impl RecordPrinter<'_> {
         batch: &UndecodedBatch,
         kind: &DumpedBatchFormat,
         out: &mut dyn Write,
-    ) -> Result<(), FatalDumpError> {
+    ) -> DumpResult {
         match kind {
             DumpedBatchFormat::Legacy { timestamp_type } => {
                 let message = legacy_messages::DumpedLegacyMessage::parse(&batch.bytes)?;
@@ -113,8 +104,8 @@ impl RecordPrinter<'_> {
                 let mut scratch = Vec::new();
                 let view = batch_line::view(batch)?;
                 let records = view.records_in(&mut scratch, DECOMPRESSED_BYTES_MAX);
-                for record in records.map_err(invalid)? {
-                    let record = record.map_err(invalid)?;
+                for record in records.map_err(FatalDumpError::invalid_record)? {
+                    let record = record.map_err(FatalDumpError::invalid_record)?;
                     let names: Vec<&str> = record.headers.map(|(name, _)| name).collect();
                     let record = RecordToDecode {
                         offset: record.offset.0,
@@ -134,7 +125,7 @@ impl RecordPrinter<'_> {
         message: &legacy_messages::DumpedLegacyMessage<'_>,
         timestamp_type: &str,
         out: &mut dyn Write,
-    ) -> Result<(), FatalDumpError> {
+    ) -> DumpResult {
         let record = RecordToDecode {
             offset: message.offset,
             timestamp: message.timestamp,
@@ -159,7 +150,7 @@ impl RecordPrinter<'_> {
         timestamp_type: &str,
         header_names: &[&str],
         out: &mut dyn Write,
-    ) -> Result<(), FatalDumpError> {
+    ) -> DumpResult {
         self.check_gap(record.offset);
         if !self.options.skips_record_metadata {
             print_metadata(record, timestamp_type, out)?;
@@ -168,11 +159,8 @@ impl RecordPrinter<'_> {
                 base if base >= 0 => sequence_after(base, distance),
                 _ => -1,
             };
-            write!(
-                out,
-                " sequence: {sequence} headerKeys: [{}]",
-                header_names.join(",")
-            )?;
+            let names = header_names.join(",");
+            write!(out, " sequence: {sequence} headerKeys: [{names}]")?;
             if header.attributes.is_control() {
                 raft_control::print(record, out)?;
             }
@@ -192,20 +180,15 @@ impl RecordPrinter<'_> {
         self.last_offset = offset;
     }
 
-    fn print_content(
-        &self,
-        record: &RecordToDecode<'_>,
-        out: &mut dyn Write,
-    ) -> Result<(), FatalDumpError> {
+    fn print_content(&self, record: &RecordToDecode<'_>, out: &mut dyn Write) -> DumpResult {
         if !self.options.prints_content {
             return Ok(());
         }
         let text = self.decoders.decode(record)?;
         // Without metadata, the line starts with the key.
-        let prefix = if self.options.skips_record_metadata {
-            "| "
-        } else {
-            " "
+        let prefix = match self.options.skips_record_metadata {
+            true => "| ",
+            false => " ",
         };
         if let Some(key) = text.key {
             write!(out, "{prefix}key: {key}")?;
@@ -221,7 +204,7 @@ fn print_metadata(
     record: &RecordToDecode<'_>,
     timestamp_type: &str,
     out: &mut dyn Write,
-) -> Result<(), FatalDumpError> {
+) -> DumpResult {
     let size = |bytes: Option<&[u8]>| bytes.map_or(-1, |bytes| bytes.len() as i64);
     write!(
         out,
@@ -232,8 +215,4 @@ fn print_metadata(
         size(record.value),
     )?;
     Ok(())
-}
-
-fn invalid(error: protocol::batch::BatchError) -> FatalDumpError {
-    FatalDumpError::invalid_record(error.to_string())
 }

@@ -8,7 +8,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use super::fatal_error::FatalDumpError;
+use super::fatal_error::{DumpResult, FatalDumpError};
 
 /// The size of the fields up to the format byte.
 const HEAD_BYTES: u64 = 17;
@@ -28,19 +28,16 @@ pub struct DumpedSegmentFile {
 pub struct UndecodedBatch {
     /// Its position in the file.
     pub position: u64,
-    /// The encoded batch.
     pub bytes: Vec<u8>,
     /// Its format (magic).
     pub magic: i8,
 }
 
 impl DumpedSegmentFile {
-    pub fn open(path: &Path) -> Result<Self, FatalDumpError> {
-        let file = File::open(path).map_err(|error| FatalDumpError::file(path, &error))?;
-        let len = file
-            .metadata()
-            .map_err(|error| FatalDumpError::file(path, &error))?
-            .len();
+    pub fn open(path: &Path) -> DumpResult<Self> {
+        let unreadable = |error| FatalDumpError::file(path, &error);
+        let file = File::open(path).map_err(unreadable)?;
+        let len = file.metadata().map_err(unreadable)?.len();
         Ok(Self {
             path: path.to_owned(),
             file,
@@ -54,13 +51,8 @@ impl DumpedSegmentFile {
     }
 
     /// Checks that a position from an index is within the file.
-    pub fn check_position(&self, position: i32) -> Result<u64, FatalDumpError> {
-        let reject = |text| {
-            Err(FatalDumpError::new(
-                "java.lang.IllegalArgumentException",
-                text,
-            ))
-        };
+    pub fn check_position(&self, position: i32) -> DumpResult<u64> {
+        let reject = |text| Err(FatalDumpError::illegal_argument(text));
         let name = format!(
             "FileRecords(size={}, file={}, start=0, end={})",
             self.len,
@@ -78,11 +70,7 @@ impl DumpedSegmentFile {
 
     /// Returns the batch at `position`, if it is complete before `end`. Returns `None` if only
     /// zeros follow: the log of a node that is running or was killed is padded with zeros.
-    pub fn batch_at(
-        &self,
-        position: u64,
-        end: u64,
-    ) -> Result<Option<UndecodedBatch>, FatalDumpError> {
+    pub fn batch_at(&self, position: u64, end: u64) -> DumpResult<Option<UndecodedBatch>> {
         let end = end.min(self.len);
         if position + HEAD_BYTES >= end {
             return Ok(None);
@@ -122,7 +110,7 @@ impl DumpedSegmentFile {
         &self,
         mut position: u64,
         end: u64,
-    ) -> impl Iterator<Item = Result<UndecodedBatch, FatalDumpError>> + '_ {
+    ) -> impl Iterator<Item = DumpResult<UndecodedBatch>> + '_ {
         let mut failed = false;
         std::iter::from_fn(move || {
             if failed {
@@ -137,7 +125,7 @@ impl DumpedSegmentFile {
         })
     }
 
-    fn is_zero_from(&self, mut position: u64) -> Result<bool, FatalDumpError> {
+    fn is_zero_from(&self, mut position: u64) -> DumpResult<bool> {
         let mut piece = vec![0; 64 * 1024];
         while position < self.len {
             piece.truncate((self.len - position).min(piece.len() as u64) as usize);
@@ -154,7 +142,7 @@ impl DumpedSegmentFile {
         Ok(true)
     }
 
-    fn read(&self, into: &mut [u8], position: u64) -> Result<(), FatalDumpError> {
+    fn read(&self, into: &mut [u8], position: u64) -> DumpResult {
         let read = self.file.read_exact_at(into, position);
         read.map_err(|error| FatalDumpError::file(&self.path, &error))
     }

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::Path;
 
 use super::batch_line;
-use super::fatal_error::FatalDumpError;
+use super::fatal_error::{DumpResult, FatalDumpError};
 use super::index_file::DumpedIndexFile;
 use super::legacy_messages;
 use super::mismatches::IndexMismatches;
@@ -27,26 +27,15 @@ struct DumpedTimeIndex(DumpedIndexFile<ENTRY_BYTES>);
 
 impl DumpedTimeIndex {
     fn entry(&self, at: usize) -> DumpedTimeEntry {
-        let (timestamp, relative) = self
-            .0
-            .entry(at)
-            .split_first_chunk()
-            .expect("an entry has twelve bytes");
-        let relative: [u8; 4] = relative.try_into().expect("four bytes remain");
-        let relative = i32::from_be_bytes(relative);
+        let [timestamp @ .., a, b, c, d] = *self.0.entry(at);
+        let relative = i32::from_be_bytes([a, b, c, d]);
         DumpedTimeEntry {
-            timestamp: i64::from_be_bytes(*timestamp),
+            timestamp: i64::from_be_bytes(timestamp),
             offset: self.0.base_offset.wrapping_add(relative.into()),
         }
     }
 
-    fn sanity_check(&self, path: &Path) -> Result<(), FatalDumpError> {
-        let corrupt = |text: String| {
-            FatalDumpError::new(
-                "org.apache.kafka.storage.internals.log.CorruptIndexException",
-                text,
-            )
-        };
+    fn sanity_check(&self, path: &Path) -> DumpResult {
         let path = absolute(path);
         let path = path.display();
         if self.0.entries() > 0 {
@@ -55,20 +44,20 @@ impl DumpedTimeIndex {
                 "Corrupt time index found, time index file ({path}) has non-zero size but the last"
             );
             if last.timestamp < first.timestamp {
-                return Err(corrupt(format!(
+                return Err(FatalDumpError::corrupt_index(format!(
                     "{head} timestamp is {} which is less than the first timestamp {}",
                     last.timestamp, first.timestamp
                 )));
             }
             if last.offset < self.0.base_offset {
-                return Err(corrupt(format!(
+                return Err(FatalDumpError::corrupt_index(format!(
                     "{head} offset is {} which is less than the first offset {}",
                     last.offset, self.0.base_offset
                 )));
             }
         }
         if !self.0.has_complete_entries() {
-            return Err(corrupt(format!(
+            return Err(FatalDumpError::corrupt_index(format!(
                 "Time index file {path} is corrupt, found {} bytes which is neither positive \
                  nor a multiple of {ENTRY_BYTES}",
                 self.0.len()
@@ -84,7 +73,7 @@ pub fn dump(
     options: &DumpLogOptions,
     out: &mut dyn Write,
     mismatches: &mut IndexMismatches,
-) -> Result<(), FatalDumpError> {
+) -> DumpResult {
     let log = DumpedSegmentFile::open(&sibling(path, "log"))?;
     let offsets = DumpedOffsetIndex::open(&sibling(path, "index"))?;
     let index = DumpedTimeIndex(DumpedIndexFile::open(path)?);
@@ -102,11 +91,8 @@ pub fn dump(
         }
         check(path, entry, previous, &log, &offsets, mismatches)?;
         if !options.verify_index_only {
-            writeln!(
-                out,
-                "timestamp: {} offset: {}",
-                entry.timestamp, entry.offset
-            )?;
+            let DumpedTimeEntry { timestamp, offset } = entry;
+            writeln!(out, "timestamp: {timestamp} offset: {offset}")?;
         }
         previous = entry.timestamp;
     }
@@ -120,7 +106,7 @@ fn check(
     log: &DumpedSegmentFile,
     offsets: &DumpedOffsetIndex,
     mismatches: &mut IndexMismatches,
-) -> Result<(), FatalDumpError> {
+) -> DumpResult {
     let start = log.check_position(offsets.position_of(entry.offset))?;
     for batch in log.batches(start, log.len()) {
         let batch = batch?;
@@ -147,7 +133,7 @@ fn check(
 
 /// Returns the maximum timestamp of the records, which may differ from that in the header of the
 /// batch.
-fn max_timestamp(batch: &UndecodedBatch) -> Result<i64, FatalDumpError> {
+fn max_timestamp(batch: &UndecodedBatch) -> DumpResult<i64> {
     let mut largest = NO_TIMESTAMP;
     if batch.magic < 2 {
         let message = legacy_messages::DumpedLegacyMessage::parse(&batch.bytes)?;
@@ -157,14 +143,11 @@ fn max_timestamp(batch: &UndecodedBatch) -> Result<i64, FatalDumpError> {
         })?;
         return Ok(largest);
     }
-    let invalid =
-        |error: protocol::batch::BatchError| FatalDumpError::invalid_record(error.to_string());
+    let invalid = FatalDumpError::invalid_record;
     let view = batch_line::view(batch)?;
     let mut scratch = Vec::new();
-    for record in view
-        .records_in(&mut scratch, DECOMPRESSED_BYTES_MAX)
-        .map_err(invalid)?
-    {
+    let records = view.records_in(&mut scratch, DECOMPRESSED_BYTES_MAX);
+    for record in records.map_err(invalid)? {
         largest = largest.max(record.map_err(invalid)?.timestamp.0);
     }
     Ok(largest)

@@ -4,9 +4,11 @@ use protocol::records::transaction::{TransactionLogKey, TransactionLogValue};
 use protocol::wire::Decoder;
 
 use super::decoder::{DecodedKeyAndPayload, RecordToDecode};
-use super::fatal_error::FatalDumpError;
+use super::fatal_error::{DumpResult, FatalDumpError};
 use super::scala_order::ScalaOrder;
-use crate::java_order::java_hash;
+use crate::client::ClientTopicPartition;
+use crate::java_order::partition_hash;
+use crate::join::join;
 
 const STATES: [&str; 8] = [
     "Empty",
@@ -20,7 +22,7 @@ const STATES: [&str; 8] = [
 ];
 
 /// Formats the transactional id and the state of its transaction.
-pub fn decode(record: &RecordToDecode<'_>) -> Result<DecodedKeyAndPayload, FatalDumpError> {
+pub fn decode(record: &RecordToDecode<'_>) -> DumpResult<DecodedKeyAndPayload> {
     let Some(key) = record.key else {
         return Err(FatalDumpError::bare("java.lang.NullPointerException"));
     };
@@ -32,33 +34,25 @@ pub fn decode(record: &RecordToDecode<'_>) -> Result<DecodedKeyAndPayload, Fatal
         });
     }
     let key = TransactionLogKey::decode(&mut Decoder::new(key), version)
-        .map_err(|error| damaged(&error.to_string()))?;
+        .map_err(FatalDumpError::runtime)?;
     let payload = match record.value {
         None => "<DELETE>".into(),
         Some(value) => value_text(value)?,
     };
-    let key = format!(
-        "transaction_metadata::transactionalId={}",
-        key.transactional_id
-    );
+    let id = key.transactional_id;
     Ok(DecodedKeyAndPayload {
-        key: Some(key),
+        key: Some(format!("transaction_metadata::transactionalId={id}")),
         payload: Some(payload),
     })
 }
 
-fn versioned(bytes: &[u8]) -> Result<(i16, &[u8]), FatalDumpError> {
-    match bytes.split_first_chunk() {
-        Some((version, rest)) => Ok((i16::from_be_bytes(*version), rest)),
-        None => Err(FatalDumpError::bare("java.nio.BufferUnderflowException")),
-    }
+fn versioned(bytes: &[u8]) -> DumpResult<(i16, &[u8])> {
+    let parts = bytes.split_first_chunk();
+    let (version, rest) = parts.ok_or_else(FatalDumpError::buffer_underflow)?;
+    Ok((i16::from_be_bytes(*version), rest))
 }
 
-fn damaged(reason: &str) -> FatalDumpError {
-    FatalDumpError::new("java.lang.RuntimeException", reason)
-}
-
-fn value_text(bytes: &[u8]) -> Result<String, FatalDumpError> {
+fn value_text(bytes: &[u8]) -> DumpResult<String> {
     let (version, bytes) = versioned(bytes)?;
     let versions = TransactionLogValue::VERSION_MIN..=TransactionLogValue::VERSION_MAX;
     if !versions.contains(&version) {
@@ -68,7 +62,7 @@ fn value_text(bytes: &[u8]) -> Result<String, FatalDumpError> {
         ));
     }
     let value = TransactionLogValue::decode(&mut Decoder::new(bytes), version)
-        .map_err(|error| damaged(&error.to_string()))?;
+        .map_err(FatalDumpError::runtime)?;
     let status = value.transaction_status;
     let Some(state) = usize::try_from(status).ok().and_then(|at| STATES.get(at)) else {
         return Err(FatalDumpError::new(
@@ -81,9 +75,8 @@ fn value_text(bytes: &[u8]) -> Result<String, FatalDumpError> {
         for topic in value.transaction_partitions.iter().flatten() {
             partitions.reserve(topic.partition_ids.len());
             for partition in &topic.partition_ids {
-                let hash = 31i32.wrapping_add(*partition).wrapping_mul(31);
-                let hash = hash.wrapping_add(java_hash(&topic.topic));
-                partitions.insert(hash, format!("{}-{partition}", topic.topic));
+                let at = ClientTopicPartition::new(&*topic.topic, *partition);
+                partitions.insert(partition_hash(&at), at);
             }
         }
     }
@@ -92,7 +85,7 @@ fn value_text(bytes: &[u8]) -> Result<String, FatalDumpError> {
          txnLastUpdateTimestamp={},txnTimeoutMs={}",
         value.producer_id,
         value.producer_epoch,
-        partitions.into_entries().collect::<Vec<_>>().join(","),
+        join(partitions.into_entries(), ","),
         value.transaction_last_update_timestamp_ms,
         value.transaction_timeout_ms,
     ))

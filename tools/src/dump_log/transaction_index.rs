@@ -3,14 +3,14 @@
 use std::io::Write;
 use std::path::Path;
 
-use super::fatal_error::FatalDumpError;
+use super::fatal_error::{DumpResult, FatalDumpError};
 
 /// Version, producer id and three offsets.
 const ENTRY_BYTES: usize = 34;
 const VERSION_MAX: i8 = 0;
 
 /// Prints a transaction index.
-pub fn dump(path: &Path, out: &mut dyn Write) -> Result<(), FatalDumpError> {
+pub fn dump(path: &Path, out: &mut dyn Write) -> DumpResult {
     super::base_offset(path)?;
     // Kafka's tool treats a missing file as an empty one.
     let bytes = match std::fs::read(path) {

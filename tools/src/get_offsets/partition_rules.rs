@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::client::ClientTopicPartition;
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 use crate::topic_filter::TopicFilter;
 
 /// Rules that select partitions. One matching rule is enough.
@@ -25,18 +25,15 @@ impl TopicPartitionFilter {
         topic_partitions: Option<&str>,
         topic: Option<&str>,
         partitions: Option<&str>,
-    ) -> Result<TopicPartitionFilter, ToolError> {
+    ) -> ToolResult<TopicPartitionFilter> {
         if let Some(list) = topic_partitions {
             if topic.is_some() || partitions.is_some() {
                 return Err(ToolError::message(
                     "--topic-partitions cannot be used with --topic or --partitions",
                 ));
             }
-            return list
-                .split(',')
-                .map(TopicPartitionRule::parse)
-                .collect::<Result<_, _>>()
-                .map(TopicPartitionFilter);
+            let rules = list.split(',').map(TopicPartitionRule::parse);
+            return Ok(TopicPartitionFilter(rules.collect::<Result<_, _>>()?));
         }
         let partitions = match partitions.filter(|list| !list.is_empty()) {
             None => PartitionSelection::Range(0..i32::MAX),
@@ -52,14 +49,12 @@ impl TopicPartitionFilter {
             }
         };
         let topics = TopicFilter::new(topic.unwrap_or(".*"))?;
-        Ok(TopicPartitionFilter(vec![TopicPartitionRule {
-            topics,
-            partitions,
-        }]))
+        let rule = TopicPartitionRule { topics, partitions };
+        Ok(TopicPartitionFilter(vec![rule]))
     }
 
     /// Returns whether a rule matches the partition.
-    pub fn allow(&self, at: &ClientTopicPartition) -> Result<bool, ToolError> {
+    pub fn allow(&self, at: &ClientTopicPartition) -> ToolResult<bool> {
         for rule in &self.0 {
             let is_match = match &rule.partitions {
                 PartitionSelection::Range(range) => range.contains(&at.partition),
@@ -75,7 +70,7 @@ impl TopicPartitionFilter {
 
 impl TopicPartitionRule {
     /// Parses `TOPIC`, `TOPIC:3`, `TOPIC:1-3`, `TOPIC:1-` or `TOPIC:-3`. The topic is optional.
-    fn parse(text: &str) -> Result<TopicPartitionRule, ToolError> {
+    fn parse(text: &str) -> ToolResult<TopicPartitionRule> {
         let invalid = || ToolError::message(format!("Invalid rule specification: {text}"));
         let (topic, partitions) = text.split_once(':').unwrap_or((text, ""));
         let number = |digits: &str, default: i32| match digits {

@@ -10,13 +10,13 @@ use protocol::messages::create_topics::{
 use super::TopicCommandOptions;
 use crate::client::{ClientError, ClusterClient};
 use crate::connect::required;
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 
 pub fn create(
     client: &mut ClusterClient,
     options: &TopicCommandOptions,
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
+) -> ToolResult {
     let name = required(options.topic.as_deref(), "topic")?;
     let assignment = assignment(options)?;
     let configs = configs(&options.config)?;
@@ -58,9 +58,8 @@ pub fn create(
     };
     let response = client.retry(|client| {
         let response = client.send_to_controller(&request)?;
-        let Some(topic) = response.topics.into_iter().next() else {
-            return Err(ClientError::of(ErrorCode::UnknownServerError));
-        };
+        let unknown = || ClientError::of(ErrorCode::UnknownServerError);
+        let topic = response.topics.into_iter().next().ok_or_else(unknown)?;
         ClientError::check_item(topic.error_code, topic.error_message)
     })?;
     match response {
@@ -74,7 +73,7 @@ pub fn create(
     Ok(())
 }
 
-fn configs(given: &[String]) -> Result<Vec<CreatableTopicConfig<'static>>, ToolError> {
+fn configs(given: &[String]) -> ToolResult<Vec<CreatableTopicConfig<'static>>> {
     let config = |text: &String| match text.split_once('=') {
         Some((key, value)) if !value.trim().is_empty() && !value.contains('=') => {
             Ok(CreatableTopicConfig {
@@ -92,21 +91,21 @@ fn configs(given: &[String]) -> Result<Vec<CreatableTopicConfig<'static>>, ToolE
 
 /// Returns the brokers of each partition in `--replica-assignment`: `1:2,2:3` are two partitions
 /// with two replicas each.
-pub fn assignment(options: &TopicCommandOptions) -> Result<Option<Vec<Vec<i32>>>, ToolError> {
+pub fn assignment(options: &TopicCommandOptions) -> ToolResult<Option<Vec<Vec<i32>>>> {
     match options.replica_assignment.as_deref() {
         None | Some("") => Ok(None),
         Some(text) => parse_assignment(text).map(Some),
     }
 }
 
-fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, ToolError> {
+fn parse_assignment(text: &str) -> ToolResult<Vec<Vec<i32>>> {
     let mut partitions: Vec<Vec<i32>> = Vec::new();
     for (at, list) in text.split(',').enumerate() {
         let brokers = list.split(':').map(str::trim).map(|id| {
             id.parse::<i32>()
                 .map_err(|_| ToolError::message(format!("For input string: \"{id}\"")))
         });
-        let brokers = brokers.collect::<Result<Vec<i32>, ToolError>>()?;
+        let brokers = brokers.collect::<ToolResult<Vec<i32>>>()?;
         let twice = (1..brokers.len()).find(|at| brokers[..*at].contains(&brokers[*at]));
         if let Some(twice) = twice {
             return Err(ToolError::message(format!(
@@ -114,10 +113,7 @@ fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, ToolError> {
                 brokers[twice]
             )));
         }
-        if partitions
-            .first()
-            .is_some_and(|first| first.len() != brokers.len())
-        {
+        if at > 0 && partitions[0].len() != brokers.len() {
             return Err(ToolError::message(format!(
                 "Partition {at} has different replication factor: {brokers:?}"
             )));

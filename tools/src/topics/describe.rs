@@ -17,15 +17,15 @@ use super::{TopicCommandOptions, chosen_topics, ensure_topic_exists};
 use crate::client::{
     ClientError, ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition, ClusterClient,
 };
-use crate::failure::ToolError;
-use crate::java_order::{java_hash, map_order};
+use crate::failure::{ToolError, ToolResult};
+use crate::java_order::{java_hash, map_order, sized_map_order};
+use crate::join::join;
 
 /// The resource type of topics.
 const TOPIC: i8 = 2;
 /// The source of default values.
 const DEFAULT_CONFIG: i8 = 5;
 
-/// A setting of a topic.
 struct TopicConfigEntry {
     name: String,
     value: String,
@@ -34,7 +34,6 @@ struct TopicConfigEntry {
 
 type ReassignmentsByPartition = BTreeMap<ClientTopicPartition, OngoingPartitionReassignment>;
 
-/// The data that describe a topic.
 struct TopicDescription<'a> {
     topic: &'a ClientTopicMetadata,
     settings: &'a [TopicConfigEntry],
@@ -42,17 +41,15 @@ struct TopicDescription<'a> {
     live_brokers: &'a BTreeSet<i32>,
 }
 
-/// Describes the chosen topics.
 pub fn describe(
     client: &mut ClusterClient,
     options: &TopicCommandOptions,
     out: &mut dyn Write,
-) -> Result<(), ToolError> {
+) -> ToolResult {
     let mut topics = topics_to_describe(client, options)?;
     let limit = options.partition_size_limit_per_response;
     add_eligible_leaders(client, &mut topics, limit)?;
-    let capacity = topics.len();
-    let topics = map_order(topics, capacity, |topic| java_hash(&topic.name));
+    let topics = sized_map_order(topics, |topic| java_hash(&topic.name));
     let settings = settings_of(client, &topics)?;
     client.retry(ClusterClient::refresh)?;
     let live_brokers: BTreeSet<i32> = client.broker_ids().into_iter().collect();
@@ -79,7 +76,7 @@ pub fn describe(
 fn topics_to_describe(
     client: &mut ClusterClient,
     options: &TopicCommandOptions,
-) -> Result<Vec<ClientTopicMetadata>, ToolError> {
+) -> ToolResult<Vec<ClientTopicMetadata>> {
     let id = match &options.topic_id {
         None => Uuid::ZERO,
         Some(text) => text
@@ -106,7 +103,7 @@ fn add_eligible_leaders(
     client: &mut ClusterClient,
     topics: &mut [ClientTopicMetadata],
     limit: i32,
-) -> Result<(), ToolError> {
+) -> ToolResult {
     if topics.is_empty() || !client.supports::<DescribeTopicPartitionsRequest<'_>>(0)? {
         return Ok(());
     }
@@ -125,7 +122,7 @@ fn add_eligible_leaders(
                 partition_index,
             }),
         };
-        let response = client.retry(|client| client.send_to_any(&request))?;
+        let response = client.retry_at_any(&request)?;
         for described in response.topics {
             let name = described.name.unwrap_or_default();
             let Some(topic) = topics.iter_mut().find(|topic| topic.name == name) else {
@@ -149,7 +146,7 @@ fn add_eligible_leaders(
 fn settings_of(
     client: &mut ClusterClient,
     topics: &[ClientTopicMetadata],
-) -> Result<BTreeMap<String, Vec<TopicConfigEntry>>, ToolError> {
+) -> ToolResult<BTreeMap<String, Vec<TopicConfigEntry>>> {
     let resource = |topic: &ClientTopicMetadata| DescribeConfigsResource {
         resource_type: TOPIC,
         resource_name: topic.name.clone().into(),
@@ -162,20 +159,16 @@ fn settings_of(
     if topics.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let response = client.retry(|client| client.send_to_any(&request))?;
+    let response = client.retry_at_any(&request)?;
     let mut of_topics = BTreeMap::new();
     for result in response.results {
         ClientError::check(result.error_code, result.error_message)?;
         let settings = result.configs.into_iter().map(|config| TopicConfigEntry {
             name: config.name.into_owned(),
-            value: config
-                .value
-                .map_or("null".to_owned(), |value| value.into_owned()),
+            value: config.value.as_deref().unwrap_or("null").to_owned(),
             is_default: config.config_source == DEFAULT_CONFIG,
         });
-        let settings = map_order(settings.collect(), 16, |setting: &TopicConfigEntry| {
-            java_hash(&setting.name)
-        });
+        let settings = map_order(settings, |setting| java_hash(&setting.name));
         of_topics.insert(result.resource_name.into_owned(), settings);
     }
     Ok(of_topics)
@@ -183,7 +176,7 @@ fn settings_of(
 
 /// Returns the ongoing reassignments; none if the broker does not support the request, or with a
 /// warning if there is no controller.
-fn reassignments(client: &mut ClusterClient) -> Result<ReassignmentsByPartition, ToolError> {
+fn reassignments(client: &mut ClusterClient) -> ToolResult<ReassignmentsByPartition> {
     let request = ListPartitionReassignmentsRequest {
         timeout_ms: client.settings().request_timeout.as_millis() as i32,
         topics: None,
@@ -220,12 +213,11 @@ fn reassignments(client: &mut ClusterClient) -> Result<ReassignmentsByPartition,
 }
 
 impl TopicDescription<'_> {
-    fn print(&self, options: &TopicCommandOptions, out: &mut dyn Write) -> Result<(), ToolError> {
+    fn print(&self, options: &TopicCommandOptions, out: &mut dyn Write) -> ToolResult {
         if self.shows_head(options) {
-            let set = self.settings.iter().filter(|setting| !setting.is_default);
-            let set: Vec<String> = set
-                .map(|setting| format!("{}={}", setting.name, setting.value))
-                .collect();
+            let set = self
+                .overrides()
+                .map(|it| format!("{}={}", it.name, it.value));
             write!(out, "Topic: {}", self.topic.name)?;
             if !self.topic.id.is_zero() {
                 write!(out, "\tTopicId: {}", self.topic.id)?;
@@ -233,7 +225,7 @@ impl TopicDescription<'_> {
             let count = self.topic.partitions.len();
             write!(out, "\tPartitionCount: {count}")?;
             write!(out, "\tReplicationFactor: {}", self.replication_factor())?;
-            writeln!(out, "\tConfigs: {}", set.join(","))?;
+            writeln!(out, "\tConfigs: {}", join(set, ","))?;
         }
         for partition in self.shown_partitions(options) {
             self.print_partition(partition, out)?;
@@ -245,37 +237,27 @@ impl TopicDescription<'_> {
         &self,
         partition: &ClientPartitionMetadata,
         out: &mut dyn Write,
-    ) -> Result<(), ToolError> {
-        let or_not_known = |ids: &Option<Vec<i32>>| match ids {
-            Some(ids) => joined(ids),
-            None => "N/A".to_owned(),
-        };
-        let leader = partition
-            .leader
-            .map_or("none".to_owned(), |id| id.to_string());
+    ) -> ToolResult {
+        let joined = |ids: &[i32]| join(ids, ",");
+        let or_not_known = |ids: Option<&[i32]>| ids.map_or("N/A".to_owned(), joined);
+        let leader = partition.leader.map(|id| id.to_string());
+        let leader = leader.as_deref().unwrap_or("none");
         write!(out, "\tTopic: {}", self.topic.name)?;
         write!(out, "\tPartition: {}\tLeader: {leader}", partition.index)?;
         write!(out, "\tReplicas: {}", joined(&partition.replicas))?;
         write!(out, "\tIsr: {}", joined(&partition.in_sync))?;
         if let Some(reassignment) = self.reassignment(partition) {
-            write!(
-                out,
-                "\tAdding Replicas: {}",
-                joined(&reassignment.adding_replicas)
-            )?;
-            write!(
-                out,
-                "\tRemoving Replicas: {}",
-                joined(&reassignment.removing_replicas)
-            )?;
+            let adding = joined(&reassignment.adding_replicas);
+            let removing = joined(&reassignment.removing_replicas);
+            write!(out, "\tAdding Replicas: {adding}")?;
+            write!(out, "\tRemoving Replicas: {removing}")?;
         }
-        write!(out, "\tElr: {}", or_not_known(&partition.eligible_leaders))?;
-        writeln!(
+        let eligible = or_not_known(partition.eligible_leaders.as_deref());
+        let last_known = or_not_known(partition.last_known_eligible.as_deref());
+        Ok(writeln!(
             out,
-            "\tLastKnownElr: {}",
-            or_not_known(&partition.last_known_eligible)
-        )?;
-        Ok(())
+            "\tElr: {eligible}\tLastKnownElr: {last_known}"
+        )?)
     }
 
     fn json(&self, options: &TopicCommandOptions) -> Option<Value> {
@@ -292,10 +274,8 @@ impl TopicDescription<'_> {
             })
         });
         let partitions: Vec<Value> = partitions.collect();
-        let set = self.settings.iter().filter(|setting| !setting.is_default);
-        let configs: BTreeMap<&str, &str> = set
-            .map(|setting| (setting.name.as_str(), setting.value.as_str()))
-            .collect();
+        let set = self.overrides().map(|it| (&it.name, &it.value));
+        let configs: BTreeMap<&String, &String> = set.collect();
         (self.shows_head(options) || !partitions.is_empty()).then(|| {
             json!({
                 "topic": self.topic.name,
@@ -308,13 +288,14 @@ impl TopicDescription<'_> {
         })
     }
 
+    /// Returns the settings that are not defaults.
+    fn overrides(&self) -> impl Iterator<Item = &TopicConfigEntry> {
+        self.settings.iter().filter(|setting| !setting.is_default)
+    }
+
     fn shows_head(&self, options: &TopicCommandOptions) -> bool {
-        let reports_partitions = options.under_replicated_partitions
-            || options.unavailable_partitions
-            || options.under_min_isr_partitions
-            || options.at_min_isr_partitions;
-        let has_overrides = || self.settings.iter().any(|setting| !setting.is_default);
-        !reports_partitions && (!options.topics_with_overrides || has_overrides())
+        let has_overrides = self.overrides().next().is_some();
+        !options.filters_partitions() && (!options.topics_with_overrides || has_overrides)
     }
 
     fn shown_partitions<'s>(
@@ -329,39 +310,14 @@ impl TopicDescription<'_> {
         if options.topics_with_overrides {
             return false;
         }
-        let reports = [
-            (
-                options.under_replicated_partitions,
-                self.is_under_replicated(partition),
-            ),
-            (
-                options.unavailable_partitions,
-                !self.has_live_leader(partition),
-            ),
-            (
-                options.under_min_isr_partitions,
-                partition.leader.is_none() || partition.in_sync.len() < self.min_in_sync(),
-            ),
-            (
-                options.at_min_isr_partitions,
-                partition.in_sync.len() == self.min_in_sync(),
-            ),
-        ];
-        let requested = reports.iter().any(|(is_selected, _)| *is_selected);
-        !requested
-            || reports
-                .iter()
-                .any(|(is_selected, holds)| *is_selected && *holds)
-    }
-
-    fn is_under_replicated(&self, partition: &ClientPartitionMetadata) -> bool {
-        self.replicas_wanted(partition) > partition.in_sync.len()
-    }
-
-    fn has_live_leader(&self, partition: &ClientPartitionMetadata) -> bool {
-        partition
-            .leader
-            .is_some_and(|id| self.live_brokers.contains(&id))
+        let (leader, in_sync) = (partition.leader, partition.in_sync.len());
+        let has_live_leader = leader.is_some_and(|id| self.live_brokers.contains(&id));
+        let is_under_min_isr = leader.is_none() || in_sync < self.min_in_sync();
+        !options.filters_partitions()
+            || (options.under_replicated_partitions && in_sync < self.replicas_wanted(partition))
+            || (options.unavailable_partitions && !has_live_leader)
+            || (options.under_min_isr_partitions && is_under_min_isr)
+            || (options.at_min_isr_partitions && in_sync == self.min_in_sync())
     }
 
     fn min_in_sync(&self) -> usize {
@@ -397,9 +353,4 @@ impl TopicDescription<'_> {
         let at = ClientTopicPartition::new(&self.topic.name, partition.index);
         self.reassignments.get(&at)
     }
-}
-
-fn joined(ids: &[i32]) -> String {
-    let ids: Vec<String> = ids.iter().map(i32::to_string).collect();
-    ids.join(",")
 }

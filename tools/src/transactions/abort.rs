@@ -2,9 +2,9 @@
 
 use clap::Args;
 
-use super::failed;
+use super::{failed, producers_of};
 use crate::client::{ClientTopicPartition, ClusterClient, HangingTransaction};
-use crate::failure::ToolError;
+use crate::failure::{ToolError, ToolResult};
 
 /// The options that identify the transaction.
 #[derive(Args)]
@@ -29,19 +29,15 @@ pub struct AbortTransactionOptions {
     coordinator_epoch: Option<i32>,
 }
 
-pub fn abort(
-    client: &mut ClusterClient,
-    options: &AbortTransactionOptions,
-) -> Result<(), ToolError> {
+pub fn abort(client: &mut ClusterClient, options: &AbortTransactionOptions) -> ToolResult {
     let at = ClientTopicPartition::new(&options.topic, options.partition);
     let transaction = match (options.start_offset, options.producer_id) {
         (Some(offset), _) => find(client, &at, offset)?,
         (None, Some(producer_id)) => {
             let missing =
                 |name: &str| ToolError::message(format!("Missing required argument --{name}"));
-            let epoch = options
-                .producer_epoch
-                .ok_or_else(|| missing("producer-epoch"))?;
+            let epoch = options.producer_epoch;
+            let epoch = epoch.ok_or_else(|| missing("producer-epoch"))?;
             let coordinator = options.coordinator_epoch;
             let coordinator = coordinator.ok_or_else(|| missing("coordinator-epoch"))?;
             HangingTransaction {
@@ -74,12 +70,9 @@ fn find(
     client: &mut ClusterClient,
     at: &ClientTopicPartition,
     offset: i64,
-) -> Result<HangingTransaction, ToolError> {
+) -> ToolResult<HangingTransaction> {
     let what = format!("Failed to validate producer state for partition {at}");
-    let described = client.describe_producers(None, std::slice::from_ref(at));
-    let mut described = described.map_err(|error| failed(&what, &error))?;
-    let producers = described.remove(at).unwrap_or(Ok(Vec::new()));
-    let producers = producers.map_err(|error| failed(&what, &error))?;
+    let producers = producers_of(client, None, at).map_err(|error| failed(&what, &error))?;
     let mut producers = producers.iter();
     let producer = producers.find(|producer| producer.current_txn_start_offset == offset);
     match producer {

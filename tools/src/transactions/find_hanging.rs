@@ -1,15 +1,17 @@
 //! `transactions find-hanging`: finds transactions that are open in a partition for longer than the
 //! maximum timeout, and that no coordinator will end.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use protocol::error::ErrorCode;
 use protocol::messages::describe_producers::ProducerState;
 
-use super::{failed, in_map_order, now_millis};
+use super::{failed, partitions_of};
 use crate::client::{ClientTopicMetadata, ClientTopicPartition, ClusterClient};
-use crate::failure::ToolError;
+use crate::clock::now_millis;
+use crate::failure::{ToolError, ToolResult};
+use crate::java_order::{java_hash, map_order};
 use crate::table::TextTable;
 
 /// The maximum number of partitions in a request.
@@ -35,10 +37,7 @@ pub struct FindHangingOptions {
 /// An open transaction: its partition and producer.
 type HangingTransactionCandidate = (ClientTopicPartition, ProducerState);
 
-pub fn find(
-    client: &mut ClusterClient,
-    options: &FindHangingOptions,
-) -> Result<TextTable, ToolError> {
+pub fn find(client: &mut ClusterClient, options: &FindHangingOptions) -> ToolResult<TextTable> {
     if options.topic.is_none() && options.broker_id.is_none() {
         return Err(ToolError::message(
             "The `find-hanging` command requires either --topic or --broker-id to limit the scope \
@@ -81,7 +80,7 @@ pub fn find(
 fn partitions(
     client: &mut ClusterClient,
     options: &FindHangingOptions,
-) -> Result<Vec<ClientTopicPartition>, ToolError> {
+) -> ToolResult<Vec<ClientTopicPartition>> {
     if let (Some(topic), Some(partition)) = (&options.topic, options.partition) {
         return Ok(vec![ClientTopicPartition::new(topic, partition)]);
     }
@@ -97,12 +96,10 @@ fn partitions(
     };
     let is_held = |replicas: &[i32]| options.broker_id.is_none_or(|id| replicas.contains(&id));
     let mut partitions = Vec::new();
-    let names = in_map_order(topics.iter().map(|topic| topic.name.clone()).collect());
-    for name in names {
-        let topic = topics.iter().find(|topic| topic.name == name);
-        for partition in topic.iter().flat_map(|topic| &topic.partitions) {
+    for topic in map_order(topics, |topic| java_hash(&topic.name)) {
+        for partition in &topic.partitions {
             if is_held(&partition.replicas) {
-                partitions.push(ClientTopicPartition::new(&name, partition.index));
+                partitions.push(ClientTopicPartition::new(&topic.name, partition.index));
             }
         }
     }
@@ -113,7 +110,7 @@ fn open_for_too_long(
     client: &mut ClusterClient,
     options: &FindHangingOptions,
     partitions: &[ClientTopicPartition],
-) -> Result<Vec<HangingTransactionCandidate>, ToolError> {
+) -> ToolResult<Vec<HangingTransactionCandidate>> {
     let limit_millis = options.max_transaction_timeout.saturating_mul(60_000);
     let mut open = Vec::new();
     for some in partitions.chunks(PARTITIONS_PER_REQUEST) {
@@ -150,21 +147,15 @@ fn open_for_too_long(
 fn hanging(
     client: &mut ClusterClient,
     open: Vec<HangingTransactionCandidate>,
-) -> Result<Vec<HangingTransactionCandidate>, ToolError> {
-    let mut producers: Vec<i64> = open
-        .iter()
-        .map(|(_, producer)| producer.producer_id)
-        .collect();
-    producers.sort_unstable();
-    producers.dedup();
+) -> ToolResult<Vec<HangingTransactionCandidate>> {
+    let producers: BTreeSet<i64> = open.iter().map(|(_, it)| it.producer_id).collect();
+    let producers = Vec::from_iter(producers);
     if producers.is_empty() {
         return Ok(Vec::new());
     }
     let listed = client.list_transactions(&producers, -1).map_err(|error| {
-        let what = format!(
-            "Failed to list transactions for {} producers",
-            producers.len()
-        );
+        let count = producers.len();
+        let what = format!("Failed to list transactions for {count} producers");
         failed(&what, &error)
     })?;
     let mut expected: BTreeMap<i64, Vec<ClientTopicPartition>> = BTreeMap::new();
@@ -172,11 +163,7 @@ fn hanging(
         match client.describe_transaction(&transaction.transactional_id) {
             Ok((_, described)) => {
                 let partitions = expected.entry(transaction.producer_id).or_default();
-                for topic in described.topics {
-                    let of_topic = topic.partitions.iter();
-                    let topic = topic.topic.as_ref();
-                    partitions.extend(of_topic.map(|at| ClientTopicPartition::new(topic, *at)));
-                }
+                partitions.extend(partitions_of(&described));
             }
             Err(error) if error.code() == Some(ErrorCode::TransactionalIdNotFound) => {}
             Err(error) => return Err(failed("Failed to describe 1 transactions", &error)),
