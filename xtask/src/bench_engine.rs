@@ -26,14 +26,14 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     };
     let results = workspace_root().join("target/criterion");
     if results.is_dir() {
-        fs::remove_dir_all(&results).map_err(|error| unreadable(&results, &error))?;
+        fs::remove_dir_all(&results).map_err(XtaskError::at(&results))?;
     }
     succeed(
         Command::new("cargo")
             .args(["bench", "-p", "chiplog-engine-bench", "--bench", "engine"])
             .env("CARGO_TARGET_DIR", workspace_root().join("target")),
     )?;
-    let now = medians(&results)?;
+    let mut now = medians(&results)?;
     let path = workspace_root().join(BASELINE);
     let before = baseline(&path)?;
     println!(
@@ -41,23 +41,16 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
         "benchmark", "now, us", "baseline, us", "ratio"
     );
     for (name, ns) in &now {
-        let (then, ratio) = match before.get(name) {
-            Some(before) => (
-                format!("{:.2}", before / 1e3),
-                format!("{:.2}", ns / before),
-            ),
-            None => (String::new(), String::new()),
-        };
+        let shown = |number: Option<f64>| number.map_or(String::new(), |it| format!("{it:.2}"));
+        let then = shown(before.get(name).map(|before| before / 1e3));
+        let ratio = shown(before.get(name).map(|before| ns / before));
         println!("{name:<32} {:>14.2} {then:>14} {ratio:>7}", ns / 1e3);
     }
     if save {
-        let rounded: BenchmarkMedians = now
-            .into_iter()
-            .map(|(name, ns)| (name, ns.round()))
-            .collect();
-        let text = serde_json::to_string_pretty(&rounded)
+        now.values_mut().for_each(|ns| *ns = ns.round());
+        let text = serde_json::to_string_pretty(&now)
             .map_err(|error| XtaskError::new(error.to_string()))?;
-        fs::write(&path, text + "\n").map_err(|error| unreadable(&path, &error))?;
+        fs::write(&path, text + "\n").map_err(XtaskError::at(&path))?;
     }
     Ok(())
 }
@@ -66,8 +59,7 @@ fn baseline(path: &Path) -> Result<BenchmarkMedians, XtaskError> {
     let Ok(text) = fs::read_to_string(path) else {
         return Ok(BenchmarkMedians::new());
     };
-    serde_json::from_str(&text)
-        .map_err(|error| XtaskError::new(format!("{}: {error}", path.display())))
+    serde_json::from_str(&text).map_err(XtaskError::at(path))
 }
 
 /// Criterion writes `<group>/<name>/new/{benchmark,estimates}.json`.
@@ -94,17 +86,12 @@ fn medians(results: &Path) -> Result<BenchmarkMedians, XtaskError> {
 }
 
 fn folders(path: &Path) -> Result<Vec<std::path::PathBuf>, XtaskError> {
-    let entries = fs::read_dir(path).map_err(|error| unreadable(path, &error))?;
+    let entries = fs::read_dir(path).map_err(XtaskError::at(path))?;
     let paths = entries.filter_map(|entry| Some(entry.ok()?.path()));
     Ok(paths.filter(|path| path.is_dir()).collect())
 }
 
 fn json(path: &Path) -> Result<Value, XtaskError> {
-    let text = fs::read_to_string(path).map_err(|error| unreadable(path, &error))?;
-    serde_json::from_str(&text)
-        .map_err(|error| XtaskError::new(format!("{}: {error}", path.display())))
-}
-
-fn unreadable(path: &Path, error: &std::io::Error) -> XtaskError {
-    XtaskError::new(format!("{}: {error}", path.display()))
+    let text = fs::read_to_string(path).map_err(XtaskError::at(path))?;
+    serde_json::from_str(&text).map_err(XtaskError::at(path))
 }

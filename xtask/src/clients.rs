@@ -30,10 +30,8 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     download()?;
     let again = format!("cargo xtask clients {}", arguments.join(" "));
     timed("build of the chiplog command", &again, || {
-        settings.push((
-            "CHIPLOG_COMMAND",
-            chiplog_command(CargoProfile::Debug)?.into(),
-        ));
+        let command = chiplog_command(CargoProfile::Debug)?;
+        settings.push(("CHIPLOG_COMMAND", command.into()));
         Ok(())
     })?;
     timed("clients", &again, || {

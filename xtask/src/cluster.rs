@@ -135,14 +135,9 @@ impl LocalCluster {
             };
             LocalClusterServer::new(directory, &id.to_string(), program, layout.port + (id - 1))
         };
-        let port = layout.zookeeper_port;
+        let (program, port) = (LocalServerProgram::ZooKeeper, layout.zookeeper_port);
         LocalCluster {
-            zookeeper: LocalClusterServer::new(
-                directory,
-                "zookeeper",
-                LocalServerProgram::ZooKeeper,
-                port,
-            ),
+            zookeeper: LocalClusterServer::new(directory, "zookeeper", program, port),
             brokers: (1..=layout.brokers).map(broker).collect(),
         }
     }
@@ -156,10 +151,8 @@ impl LocalCluster {
         }
         let options = fs::read_to_string(&file).map_err(XtaskError::at(&file))?;
         let options: Vec<&str> = options.split_whitespace().collect();
-        Ok(LocalCluster::new(
-            directory,
-            LocalClusterLayout::parse(&options)?,
-        ))
+        let layout = LocalClusterLayout::parse(&options)?;
+        Ok(LocalCluster::new(directory, layout))
     }
 
     fn servers(&self) -> impl Iterator<Item = &LocalClusterServer> {
@@ -215,9 +208,8 @@ impl LocalCluster {
         brokers.iter().try_for_each(|broker| {
             broker.wait_until("join the cluster", || {
                 let known = probe::broker_ports(broker.port()).unwrap_or_default();
-                brokers
-                    .iter()
-                    .all(|it| !it.is_alive() || known.contains(&it.port()))
+                let mut alive = brokers.iter().filter(|it| it.is_alive());
+                alive.all(|it| known.contains(&it.port()))
             })
         })
     }

@@ -7,8 +7,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::step::{XtaskError, succeed, timed, workspace_root};
+use crate::step::{XtaskError, require, succeed, timed, workspace_root};
 
+const USAGE: &str = "usage: cargo xtask fuzz [MINUTES [TARGET]]";
 const MINUTES_DEFAULT: u64 = 10;
 
 /// The directories with fuzz targets.
@@ -25,21 +26,11 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
         [] => (MINUTES_DEFAULT, None),
         [minutes] => (parse(minutes)?, None),
         [minutes, target] => (parse(minutes)?, Some(*target)),
-        _ => {
-            return Err(XtaskError::new(
-                "usage: cargo xtask fuzz [MINUTES [TARGET]]",
-            ));
-        }
+        _ => return Err(XtaskError::new(USAGE)),
     };
-    let ready = Command::new("cargo")
-        .args(["+nightly", "fuzz", "--version"])
-        .output();
-    if !ready.is_ok_and(|output| output.status.success()) {
-        return Err(XtaskError::new(
-            "cargo-fuzz on a nightly compiler is missing: install them with\n  \
-             rustup toolchain install nightly && cargo install cargo-fuzz",
-        ));
-    }
+    let missing = "cargo-fuzz on a nightly compiler is missing: install them with\n  \
+                   rustup toolchain install nightly && cargo install cargo-fuzz";
+    require(&["cargo", "+nightly", "fuzz", "--version"], missing)?;
     let mut ran = 0;
     for folder in FOLDERS {
         ran += run_folder(folder, minutes, only)?;
@@ -55,20 +46,12 @@ fn run_folder(folder: &str, minutes: u64, only: Option<&str>) -> Result<usize, X
     let mut targets = targets(&workspace_root().join(folder).join("fuzz_targets"))?;
     targets.retain(|target| only.is_none_or(|only| only == target));
     for target in &targets {
-        let seconds = format!("-max_total_time={}", minutes * 60);
-        let arguments = [
-            "+nightly",
-            "fuzz",
-            "run",
-            "--fuzz-dir",
-            folder,
-            target,
-            "--",
-            &seconds,
-        ];
-        let repeat_with = format!("cargo {}", arguments.join(" "));
+        let seconds = minutes * 60;
+        let arguments =
+            format!("+nightly fuzz run --fuzz-dir {folder} {target} -- -max_total_time={seconds}");
+        let repeat_with = format!("cargo {arguments}");
         timed(&format!("fuzz {target}"), &repeat_with, || {
-            succeed(Command::new("cargo").args(arguments))
+            succeed(Command::new("cargo").args(arguments.split(' ')))
         })?;
     }
     Ok(targets.len())
@@ -76,10 +59,9 @@ fn run_folder(folder: &str, minutes: u64, only: Option<&str>) -> Result<usize, X
 
 /// The names of the targets, which are those of their files, sorted.
 fn targets(folder: &Path) -> Result<Vec<String>, XtaskError> {
-    let unreadable = |error| XtaskError::new(format!("{}: {error}", folder.display()));
     let mut names = Vec::new();
-    for entry in fs::read_dir(folder).map_err(unreadable)? {
-        let path = entry.map_err(unreadable)?.path();
+    for entry in fs::read_dir(folder).map_err(XtaskError::at(folder))? {
+        let path = entry.map_err(XtaskError::at(folder))?.path();
         if path.extension().is_some_and(|extension| extension == "rs")
             && let Some(stem) = path.file_stem()
         {

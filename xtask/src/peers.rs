@@ -9,14 +9,14 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::step::{XtaskError, is_installed, succeed, target_directory, workspace_root};
+use crate::step::{XtaskError, require, succeed, target_directory, workspace_root};
 
 /// Downloads the jars, unless those of the current pom exist.
 pub fn run() -> Result<(), XtaskError> {
     let pom = workspace_root().join("tests/peers/pom.xml");
     let peers = target_directory().join("peers");
     let stamp = peers.join("resolved-pom.xml");
-    let wanted = read(&pom)?;
+    let wanted = fs::read_to_string(&pom).map_err(XtaskError::at(&pom))?;
     require_java()?;
     if !fs::read_to_string(&stamp).is_ok_and(|resolved| resolved == wanted) {
         // Jars of an earlier pom must not stay on the class path.
@@ -41,11 +41,8 @@ fn archive_classes(peers: &Path) -> Result<(), XtaskError> {
     let log4j = tests.join("peers/log4j.properties");
     succeed(
         Command::new("java")
-            .args([
-                "-XX:TieredStopAtLevel=1",
-                "-XX:+UseSerialGC",
-                "-Xlog:disable",
-            ])
+            .args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
+            .arg("-Xlog:disable")
             .arg(format!("-XX:ArchiveClassesAtExit={}", written.display()))
             .arg(format!("-Dlog4j.configuration=file:{}", log4j.display()))
             .arg("-cp")
@@ -60,32 +57,23 @@ fn archive_classes(peers: &Path) -> Result<(), XtaskError> {
 /// Downloads the dependencies of `pom` to `libs`.
 pub fn resolve(pom: &Path, libs: &Path) -> Result<(), XtaskError> {
     require_java()?;
-    if !is_installed("mvn", "--version") {
-        return Err(XtaskError::new(
-            "Maven is not installed: install the Debian packages maven and openjdk-17-jdk-headless",
-        ));
-    }
+    let missing =
+        "Maven is not installed: install the Debian packages maven and openjdk-17-jdk-headless";
+    require(&["mvn", "--version"], missing)?;
     succeed(
         Command::new("mvn")
-            .args([
-                "--batch-mode",
-                "--quiet",
-                "dependency:copy-dependencies",
-                "--file",
-            ])
+            .args(["--batch-mode", "--quiet", "dependency:copy-dependencies"])
+            .arg("--file")
             .arg(pom)
             .arg(format!("-DoutputDirectory={}", libs.display())),
     )
 }
 
 fn require_java() -> Result<(), XtaskError> {
+    let missing = "a JDK is not installed: install the Debian package openjdk-17-jdk-headless";
+    require(&["java", "-version"], missing)?;
     // The tests compile Java sources, so a JRE is not enough.
-    if is_installed("java", "-version") && is_installed("javac", "-version") {
-        return Ok(());
-    }
-    Err(XtaskError::new(
-        "a JDK is not installed: install the Debian package openjdk-17-jdk-headless",
-    ))
+    require(&["javac", "-version"], missing)
 }
 
 fn ignore_missing(error: std::io::Error) -> Result<(), XtaskError> {
@@ -93,8 +81,4 @@ fn ignore_missing(error: std::io::Error) -> Result<(), XtaskError> {
         std::io::ErrorKind::NotFound => Ok(()),
         _ => Err(XtaskError::new(format!("cannot remove old files: {error}"))),
     }
-}
-
-fn read(path: &Path) -> Result<String, XtaskError> {
-    fs::read_to_string(path).map_err(|e| XtaskError::new(format!("{}: {e}", path.display())))
 }

@@ -13,13 +13,12 @@ pub const TEST_THREADS: &str = "RUST_TEST_THREADS";
 pub struct XtaskError(String);
 
 impl XtaskError {
-    /// Creates a failure with this message.
     pub fn new(why: impl Into<String>) -> XtaskError {
         XtaskError(why.into())
     }
 
     /// Converts the error of an operation on `path`.
-    pub fn at(path: &Path) -> impl FnOnce(std::io::Error) -> XtaskError {
+    pub fn at<E: fmt::Display>(path: &Path) -> impl FnOnce(E) -> XtaskError {
         move |error| XtaskError(format!("{}: {error}", path.display()))
     }
 }
@@ -108,12 +107,12 @@ fn set_test_threads(command: &mut Command) -> &mut Command {
     command
 }
 
-/// Whether `program` is installed.
-pub fn is_installed(program: &str, version_flag: &str) -> bool {
-    Command::new(program)
-        .arg(version_flag)
-        .output()
-        .is_ok_and(|output| output.status.success())
+/// Fails with the message `missing` unless `command`, which prints a version, succeeds.
+pub fn require(command: &[&str], missing: &str) -> Result<(), XtaskError> {
+    match Command::new(command[0]).args(&command[1..]).output() {
+        Ok(output) if output.status.success() => Ok(()),
+        _ => Err(XtaskError::new(missing)),
+    }
 }
 
 /// The root directory of the workspace.

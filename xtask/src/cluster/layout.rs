@@ -17,7 +17,6 @@ pub struct LocalClusterLayout {
     pub kafka: u16,
     /// The port of broker 1. The others have the following ones.
     pub port: u16,
-    /// The port of ZooKeeper.
     pub zookeeper_port: u16,
 }
 
@@ -40,11 +39,9 @@ impl LocalClusterLayout {
                 _ => return Err(XtaskError::new(format!("unknown option {name}\n{USAGE}"))),
             };
             let value = option.get(1).and_then(|value| value.parse().ok());
-            *field = value
-                .filter(|value| (min..=max).contains(value))
-                .ok_or_else(|| {
-                    XtaskError::new(format!("{name} needs a number from {min} to {max}"))
-                })?;
+            let invalid = || XtaskError::new(format!("{name} needs a number from {min} to {max}"));
+            let value = value.filter(|value| (min..=max).contains(value));
+            *field = value.ok_or_else(invalid)?;
         }
         if layout.kafka > layout.brokers {
             let LocalClusterLayout { kafka, brokers, .. } = layout;

@@ -15,12 +15,8 @@ pub fn ephemeral_znodes(port: u16) -> Option<Vec<String>> {
     send(port, b"dump")?.read_to_string(&mut response).ok()?;
     let (_, sessions) = response.split_once("Ephemerals")?;
     let paths = sessions.lines().map(str::trim);
-    Some(
-        paths
-            .filter(|it| it.starts_with('/'))
-            .map(str::to_owned)
-            .collect(),
-    )
+    let paths = paths.filter(|it| it.starts_with('/'));
+    Some(paths.map(str::to_owned).collect())
 }
 
 /// The ports of the brokers that a broker knows, if it responds and knows a controller.
