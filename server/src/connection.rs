@@ -24,7 +24,7 @@ use crate::connection::response_queue::ResponseQueue;
 use crate::connection::shard_affinity::ShardAffinity;
 use crate::handle::RequestOrdering;
 use crate::logging::repeated;
-use crate::request::RequestOutcome;
+use crate::request::ConnectionCloseReason;
 use crate::request::frame::FrameReader;
 use crate::shard::memory_admission::LARGE_REQUEST_BYTES;
 use crate::shard::{Shard, ShardId};
@@ -255,9 +255,9 @@ impl ClientConnection {
             let mut close = None;
             for outcome in self.responses.ready().await {
                 match outcome {
-                    RequestOutcome::Response(response) => pieces.extend(response),
-                    RequestOutcome::NoResponse => {}
-                    RequestOutcome::Close(reason) => {
+                    Ok(response) => pieces.extend(response),
+
+                    Err(ConnectionCloseReason(reason)) => {
                         close = Some(reason);
                         break;
                     }

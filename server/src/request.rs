@@ -42,15 +42,12 @@ pub fn budget_bytes(frame_bytes: usize) -> usize {
     BUDGET_PER_FRAME_BYTE * frame_bytes + BUDGET_BASE_BYTES
 }
 
-/// What the connection does when a request has been handled.
-pub enum RequestOutcome {
-    /// Data and file slices to send, including the size prefix.
-    Response(Vec<OutgoingChunk>),
-    /// No response is sent (a produce request with acks=0).
-    NoResponse,
-    /// The connection is closed after earlier responses are sent. The reason is logged.
-    Close(String),
-}
+/// The data and file slices of the response, including the size prefix. There are none if the request has no
+/// response (a produce request with acks=0).
+pub type RequestOutcome = Result<Vec<OutgoingChunk>, ConnectionCloseReason>;
+
+/// Why a request closes its connection, after earlier responses are sent. It is logged.
+pub struct ConnectionCloseReason(pub String);
 
 /// A request with a valid header and a supported version.
 pub struct ApiRequest {
@@ -60,9 +57,7 @@ pub struct ApiRequest {
     pub body_at: usize,
     pub api: ApiKey,
     pub api_version: i16,
-    /// The client's id for the request.
     pub correlation_id: i32,
-    /// The client's address.
     pub peer: SocketAddr,
     /// The number of the listener, which determines the advertised addresses in responses.
     pub listener: usize,
@@ -100,7 +95,7 @@ impl ApiRequest {
     pub fn body<'a, T>(
         &'a self,
         decode: impl FnOnce(&mut Decoder<'a>, i16) -> Result<T, DecodeError>,
-    ) -> Result<T, RequestOutcome> {
+    ) -> Result<T, ConnectionCloseReason> {
         let budget = budget_bytes(self.frame.len());
         let mut decoder = Decoder::with_weights(
             &self.frame[self.body_at..],
@@ -111,9 +106,9 @@ impl ApiRequest {
         decode(&mut decoder, self.api_version).map_err(|error| self.undecodable(&error))
     }
 
-    fn undecodable(&self, error: &DecodeError) -> RequestOutcome {
+    fn undecodable(&self, error: &DecodeError) -> ConnectionCloseReason {
         let (api, version) = (self.api, self.api_version);
-        RequestOutcome::Close(format!(
+        ConnectionCloseReason(format!(
             "{api:?} version {version} cannot be decoded: {error}"
         ))
     }
@@ -123,7 +118,7 @@ impl ApiRequest {
     pub async fn body_from_peer<T: Send + 'static>(
         &self,
         decode: impl FnOnce(&mut Decoder<'_>, i16) -> Result<T, DecodeError> + Send + 'static,
-    ) -> Result<T, RequestOutcome> {
+    ) -> Result<T, ConnectionCloseReason> {
         let (body, version) = (self.frame.slice(self.body_at..), self.api_version);
         let decoded = ring::compute(move || decode(&mut Decoder::from_peer(&body), version));
         decoded.await.map_err(|error| self.undecodable(&error))
@@ -180,11 +175,12 @@ impl ApiRequest {
     ) -> RequestOutcome {
         let fits = i32::try_from(encoder.wire_len()).map_err(|_| EncodeError::TooLong);
         match encoder.status().and(fits.map(drop)) {
-            Ok(()) => RequestOutcome::Response(pieces(encoder.finish(), slice, self.permit.take())),
+            Ok(()) => Ok(pieces(encoder.finish(), slice, self.permit.take())),
             Err(error) => {
-                let version = self.api_version;
-                tracing::error!(api = ?self.api, version, %error, "could not encode a reply");
-                RequestOutcome::Close(format!("{:?} version {version} reply: {error}", self.api))
+                let (api, version) = (self.api, self.api_version);
+                tracing::error!(?api, version, %error, "could not encode a reply");
+                let reason = format!("{api:?} version {version} reply: {error}");
+                Err(ConnectionCloseReason(reason))
             }
         }
     }

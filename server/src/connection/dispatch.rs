@@ -17,7 +17,7 @@ use crate::connection::ClientConnection;
 use crate::connection::response_queue::ResponseSlot;
 use crate::handle::{self, ApiDescriptor, RequestMemoryEstimate, RequestOrdering};
 use crate::logging::text::QuotedText;
-use crate::request::{self, ApiRequest, RequestOutcome};
+use crate::request::{self, ApiRequest, ConnectionCloseReason};
 use crate::shard::Shard;
 use crate::shard::memory_admission::MemoryPermit;
 
@@ -100,7 +100,7 @@ pub fn begin(
     slot: ResponseSlot,
 ) {
     match parse(shard, frame, admitted, connection) {
-        Err(reason) => slot.fill(RequestOutcome::Close(reason)),
+        Err(reason) => slot.fill(Err(ConnectionCloseReason(reason))),
         Ok((request, handler)) => {
             let may_wait_long = matches!(
                 request.api,

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use ring::event::LocalNotify;
 
-use crate::request::RequestOutcome;
+use crate::request::{ConnectionCloseReason, RequestOutcome};
 
 /// The responses of one connection, with a slot for each request in flight.
 pub struct ResponseQueue {
@@ -116,8 +116,8 @@ impl ResponseSlot {
 impl Drop for ResponseSlot {
     fn drop(&mut self) {
         if !self.filled {
-            let reason = "its request was dropped unanswered".to_owned();
-            self.queue.fill(self.number, RequestOutcome::Close(reason));
+            let reason = ConnectionCloseReason("its request was dropped unanswered".to_owned());
+            self.queue.fill(self.number, Err(reason));
         }
     }
 }
@@ -129,19 +129,19 @@ mod tests {
     use super::*;
 
     fn respond(text: &'static str) -> RequestOutcome {
-        RequestOutcome::Response(vec![OutgoingChunk::Bytes(bytes::Bytes::from_static(
+        Ok(vec![OutgoingChunk::Bytes(bytes::Bytes::from_static(
             text.as_bytes(),
         ))])
     }
 
     fn texts(outcomes: &[RequestOutcome]) -> Vec<String> {
         let text = |outcome: &RequestOutcome| match outcome {
-            RequestOutcome::Response(pieces) => match &pieces[0] {
-                OutgoingChunk::Bytes(bytes) => String::from_utf8_lossy(bytes).into_owned(),
-                OutgoingChunk::File { .. } => "file".to_owned(),
+            Ok(pieces) => match pieces.first() {
+                Some(OutgoingChunk::Bytes(bytes)) => String::from_utf8_lossy(bytes).into_owned(),
+                Some(OutgoingChunk::File { .. }) => "file".to_owned(),
+                None => "none".to_owned(),
             },
-            RequestOutcome::NoResponse => "none".to_owned(),
-            RequestOutcome::Close(reason) => reason.clone(),
+            Err(ConnectionCloseReason(reason)) => reason.clone(),
         };
         outcomes.iter().map(text).collect()
     }
@@ -155,16 +155,12 @@ mod tests {
             third.fill(respond("3"));
             first.fill(respond("1"));
             assert_eq!(texts(&queue.ready().await), ["1"]);
-            second.fill(RequestOutcome::NoResponse);
+            second.fill(Ok(Vec::new()));
             assert_eq!(texts(&queue.ready().await), ["none", "3"]);
             assert!(queue.is_empty());
             drop(queue.reserve());
             let closed = queue.ready().await;
-            assert!(
-                matches!(&closed[..], [RequestOutcome::Close(_)]),
-                "{:?}",
-                texts(&closed)
-            );
+            assert!(matches!(&closed[..], [Err(_)]), "{:?}", texts(&closed));
         });
     }
 }

@@ -8,8 +8,7 @@ use engine::{LeaderEpochEnd, ListOffsetsQuery, TimestampAndOffset};
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 
-use crate::partition::PartitionKey;
-use crate::partition::kafka_error;
+use crate::partition::{PartitionKey, kafka_error};
 use crate::routing::fetch_records::FetchIsolation;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};

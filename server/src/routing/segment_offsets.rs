@@ -8,8 +8,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
 use crate::clock;
-use crate::partition::PartitionKey;
-use crate::partition::kafka_error;
+use crate::partition::{PartitionKey, kafka_error};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 

@@ -17,8 +17,7 @@ use protocol::messages::alter_replica_log_dirs::{
 use crate::directories::LogDirStatus;
 use crate::log_dir_moves::{RequestedLogDir, StartLogDirMoves};
 use crate::partition::PartitionKey;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 
@@ -27,10 +26,7 @@ const FUTURE_NAME_BYTES_MAX: usize = 255;
 const FUTURE_SUFFIX_BYTES: usize = ".".len() + 32 + "-future".len();
 
 pub async fn alter_replica_log_dirs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(AlterReplicaLogDirsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(AlterReplicaLogDirsRequest::decode)?;
     let image = shard.image();
     let mut scatter = PartitionsByShard::new(shard.count());
     for dir in &body.dirs {

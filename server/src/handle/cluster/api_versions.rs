@@ -14,18 +14,14 @@ use protocol::messages::api_versions::{
 use crate::handle;
 use crate::node::Node;
 use crate::node::metadata_mode::MetadataMode;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The first version with the name of the client's software, which is validated (KIP-511).
 const SOFTWARE_SINCE: i16 = 3;
 
 pub async fn api_versions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(ApiVersionsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(ApiVersionsRequest::decode)?;
     if request.version() >= SOFTWARE_SINCE
         && !(is_software_text(&body.client_software_name)
             && is_software_text(&body.client_software_version))

@@ -9,18 +9,14 @@ use protocol::messages::describe_cluster::{
 };
 
 use crate::handle::authorized_operations;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The endpoint type of brokers, as opposed to controllers (KIP-919).
 const BROKERS: i8 = 1;
 
 pub async fn describe_cluster(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(DescribeClusterRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(DescribeClusterRequest::decode)?;
     if body.endpoint_type != BROKERS {
         let response = DescribeClusterResponse {
             error_code: match body.endpoint_type {

@@ -83,10 +83,7 @@ impl ShardRequest for ReplicaSizesShardRequest {
 }
 
 pub async fn describe_log_dirs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(DescribeLogDirsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(DescribeLogDirsRequest::decode)?;
     let requested = requested(&shard, &body);
     let asked: Vec<_> = (0..shard.count())
         .map(|to| {

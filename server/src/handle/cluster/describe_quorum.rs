@@ -35,10 +35,7 @@ impl ShardRequest for MetadataEndShardRequest {
 }
 
 pub async fn describe_quorum(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(DescribeQuorumRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(DescribeQuorumRequest::decode)?;
     let is_valid = matches!(&body.topics[..], [topic]
         if topic.topic_name == topic_name::CLUSTER_METADATA
             && matches!(&topic.partitions[..], [part] if part.partition_index == 0));

@@ -12,16 +12,12 @@ use protocol::messages::elect_leaders::{
 
 use crate::handle::error_fields::{code_of, message_of};
 use crate::metadata::change::ChangeMetadata;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::admin_operations;
 
 pub async fn elect_leaders(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(ElectLeadersRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(ElectLeadersRequest::decode)?;
     let requested = named(&body);
     let election = match body.election_type {
         0 => Ok(ElectLeadersType::Preferred),

@@ -11,8 +11,7 @@ use protocol::messages::leader_and_isr::{
     LeaderAndIsrPartitionError, LeaderAndIsrRequest, LeaderAndIsrResponse, LeaderAndIsrTopicError,
 };
 
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::control_requests::LeaderAndIsrShardRequest;
 
@@ -24,10 +23,7 @@ pub async fn leader_and_isr(shard: Rc<Shard>, request: ApiRequest) -> RequestOut
         let body = LeaderAndIsrRequest::decode(decoder, version)?;
         Ok((ControlRequestEpochs::from(&body), assigned_topics(&body)))
     });
-    let (epochs, topics) = match decoded.await {
-        Ok(decoded) => decoded,
-        Err(outcome) => return outcome,
-    };
+    let (epochs, topics) = decoded.await?;
     let topics: Arc<[AssignedTopic]> = topics.into();
     let assignment = LeaderAndIsrShardRequest {
         epochs,

@@ -18,8 +18,7 @@ use protocol::messages::list_partition_reassignments::{
 
 use crate::handle::error_fields::{code_of, message_of};
 use crate::metadata::change::ChangeMetadata;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::admin_operations::{self, PartitionValuesByTopic};
 
@@ -27,10 +26,7 @@ pub async fn alter_partition_reassignments(
     shard: Rc<Shard>,
     request: ApiRequest,
 ) -> RequestOutcome {
-    let body = match request.body(AlterPartitionReassignmentsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(AlterPartitionReassignmentsRequest::decode)?;
     let requests: Vec<(String, Vec<RequestedReplicas>)> = body
         .topics
         .iter()
@@ -79,10 +75,7 @@ pub async fn alter_partition_reassignments(
 }
 
 pub async fn list_partition_reassignments(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(ListPartitionReassignmentsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(ListPartitionReassignmentsRequest::decode)?;
     let requested: Option<Vec<(String, Vec<i32>)>> = body.topics.as_ref().map(|topics| {
         let topics = topics.iter();
         topics

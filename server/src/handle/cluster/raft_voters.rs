@@ -11,15 +11,11 @@ use protocol::ids::Uuid;
 use protocol::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse, Listener};
 use protocol::messages::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 pub async fn add_raft_voter(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(AddRaftVoterRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(AddRaftVoterRequest::decode)?;
     let change = RaftVoterChange {
         name: "Add",
         verb: "adding",
@@ -38,10 +34,7 @@ pub async fn add_raft_voter(shard: Rc<Shard>, request: ApiRequest) -> RequestOut
 }
 
 pub async fn remove_raft_voter(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(RemoveRaftVoterRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(RemoveRaftVoterRequest::decode)?;
     let change = RaftVoterChange {
         name: "Remove",
         verb: "removing",

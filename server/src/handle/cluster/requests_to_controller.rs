@@ -23,8 +23,7 @@ use protocol::messages::controlled_shutdown::{
 };
 
 use crate::metadata::change::ChangeMetadata;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::handler_requests::{decide, inspect};
 
@@ -36,10 +35,7 @@ pub async fn alter_partition(shard: Rc<Shard>, request: ApiRequest) -> RequestOu
     let decoded = request.body_from_peer(|decoder, version| {
         Ok(AlterPartitionRequest::decode(decoder, version)?.into_owned())
     });
-    let body = match decoded.await {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = decoded.await?;
     let mut response = AlterPartitionResponse::default();
     match altered(&shard, &body, request.version()).await {
         Err(error) => response.error_code = error.code(),
@@ -135,10 +131,7 @@ fn described(
 
 /// Handles an AllocateProducerIds request (KIP-730).
 pub async fn allocate_producer_ids(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(AllocateProducerIdsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(AllocateProducerIdsRequest::decode)?;
     let mut response = AllocateProducerIdsResponse::default();
     match allocated(
         &shard,
@@ -171,10 +164,7 @@ async fn allocated(
 }
 
 pub async fn controlled_shutdown(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(ControlledShutdownRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(ControlledShutdownRequest::decode)?;
     let event = move |request| ControllerEvent::ControlledShutdown {
         request,
         broker: BrokerId(body.broker_id),

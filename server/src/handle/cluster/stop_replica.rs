@@ -10,8 +10,7 @@ use protocol::messages::stop_replica::{
     StopReplicaPartitionError, StopReplicaRequest, StopReplicaResponse,
 };
 
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::control_requests::StopReplicaShardRequest;
 
@@ -21,10 +20,7 @@ pub async fn stop_replica(shard: Rc<Shard>, request: ApiRequest) -> RequestOutco
         let body = StopReplicaRequest::decode(decoder, version)?;
         Ok((ControlRequestEpochs::from(&body), stopped_partitions(&body)))
     });
-    let (epochs, partitions) = match decoded.await {
-        Ok(decoded) => decoded,
-        Err(outcome) => return outcome,
-    };
+    let (epochs, partitions) = decoded.await?;
     let partitions: Arc<[StoppedPartition]> = partitions.into();
     let stop = StopReplicaShardRequest {
         epochs,

@@ -10,16 +10,12 @@ use protocol::ids::BrokerId;
 use protocol::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 use crate::metadata::change::ChangeMetadata;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// Handles an UnregisterBroker request. This node cannot be removed.
 pub async fn unregister_broker(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(UnregisterBrokerRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(UnregisterBrokerRequest::decode)?;
     let broker = BrokerId(body.broker_id);
     let result = match broker == shard.node.broker_id {
         true => {

@@ -13,15 +13,11 @@ use protocol::messages::update_features::{
 
 use crate::handle::error_fields::{code_of, message_of};
 use crate::metadata::change::ChangeMetadata;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
 pub async fn update_features(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(UpdateFeaturesRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(UpdateFeaturesRequest::decode)?;
     let mode = match body.validate_only {
         true => ExecutionMode::ValidateOnly,
         false => ExecutionMode::Commit,

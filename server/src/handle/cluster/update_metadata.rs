@@ -5,8 +5,7 @@ use std::rc::Rc;
 use protocol::error::ErrorCode;
 use protocol::messages::update_metadata::{UpdateMetadataRequest, UpdateMetadataResponse};
 
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::control_requests::UpdateMetadataShardRequest;
 
@@ -15,13 +14,8 @@ pub async fn update_metadata(shard: Rc<Shard>, request: ApiRequest) -> RequestOu
         let body = UpdateMetadataRequest::decode(decoder, version)?;
         Ok(body.into_owned())
     });
-    let body = match decoded.await {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
-    let updated = shard
-        .send_request(METADATA_SHARD, UpdateMetadataShardRequest(body))
-        .await;
+    let update = UpdateMetadataShardRequest(decoded.await?);
+    let updated = shard.send_request(METADATA_SHARD, update).await;
     let response = UpdateMetadataResponse {
         error_code: updated.err().unwrap_or(ErrorCode::None).code(),
     };

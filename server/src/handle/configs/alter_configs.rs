@@ -21,16 +21,14 @@ use protocol::messages::incremental_alter_configs::{
 };
 use protocol::wire::{Elements, Encoder};
 
-use crate::handle::change_chunks::MetadataChangeChunks;
-use crate::handle::error_fields::{code_of, message_of};
-
 use crate::config::describe::BrokerConfigDescriber;
 use crate::config::dynamic::{self, DynamicConfigScope};
+use crate::handle::change_chunks::MetadataChangeChunks;
+use crate::handle::error_fields::{code_of, message_of};
 use crate::logging::levels;
 use crate::metadata::change::ChangeMetadata;
 use crate::node::Node;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// The resource type of this process's loggers, which have no metadata.
@@ -78,10 +76,7 @@ struct ConfigResourceResult {
 }
 
 pub async fn incremental_alter_configs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(single::in_frame::IncrementalAlterConfigsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(single::in_frame::IncrementalAlterConfigsRequest::decode)?;
     let mut encoder = request.begin_response();
     let response = IncrementalAlterConfigsResponse::default();
     response.begin(&mut encoder, request.version(), body.resources.len());
@@ -92,10 +87,7 @@ pub async fn incremental_alter_configs(shard: Rc<Shard>, request: ApiRequest) ->
 }
 
 pub async fn alter_configs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(whole::in_frame::AlterConfigsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(whole::in_frame::AlterConfigsRequest::decode)?;
     let mut encoder = request.begin_response();
     let response = AlterConfigsResponse::default();
     response.begin(&mut encoder, request.version(), body.resources.len());

@@ -16,18 +16,14 @@ use protocol::messages::alter_user_scram_credentials::{
 use crate::handle::error_fields::{code_of, message_of};
 use crate::handle::partition_walker::yield_between_steps;
 use crate::metadata::change::ChangeMetadata;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// The cost of deriving the keys of one credential, in steps.
 const HASHING_STEPS: usize = 64;
 
 pub async fn alter_user_scram_credentials(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(AlterUserScramCredentialsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(AlterUserScramCredentialsRequest::decode)?;
     let response = AlterUserScramCredentialsResponse {
         results: match altered(&shard, &body).await {
             Ok(results) => results,

@@ -22,8 +22,7 @@ use protocol::messages::describe_client_quotas::{
 
 use crate::handle::error_fields::{code_of, message_of};
 use crate::metadata::change::ChangeMetadata;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
 const EXACT: i8 = 0;
@@ -31,10 +30,7 @@ const DEFAULT: i8 = 1;
 const SPECIFIED: i8 = 2;
 
 pub async fn describe_client_quotas(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(DescribeClientQuotasRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(DescribeClientQuotasRequest::decode)?;
     let image = shard.image();
     let filter: Result<Vec<QuotaFilterComponent>, ApiError> =
         body.components.iter().map(component).collect();
@@ -100,10 +96,7 @@ fn component(given: &ComponentData<'_>) -> Result<QuotaFilterComponent, ApiError
 }
 
 pub async fn alter_client_quotas(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(AlterClientQuotasRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(AlterClientQuotasRequest::decode)?;
     let mode = match body.validate_only {
         true => ExecutionMode::ValidateOnly,
         false => ExecutionMode::Commit,

@@ -17,12 +17,10 @@ use protocol::messages::describe_configs::{
     DescribeConfigsSynonym,
 };
 
-use crate::handle::partition_walker::yield_between_steps;
-
 use crate::config::describe::BrokerConfigDescriber;
+use crate::handle::partition_walker::yield_between_steps;
 use crate::logging::levels;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 const TOPIC: i8 = 2;
@@ -39,10 +37,7 @@ const REPEATED_BYTES_MAX: usize = 16 * 1024 * 1024;
 const REPEATED: &str = "The resource is described already.";
 
 pub async fn describe_configs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(DescribeConfigsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(DescribeConfigsRequest::decode)?;
     let version = request.version();
     let image = shard.image();
     let broker = BrokerConfigDescriber::new(&shard.config, &image);

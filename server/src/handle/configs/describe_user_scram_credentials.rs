@@ -12,18 +12,14 @@ use protocol::messages::describe_user_scram_credentials::{
 };
 
 use crate::handle::error_fields::message_of;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 pub async fn describe_user_scram_credentials(
     shard: Rc<Shard>,
     request: ApiRequest,
 ) -> RequestOutcome {
-    let body = match request.body(DescribeUserScramCredentialsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(DescribeUserScramCredentialsRequest::decode)?;
     let image = shard.image();
     let mut times: BTreeMap<&str, usize> = BTreeMap::new();
     match body.users.as_deref() {

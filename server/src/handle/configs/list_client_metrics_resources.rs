@@ -10,17 +10,14 @@ use protocol::messages::list_client_metrics_resources::{
     ClientMetricsResource, ListClientMetricsResourcesRequest, ListClientMetricsResourcesResponse,
 };
 
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 pub async fn list_client_metrics_resources(
     shard: Rc<Shard>,
     request: ApiRequest,
 ) -> RequestOutcome {
-    if let Err(outcome) = request.body(ListClientMetricsResourcesRequest::decode) {
-        return outcome;
-    }
+    request.body(ListClientMetricsResourcesRequest::decode)?;
     let image = shard.image();
     let names = image.resources_with_overrides(ConfigResourceType::ClientMetrics);
     let response = ListClientMetricsResourcesResponse {

@@ -11,14 +11,11 @@ use protocol::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
 };
 
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 pub async fn consumer_group_heartbeat(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    if let Err(outcome) = request.body(ConsumerGroupHeartbeatRequest::decode) {
-        return outcome;
-    }
+    request.body(ConsumerGroupHeartbeatRequest::decode)?;
     let response = ConsumerGroupHeartbeatResponse {
         error_code: ErrorCode::UnsupportedVersion.code(),
         ..Default::default()
@@ -27,10 +24,7 @@ pub async fn consumer_group_heartbeat(_shard: Rc<Shard>, request: ApiRequest) ->
 }
 
 pub async fn consumer_group_describe(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(ConsumerGroupDescribeRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(ConsumerGroupDescribeRequest::decode)?;
     let groups = body.group_ids.into_iter().map(|group_id| DescribedGroup {
         error_code: ErrorCode::UnsupportedVersion.code(),
         group_id,

@@ -13,16 +13,11 @@ use protocol::messages::delete_groups::{
 use crate::coordination::groups;
 use crate::logging::rate_limit::LogRateLimit;
 use crate::logging::text::QuotedText;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
-use crate::shard::STEPS_MAX;
-use crate::shard::Shard;
+use crate::request::{ApiRequest, RequestOutcome};
+use crate::shard::{STEPS_MAX, Shard};
 
 pub async fn delete_groups(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(DeleteGroupsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(DeleteGroupsRequest::decode)?;
     let ids: BTreeSet<&str> = body.groups_names.iter().map(|id| &**id).collect();
     let ids: Vec<&str> = ids.into_iter().collect();
     let mut results = Vec::with_capacity(ids.len());

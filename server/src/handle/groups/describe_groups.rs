@@ -14,16 +14,11 @@ use protocol::messages::describe_groups::{
 use crate::coordination::groups;
 use crate::handle::authorized_operations;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
-use crate::shard::STEPS_MAX;
-use crate::shard::Shard;
+use crate::request::{ApiRequest, RequestOutcome};
+use crate::shard::{STEPS_MAX, Shard};
 
 pub async fn describe_groups(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(DescribeGroupsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(DescribeGroupsRequest::decode)?;
     let (mut seen, mut count) = (HashSet::new(), 0);
     let version = request.version();
     let mut encoder = request.begin_response();

@@ -9,17 +9,14 @@ use protocol::error::ErrorCode;
 use protocol::messages::find_coordinator::in_frame::FindCoordinatorRequest;
 use protocol::messages::find_coordinator::{Coordinator, FindCoordinatorResponse};
 
+use crate::coordination::internal_topic;
 use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
 use crate::handle::partition_walker::yield_between_steps;
-use crate::shard::STEPS_MAX;
-
-use crate::coordination::internal_topic;
 use crate::logging::rate_limit::LogRateLimit;
 use crate::logging::text::QuotedText;
 use crate::node::BrokerAddress;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
-use crate::shard::Shard;
+use crate::request::{ApiRequest, RequestOutcome};
+use crate::shard::{STEPS_MAX, Shard};
 
 /// The first version with several keys.
 const BATCHED_SINCE: i16 = 4;
@@ -31,10 +28,7 @@ const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
 pub async fn find_coordinator(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(FindCoordinatorRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(FindCoordinatorRequest::decode)?;
     if request.version() >= BATCHED_SINCE {
         return find_all(&shard, &request, &body).await;
     }

@@ -7,15 +7,11 @@ use protocol::error::ErrorCode;
 use protocol::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
 use crate::coordination::groups;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 pub async fn heartbeat(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(HeartbeatRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(HeartbeatRequest::decode)?;
     let requested = Box::new(body.into_owned());
     let group_id = requested.group_id.to_string();
     let error =

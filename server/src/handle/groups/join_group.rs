@@ -15,8 +15,7 @@ use crate::coordination::groups;
 use crate::entropy::random_uuid;
 use crate::logging::rate_limit::LogRateLimit;
 use crate::logging::text::QuotedText;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The first version with a separate rebalance timeout.
@@ -29,10 +28,7 @@ const NULL_PROTOCOL_SINCE: i16 = 7;
 const SKIP_ASSIGNMENT_SINCE: i16 = 9;
 
 pub async fn join_group(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(JoinGroupRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(JoinGroupRequest::decode)?;
     let version = request.version();
     let mut requested = body.into_owned();
     if version < REBALANCE_TIMEOUT_SINCE {

@@ -6,18 +6,14 @@ use coordinator::group::request as group;
 use protocol::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
 
 use crate::coordination::groups;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The first version with several members.
 const BATCHED_SINCE: i16 = 3;
 
 pub async fn leave_group(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(LeaveGroupRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(LeaveGroupRequest::decode)?;
     let mut requested = Box::new(body.into_owned());
     if request.version() < BATCHED_SINCE {
         requested.members = vec![MemberIdentity {

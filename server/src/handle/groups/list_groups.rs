@@ -11,15 +11,11 @@ use protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 
 use crate::coordination::groups::GroupCoordinator;
 use crate::coordination::{call_coordinators, internal_topic};
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 pub async fn list_groups(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(ListGroupsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(ListGroupsRequest::decode)?;
     // Ignores case and removes duplicates, since every group is compared with all filters.
     let owned = |names: &[Cow<'_, str>]| {
         let names = names.iter().map(|name| name.to_ascii_lowercase());

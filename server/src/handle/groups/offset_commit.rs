@@ -16,16 +16,11 @@ use protocol::messages::offset_commit::{
 
 use crate::coordination::groups;
 use crate::handle::partition_walker::yield_between_steps;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
-use crate::shard::STEPS_MAX;
-use crate::shard::Shard;
+use crate::request::{ApiRequest, RequestOutcome};
+use crate::shard::{STEPS_MAX, Shard};
 
 pub async fn offset_commit(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(OffsetCommitRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(OffsetCommitRequest::decode)?;
     let image = shard.image();
     let mut body = body.into_owned();
     let (known, unknown) = split(std::mem::take(&mut body.topics), |topic, index| {

@@ -14,15 +14,11 @@ use protocol::messages::offset_delete::{
 use crate::coordination::groups;
 use crate::logging::rate_limit::LogRateLimit;
 use crate::logging::text::QuotedText;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 pub async fn offset_delete(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(OffsetDeleteRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(OffsetDeleteRequest::decode)?;
     let image = shard.image();
     let mut requested = Box::new(body.into_owned());
     let mut unknown = Vec::new();

@@ -16,8 +16,7 @@ use protocol::messages::offset_fetch::{
 
 use crate::coordination::groups;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The first version with an error code for the whole group.
@@ -26,10 +25,7 @@ const GROUP_ERROR_SINCE: i16 = 2;
 const BATCHED_SINCE: i16 = 8;
 
 pub async fn offset_fetch(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(OffsetFetchRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(OffsetFetchRequest::decode)?;
     let version = request.version();
     let require_stable = body.require_stable;
     if version >= BATCHED_SINCE {

@@ -9,18 +9,14 @@ use protocol::error::ErrorCode;
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
 use crate::coordination::groups;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The first version with the protocol of the group (KIP-559).
 const PROTOCOL_SINCE: i16 = 5;
 
 pub async fn sync_group(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(SyncGroupRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(SyncGroupRequest::decode)?;
     let has_protocol = body.protocol_type.is_some() && body.protocol_name.is_some();
     let result = match request.version() >= PROTOCOL_SINCE && !has_protocol {
         true => Err(ErrorCode::InconsistentGroupProtocol),

@@ -15,11 +15,9 @@ use protocol::messages::delete_records::{
 use protocol::wire::Encoder;
 
 use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
-
 use crate::maintenance::checkpoints::WriteCheckpoints;
 use crate::partition::PartitionKey;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::delete_records::{DeleteRecordsShardRequest, DeleteRecordsTarget};
 use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
@@ -31,10 +29,7 @@ const NO_LOW_WATERMARK: i64 = -1;
 const CHECKPOINT_WITHIN: Duration = Duration::from_secs(5);
 
 pub async fn delete_records(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(DeleteRecordsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(DeleteRecordsRequest::decode)?;
     let version = request.version();
     let image = shard.image();
     let mut encoder = request.begin_response();

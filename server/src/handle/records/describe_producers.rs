@@ -15,10 +15,8 @@ use protocol::messages::describe_producers::{
 };
 
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
-
 use crate::partition::PartitionKey;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
@@ -29,10 +27,7 @@ type ActiveProducersResult = Result<Vec<ActiveProducer>, ApiError>;
 struct ProducersShardRequest(Vec<PartitionKey>);
 
 pub async fn describe_producers(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(DescribeProducersRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(DescribeProducersRequest::decode)?;
     let image = shard.image();
     let (scatter, mut requested) = plan(&shard, &image, &body);
     let found: Vec<ActiveProducersResult> = scatter.gather(&shard, ProducersShardRequest).await;

@@ -69,10 +69,7 @@ struct FetchParams {
 }
 
 pub async fn fetch(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(FetchRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(FetchRequest::decode)?;
     let version = request.version();
     let naming = if version >= BY_ID_SINCE {
         TopicNaming::ById

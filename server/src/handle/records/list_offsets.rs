@@ -20,10 +20,8 @@ use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
 use crate::handle::partition_walker::{
     TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
 };
-
 use crate::partition::PartitionKey;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::fetch_records::FetchIsolation;
 use crate::routing::offset_lookup::{ListOffsetsShardRequest, OffsetLookupPartition};
 use crate::routing::split_by_shard::PartitionsByShard;
@@ -41,10 +39,7 @@ const LATEST_TIERED: i64 = -5;
 type OffsetLookupResult = Result<Option<TimestampAndOffset>, ErrorCode>;
 
 pub async fn list_offsets(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(ListOffsetsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(ListOffsetsRequest::decode)?;
     let version = request.version();
     let isolation = match body.isolation_level {
         _ if body.replica_id >= 0 => FetchIsolation::LogEnd,

@@ -14,8 +14,7 @@ use protocol::wire::Encoder;
 
 use super::list_offsets::{DuplicatePartitions, target};
 use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::segment_offsets::{SegmentOffsetsPartition, SegmentOffsetsShardRequest};
 use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;

@@ -15,19 +15,14 @@ use protocol::messages::offset_for_leader_epoch::{
 use protocol::wire::Encoder;
 
 use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
-
 use crate::partition::PartitionKey;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::offset_lookup::{EpochEndsShardRequest, EpochLookupPartition};
 use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 
 pub async fn offset_for_leader_epoch(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(OffsetForLeaderEpochRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(OffsetForLeaderEpochRequest::decode)?;
     let version = request.version();
     let image = shard.image();
     let mut encoder = request.begin_response();

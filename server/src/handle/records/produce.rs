@@ -38,8 +38,7 @@ use crate::logging::rate_limit::LogRateLimit;
 use crate::logging::text::QuotedText;
 use crate::node::rejected_first_batches::ProducedBatch;
 use crate::partition::{Acks, AppendOutcome, PartitionKey};
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::routing::append_records::{AppendPartition, AppendShardRequest};
 use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
@@ -51,10 +50,7 @@ const ABORTABLE_SINCE: i16 = 11;
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
 pub async fn produce(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(ProduceRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(ProduceRequest::decode)?;
     let acks = match acks_of(body.acks) {
         None => Err(ErrorCode::InvalidRequiredAcks),
         Some(acks) => transaction_of(&body, request.version())
@@ -81,11 +77,11 @@ pub async fn produce(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     })
     .await;
     match failed {
-        None => RequestOutcome::NoResponse,
-        Some(error) => RequestOutcome::Close(format!(
+        None => Ok(Vec::new()),
+        Some(error) => Err(ConnectionCloseReason(format!(
             "a produce request with acks=0 failed with {}",
             error.name()
-        )),
+        ))),
     }
 }
 

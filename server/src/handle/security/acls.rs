@@ -10,8 +10,7 @@ use protocol::messages::delete_acls::{
 };
 use protocol::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 const DISABLED: i16 = ErrorCode::SecurityDisabled.code();
@@ -20,9 +19,7 @@ const NO_AUTHORIZER: Option<Cow<'static, str>> =
     Some(Cow::Borrowed("No Authorizer is configured."));
 
 pub async fn describe_acls(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    if let Err(outcome) = request.body(DescribeAclsRequest::decode) {
-        return outcome;
-    }
+    request.body(DescribeAclsRequest::decode)?;
     let response = DescribeAclsResponse {
         error_code: DISABLED,
         error_message: Some(Cow::Borrowed("No Authorizer is configured on the broker")),
@@ -32,10 +29,7 @@ pub async fn describe_acls(_shard: Rc<Shard>, request: ApiRequest) -> RequestOut
 }
 
 pub async fn create_acls(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(CreateAclsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(CreateAclsRequest::decode)?;
     let rejected = |_| AclCreationResult {
         error_code: DISABLED,
         error_message: NO_AUTHORIZER,
@@ -48,10 +42,7 @@ pub async fn create_acls(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutco
 }
 
 pub async fn delete_acls(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(DeleteAclsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(DeleteAclsRequest::decode)?;
     let rejected = |_| DeleteAclsFilterResult {
         error_code: DISABLED,
         error_message: NO_AUTHORIZER,

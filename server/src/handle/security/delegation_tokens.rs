@@ -18,8 +18,7 @@ use protocol::messages::renew_delegation_token::{
     RenewDelegationTokenRequest, RenewDelegationTokenResponse,
 };
 
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 const NOT_ALLOWED: i16 = ErrorCode::DelegationTokenRequestNotAllowed.code();
@@ -31,9 +30,7 @@ const NEVER_MS: i64 = -1;
 const REQUESTER_SINCE: i16 = 3;
 
 pub async fn create_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    if let Err(outcome) = request.body(CreateDelegationTokenRequest::decode) {
-        return outcome;
-    }
+    request.body(CreateDelegationTokenRequest::decode)?;
     let mut response = CreateDelegationTokenResponse {
         error_code: NOT_ALLOWED,
         principal_type: PRINCIPAL_TYPE,
@@ -51,9 +48,7 @@ pub async fn create_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> 
 }
 
 pub async fn renew_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    if let Err(outcome) = request.body(RenewDelegationTokenRequest::decode) {
-        return outcome;
-    }
+    request.body(RenewDelegationTokenRequest::decode)?;
     let response = RenewDelegationTokenResponse {
         error_code: NOT_ALLOWED,
         expiry_timestamp_ms: NEVER_MS,
@@ -63,9 +58,7 @@ pub async fn renew_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> R
 }
 
 pub async fn expire_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    if let Err(outcome) = request.body(ExpireDelegationTokenRequest::decode) {
-        return outcome;
-    }
+    request.body(ExpireDelegationTokenRequest::decode)?;
     let response = ExpireDelegationTokenResponse {
         error_code: NOT_ALLOWED,
         expiry_timestamp_ms: NEVER_MS,
@@ -75,9 +68,7 @@ pub async fn expire_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> 
 }
 
 pub async fn describe_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    if let Err(outcome) = request.body(DescribeDelegationTokenRequest::decode) {
-        return outcome;
-    }
+    request.body(DescribeDelegationTokenRequest::decode)?;
     let response = DescribeDelegationTokenResponse {
         error_code: NOT_ALLOWED,
         ..Default::default()

@@ -8,14 +8,11 @@ use protocol::error::ErrorCode;
 use protocol::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use protocol::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 pub async fn sasl_handshake(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    if let Err(outcome) = request.body(SaslHandshakeRequest::decode) {
-        return outcome;
-    }
+    request.body(SaslHandshakeRequest::decode)?;
     let response = SaslHandshakeResponse {
         error_code: ErrorCode::IllegalSaslState.code(),
         ..Default::default()
@@ -24,9 +21,7 @@ pub async fn sasl_handshake(_shard: Rc<Shard>, request: ApiRequest) -> RequestOu
 }
 
 pub async fn sasl_authenticate(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    if let Err(outcome) = request.body(SaslAuthenticateRequest::decode) {
-        return outcome;
-    }
+    request.body(SaslAuthenticateRequest::decode)?;
     let text = "SaslAuthenticate request received after successful authentication";
     let response = SaslAuthenticateResponse {
         error_code: ErrorCode::IllegalSaslState.code(),

@@ -16,23 +16,18 @@ use protocol::messages::create_partitions::{
     CreatePartitionsResponse, CreatePartitionsTopicResult,
 };
 
+use crate::entropy::random_u64;
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::error_fields::{code_of, message_of};
 use crate::handle::topics::await_change::TopicChangeDeadline;
+use crate::metadata::change::ChangeMetadata;
+use crate::request::{ApiRequest, RequestOutcome};
+use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::admin_operations::busy_topics;
 use crate::zk::controller::handler_requests::publish;
 
-use crate::entropy::random_u64;
-use crate::metadata::change::ChangeMetadata;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
-use crate::shard::{METADATA_SHARD, Shard};
-
 pub async fn create_partitions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(CreatePartitionsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(CreatePartitionsRequest::decode)?;
     let mode = if body.validate_only {
         ExecutionMode::ValidateOnly
     } else {

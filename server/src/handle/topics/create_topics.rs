@@ -19,23 +19,18 @@ use protocol::wire::Elements;
 
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::topics::await_change::TopicChangeDeadline;
+use crate::metadata::change::ChangeMetadata;
+use crate::request::{ApiRequest, RequestOutcome};
+use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::admin_operations::busy_topics;
 use crate::zk::controller::handler_requests::publish;
-
-use crate::metadata::change::ChangeMetadata;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
-use crate::shard::{METADATA_SHARD, Shard};
 
 /// The number of settings that are read of one topic. Since fewer exist, a longer list contains an
 /// unknown or duplicate one among them.
 const CONFIGS_MAX: usize = 1000;
 
 pub async fn create_topics(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(CreateTopicsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(CreateTopicsRequest::decode)?;
     let mode = if body.validate_only {
         ExecutionMode::ValidateOnly
     } else {

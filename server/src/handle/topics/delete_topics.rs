@@ -15,12 +15,10 @@ use protocol::wire::Encoder;
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::topics::await_change::TopicChangeDeadline;
-use crate::zk::controller::handler_requests::publish;
-
 use crate::metadata::change::ChangeMetadata;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
+use crate::zk::controller::handler_requests::publish;
 
 /// The first version that may identify topics by id.
 const BY_ID_SINCE: i16 = 6;
@@ -30,10 +28,7 @@ const DISABLED_SINCE: i16 = 3;
 const MESSAGES_SINCE: i16 = 5;
 
 pub async fn delete_topics(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(DeleteTopicsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(DeleteTopicsRequest::decode)?;
     let mut encoder = request.begin_response();
     let response = DeleteTopicsResponse::default();
     let count = body.topics.len() + body.topic_names.len();
@@ -50,7 +45,7 @@ pub async fn delete_topics(shard: Rc<Shard>, request: ApiRequest) -> RequestOutc
         for (n, topic) in body.topics.iter().enumerate() {
             if topic.name.is_some() && !topic.topic_id.is_zero() {
                 let reason = "Topic name and topic ID can not both be specified.";
-                return RequestOutcome::Close(reason.to_owned());
+                return Err(ConnectionCloseReason(reason.to_owned()));
             }
             yield_between_steps(n).await;
         }

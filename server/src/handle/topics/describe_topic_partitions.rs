@@ -18,16 +18,12 @@ use protocol::messages::describe_topic_partitions::{
 use crate::handle::authorized_operations;
 use crate::handle::topics::reachable_brokers::ReachableBrokers;
 use crate::partition::PartitionKey;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// Handles a DescribeTopicPartitions request. If the cursor is invalid, each topic gets the error.
 pub async fn describe_topic_partitions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(DescribeTopicPartitionsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(DescribeTopicPartitionsRequest::decode)?;
     let (from_topic, from_partition) = match &body.cursor {
         Some(cursor) => (&*cursor.topic_name, cursor.partition_index),
         None => ("", 0),

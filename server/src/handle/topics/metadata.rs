@@ -20,17 +20,15 @@ use protocol::messages::metadata::{
 };
 use protocol::wire::{Elements, Encoder};
 
+use crate::handle::authorized_operations;
 use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
 use crate::handle::partition_walker::yield_between_steps;
-
-use crate::handle::authorized_operations;
 use crate::handle::topics::reachable_brokers::ReachableBrokers;
 use crate::logging::rate_limit::LogRateLimit;
 use crate::logging::text::QuotedText;
 use crate::metadata::change::ChangeMetadata;
 use crate::partition::PartitionKey;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// The first version that may identify topics by id.
@@ -55,15 +53,9 @@ enum RequestedTopics<'a> {
 }
 
 pub async fn metadata(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(MetadataRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(MetadataRequest::decode)?;
     let version = request.version();
-    let requested = match requested(&body, version) {
-        Ok(requested) => requested,
-        Err(reason) => return RequestOutcome::Close(reason),
-    };
+    let requested = requested(&body, version).map_err(ConnectionCloseReason)?;
     let create = body.allow_auto_topic_creation && shard.config.auto_create_topics_enable;
     let mut rejected = HashMap::new();
     if let RequestedTopics::ByName(topics) = requested

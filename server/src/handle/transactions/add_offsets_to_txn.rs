@@ -12,18 +12,14 @@ use protocol::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsT
 
 use super::init_producer_id::supported_error;
 use crate::coordination::{internal_topic, transactions};
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 
 pub async fn add_offsets_to_txn(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(AddOffsetsToTxnRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(AddOffsetsToTxnRequest::decode)?;
     let added = add(&shard, &body).await;
     let error = added.err().unwrap_or(ErrorCode::None);
     let response = AddOffsetsToTxnResponse {

@@ -20,8 +20,7 @@ use protocol::messages::add_partitions_to_txn::{
 
 use super::init_producer_id::supported_error;
 use crate::coordination::transactions;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The first version that supports PRODUCER_FENCED.
@@ -30,10 +29,7 @@ const FENCED_SINCE: i16 = 2;
 const BATCHED_SINCE: i16 = 4;
 
 pub async fn add_partitions_to_txn(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(AddPartitionsToTxnRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(AddPartitionsToTxnRequest::decode)?;
     let is_batched = request.version() >= BATCHED_SINCE;
     let transactions = match is_batched {
         true => body.transactions,

@@ -13,15 +13,11 @@ use protocol::messages::describe_transactions::{
 use crate::coordination::transactions;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
 use crate::handle::partition_walker::yield_between_steps;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 pub async fn describe_transactions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(DescribeTransactionsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(DescribeTransactionsRequest::decode)?;
     let ids = &body.transactional_ids;
     let (mut seen, mut described) = (HashSet::new(), 0);
     let version = request.version();

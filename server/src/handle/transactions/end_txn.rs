@@ -11,18 +11,14 @@ use protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
 use super::init_producer_id::supported_error;
 use crate::coordination::transactions;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 
 pub async fn end_txn(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(EndTxnRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(EndTxnRequest::decode)?;
     let requested = CoordinatorRequest::EndTransaction {
         transactional_id: body.transactional_id.as_ref().into(),
         producer: TxnBatchProducer {

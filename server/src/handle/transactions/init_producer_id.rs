@@ -18,10 +18,7 @@ use crate::shard::Shard;
 const FENCED_SINCE: i16 = 4;
 
 pub async fn init_producer_id(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(InitProducerIdRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(InitProducerIdRequest::decode)?;
     let response = match initialise(&shard, &body).await {
         Ok(producer) => InitProducerIdResponse {
             producer_id: producer.id.0,

@@ -15,15 +15,11 @@ use protocol::messages::list_transactions::{
 use crate::coordination::call_coordinators;
 use crate::coordination::transactions::Transactions;
 use crate::partition::PartitionKey;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 pub async fn list_transactions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(ListTransactionsRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(ListTransactionsRequest::decode)?;
     let producers = body.producer_id_filters.iter().copied().map(ProducerId);
     let states = body.state_filters.iter().map(AsRef::as_ref);
     let (filter, unknown) = ListTransactionsFilter::new(producers, states, body.duration_filter);

@@ -18,8 +18,7 @@ use crate::coordination::groups;
 use crate::coordination::transactional_append::ProduceTransaction;
 use crate::handle::groups::offset_commit::batch_bytes_max;
 use crate::handle::partition_walker::yield_between_steps;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The first version whose clients retry while the coordinator is loading.
@@ -32,10 +31,7 @@ const ABORTABLE_SINCE: i16 = 4;
 type PartitionErrorsByTopic = BTreeMap<String, Vec<(i32, ErrorCode)>>;
 
 pub async fn txn_offset_commit(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(TxnOffsetCommitRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(TxnOffsetCommitRequest::decode)?;
     let image = shard.image();
     let mut requested = body.into_owned();
     let (mut codes, mut sent) = (PartitionErrorsByTopic::new(), PartitionErrorsByTopic::new());

@@ -13,18 +13,13 @@ use protocol::messages::write_txn_markers::{
 
 use crate::coordination::append_markers;
 use crate::coordination::append_markers::TxnMarker;
-use crate::request::ApiRequest;
-use crate::request::RequestOutcome;
-use crate::shard::STEPS_MAX;
-use crate::shard::Shard;
+use crate::request::{ApiRequest, RequestOutcome};
+use crate::shard::{STEPS_MAX, Shard};
 
 /// Handles a WriteTxnMarkers request. The coordinator sends its next markers after the response, so
 /// all markers are written at the same time.
 pub async fn write_txn_markers(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = match request.body(WriteTxnMarkersRequest::decode) {
-        Ok(body) => body,
-        Err(outcome) => return outcome,
-    };
+    let body = request.body(WriteTxnMarkersRequest::decode)?;
     let wanted = body.markers.iter().flat_map(|requested| {
         let marker = marker_of(requested);
         requested.topics.iter().flat_map(move |topic| {
