@@ -136,7 +136,7 @@ fn api_of(frame: &Bytes) -> Result<(ApiKey, i16, ApiDescriptor), String> {
         if key != ApiKey::ApiVersions {
             return Err(format!("{key:?} version {version} is not supported"));
         }
-        api.handler = handle::api_versions_unsupported;
+        api.handler = |_, request| Box::pin(async { handle::api_versions_unsupported(request) });
     }
     Ok((key, version, api))
 }

@@ -8,7 +8,19 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use protocol::api::ApiKey;
-use protocol::messages;
+use protocol::messages::alter_configs::in_frame::AlterConfigsRequest;
+use protocol::messages::create_partitions::in_frame::CreatePartitionsRequest;
+use protocol::messages::create_topics::in_frame::CreateTopicsRequest;
+use protocol::messages::delete_records::in_frame::DeleteRecordsRequest;
+use protocol::messages::delete_topics::in_frame::DeleteTopicsRequest;
+use protocol::messages::describe_configs::in_frame::DescribeConfigsRequest;
+use protocol::messages::fetch::in_frame::FetchRequest;
+use protocol::messages::find_coordinator::in_frame::FindCoordinatorRequest;
+use protocol::messages::incremental_alter_configs::in_frame::IncrementalAlterConfigsRequest;
+use protocol::messages::list_offsets::in_frame::ListOffsetsRequest;
+use protocol::messages::metadata::in_frame::MetadataRequest;
+use protocol::messages::offset_for_leader_epoch::in_frame::OffsetForLeaderEpochRequest;
+use protocol::messages::produce::in_frame::ProduceRequest;
 use protocol::wire::Decoder;
 
 use crate::handle::{cluster, configs, groups, records, security, topics, transactions};
@@ -104,160 +116,111 @@ pub fn api(key: ApiKey) -> Option<ApiDescriptor> {
     Some(match key {
         // API => handler, order, and the request if its arrays stay in the frame.
         // Records.
-        ApiKey::Produce => api!(
-            records::produce::produce,
-            Appends,
-            messages::produce::in_frame::ProduceRequest
-        ),
-        ApiKey::Fetch => api!(
-            records::fetch::fetch,
-            ReadsLogs,
-            messages::fetch::in_frame::FetchRequest
-        ),
-        ApiKey::ListOffsets => api!(
-            records::list_offsets::list_offsets,
-            ReadsLogs,
-            messages::list_offsets::in_frame::ListOffsetsRequest
-        ),
+        ApiKey::Produce => api!(records::produce::handle, Appends, ProduceRequest),
+        ApiKey::Fetch => api!(records::fetch::handle, ReadsLogs, FetchRequest),
+        ApiKey::ListOffsets => api!(records::list_offsets::handle, ReadsLogs, ListOffsetsRequest),
         ApiKey::DeleteRecords => api!(
-            records::delete_records::delete_records,
+            records::delete_records::handle,
             ChangesLogs,
-            messages::delete_records::in_frame::DeleteRecordsRequest
+            DeleteRecordsRequest
         ),
         ApiKey::OffsetForLeaderEpoch => api!(
-            records::offset_for_leader_epoch::offset_for_leader_epoch,
+            records::offset_for_leader_epoch::handle,
             ReadsLogs,
-            messages::offset_for_leader_epoch::in_frame::OffsetForLeaderEpochRequest
+            OffsetForLeaderEpochRequest
         ),
         ApiKey::DescribeProducers => {
-            api!(records::describe_producers::describe_producers, ReadsLogs)
+            api!(records::describe_producers::handle, ReadsLogs)
         }
         // Topics.
-        ApiKey::Metadata => api!(
-            topics::metadata::metadata,
-            Reads,
-            messages::metadata::in_frame::MetadataRequest
-        ),
-        ApiKey::CreateTopics => api!(
-            topics::create_topics::create_topics,
-            Changes,
-            messages::create_topics::in_frame::CreateTopicsRequest
-        ),
-        ApiKey::DeleteTopics => api!(
-            topics::delete_topics::delete_topics,
-            Changes,
-            messages::delete_topics::in_frame::DeleteTopicsRequest
-        ),
+        ApiKey::Metadata => api!(topics::metadata::handle, Reads, MetadataRequest),
+        ApiKey::CreateTopics => api!(topics::create_topics::handle, Changes, CreateTopicsRequest),
+        ApiKey::DeleteTopics => api!(topics::delete_topics::handle, Changes, DeleteTopicsRequest),
         ApiKey::CreatePartitions => api!(
-            topics::create_partitions::create_partitions,
+            topics::create_partitions::handle,
             Changes,
-            messages::create_partitions::in_frame::CreatePartitionsRequest
+            CreatePartitionsRequest
         ),
-        ApiKey::DescribeTopicPartitions => api!(
-            topics::describe_topic_partitions::describe_topic_partitions,
-            Reads
-        ),
+        ApiKey::DescribeTopicPartitions => api!(topics::describe_topic_partitions::handle, Reads),
         // Settings.
         ApiKey::AlterConfigs => api!(
             configs::alter_configs::alter_configs,
             Changes,
-            messages::alter_configs::in_frame::AlterConfigsRequest
+            AlterConfigsRequest
         ),
         ApiKey::IncrementalAlterConfigs => api!(
             configs::alter_configs::incremental_alter_configs,
             Changes,
-            messages::incremental_alter_configs::in_frame::IncrementalAlterConfigsRequest
+            IncrementalAlterConfigsRequest
         ),
         ApiKey::DescribeConfigs => api!(
-            configs::describe_configs::describe_configs,
+            configs::describe_configs::handle,
             Reads,
-            messages::describe_configs::in_frame::DescribeConfigsRequest
+            DescribeConfigsRequest
         ),
         ApiKey::DescribeClientQuotas => api!(configs::client_quotas::describe_client_quotas, Reads),
         ApiKey::AlterClientQuotas => api!(configs::client_quotas::alter_client_quotas, Changes),
-        ApiKey::DescribeUserScramCredentials => api!(
-            configs::describe_user_scram_credentials::describe_user_scram_credentials,
-            Reads
-        ),
-        ApiKey::AlterUserScramCredentials => api!(
-            configs::alter_user_scram_credentials::alter_user_scram_credentials,
-            Changes
-        ),
-        ApiKey::ListClientMetricsResources => api!(
-            configs::list_client_metrics_resources::list_client_metrics_resources,
-            Reads
-        ),
+        ApiKey::DescribeUserScramCredentials => {
+            api!(configs::describe_user_scram_credentials::handle, Reads)
+        }
+        ApiKey::AlterUserScramCredentials => {
+            api!(configs::alter_user_scram_credentials::handle, Changes)
+        }
+        ApiKey::ListClientMetricsResources => {
+            api!(configs::list_client_metrics_resources::handle, Reads)
+        }
         // Groups.
-        ApiKey::OffsetCommit => api!(groups::offset_commit::offset_commit, Changes),
-        ApiKey::OffsetFetch => api!(groups::offset_fetch::offset_fetch, Reads),
-        ApiKey::JoinGroup => api!(groups::join_group::join_group, Free),
-        ApiKey::Heartbeat => api!(groups::heartbeat::heartbeat, Free),
-        ApiKey::LeaveGroup => api!(groups::leave_group::leave_group, Changes),
-        ApiKey::SyncGroup => api!(groups::sync_group::sync_group, Free),
-        ApiKey::DescribeGroups => api!(groups::describe_groups::describe_groups, Reads),
-        ApiKey::ListGroups => api!(groups::list_groups::list_groups, Reads),
-        ApiKey::DeleteGroups => api!(groups::delete_groups::delete_groups, Changes),
-        ApiKey::OffsetDelete => api!(groups::offset_delete::offset_delete, Changes),
+        ApiKey::OffsetCommit => api!(groups::offset_commit::handle, Changes),
+        ApiKey::OffsetFetch => api!(groups::offset_fetch::handle, Reads),
+        ApiKey::JoinGroup => api!(groups::join_group::handle, Free),
+        ApiKey::Heartbeat => api!(groups::heartbeat::handle, Free),
+        ApiKey::LeaveGroup => api!(groups::leave_group::handle, Changes),
+        ApiKey::SyncGroup => api!(groups::sync_group::handle, Free),
+        ApiKey::DescribeGroups => api!(groups::describe_groups::handle, Reads),
+        ApiKey::ListGroups => api!(groups::list_groups::handle, Reads),
+        ApiKey::DeleteGroups => api!(groups::delete_groups::handle, Changes),
+        ApiKey::OffsetDelete => api!(groups::offset_delete::handle, Changes),
         ApiKey::ConsumerGroupHeartbeat => {
-            api!(groups::consumer_group::consumer_group_heartbeat, Free)
+            api!(groups::consumer_group::heartbeat, Free)
         }
         ApiKey::ConsumerGroupDescribe => {
-            api!(groups::consumer_group::consumer_group_describe, Reads)
+            api!(groups::consumer_group::describe, Reads)
         }
         ApiKey::FindCoordinator => api!(
-            groups::find_coordinator::find_coordinator,
+            groups::find_coordinator::handle,
             Changes,
-            messages::find_coordinator::in_frame::FindCoordinatorRequest
+            FindCoordinatorRequest
         ),
         // Transactions.
         ApiKey::TxnOffsetCommit => {
-            api!(transactions::txn_offset_commit::txn_offset_commit, Changes)
+            api!(transactions::txn_offset_commit::handle, Changes)
         }
-        ApiKey::InitProducerId => api!(transactions::init_producer_id::init_producer_id, Changes),
-        ApiKey::AddPartitionsToTxn => api!(
-            transactions::add_partitions_to_txn::add_partitions_to_txn,
-            Changes
-        ),
-        ApiKey::AddOffsetsToTxn => api!(
-            transactions::add_offsets_to_txn::add_offsets_to_txn,
-            Changes
-        ),
-        ApiKey::EndTxn => api!(transactions::end_txn::end_txn, Changes),
-        ApiKey::WriteTxnMarkers => api!(
-            transactions::write_txn_markers::write_txn_markers,
-            ChangesLogs
-        ),
-        ApiKey::DescribeTransactions => api!(
-            transactions::describe_transactions::describe_transactions,
-            Reads
-        ),
-        ApiKey::ListTransactions => api!(transactions::list_transactions::list_transactions, Reads),
+        ApiKey::InitProducerId => api!(transactions::init_producer_id::handle, Changes),
+        ApiKey::AddPartitionsToTxn => api!(transactions::add_partitions_to_txn::handle, Changes),
+        ApiKey::AddOffsetsToTxn => api!(transactions::add_offsets_to_txn::handle, Changes),
+        ApiKey::EndTxn => api!(transactions::end_txn::handle, Changes),
+        ApiKey::WriteTxnMarkers => api!(transactions::write_txn_markers::handle, ChangesLogs),
+        ApiKey::DescribeTransactions => api!(transactions::describe_transactions::handle, Reads),
+        ApiKey::ListTransactions => api!(transactions::list_transactions::handle, Reads),
         // The cluster.
-        ApiKey::ApiVersions => api!(cluster::api_versions::api_versions, Reads),
-        ApiKey::AlterReplicaLogDirs => api!(
-            cluster::alter_replica_log_dirs::alter_replica_log_dirs,
-            Changes
-        ),
-        ApiKey::DescribeLogDirs => api!(cluster::describe_log_dirs::describe_log_dirs, ReadsLogs),
-        ApiKey::ElectLeaders => api!(cluster::elect_leaders::elect_leaders, Changes),
-        ApiKey::AlterPartitionReassignments => api!(
-            cluster::partition_reassignments::alter_partition_reassignments,
-            Changes
-        ),
-        ApiKey::ListPartitionReassignments => api!(
-            cluster::partition_reassignments::list_partition_reassignments,
-            Reads
-        ),
-        ApiKey::DescribeQuorum => api!(cluster::describe_quorum::describe_quorum, Reads),
-        ApiKey::UpdateFeatures => api!(cluster::update_features::update_features, Changes),
-        ApiKey::DescribeCluster => api!(cluster::describe_cluster::describe_cluster, Reads),
-        ApiKey::UnregisterBroker => api!(cluster::unregister_broker::unregister_broker, Changes),
+        ApiKey::ApiVersions => api!(cluster::api_versions::handle, Reads),
+        ApiKey::AlterReplicaLogDirs => api!(cluster::alter_replica_log_dirs::handle, Changes),
+        ApiKey::DescribeLogDirs => api!(cluster::describe_log_dirs::handle, ReadsLogs),
+        ApiKey::ElectLeaders => api!(cluster::elect_leaders::handle, Changes),
+        ApiKey::AlterPartitionReassignments => {
+            api!(cluster::partition_reassignments::alter, Changes)
+        }
+        ApiKey::ListPartitionReassignments => api!(cluster::partition_reassignments::list, Reads),
+        ApiKey::DescribeQuorum => api!(cluster::describe_quorum::handle, Reads),
+        ApiKey::UpdateFeatures => api!(cluster::update_features::handle, Changes),
+        ApiKey::DescribeCluster => api!(cluster::describe_cluster::handle, Reads),
+        ApiKey::UnregisterBroker => api!(cluster::unregister_broker::handle, Changes),
         ApiKey::AddRaftVoter => api!(cluster::raft_voters::add_raft_voter, Changes),
         ApiKey::RemoveRaftVoter => api!(cluster::raft_voters::remove_raft_voter, Changes),
         // The controller's requests to brokers in ZooKeeper mode. They wait for each other.
-        ApiKey::LeaderAndIsr => api!(cluster::leader_and_isr::leader_and_isr, ChangesLogs),
-        ApiKey::StopReplica => api!(cluster::stop_replica::stop_replica, ChangesLogs),
-        ApiKey::UpdateMetadata => api!(cluster::update_metadata::update_metadata, ChangesLogs),
+        ApiKey::LeaderAndIsr => api!(cluster::leader_and_isr::handle, ChangesLogs),
+        ApiKey::StopReplica => api!(cluster::stop_replica::handle, ChangesLogs),
+        ApiKey::UpdateMetadata => api!(cluster::update_metadata::handle, ChangesLogs),
         ApiKey::AlterPartition => api!(cluster::requests_to_controller::alter_partition, Free),
         ApiKey::AllocateProducerIds => {
             api!(cluster::requests_to_controller::allocate_producer_ids, Free)
@@ -271,21 +234,12 @@ pub fn api(key: ApiKey) -> Option<ApiDescriptor> {
         ApiKey::DescribeAcls => api!(security::acls::describe_acls, Reads),
         ApiKey::CreateAcls => api!(security::acls::create_acls, Changes),
         ApiKey::DeleteAcls => api!(security::acls::delete_acls, Changes),
-        ApiKey::CreateDelegationToken => api!(
-            security::delegation_tokens::create_delegation_token,
-            Changes
-        ),
+        ApiKey::CreateDelegationToken => api!(security::delegation_tokens::create, Changes),
         ApiKey::RenewDelegationToken => {
-            api!(security::delegation_tokens::renew_delegation_token, Changes)
+            api!(security::delegation_tokens::renew, Changes)
         }
-        ApiKey::ExpireDelegationToken => api!(
-            security::delegation_tokens::expire_delegation_token,
-            Changes
-        ),
-        ApiKey::DescribeDelegationToken => api!(
-            security::delegation_tokens::describe_delegation_token,
-            Reads
-        ),
+        ApiKey::ExpireDelegationToken => api!(security::delegation_tokens::expire, Changes),
+        ApiKey::DescribeDelegationToken => api!(security::delegation_tokens::describe, Reads),
         // APIs between brokers and controllers, and those that Kafka 3.9 does not enable.
         ApiKey::Vote
         | ApiKey::BeginQuorumEpoch

@@ -2,18 +2,20 @@
 //! a time, so that the memory for a request does not grow with their number.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
-use protocol::wire::Elements;
+use controller::image::TopicImage;
+use protocol::error::ErrorCode;
+use protocol::wire::{ElementIter, Elements};
 
+use crate::partition::PartitionKey;
 use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::messaging::ShardRequest;
 use crate::shard::{STEPS_MAX, Shard};
 
 /// One step of the iteration over a request's topics and partitions.
 pub enum TopicPartitionStep<T, P> {
-    /// The next topic.
     Topic(T),
-    /// The next partition of the topic.
     Partition(P),
     /// The end of the topic's partitions.
     End,
@@ -28,13 +30,12 @@ pub async fn yield_between_steps(step: usize) {
 
 /// Iterates over a request's topics and partitions.
 pub struct TopicPartitionWalker<'a, T, P> {
-    topics: protocol::wire::ElementIter<'a, T>,
+    topics: ElementIter<'a, T>,
     partitions_of: fn(&T) -> Elements<'a, P>,
-    partitions: Option<protocol::wire::ElementIter<'a, P>>,
+    partitions: Option<ElementIter<'a, P>>,
 }
 
 impl<'a, T, P> TopicPartitionWalker<'a, T, P> {
-    /// A walk through `topics` and their partitions.
     pub fn new(topics: &Elements<'a, T>, partitions_of: fn(&T) -> Elements<'a, P>) -> Self {
         TopicPartitionWalker {
             topics: topics.iter(),
@@ -43,25 +44,35 @@ impl<'a, T, P> TopicPartitionWalker<'a, T, P> {
         }
     }
 
-    /// Sends requests to the owning shards and writes their results. For each partition `plan`
-    /// adds one request or one result to the scatter. `write` gets the same steps, with the result of
-    /// each partition.
-    pub async fn send_request<S, A, Q>(
+    /// Sends requests to the owning shards and writes their results. `plan` gets each partition with the
+    /// topic that `topic_of` has found, and returns its part of a shard's request, or rejects it.
+    pub async fn send_request<'i, S, A, Q>(
         self,
         shard: &Rc<Shard>,
-        plan: impl FnMut(TopicPartitionStep<T, P>, &mut PartitionsByShard<S, A>),
+        topic_of: impl Fn(&T) -> Option<&'i Arc<TopicImage>>,
+        mut plan: impl FnMut(Option<&Arc<TopicImage>>, P) -> Result<(PartitionKey, S), ErrorCode>,
         mut shard_request: impl FnMut(Vec<S>) -> Q,
-        write: impl FnMut(TopicPartitionStep<T, (P, A)>),
+        write: impl FnMut(TopicPartitionStep<T, (P, Result<A, ErrorCode>)>),
     ) where
-        Q: ShardRequest<Response = Vec<A>>,
+        Q: ShardRequest<Response = Vec<Result<A, ErrorCode>>>,
     {
-        let gather = async |scatter: PartitionsByShard<S, A>| {
+        let mut known = None;
+        let plan = |step, scatter: &mut PartitionsByShard<_, _>| match step {
+            TopicPartitionStep::Topic(topic) => known = topic_of(&topic),
+            TopicPartitionStep::Partition(part) => match plan(known, part) {
+                Ok((key, part)) => scatter.add(shard.owner(&key), part),
+                Err(error) => scatter.add_result(Err(error)),
+            },
+            TopicPartitionStep::End => {}
+        };
+        let gather = async |scatter: PartitionsByShard<_, _>| {
             scatter.gather(shard, &mut shard_request).await
         };
         self.send_request_with(shard, plan, gather, write).await;
     }
 
-    /// The same, with `gather` in place of [`PartitionsByShard::gather`].
+    /// For each partition `plan` adds one request or one result to the scatter, and `gather` sends the
+    /// requests. `write` gets the same steps, with the result of each partition.
     pub async fn send_request_with<S, A>(
         mut self,
         shard: &Rc<Shard>,

@@ -15,8 +15,8 @@ use protocol::messages::alter_replica_log_dirs::{
 };
 
 use crate::directories::LogDirStatus;
+use crate::handle::request_fields::partition_key;
 use crate::log_dir_moves::{RequestedLogDir, StartLogDirMoves};
-use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
@@ -25,7 +25,7 @@ use crate::shard::Shard;
 const FUTURE_NAME_BYTES_MAX: usize = 255;
 const FUTURE_SUFFIX_BYTES: usize = ".".len() + 32 + "-future".len();
 
-pub async fn alter_replica_log_dirs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(AlterReplicaLogDirsRequest::decode)?;
     let image = shard.image();
     let mut scatter = PartitionsByShard::new(shard.count());
@@ -36,26 +36,17 @@ pub async fn alter_replica_log_dirs(shard: Rc<Shard>, request: ApiRequest) -> Re
             let known = image.topic(&topic.name);
             for index in topic.partitions.iter().copied().map(PartitionIndex) {
                 let name_bytes = format!("{}-{index}", topic.name).len() + FUTURE_SUFFIX_BYTES;
-                let known = known.filter(|known| known.partition(index).is_some());
-                let planned = match (state, known) {
+                let planned = match (state, partition_key(known, index.0)) {
                     _ if name_bytes > FUTURE_NAME_BYTES_MAX => {
                         Err(ErrorCode::InvalidTopicException)
                     }
                     (LogDirStatus::Unknown, _) => Err(ErrorCode::LogDirNotFound),
                     (LogDirStatus::Failed, _) => Err(ErrorCode::KafkaStorageError),
-                    (LogDirStatus::Usable(to), None) => {
+                    (LogDirStatus::Usable(to), Err(unknown)) => {
                         directories.request_directory(TopicPartition::new(&topic.name, index), to);
-                        Err(ErrorCode::UnknownTopicOrPartition)
+                        Err(unknown)
                     }
-                    (LogDirStatus::Usable(to), Some(known)) => {
-                        let topic_id = known.id;
-                        let partition = index;
-                        let key = PartitionKey {
-                            topic_id,
-                            partition,
-                        };
-                        Ok(RequestedLogDir { key, to })
-                    }
+                    (LogDirStatus::Usable(to), Ok(key)) => Ok(RequestedLogDir { key, to }),
                 };
                 match planned {
                     Err(error) => scatter.add_result(error),
@@ -64,19 +55,14 @@ pub async fn alter_replica_log_dirs(shard: Rc<Shard>, request: ApiRequest) -> Re
             }
         }
     }
-    let move_results = scatter
-        .gather(&shard, |moves| StartLogDirMoves { moves })
-        .await;
-    let mut move_results = move_results.into_iter();
+    let errors = scatter.gather(&shard, |moves| StartLogDirMoves { moves });
+    let mut errors = errors.await.into_iter();
     let topics = body.dirs.iter().flat_map(|dir| &dir.topics);
     let results = topics.map(|topic| {
         let partitions = topic.partitions.iter();
         let partitions = partitions.map(|index| AlterReplicaLogDirPartitionResult {
             partition_index: *index,
-            error_code: move_results
-                .next()
-                .expect("one answer for each partition")
-                .code(),
+            error_code: errors.next().expect("one answer for each partition").code(),
         });
         AlterReplicaLogDirTopicResult {
             topic_name: topic.name.clone(),

@@ -20,7 +20,7 @@ use crate::shard::Shard;
 /// The first version with the name of the client's software, which is validated (KIP-511).
 const SOFTWARE_SINCE: i16 = 3;
 
-pub async fn api_versions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(ApiVersionsRequest::decode)?;
     if request.version() >= SOFTWARE_SINCE
         && !(is_software_text(&body.client_software_name)

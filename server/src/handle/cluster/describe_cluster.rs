@@ -15,7 +15,7 @@ use crate::shard::Shard;
 /// The endpoint type of brokers, as opposed to controllers (KIP-919).
 const BROKERS: i8 = 1;
 
-pub async fn describe_cluster(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DescribeClusterRequest::decode)?;
     if body.endpoint_type != BROKERS {
         let response = DescribeClusterResponse {
@@ -32,19 +32,17 @@ pub async fn describe_cluster(shard: Rc<Shard>, request: ApiRequest) -> RequestO
     }
     let image = shard.image();
     let brokers = shard.node.brokers_for(&image, request.listener);
+    let brokers = brokers.iter().map(|broker| DescribeClusterBroker {
+        broker_id: broker.id.0,
+        host: Cow::Borrowed(&broker.host),
+        port: i32::from(broker.port),
+        rack: broker.rack.as_deref().map(Cow::Borrowed),
+    });
     let response = DescribeClusterResponse {
         endpoint_type: body.endpoint_type,
         cluster_id: Cow::Borrowed(image.cluster_id()),
         controller_id: shard.node.controller().map_or(-1, |id| id.0),
-        brokers: brokers
-            .iter()
-            .map(|broker| DescribeClusterBroker {
-                broker_id: broker.id.0,
-                host: Cow::Borrowed(&broker.host),
-                port: i32::from(broker.port),
-                rack: broker.rack.as_deref().map(Cow::Borrowed),
-            })
-            .collect(),
+        brokers: brokers.collect(),
         cluster_authorized_operations: match body.include_cluster_authorized_operations {
             true => authorized_operations::CLUSTER,
             false => authorized_operations::NOT_REQUESTED,

@@ -14,6 +14,7 @@ use protocol::messages::describe_log_dirs::{
 };
 
 use crate::directories::LogDirDescription;
+use crate::handle::request_fields::partition_key;
 use crate::log_dir_moves::LogDirMoves;
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -28,7 +29,6 @@ struct ReplicaSizesShardRequest {
     requested: RequestedReplicas,
 }
 
-/// The size of one replica.
 struct ReplicaSize {
     directory: Uuid,
     topic: Arc<str>,
@@ -44,13 +44,14 @@ impl ShardRequest for ReplicaSizesShardRequest {
     type Response = Vec<ReplicaSize>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ReplicaSize>>) {
+        let requested = self.requested.as_ref();
+        let is_requested = |key: &PartitionKey| requested.is_none_or(|keys| keys.contains(key));
         let mut sizes = Vec::new();
         for partition in shard.partitions() {
-            let is_requested = |requested: &Arc<HashSet<_>>| requested.contains(&partition.key);
             let Ok(log) = partition.log() else {
                 continue;
             };
-            if !self.requested.as_ref().is_none_or(is_requested) {
+            if !is_requested(&partition.key) {
                 continue;
             }
             let high_watermark = partition.high_watermark();
@@ -64,8 +65,7 @@ impl ShardRequest for ReplicaSizesShardRequest {
             });
         }
         for (partition, copy) in LogDirMoves::of(shard).seen() {
-            let is_requested = |requested: &Arc<HashSet<_>>| requested.contains(&partition.key);
-            if !self.requested.as_ref().is_none_or(is_requested) {
+            if !is_requested(&partition.key) {
                 continue;
             }
             let log_end = partition.log().map(|log| log.log_end_offset());
@@ -82,7 +82,7 @@ impl ShardRequest for ReplicaSizesShardRequest {
     }
 }
 
-pub async fn describe_log_dirs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DescribeLogDirsRequest::decode)?;
     let requested = requested(&shard, &body);
     let asked: Vec<_> = (0..shard.count())
@@ -113,15 +113,8 @@ fn requested(shard: &Shard, body: &DescribeLogDirsRequest<'_>) -> RequestedRepli
     let image = shard.image();
     let mut keys = HashSet::new();
     for asked in topics {
-        let Some(topic) = image.topic(&asked.topic) else {
-            continue;
-        };
-        let known = asked.partitions.iter().copied().map(PartitionIndex);
-        let known = known.filter(|partition| topic.partition(*partition).is_some());
-        keys.extend(known.map(|partition| PartitionKey {
-            topic_id: topic.id,
-            partition,
-        }));
+        let (topic, indexes) = (image.topic(&asked.topic), asked.partitions.iter());
+        keys.extend(indexes.filter_map(|index| partition_key(topic, *index).ok()));
     }
     Some(Arc::new(keys))
 }
@@ -139,19 +132,17 @@ fn described(
         };
     };
     let bytes = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
+    let partition = |size: &ReplicaSize| DescribeLogDirsPartition {
+        partition_index: size.partition.0,
+        partition_size: bytes(size.bytes),
+        offset_lag: size.offset_lag,
+        is_future_key: size.is_future,
+    };
     let in_directory = by_place.range((id, Arc::from(""))..);
     let in_directory = in_directory.take_while(|((directory, _), _)| *directory == id);
     let topics = in_directory.map(|((_, topic), sizes)| DescribeLogDirsTopic {
         name: Cow::Borrowed(topic),
-        partitions: sizes
-            .iter()
-            .map(|size| DescribeLogDirsPartition {
-                partition_index: size.partition.0,
-                partition_size: bytes(size.bytes),
-                offset_lag: size.offset_lag,
-                is_future_key: size.is_future,
-            })
-            .collect(),
+        partitions: sizes.iter().map(partition).collect(),
     });
     DescribeLogDirsResult {
         error_code: ErrorCode::None.code(),

@@ -10,7 +10,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 use protocol::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node, ReplicaState,
-    ResponsePartitionData, ResponseTopicData,
+    RequestPartitionData, ResponsePartitionData, ResponseTopicData,
 };
 
 use crate::clock;
@@ -34,23 +34,20 @@ impl ShardRequest for MetadataEndShardRequest {
     }
 }
 
-pub async fn describe_quorum(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DescribeQuorumRequest::decode)?;
     let is_valid = matches!(&body.topics[..], [topic]
         if topic.topic_name == topic_name::CLUSTER_METADATA
             && matches!(&topic.partitions[..], [part] if part.partition_index == 0));
     if !is_valid {
+        let unknown = |part: &RequestPartitionData| ResponsePartitionData {
+            partition_index: part.partition_index,
+            error_code: ErrorCode::UnknownTopicOrPartition.code(),
+            ..Default::default()
+        };
         let topics = body.topics.iter().map(|topic| ResponseTopicData {
             topic_name: topic.topic_name.clone(),
-            partitions: topic
-                .partitions
-                .iter()
-                .map(|part| ResponsePartitionData {
-                    partition_index: part.partition_index,
-                    error_code: ErrorCode::UnknownTopicOrPartition.code(),
-                    ..Default::default()
-                })
-                .collect(),
+            partitions: topic.partitions.iter().map(unknown).collect(),
         });
         let response = DescribeQuorumResponse {
             topics: topics.collect(),

@@ -3,29 +3,26 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use controller::ErrorMessageBudget;
 use controller::standalone_elect_leaders::{ElectLeadersType, PartitionsToElect, elect};
-use controller::{ApiError, ErrorMessageBudget};
 use protocol::error::ErrorCode;
 use protocol::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
 };
 
-use crate::handle::error_fields::{code_of, message_of};
+use crate::handle::error_fields::{code_of, invalid_request, message_of};
 use crate::metadata::change::ChangeMetadata;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::admin_operations;
 
-pub async fn elect_leaders(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(ElectLeadersRequest::decode)?;
     let requested = named(&body);
     let election = match body.election_type {
         0 => Ok(ElectLeadersType::Preferred),
         1 => Ok(ElectLeadersType::Unclean),
-        other => {
-            let text = format!("Unknown election type {other}");
-            Err(ApiError::new(ErrorCode::InvalidRequest, text))
-        }
+        other => Err(invalid_request(format!("Unknown election type {other}"))),
     };
     let elected = match election {
         Ok(election) if shard.node.zk_broker().is_some() => {
@@ -58,19 +55,16 @@ pub async fn elect_leaders(shard: Rc<Shard>, request: ApiRequest) -> RequestOutc
         });
         rejected.collect()
     });
-    let described = results
-        .into_iter()
-        .map(|(topic, partitions)| ReplicaElectionResult {
-            topic: Cow::Owned(topic),
-            partition_result: partitions
-                .into_iter()
-                .map(|(partition_id, result)| PartitionResult {
-                    partition_id,
-                    error_code: code_of(&result),
-                    error_message: message_of(result),
-                })
-                .collect(),
-        });
+    let partition = |(partition_id, result)| PartitionResult {
+        partition_id,
+        error_code: code_of(&result),
+        error_message: message_of(result),
+    };
+    let results = results.into_iter();
+    let described = results.map(|(topic, partitions)| ReplicaElectionResult {
+        topic: Cow::Owned(topic),
+        partition_result: partitions.into_iter().map(partition).collect(),
+    });
     let response = ElectLeadersResponse {
         error_code: if request.version() > 0 { error_code } else { 0 },
         replica_election_results: described.collect(),

@@ -18,7 +18,7 @@ use crate::zk::control_requests::LeaderAndIsrShardRequest;
 /// The first version whose response names topics by id.
 const BY_ID_SINCE: i16 = 5;
 
-pub async fn leader_and_isr(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let decoded = request.body_from_peer(|decoder, version| {
         let body = LeaderAndIsrRequest::decode(decoder, version)?;
         Ok((ControlRequestEpochs::from(&body), assigned_topics(&body)))
@@ -46,17 +46,18 @@ fn response<'a>(
     };
     let mut each = results.iter().flatten();
     for topic in topics {
+        let name: &str = if version < BY_ID_SINCE {
+            &topic.name
+        } else {
+            ""
+        };
         let errors = topic.partitions.iter().map(|partition| {
             let error = match results {
                 Ok(_) => each.next().expect("one answer for each partition"),
                 Err(error) => error,
             };
             LeaderAndIsrPartitionError {
-                topic_name: Cow::Borrowed(if version < BY_ID_SINCE {
-                    &topic.name
-                } else {
-                    ""
-                }),
+                topic_name: Cow::Borrowed(name),
                 partition_index: partition.index.0,
                 error_code: error.code(),
             }
@@ -66,11 +67,8 @@ fn response<'a>(
             continue;
         }
         let topic_id = topic.id.unwrap_or(Uuid::ZERO);
-        let known = response
-            .topics
-            .iter_mut()
-            .find(|known| known.topic_id == topic_id);
-        match known {
+        let mut known = response.topics.iter_mut();
+        match known.find(|known| known.topic_id == topic_id) {
             // Topics without id have one entry together.
             Some(known) => known.partition_errors.extend(errors),
             None => response.topics.push(LeaderAndIsrTopicError {

@@ -22,23 +22,17 @@ use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::admin_operations::{self, PartitionValuesByTopic};
 
-pub async fn alter_partition_reassignments(
-    shard: Rc<Shard>,
-    request: ApiRequest,
-) -> RequestOutcome {
+pub async fn alter(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(AlterPartitionReassignmentsRequest::decode)?;
-    let requests: Vec<(String, Vec<RequestedReplicas>)> = body
-        .topics
-        .iter()
-        .map(|topic| {
-            let requests = topic.partitions.iter().map(|part| {
-                let replicas = part.replicas.as_ref();
-                let replicas = replicas.map(|ids| ids.iter().copied().map(BrokerId).collect());
-                (part.partition_index, replicas)
-            });
-            (topic.name.to_string(), requests.collect())
-        })
-        .collect();
+    let requests = body.topics.iter().map(|topic| {
+        let requests = topic.partitions.iter().map(|part| {
+            let replicas = part.replicas.as_ref();
+            let replicas = replicas.map(|ids| ids.iter().copied().map(BrokerId).collect());
+            (part.partition_index, replicas)
+        });
+        (topic.name.to_string(), requests.collect())
+    });
+    let requests: Vec<(String, Vec<RequestedReplicas>)> = requests.collect();
     let results = match shard.node.zk_broker() {
         Some(_) => admin_operations::reassign(&shard, requests).await,
         None => {
@@ -46,35 +40,30 @@ pub async fn alter_partition_reassignments(
             shard.send_request(METADATA_SHARD, change).await
         }
     };
-    let response = match results {
-        Err(rejection) => AlterPartitionReassignmentsResponse {
-            error_code: rejection.code.code(),
-            error_message: rejection.message.map(Cow::Owned),
-            ..Default::default()
-        },
-        Ok(results) => AlterPartitionReassignmentsResponse {
-            error_code: ErrorCode::None.code(),
-            responses: results
-                .into_iter()
-                .map(|(name, partitions)| ReassignableTopicResponse {
+    let mut response = AlterPartitionReassignmentsResponse::default();
+    match results {
+        Err(rejection) => {
+            response.error_code = rejection.code.code();
+            response.error_message = rejection.message.map(Cow::Owned);
+        }
+        Ok(results) => {
+            let partition = |(partition_index, result)| ReassignablePartitionResponse {
+                partition_index,
+                error_code: code_of(&result),
+                error_message: message_of(result),
+            };
+            for (name, partitions) in results {
+                response.responses.push(ReassignableTopicResponse {
                     name: Cow::Owned(name),
-                    partitions: partitions
-                        .into_iter()
-                        .map(|(partition_index, result)| ReassignablePartitionResponse {
-                            partition_index,
-                            error_code: code_of(&result),
-                            error_message: message_of(result),
-                        })
-                        .collect(),
-                })
-                .collect(),
-            ..Default::default()
-        },
-    };
+                    partitions: partitions.into_iter().map(partition).collect(),
+                });
+            }
+        }
+    }
     request.respond(&response, AlterPartitionReassignmentsResponse::encode)
 }
 
-pub async fn list_partition_reassignments(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn list(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(ListPartitionReassignmentsRequest::decode)?;
     let requested: Option<Vec<(String, Vec<i32>)>> = body.topics.as_ref().map(|topics| {
         let topics = topics.iter();
@@ -88,23 +77,17 @@ pub async fn list_partition_reassignments(shard: Rc<Shard>, request: ApiRequest)
     };
     let error_code = found.as_ref().err().unwrap_or(&ErrorCode::None).code();
     let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
-    let topics = found
-        .unwrap_or_default()
-        .into_iter()
-        .map(|(name, partitions)| OngoingTopicReassignment {
-            name: Cow::Owned(name),
-            partitions: partitions
-                .into_iter()
-                .map(
-                    |(partition_index, partition)| OngoingPartitionReassignment {
-                        partition_index,
-                        replicas: raw(&partition.replicas),
-                        adding_replicas: raw(&partition.adding),
-                        removing_replicas: raw(&partition.removing),
-                    },
-                )
-                .collect(),
-        });
+    let partition = |(index, assignment): (i32, ReplicaAssignment)| OngoingPartitionReassignment {
+        partition_index: index,
+        replicas: raw(&assignment.replicas),
+        adding_replicas: raw(&assignment.adding),
+        removing_replicas: raw(&assignment.removing),
+    };
+    let topics = found.unwrap_or_default().into_iter();
+    let topics = topics.map(|(name, partitions)| OngoingTopicReassignment {
+        name: Cow::Owned(name),
+        partitions: partitions.into_iter().map(partition).collect(),
+    });
     let response = ListPartitionReassignmentsResponse {
         error_code,
         topics: topics.collect(),
@@ -118,18 +101,17 @@ fn of_standalone_node(
     requested: Option<&[(String, Vec<i32>)]>,
 ) -> PartitionValuesByTopic<ReplicaAssignment> {
     let image = shard.image();
-    let topics = in_progress(&image, requested)
-        .into_iter()
-        .map(|(name, partitions)| {
-            let partitions = partitions.into_iter().map(|(index, partition)| {
-                let replicas = ReplicaAssignment {
-                    replicas: partition.replicas.clone(),
-                    adding: partition.adding.clone(),
-                    removing: partition.removing.clone(),
-                };
-                (index, replicas)
-            });
-            (name.to_owned(), partitions.collect())
+    let topics = in_progress(&image, requested).into_iter();
+    let topics = topics.map(|(name, partitions)| {
+        let partitions = partitions.into_iter().map(|(index, partition)| {
+            let replicas = ReplicaAssignment {
+                replicas: partition.replicas.clone(),
+                adding: partition.adding.clone(),
+                removing: partition.removing.clone(),
+            };
+            (index, replicas)
         });
+        (name.to_owned(), partitions.collect())
+    });
     topics.collect()
 }

@@ -68,11 +68,8 @@ impl RaftVoterChange<'_> {
         let image = shard.image();
         let ours = image.cluster_id();
         if let Some(given) = self.cluster_id.filter(|given| *given != ours) {
-            let code = ErrorCode::InconsistentClusterId.code();
-            return (
-                code,
-                format!("The given id \"{given}\" doesn't match the cluster id \"{ours}\""),
-            );
+            let text = format!("The given id \"{given}\" doesn't match the cluster id \"{ours}\"");
+            return (ErrorCode::InconsistentClusterId.code(), text);
         }
         if self.voter_id < 0 || self.directory_id == Uuid::ZERO {
             let name = self.name;
@@ -110,7 +107,6 @@ fn endpoints(listeners: &[Listener<'_>]) -> BTreeMap<String, String> {
     listeners.iter().map(endpoint).collect()
 }
 
-/// The name of the controller listener.
 fn controller_listener(shard: &Shard) -> String {
     let names = shard.config.values.text("controller.listener.names");
     let first = names.as_deref().and_then(|names| names.split(',').next());

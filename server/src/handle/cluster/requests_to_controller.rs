@@ -68,11 +68,8 @@ async fn altered(
             _ => TopicNameOrId::Id(topic.topic_id),
         };
         for partition in &topic.partitions {
-            partitions.push((
-                key.clone(),
-                PartitionIndex(partition.partition_index),
-                proposal(partition)?,
-            ));
+            let index = PartitionIndex(partition.partition_index);
+            partitions.push((key.clone(), index, proposal(partition)?));
         }
     }
     let (broker, broker_epoch) = (BrokerId(body.broker_id), BrokerEpoch(body.broker_epoch));
@@ -92,10 +89,8 @@ async fn altered(
 
 fn proposal(partition: &RequestPartitionData) -> Result<LeaderIsrProposal, ErrorCode> {
     // A version has one of the two lists.
-    let without_epochs = partition
-        .new_isr
-        .iter()
-        .map(|id| (BrokerId(*id), BrokerEpoch::NONE));
+    let without_epochs = partition.new_isr.iter();
+    let without_epochs = without_epochs.map(|id| (BrokerId(*id), BrokerEpoch::NONE));
     let with_epochs = partition.new_isr_with_epochs.iter();
     let with_epochs = with_epochs.map(|it| (BrokerId(it.broker_id), BrokerEpoch(it.broker_epoch)));
     Ok(LeaderIsrProposal {
@@ -133,13 +128,8 @@ fn described(
 pub async fn allocate_producer_ids(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(AllocateProducerIdsRequest::decode)?;
     let mut response = AllocateProducerIdsResponse::default();
-    match allocated(
-        &shard,
-        BrokerId(body.broker_id),
-        BrokerEpoch(body.broker_epoch),
-    )
-    .await
-    {
+    let (broker, epoch) = (BrokerId(body.broker_id), BrokerEpoch(body.broker_epoch));
+    match allocated(&shard, broker, epoch).await {
         Ok(ids) => {
             response.producer_id_start = ids.start;
             response.producer_id_len = (ids.end - ids.start) as i32;
@@ -177,13 +167,11 @@ pub async fn controlled_shutdown(shard: Rc<Shard>, request: ApiRequest) -> Reque
         Err(ErrorCode::NotController) => Err(ErrorCode::StaleControllerEpoch),
         Err(error) => Err(error),
     };
-    let remaining = still_led
-        .iter()
-        .flatten()
-        .map(|partition| RemainingPartition {
-            topic_name: (*partition.topic).into(),
-            partition_index: partition.index.0,
-        });
+    let partitions = still_led.iter().flatten();
+    let remaining = partitions.map(|partition| RemainingPartition {
+        topic_name: (*partition.topic).into(),
+        partition_index: partition.index.0,
+    });
     let response = ControlledShutdownResponse {
         error_code: still_led.as_ref().err().unwrap_or(&ErrorCode::None).code(),
         remaining_partitions: remaining.collect(),

@@ -15,7 +15,7 @@ use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::control_requests::StopReplicaShardRequest;
 
 /// Handles a StopReplica request. If the whole request is rejected, no partition is named.
-pub async fn stop_replica(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let decoded = request.body_from_peer(|decoder, version| {
         let body = StopReplicaRequest::decode(decoder, version)?;
         Ok((ControlRequestEpochs::from(&body), stopped_partitions(&body)))

@@ -4,41 +4,33 @@ use std::borrow::Cow;
 use std::rc::Rc;
 
 use controller::features::{FeatureUpdate, FeatureUpdateResults, FeatureUpgradeType, update};
-use controller::topics::ExecutionMode;
-use controller::{ApiError, ErrorMessageBudget, MetadataDecision};
-use protocol::error::ErrorCode;
+use controller::{ErrorMessageBudget, MetadataDecision};
 use protocol::messages::update_features::{
     UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 
-use crate::handle::error_fields::{code_of, message_of};
+use crate::handle::error_fields::{code_of, invalid_request, message_of};
+use crate::handle::request_fields::execution_mode;
 use crate::metadata::change::ChangeMetadata;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
-pub async fn update_features(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(UpdateFeaturesRequest::decode)?;
-    let mode = match body.validate_only {
-        true => ExecutionMode::ValidateOnly,
-        false => ExecutionMode::Commit,
-    };
-    let updates = body
-        .feature_updates
-        .into_iter()
-        .map(|update| FeatureUpdate {
-            feature: update.feature.to_string(),
-            level: update.max_version_level,
-            upgrade_type: FeatureUpgradeType::from_wire(update.upgrade_type),
-        });
+    let mode = execution_mode(body.validate_only);
+    let updates = body.feature_updates.iter().map(|update| FeatureUpdate {
+        feature: update.feature.to_string(),
+        level: update.max_version_level,
+        upgrade_type: FeatureUpgradeType::from_wire(update.upgrade_type),
+    });
     let updates: Vec<FeatureUpdate> = updates.collect();
     let me = shard.node.broker_id;
     let change = match shard.node.zk_broker() {
         Some(_) => ChangeMetadata::new(move |_| Ok(reject_all(&updates))),
         None => ChangeMetadata::new(move |image| Ok(update(image, me, &updates, mode))),
     };
-    let changed = shard
-        .send_request(METADATA_SHARD, change.by_controller())
-        .await;
+    let change = change.by_controller();
+    let changed = shard.send_request(METADATA_SHARD, change).await;
     let response = UpdateFeaturesResponse {
         error_code: code_of(&changed),
         error_message: match &changed {
@@ -71,7 +63,7 @@ fn reject_all(updates: &[FeatureUpdate]) -> MetadataDecision<FeatureUpdateResult
             1.. => "Could not apply finalized feature update because the provided feature is not supported.",
             _ => "Can not delete non-existing finalized feature.",
         };
-        let rejected = Err(ApiError::new(ErrorCode::InvalidRequest, text));
+        let rejected = Err(invalid_request(text));
         (update.feature.clone(), messages.admit(rejected))
     });
     MetadataDecision {

@@ -9,7 +9,7 @@ use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::control_requests::UpdateMetadataShardRequest;
 
-pub async fn update_metadata(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let decoded = request.body_from_peer(|decoder, version| {
         let body = UpdateMetadataRequest::decode(decoder, version)?;
         Ok(body.into_owned())

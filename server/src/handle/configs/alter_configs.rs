@@ -13,7 +13,6 @@ use controller::alter_configs::{
 use controller::image::ConfigResourceType;
 use controller::zookeeper::ConfigEntity;
 use controller::{ApiError, MetadataDecision, MetadataImage, MetadataRecord};
-use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::alter_configs::{self as whole, AlterConfigsResponse};
 use protocol::messages::incremental_alter_configs::{
@@ -24,7 +23,7 @@ use protocol::wire::{Elements, Encoder};
 use crate::config::describe::BrokerConfigDescriber;
 use crate::config::dynamic::{self, DynamicConfigScope};
 use crate::handle::change_chunks::MetadataChangeChunks;
-use crate::handle::error_fields::{code_of, message_of};
+use crate::handle::error_fields::{code_of, invalid_request, message_of};
 use crate::logging::levels;
 use crate::metadata::change::ChangeMetadata;
 use crate::node::Node;
@@ -62,7 +61,6 @@ const CONFIGS_MAX: usize = 1000;
 trait AlterableConfigResource<'a>: Clone {
     /// The type and name.
     fn key(self) -> (i8, Cow<'a, str>);
-    /// The number of settings.
     fn configs_len(&self) -> usize;
     /// The changes, up to [`CONFIGS_MAX`].
     fn changes(&self) -> ConfigAlterations;
@@ -204,31 +202,23 @@ async fn alter(
             *times.entry((resource.kind, &resource.name)).or_default() += 1;
         }
         let mut records = Vec::new();
-        let outcome = requested
-            .iter()
-            .map(|resource| {
-                resource.check(&times)?;
-                match resource.kind {
-                    BROKER_LOGGER => alter_log_levels(&node, resource, validate_only),
-                    _ => {
-                        records.extend(decide(&node, image, resource)?);
-                        Ok(())
-                    }
-                }
-            })
-            .collect();
+        let outcome = requested.iter().map(|resource| {
+            resource.check(&times)?;
+            if resource.kind == BROKER_LOGGER {
+                return alter_log_levels(&node, resource, validate_only);
+            }
+            records.extend(decide(&node, image, resource)?);
+            Ok(())
+        });
+        let outcome = outcome.collect();
         if validate_only {
             records.clear();
         }
         Ok(MetadataDecision { records, outcome })
     });
-    match shard
-        .send_request(METADATA_SHARD, change.of_settings(entities))
-        .await
-    {
-        Ok(results) => results,
-        Err(rejection) => vec![Err(rejection); count],
-    }
+    let change = change.of_settings(entities);
+    let results = shard.send_request(METADATA_SHARD, change).await;
+    results.unwrap_or_else(|rejection| vec![Err(rejection); count])
 }
 
 /// Changes the log levels of this process, which are not part of the metadata.
@@ -237,9 +227,10 @@ fn alter_log_levels(
     resource: &ResourceConfigChanges,
     validate_only: bool,
 ) -> Result<(), ApiError> {
-    let invalid = |text: String| ApiError::new(ErrorCode::InvalidRequest, text);
     let ConfigAlterations::Single(keys) = &resource.changes else {
-        return Err(invalid(format!("Unknown resource type {BROKER_LOGGER}")));
+        return Err(invalid_request(format!(
+            "Unknown resource type {BROKER_LOGGER}"
+        )));
     };
     let me = node.broker_id.0;
     match resource.name.parse::<i32>() {
@@ -247,15 +238,15 @@ fn alter_log_levels(
         // Kafka has its own id in both places.
         Ok(_) => {
             let text = format!("Unexpected node id. Expected {me}, but received {me}");
-            return Err(invalid(text));
+            return Err(invalid_request(text));
         }
         Err(_) => {
             let name = &resource.name;
             let text = format!("Node id must be an integer, but it is: {name}");
-            return Err(invalid(text));
+            return Err(invalid_request(text));
         }
     }
-    let changes = single_changes(keys).map_err(invalid)?;
+    let changes = single_changes(keys).map_err(invalid_request)?;
     levels::alter(&changes, validate_only)
 }
 
@@ -264,15 +255,17 @@ fn decide(
     image: &MetadataImage,
     resource: &ResourceConfigChanges,
 ) -> Result<Vec<MetadataRecord>, ApiError> {
-    let invalid = |text: String| ApiError::new(ErrorCode::InvalidRequest, text);
     let kind = ConfigResourceType::from_wire(resource.kind);
     let Some(kind) = kind.filter(|kind| *kind != ConfigResourceType::Group) else {
-        return Err(invalid(format!("Unknown resource type {}", resource.kind)));
+        return Err(invalid_request(format!(
+            "Unknown resource type {}",
+            resource.kind
+        )));
     };
     if kind == ConfigResourceType::Broker {
-        check_broker_name(node, &resource.name).map_err(invalid)?;
+        check_broker_name(node, &resource.name).map_err(invalid_request)?;
     }
-    let changes = resource.changes(image, kind).map_err(invalid)?;
+    let changes = resource.changes(image, kind).map_err(invalid_request)?;
     match kind {
         ConfigResourceType::Broker => {
             let level = DynamicConfigScope::of_resource(&resource.name);
@@ -337,12 +330,10 @@ impl ResourceConfigChanges {
 
     /// Checks that apply to all types of resources.
     fn check(&self, times: &HashMap<(i8, &str), usize>) -> Result<(), ApiError> {
-        let invalid = |text: String| ApiError::new(ErrorCode::InvalidRequest, text);
         if times[&(self.kind, &*self.name)] > 1 {
-            let text = "Each resource must appear at most once.";
-            return Err(invalid(text.to_owned()));
+            return Err(invalid_request("Each resource must appear at most once."));
         }
-        self.check_keys().map_err(invalid)
+        self.check_keys().map_err(invalid_request)
     }
 
     /// Checks for duplicate keys and missing values.
@@ -361,18 +352,13 @@ impl ResourceConfigChanges {
         if !keys.iter().all(|(key, _)| seen.insert(*key)) {
             return Err("Error due to duplicate config keys".to_owned());
         }
-        let nulls: Vec<&str> = keys
-            .iter()
-            .filter(|(_, is_null)| *is_null)
-            .map(|(key, _)| *key)
-            .collect();
-        match nulls.is_empty() {
-            true => Ok(()),
-            false => Err(format!(
-                "Null value not supported for : {}",
-                nulls.join(", ")
-            )),
+        let nulls = keys.iter().filter(|(_, is_null)| *is_null);
+        let nulls: Vec<&str> = nulls.map(|(key, _)| *key).collect();
+        if nulls.is_empty() {
+            return Ok(());
         }
+        let nulls = nulls.join(", ");
+        Err(format!("Null value not supported for : {nulls}"))
     }
 
     fn changes(

@@ -22,7 +22,7 @@ use crate::shard::{METADATA_SHARD, Shard};
 /// The cost of deriving the keys of one credential, in steps.
 const HASHING_STEPS: usize = 64;
 
-pub async fn alter_user_scram_credentials(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(AlterUserScramCredentialsRequest::decode)?;
     let response = AlterUserScramCredentialsResponse {
         results: match altered(&shard, &body).await {
@@ -45,18 +45,19 @@ async fn altered<'a>(
         return Err(too_large());
     }
     let alterations = alterations(body).await;
-    let change = ChangeMetadata::new(move |image| alter(image, &alterations));
-    let results = shard
-        .send_request(METADATA_SHARD, change.by_controller())
-        .await?;
-    Ok(results
-        .into_iter()
-        .map(|(at, result)| AlterUserScramCredentialsResult {
-            user: Cow::Borrowed(user(body, at)),
-            error_code: code_of(&result),
-            error_message: message_of(result),
-        })
-        .collect())
+    let change = ChangeMetadata::new(move |image| alter(image, &alterations)).by_controller();
+    let results = shard.send_request(METADATA_SHARD, change).await?;
+    let results = results.into_iter();
+    let results = results.map(|(at, result)| user_result(user(body, at), result));
+    Ok(results.collect())
+}
+
+fn user_result(user: &str, result: Result<(), ApiError>) -> AlterUserScramCredentialsResult<'_> {
+    AlterUserScramCredentialsResult {
+        user: Cow::Borrowed(user),
+        error_code: code_of(&result),
+        error_message: message_of(result),
+    }
 }
 
 async fn all_rejected<'a>(
@@ -69,14 +70,7 @@ async fn all_rejected<'a>(
         yield_between_steps(at).await;
     }
     let mut messages = ErrorMessageBudget::default();
-    let rejected = |user| {
-        let result = messages.admit::<()>(Err(rejection.clone()));
-        AlterUserScramCredentialsResult {
-            user: Cow::Borrowed(user),
-            error_code: code_of(&result),
-            error_message: message_of(result),
-        }
-    };
+    let rejected = |user| user_result(user, messages.admit(Err(rejection.clone())));
     users.into_iter().map(rejected).collect()
 }
 
@@ -95,10 +89,8 @@ async fn alterations(body: &AlterUserScramCredentialsRequest<'_>) -> Vec<ScramAl
             salted_password: &upsertion.salted_password,
         };
         let credential = credential(&upsertion.name, upsertion.mechanism, &password);
-        alterations.push(ScramAlteration::Set(
-            Box::from(&*upsertion.name),
-            credential,
-        ));
+        let user = Box::from(&*upsertion.name);
+        alterations.push(ScramAlteration::Set(user, credential));
         yield_between_steps(HASHING_STEPS * n + HASHING_STEPS - 1).await;
     }
     alterations

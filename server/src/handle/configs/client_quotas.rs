@@ -10,7 +10,6 @@ use controller::quotas::{
 use controller::topics::{ExecutionMode, RECORDS_PER_REQUEST_MAX};
 use controller::zookeeper::of_client;
 use controller::{ApiError, ErrorMessageBudget};
-use protocol::error::ErrorCode;
 use protocol::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, RequestEntryData, ResponseEntityData,
     ResponseEntryData,
@@ -20,7 +19,8 @@ use protocol::messages::describe_client_quotas::{
     EntryData, ValueData,
 };
 
-use crate::handle::error_fields::{code_of, message_of};
+use crate::handle::error_fields::{code_of, invalid_request, message_of};
+use crate::handle::request_fields::execution_mode;
 use crate::metadata::change::ChangeMetadata;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -68,7 +68,7 @@ pub async fn describe_client_quotas(shard: Rc<Shard>, request: ApiRequest) -> Re
 }
 
 fn component(given: &ComponentData<'_>) -> Result<QuotaFilterComponent, ApiError> {
-    let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidRequest, text));
+    let invalid = |text: String| Err(invalid_request(text));
     let name = given.r#match.as_deref().map(str::to_owned);
     let names = match (given.match_type, name) {
         (EXACT, None) => {
@@ -97,10 +97,7 @@ fn component(given: &ComponentData<'_>) -> Result<QuotaFilterComponent, ApiError
 
 pub async fn alter_client_quotas(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(AlterClientQuotasRequest::decode)?;
-    let mode = match body.validate_only {
-        true => ExecutionMode::ValidateOnly,
-        false => ExecutionMode::Commit,
-    };
+    let mode = execution_mode(body.validate_only);
     let alterations: Vec<ClientQuotaAlteration> = body.entries.iter().map(alteration).collect();
     let written = alterations.iter().filter(|_| mode == ExecutionMode::Commit);
     let entities = written
@@ -123,19 +120,16 @@ pub async fn alter_client_quotas(shard: Rc<Shard>, request: ApiRequest) -> Reque
                 .collect()
         }
     };
-    let entries = results
-        .into_iter()
-        .map(|(entity, result)| ResponseEntryData {
-            error_code: code_of(&result),
-            error_message: message_of(result),
-            entity: entity
-                .into_iter()
-                .map(|(entity_type, name)| ResponseEntityData {
-                    entity_type: Cow::Owned(entity_type),
-                    entity_name: name.map(Cow::Owned),
-                })
-                .collect(),
-        });
+    let part = |(entity_type, name): (String, Option<String>)| ResponseEntityData {
+        entity_type: Cow::Owned(entity_type),
+        entity_name: name.map(Cow::Owned),
+    };
+    let results = results.into_iter();
+    let entries = results.map(|(entity, result)| ResponseEntryData {
+        error_code: code_of(&result),
+        error_message: message_of(result),
+        entity: entity.into_iter().map(part).collect(),
+    });
     let response = AlterClientQuotasResponse {
         entries: entries.collect(),
         ..Default::default()
@@ -148,10 +142,8 @@ fn alteration(entry: &RequestEntryData<'_>) -> ClientQuotaAlteration {
         let name = part.entity_name.as_deref().map(str::to_owned);
         (part.entity_type.to_string(), name)
     });
-    let ops = entry
-        .ops
-        .iter()
-        .map(|op| (op.key.to_string(), (!op.remove).then_some(op.value)));
+    let ops = entry.ops.iter();
+    let ops = ops.map(|op| (op.key.to_string(), (!op.remove).then_some(op.value)));
     ClientQuotaAlteration {
         entity: entity.collect(),
         ops: ops.collect(),

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use controller::config_source::{ConfigEntry, ConfigKeyDoc, ConfigSource};
 use controller::image::ConfigResourceType;
-use controller::{MetadataImage, topic_name};
+use controller::{ApiError, MetadataImage, topic_name};
 use protocol::error::ErrorCode;
 use protocol::messages::describe_configs::in_frame::{
     DescribeConfigsRequest, DescribeConfigsResource,
@@ -18,6 +18,7 @@ use protocol::messages::describe_configs::{
 };
 
 use crate::config::describe::BrokerConfigDescriber;
+use crate::handle::error_fields::invalid_request;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::logging::levels;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -36,7 +37,7 @@ const RESOURCE_BYTES: usize = 4 * 1024;
 const REPEATED_BYTES_MAX: usize = 16 * 1024 * 1024;
 const REPEATED: &str = "The resource is described already.";
 
-pub async fn describe_configs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DescribeConfigsRequest::decode)?;
     let version = request.version();
     let image = shard.image();
@@ -58,8 +59,8 @@ pub async fn describe_configs(shard: Rc<Shard>, request: ApiRequest) -> RequestO
         let repeated = encoder.len() > REPEATED_BYTES_MAX
             && described.contains(&(resource.resource_type, resource.resource_name.clone()));
         let entries = match &unexpected {
-            Some(text) => Err((ErrorCode::InvalidRequest, text.clone())),
-            None if repeated => Err((ErrorCode::InvalidRequest, REPEATED.to_owned())),
+            Some(text) => Err(invalid_request(text)),
+            None if repeated => Err(invalid_request(REPEATED)),
             None => entries(&shard, &broker, &image, &resource),
         };
         match entries {
@@ -71,11 +72,10 @@ pub async fn describe_configs(shard: Rc<Shard>, request: ApiRequest) -> RequestO
                 // Describing a resource takes as long as thousands of other steps.
                 ring::yield_now().await;
             }
-            Err((error, message)) => {
-                result.error_code = error.code();
-                result.error_message = Some(message)
-                    .filter(|text| !text.is_empty() && request.has_room_for_texts(&encoder))
-                    .map(Cow::Owned);
+            Err(rejection) => {
+                result.error_code = rejection.code.code();
+                let message = rejection.message.map(Cow::Owned);
+                result.error_message = message.filter(|_| request.has_room_for_texts(&encoder));
             }
         }
         result.write(&mut encoder, version);
@@ -104,18 +104,17 @@ fn entries(
     broker: &BrokerConfigDescriber<'_>,
     image: &MetadataImage,
     resource: &DescribeConfigsResource<'_>,
-) -> Result<Vec<ConfigEntry>, (ErrorCode, String)> {
+) -> Result<Vec<ConfigEntry>, ApiError> {
     let name = &*resource.resource_name;
     match resource.resource_type {
         TOPIC => {
             topic_name::validate(name)
-                .map_err(|reason| (ErrorCode::InvalidTopicException, reason))?;
+                .map_err(|reason| ApiError::new(ErrorCode::InvalidTopicException, reason))?;
             // Kafka sends no message here: clients have their own.
-            let unknown = || (ErrorCode::UnknownTopicOrPartition, String::new());
+            let unknown = || ApiError::silent(ErrorCode::UnknownTopicOrPartition);
             let topic = image.topic(name).ok_or_else(unknown)?;
-            Ok(broker
-                .sources()
-                .describe_topic(&image.topic_overrides(&topic.name)))
+            let overrides = image.topic_overrides(&topic.name);
+            Ok(broker.sources().describe_topic(&overrides))
         }
         BROKER if name.is_empty() => Ok(broker.describe_cluster_default()),
         BROKER => {
@@ -123,35 +122,27 @@ fn entries(
             check_own_id(shard, name, &expected)?;
             Ok(broker.describe_broker(&shard.live()))
         }
-        BROKER_LOGGER if name.is_empty() => {
-            let text = "Broker id must not be empty";
-            Err((ErrorCode::InvalidRequest, text.to_owned()))
-        }
+        BROKER_LOGGER if name.is_empty() => Err(invalid_request("Broker id must not be empty")),
         BROKER_LOGGER => {
             check_own_id(shard, name, &shard.node.broker_id.0.to_string())?;
-            let levels = levels::all().into_iter();
-            let source = ConfigSource::BrokerLogger;
-            Ok(levels
-                .map(|(logger, level)| plain(logger, level, source))
-                .collect())
+            let entry = |(logger, level)| plain(logger, level, ConfigSource::BrokerLogger);
+            Ok(levels::all().into_iter().map(entry).collect())
         }
         _ if name.is_empty() => {
             let text = "Client metrics subscription name must not be empty";
-            Err((ErrorCode::InvalidRequest, text.to_owned()))
+            Err(invalid_request(text))
         }
         _ => Ok(client_metrics(image, name)),
     }
 }
 
-fn check_own_id(shard: &Shard, name: &str, expected: &str) -> Result<(), (ErrorCode, String)> {
-    let invalid = |text| Err((ErrorCode::InvalidRequest, text));
-    match name.parse::<i32>() {
-        Ok(id) if id == shard.node.broker_id.0 => Ok(()),
-        Ok(_) => invalid(format!(
-            "Unexpected broker id, expected {expected} but received {name}"
-        )),
-        Err(_) => invalid(format!("Broker id must be an integer, but it is: {name}")),
-    }
+fn check_own_id(shard: &Shard, name: &str, expected: &str) -> Result<(), ApiError> {
+    let text = match name.parse::<i32>() {
+        Ok(id) if id == shard.node.broker_id.0 => return Ok(()),
+        Ok(_) => format!("Unexpected broker id, expected {expected} but received {name}"),
+        Err(_) => format!("Broker id must be an integer, but it is: {name}"),
+    };
+    Err(invalid_request(text))
 }
 
 /// An entry without further properties.

@@ -15,10 +15,7 @@ use crate::handle::error_fields::message_of;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
-pub async fn describe_user_scram_credentials(
-    shard: Rc<Shard>,
-    request: ApiRequest,
-) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DescribeUserScramCredentialsRequest::decode)?;
     let image = shard.image();
     let mut times: BTreeMap<&str, usize> = BTreeMap::new();
@@ -57,28 +54,26 @@ fn described<'a>(
             iterations,
         })
         .collect();
-    let error = match times {
-        1 if !found.is_empty() => None,
-        1 => Some((
-            ErrorCode::ResourceNotFound,
-            "Attempt to describe a user credential that does not exist: ",
-        )),
-        _ => Some((
-            ErrorCode::DuplicateResource,
-            "Cannot describe SCRAM credentials for the same user twice in a single request: ",
-        )),
-    };
     let mut result = DescribeUserScramCredentialsResult {
         user: Cow::Borrowed(user),
         ..Default::default()
     };
-    match error {
-        None => result.credential_infos = found,
-        Some((code, text)) => {
-            let rejected = messages.admit::<()>(Err(ApiError::new(code, format!("{text}{user}"))));
-            result.error_code = code.code();
-            result.error_message = message_of(rejected);
+    let (code, text) = match times {
+        1 if !found.is_empty() => {
+            result.credential_infos = found;
+            return result;
         }
-    }
+        1 => (
+            ErrorCode::ResourceNotFound,
+            "Attempt to describe a user credential that does not exist: ",
+        ),
+        _ => (
+            ErrorCode::DuplicateResource,
+            "Cannot describe SCRAM credentials for the same user twice in a single request: ",
+        ),
+    };
+    let rejected = messages.admit::<()>(Err(ApiError::new(code, format!("{text}{user}"))));
+    result.error_code = code.code();
+    result.error_message = message_of(rejected);
     result
 }

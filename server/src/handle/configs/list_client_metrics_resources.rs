@@ -2,7 +2,6 @@
 //! Kafka without a telemetry receiver, this node does not advertise the APIs with which clients
 //! send metrics.
 
-use std::borrow::Cow;
 use std::rc::Rc;
 
 use controller::image::ConfigResourceType;
@@ -13,19 +12,13 @@ use protocol::messages::list_client_metrics_resources::{
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
-pub async fn list_client_metrics_resources(
-    shard: Rc<Shard>,
-    request: ApiRequest,
-) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     request.body(ListClientMetricsResourcesRequest::decode)?;
     let image = shard.image();
     let names = image.resources_with_overrides(ConfigResourceType::ClientMetrics);
+    let resources = names.map(|name| ClientMetricsResource { name: name.into() });
     let response = ListClientMetricsResourcesResponse {
-        client_metrics_resources: names
-            .map(|name| ClientMetricsResource {
-                name: Cow::Borrowed(name),
-            })
-            .collect(),
+        client_metrics_resources: resources.collect(),
         ..Default::default()
     };
     request.respond(&response, ListClientMetricsResourcesResponse::encode)

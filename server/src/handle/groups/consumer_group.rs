@@ -14,7 +14,7 @@ use protocol::messages::consumer_group_heartbeat::{
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
-pub async fn consumer_group_heartbeat(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn heartbeat(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     request.body(ConsumerGroupHeartbeatRequest::decode)?;
     let response = ConsumerGroupHeartbeatResponse {
         error_code: ErrorCode::UnsupportedVersion.code(),
@@ -23,7 +23,7 @@ pub async fn consumer_group_heartbeat(_shard: Rc<Shard>, request: ApiRequest) ->
     request.respond(&response, ConsumerGroupHeartbeatResponse::encode)
 }
 
-pub async fn consumer_group_describe(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn describe(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(ConsumerGroupDescribeRequest::decode)?;
     let groups = body.group_ids.into_iter().map(|group_id| DescribedGroup {
         error_code: ErrorCode::UnsupportedVersion.code(),

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use coordinator::group::request as group;
+use coordinator::group::request::{GroupRequest, GroupResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
@@ -16,17 +16,17 @@ use crate::logging::text::QuotedText;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
-pub async fn delete_groups(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DeleteGroupsRequest::decode)?;
     let ids: BTreeSet<&str> = body.groups_names.iter().map(|id| &**id).collect();
     let ids: Vec<&str> = ids.into_iter().collect();
     let mut results = Vec::with_capacity(ids.len());
     for ids in ids.chunks(STEPS_MAX) {
         let requested = ids.iter().map(ToString::to_string).collect();
-        let responses = groups::send_to_each(&shard, requested, group::GroupRequest::Delete).await;
+        let responses = groups::send_to_each(&shard, requested, GroupRequest::Delete).await;
         results.extend(ids.iter().zip(responses).map(|(id, (_, result))| {
             let error = match result {
-                Ok(group::GroupResponse::Delete(error)) | Err(error) => error,
+                Ok(GroupResponse::Delete(error)) | Err(error) => error,
                 Ok(_) => unreachable!("unexpected reply to a deletion"),
             };
             static LINES: LogRateLimit = LogRateLimit::new(1000, 5);

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::rc::Rc;
 
-use coordinator::group::request as group;
+use coordinator::group::request::{GroupRequest, GroupResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,
@@ -17,7 +17,7 @@ use crate::handle::duplicates::REPEATS_BYTES_MAX;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
-pub async fn describe_groups(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DescribeGroupsRequest::decode)?;
     let (mut seen, mut count) = (HashSet::new(), 0);
     let version = request.version();
@@ -28,14 +28,12 @@ pub async fn describe_groups(shard: Rc<Shard>, request: ApiRequest) -> RequestOu
     for named in body.groups.chunks(STEPS_MAX) {
         let ids: BTreeSet<&str> = named.iter().map(|id| &**id).collect();
         let ids = ids.into_iter().map(ToOwned::to_owned).collect();
-        let responses = groups::send_to_each(&shard, ids, group::GroupRequest::Describe).await;
-        let mut of_id: HashMap<String, DescribedGroup<'_>> = responses
-            .into_iter()
-            .map(|(id, result)| {
-                let described = described(&id, result, body.include_authorized_operations);
-                (id, described)
-            })
-            .collect();
+        let responses = groups::send_to_each(&shard, ids, GroupRequest::Describe).await;
+        let mut of_id = HashMap::with_capacity(responses.len());
+        for (id, result) in responses {
+            let described = described(&id, result, body.include_authorized_operations);
+            of_id.insert(id, described);
+        }
         for id in named {
             let is_again = !seen.insert(&**id);
             if encoder.len() < REPEATS_BYTES_MAX {
@@ -43,9 +41,8 @@ pub async fn describe_groups(shard: Rc<Shard>, request: ApiRequest) -> RequestOu
             } else if is_again {
                 continue;
             } else {
-                let last = of_id.remove(&**id);
-                last.expect("every group has an answer")
-                    .write(&mut encoder, version);
+                let last = of_id.remove(&**id).expect("every group has an answer");
+                last.write(&mut encoder, version);
             }
             count += 1;
         }
@@ -58,11 +55,11 @@ pub async fn describe_groups(shard: Rc<Shard>, request: ApiRequest) -> RequestOu
 
 fn described(
     id: &str,
-    result: Result<group::GroupResponse, ErrorCode>,
+    result: Result<GroupResponse, ErrorCode>,
     with_operations: bool,
 ) -> DescribedGroup<'static> {
     let mut described = match result {
-        Ok(group::GroupResponse::Describe(described)) => described,
+        Ok(GroupResponse::Describe(described)) => described,
         Ok(_) => unreachable!("unexpected reply to a description"),
         Err(error) => DescribedGroup {
             error_code: error.code(),

@@ -27,20 +27,17 @@ const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
-pub async fn find_coordinator(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = request.body(FindCoordinatorRequest::decode)?;
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+    let body = request.body(FindTxnRequest::decode)?;
     if request.version() >= BATCHED_SINCE {
         return find_all(&shard, &request, &body).await;
     }
     let found = find(&shard, &request, body.key_type, &body.key).await;
-    let error = found
-        .as_ref()
-        .map_or_else(|error| *error, |_| ErrorCode::None);
-    let described = coordinator(body.key, body.key_type, found);
-    let message = match error {
-        ErrorCode::None => error.name(),
-        error => error.message(),
+    let message = match &found {
+        Ok(_) => ErrorCode::None.name(),
+        Err(error) => error.message(),
     };
+    let described = coordinator(body.key, body.key_type, found);
     let response = FindCoordinatorResponse {
         error_code: described.error_code,
         error_message: Some(Cow::Borrowed(message)),
@@ -151,10 +148,8 @@ async fn find(
     static LINES: LogRateLimit = LogRateLimit::few();
     let is_new = state.is_none_or(|state| state.leader_epoch.0 < 0);
     if let Some(more) = LINES.due((topic, reason, is_new)) {
-        let (key, partition) = (
-            QuotedText(key),
-            TopicPartition::new(topic, partition.partition),
-        );
+        let key = QuotedText(key);
+        let partition = TopicPartition::new(topic, partition.partition);
         match is_new {
             true => {
                 tracing::info!(%key, %partition, "a group or transactional id has no coordinator yet: {reason}{more}")

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use coordinator::group::request as group;
+use coordinator::group::request::{GroupRequest, GroupResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
@@ -10,20 +10,18 @@ use crate::coordination::groups;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
-pub async fn heartbeat(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(HeartbeatRequest::decode)?;
     let requested = Box::new(body.into_owned());
     let group_id = requested.group_id.to_string();
-    let error =
-        match groups::send_request(&shard, &group_id, group::GroupRequest::Heartbeat(requested))
-            .await
-        {
-            Ok(group::GroupResponse::Heartbeat(error)) => error,
-            Ok(_) => unreachable!("unexpected reply to a heartbeat"),
-            // The group with the member's session will be loaded in a moment.
-            Err(ErrorCode::CoordinatorLoadInProgress) => ErrorCode::None,
-            Err(error) => error,
-        };
+    let result = groups::send_request(&shard, &group_id, GroupRequest::Heartbeat(requested)).await;
+    let error = match result {
+        Ok(GroupResponse::Heartbeat(error)) => error,
+        Ok(_) => unreachable!("unexpected reply to a heartbeat"),
+        // The group with the member's session will be loaded in a moment.
+        Err(ErrorCode::CoordinatorLoadInProgress) => ErrorCode::None,
+        Err(error) => error,
+    };
     let response = HeartbeatResponse {
         error_code: error.code(),
         ..Default::default()

@@ -7,7 +7,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use coordinator::group::request as group;
+use coordinator::group::request::{GroupRequest, GroupResponse, JoinGroupInput};
 use protocol::error::ErrorCode;
 use protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 
@@ -27,18 +27,16 @@ const NULL_PROTOCOL_SINCE: i16 = 7;
 /// The first version in which the leader may have nothing to assign (KIP-814).
 const SKIP_ASSIGNMENT_SINCE: i16 = 9;
 
-pub async fn join_group(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOutcome {
     let body = request.body(JoinGroupRequest::decode)?;
     let version = request.version();
     let mut requested = body.into_owned();
     if version < REBALANCE_TIMEOUT_SINCE {
         requested.rebalance_timeout_ms = requested.session_timeout_ms;
     }
-    let (group_id, member_id) = (
-        requested.group_id.to_string(),
-        requested.member_id.to_string(),
-    );
-    let join = group::JoinGroupInput {
+    let group_id = requested.group_id.to_string();
+    let member_id = requested.member_id.to_string();
+    let join = JoinGroupInput {
         client_id: request.client_id(),
         client_host: request.client_host(),
         random_id: random_uuid(),
@@ -50,10 +48,9 @@ pub async fn join_group(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOut
     // The coordinator has what it needs, and the response may take minutes.
     request.frame = Bytes::new();
     drop(request.permit.take());
-    let joined =
-        groups::send_request(&shard, &group_id, group::GroupRequest::Join(Box::new(join))).await;
+    let joined = groups::send_request(&shard, &group_id, GroupRequest::Join(Box::new(join))).await;
     let mut response = match joined {
-        Ok(group::GroupResponse::Join(response)) => response,
+        Ok(GroupResponse::Join(response)) => response,
         Ok(_) => unreachable!("unexpected reply to a join"),
         Err(error) => JoinGroupResponse {
             error_code: error.code(),

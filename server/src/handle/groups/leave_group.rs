@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use coordinator::group::request as group;
+use coordinator::group::request::{GroupRequest, GroupResponse};
 use protocol::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
 
 use crate::coordination::groups;
@@ -12,7 +12,7 @@ use crate::shard::Shard;
 /// The first version with several members.
 const BATCHED_SINCE: i16 = 3;
 
-pub async fn leave_group(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(LeaveGroupRequest::decode)?;
     let mut requested = Box::new(body.into_owned());
     if request.version() < BATCHED_SINCE {
@@ -22,14 +22,9 @@ pub async fn leave_group(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcom
         }];
     }
     let group_id = requested.group_id.to_string();
-    let mut response = match groups::send_request(
-        &shard,
-        &group_id,
-        group::GroupRequest::Leave(requested),
-    )
-    .await
-    {
-        Ok(group::GroupResponse::Leave(response)) => response,
+    let result = groups::send_request(&shard, &group_id, GroupRequest::Leave(requested)).await;
+    let mut response = match result {
+        Ok(GroupResponse::Leave(response)) => response,
         Ok(_) => unreachable!("unexpected reply to a leave"),
         Err(error) => LeaveGroupResponse {
             error_code: error.code(),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use controller::topic_name::CONSUMER_OFFSETS;
-use coordinator::group::request::{self as group, ListGroupsFilter};
+use coordinator::group::request::{GroupRequest, GroupResponse, ListGroupsFilter};
 use protocol::error::ErrorCode;
 use protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 
@@ -14,7 +14,7 @@ use crate::coordination::{call_coordinators, internal_topic};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
-pub async fn list_groups(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(ListGroupsRequest::decode)?;
     // Ignores case and removes duplicates, since every group is compared with all filters.
     let owned = |names: &[Cow<'_, str>]| {
@@ -33,11 +33,11 @@ pub async fn list_groups(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcom
         let keys: Vec<_> = parts.iter().map(|(key, _)| *key).collect();
         let requested = parts.drain(..);
         let requested =
-            requested.map(|(key, after)| (key, group::GroupRequest::List(filter.clone(), after)));
+            requested.map(|(key, after)| (key, GroupRequest::List(filter.clone(), after)));
         let responses = call_coordinators::<GroupCoordinator>(&shard, requested.collect()).await;
         for (key, result) in keys.into_iter().zip(responses) {
             match result {
-                Ok(group::GroupResponse::List(page)) => {
+                Ok(GroupResponse::List(page)) => {
                     response.groups.extend(page.listed);
                     parts.extend(page.next_after.map(|after| (key, Some(after))));
                 }

@@ -3,12 +3,12 @@
 
 use std::rc::Rc;
 
+use controller::MetadataImage;
 use controller::topic_name::CONSUMER_OFFSETS;
-use coordinator::group::request::{self as group, OffsetCommitInput};
+use coordinator::group::request::{GroupRequest, GroupResponse, OffsetCommitInput};
 use engine::config::StoredCompression;
 use protocol::batch::Compression;
 use protocol::error::ErrorCode;
-use protocol::ids::PartitionIndex;
 use protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestTopic, OffsetCommitResponse,
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -16,18 +16,15 @@ use protocol::messages::offset_commit::{
 
 use crate::coordination::groups;
 use crate::handle::partition_walker::yield_between_steps;
+use crate::handle::request_fields::partition_key;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
-pub async fn offset_commit(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(OffsetCommitRequest::decode)?;
     let image = shard.image();
     let mut body = body.into_owned();
-    let (known, unknown) = split(std::mem::take(&mut body.topics), |topic, index| {
-        let topic = image.topic(topic)?;
-        topic.partition(PartitionIndex(index)).map(drop)
-    })
-    .await;
+    let (known, unknown) = split(std::mem::take(&mut body.topics), &image).await;
     let mut results = topic_results(&unknown, ErrorCode::UnknownTopicOrPartition).await;
     if known.is_empty() {
         return respond(&request, results);
@@ -40,18 +37,15 @@ pub async fn offset_commit(shard: Rc<Shard>, request: ApiRequest) -> RequestOutc
     }
     let group_id = body.group_id.to_string();
     let known_results = topic_results(&known, ErrorCode::None).await;
+    let partitions = known.iter().map(|topic| topic.partitions.len()).sum();
     body.topics = known;
     let requested = Box::new(OffsetCommitInput {
-        batch_bytes_max: batch_bytes_max(
-            &shard,
-            body.topics.iter().map(|topic| topic.partitions.len()).sum(),
-        ),
+        batch_bytes_max: batch_bytes_max(&shard, partitions),
         request: body,
     });
-    let committed =
-        groups::send_request(&shard, &group_id, group::GroupRequest::Commit(requested)).await;
+    let committed = groups::send_request(&shard, &group_id, GroupRequest::Commit(requested)).await;
     results.extend(match committed {
-        Ok(group::GroupResponse::Commit(response)) => response.topics,
+        Ok(GroupResponse::Commit(response)) => response.topics,
         Ok(_) => unreachable!("unexpected reply to a commit"),
         Err(error) => failed(known_results, error).await,
     });
@@ -73,20 +67,22 @@ pub fn batch_bytes_max(shard: &Shard, partitions: usize) -> Option<usize> {
 }
 
 type OwnedOffsetCommitTopic = OffsetCommitRequestTopic<'static>;
+type CommitResults = Vec<OffsetCommitResponseTopic<'static>>;
 
 /// Splits the partitions into existing and unknown ones.
 async fn split(
     topics: Vec<OwnedOffsetCommitTopic>,
-    exists: impl Fn(&str, i32) -> Option<()>,
+    image: &MetadataImage,
 ) -> (Vec<OwnedOffsetCommitTopic>, Vec<OwnedOffsetCommitTopic>) {
     let (mut known, mut unknown) = (Vec::new(), Vec::new());
     let mut step = 0;
     for topic in topics {
+        let in_image = image.topic(&topic.name);
         let (mut existing, mut missing) = (Vec::new(), Vec::new());
         for partition in topic.partitions {
-            match exists(&topic.name, partition.partition_index) {
-                Some(()) => existing.push(partition),
-                None => missing.push(partition),
+            match partition_key(in_image, partition.partition_index) {
+                Ok(_) => existing.push(partition),
+                Err(_) => missing.push(partition),
             }
             yield_between_steps(step).await;
             step += 1;
@@ -105,10 +101,7 @@ async fn split(
 }
 
 /// Returns a result with this error code for each partition.
-async fn topic_results(
-    topics: &[OffsetCommitRequestTopic<'_>],
-    error: ErrorCode,
-) -> Vec<OffsetCommitResponseTopic<'static>> {
+async fn topic_results(topics: &[OffsetCommitRequestTopic<'_>], error: ErrorCode) -> CommitResults {
     let mut results = Vec::with_capacity(topics.len());
     let mut step = 0;
     for topic in topics {
@@ -132,10 +125,7 @@ async fn topic_results(
 }
 
 /// Sets this error code for every partition.
-async fn failed(
-    mut topics: Vec<OffsetCommitResponseTopic<'static>>,
-    error: ErrorCode,
-) -> Vec<OffsetCommitResponseTopic<'static>> {
+async fn failed(mut topics: CommitResults, error: ErrorCode) -> CommitResults {
     let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
     for (step, partition) in partitions.enumerate() {
         partition.error_code = error.code();
@@ -145,9 +135,7 @@ async fn failed(
 }
 
 /// Merges duplicate topics.
-fn merged(
-    mut topics: Vec<OffsetCommitResponseTopic<'static>>,
-) -> Vec<OffsetCommitResponseTopic<'static>> {
+fn merged(mut topics: CommitResults) -> CommitResults {
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     topics.dedup_by(|next, kept| {
         let same = next.name == kept.name;
@@ -159,10 +147,7 @@ fn merged(
     topics
 }
 
-fn respond(
-    request: &ApiRequest,
-    topics: Vec<OffsetCommitResponseTopic<'static>>,
-) -> RequestOutcome {
+fn respond(request: &ApiRequest, topics: CommitResults) -> RequestOutcome {
     let response = OffsetCommitResponse {
         topics,
         ..Default::default()

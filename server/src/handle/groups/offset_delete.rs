@@ -3,31 +3,31 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use coordinator::group::request as group;
+use coordinator::group::request::{GroupRequest, GroupResponse};
 use protocol::error::ErrorCode;
-use protocol::ids::PartitionIndex;
 use protocol::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,
     OffsetDeleteResponseTopic,
 };
 
 use crate::coordination::groups;
+use crate::handle::request_fields::partition_key;
 use crate::logging::rate_limit::LogRateLimit;
 use crate::logging::text::QuotedText;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
-pub async fn offset_delete(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(OffsetDeleteRequest::decode)?;
     let image = shard.image();
     let mut requested = Box::new(body.into_owned());
     let mut unknown = Vec::new();
     for topic in &mut requested.topics {
         let known = image.topic(&topic.name);
-        let exists = |index| known.is_some_and(|known| known.partition(index).is_some());
+
         let mut partitions = Vec::new();
         topic.partitions.retain(|partition| {
-            let exists = exists(PartitionIndex(partition.partition_index));
+            let exists = partition_key(known, partition.partition_index).is_ok();
             if !exists {
                 partitions.push(OffsetDeleteResponsePartition {
                     partition_index: partition.partition_index,
@@ -47,14 +47,10 @@ pub async fn offset_delete(shard: Rc<Shard>, request: ApiRequest) -> RequestOutc
         .topics
         .retain(|topic| !topic.partitions.is_empty());
     let group_id = requested.group_id.to_string();
-    let result = groups::send_request(
-        &shard,
-        &group_id,
-        group::GroupRequest::DeleteOffsets(requested),
-    )
-    .await;
+    let delete = GroupRequest::DeleteOffsets(requested);
+    let result = groups::send_request(&shard, &group_id, delete).await;
     let mut response = match result {
-        Ok(group::GroupResponse::DeleteOffsets(response)) => response,
+        Ok(GroupResponse::DeleteOffsets(response)) => response,
         Ok(_) => unreachable!("unexpected reply to a deletion of offsets"),
         Err(error) => OffsetDeleteResponse {
             error_code: error.code(),
@@ -73,10 +69,8 @@ pub async fn offset_delete(shard: Rc<Shard>, request: ApiRequest) -> RequestOutc
         tracing::info!(%group, partitions, %peer, "deleted offsets of a group at a client's request{more}");
     }
     if response.error_code == ErrorCode::None.code() {
-        let described = response.topics.iter().enumerate();
-        let mut places: HashMap<_, _> = described
-            .map(|(at, described)| (described.name.clone(), at))
-            .collect();
+        let names = response.topics.iter().map(|topic| topic.name.clone());
+        let mut places: HashMap<_, usize> = names.zip(0..).collect();
         for topic in unknown {
             match places.get(&topic.name) {
                 Some(at) => response.topics[*at].partitions.extend(topic.partitions),

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use coordinator::group::request::{self as group, OffsetFetchInput};
+use coordinator::group::request::{GroupRequest, GroupResponse, OffsetFetchInput};
 use protocol::error::ErrorCode;
 use protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
@@ -24,7 +24,7 @@ const GROUP_ERROR_SINCE: i16 = 2;
 /// The first version with several groups.
 const BATCHED_SINCE: i16 = 8;
 
-pub async fn offset_fetch(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(OffsetFetchRequest::decode)?;
     let version = request.version();
     let require_stable = body.require_stable;
@@ -103,13 +103,13 @@ async fn fetch(
     require_stable: bool,
 ) -> OffsetFetchResponseGroup<'static> {
     let requested = requested.into_owned();
-    let request = group::GroupRequest::Fetch(OffsetFetchInput {
+    let request = GroupRequest::Fetch(OffsetFetchInput {
         group: requested.group_id.to_string(),
         topics: requested.topics.clone(),
         require_stable,
     });
     match groups::send_request(shard, &requested.group_id, request).await {
-        Ok(group::GroupResponse::Fetch(described)) => described,
+        Ok(GroupResponse::Fetch(described)) => described,
         Ok(_) => unreachable!("unexpected reply to a fetch of offsets"),
         Err(error) => failed(&requested, version, error),
     }
@@ -133,23 +133,19 @@ fn single(body: OffsetFetchRequest<'_>) -> OffsetFetchRequestGroup<'_> {
 
 /// Converts the response for the versions before 8.
 fn flat(group: OffsetFetchResponseGroup<'static>) -> OffsetFetchResponse<'static> {
-    let topics = group
-        .topics
-        .into_iter()
-        .map(|topic| OffsetFetchResponseTopic {
-            name: topic.name,
-            partitions: topic
-                .partitions
-                .into_iter()
-                .map(|partition| OffsetFetchResponsePartition {
-                    partition_index: partition.partition_index,
-                    committed_offset: partition.committed_offset,
-                    committed_leader_epoch: partition.committed_leader_epoch,
-                    metadata: partition.metadata,
-                    error_code: partition.error_code,
-                })
-                .collect(),
-        });
+    let partition =
+        |partition: OffsetFetchResponsePartitions<'static>| OffsetFetchResponsePartition {
+            partition_index: partition.partition_index,
+            committed_offset: partition.committed_offset,
+            committed_leader_epoch: partition.committed_leader_epoch,
+            metadata: partition.metadata,
+            error_code: partition.error_code,
+        };
+    let topics = group.topics.into_iter();
+    let topics = topics.map(|topic| OffsetFetchResponseTopic {
+        name: topic.name,
+        partitions: topic.partitions.into_iter().map(partition).collect(),
+    });
     OffsetFetchResponse {
         topics: topics.collect(),
         error_code: group.error_code,
@@ -163,21 +159,18 @@ fn failed(
     version: i16,
     error: ErrorCode,
 ) -> OffsetFetchResponseGroup<'static> {
+    let partition = |index: &i32| OffsetFetchResponsePartitions {
+        partition_index: *index,
+        committed_offset: -1,
+        committed_leader_epoch: -1,
+        metadata: Some(Cow::Borrowed("")),
+        error_code: error.code(),
+    };
     let topics = requested.topics.iter().flatten();
     let topics = topics.filter(|topic| !topic.partition_indexes.is_empty());
     let topics = topics.map(|topic| OffsetFetchResponseTopics {
         name: Cow::Owned(topic.name.to_string()),
-        partitions: topic
-            .partition_indexes
-            .iter()
-            .map(|index| OffsetFetchResponsePartitions {
-                partition_index: *index,
-                committed_offset: -1,
-                committed_leader_epoch: -1,
-                metadata: Some(Cow::Borrowed("")),
-                error_code: error.code(),
-            })
-            .collect(),
+        partitions: topic.partition_indexes.iter().map(partition).collect(),
     });
     OffsetFetchResponseGroup {
         group_id: Cow::Owned(requested.group_id.to_string()),

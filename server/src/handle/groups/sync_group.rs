@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use coordinator::group::request as group;
+use coordinator::group::request::{GroupRequest, GroupResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
@@ -15,7 +15,7 @@ use crate::shard::Shard;
 /// The first version with the protocol of the group (KIP-559).
 const PROTOCOL_SINCE: i16 = 5;
 
-pub async fn sync_group(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOutcome {
     let body = request.body(SyncGroupRequest::decode)?;
     let has_protocol = body.protocol_type.is_some() && body.protocol_name.is_some();
     let result = match request.version() >= PROTOCOL_SINCE && !has_protocol {
@@ -25,11 +25,11 @@ pub async fn sync_group(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOut
             let group_id = requested.group_id.to_string();
             request.frame = Bytes::new();
             drop(request.permit.take());
-            groups::send_request(&shard, &group_id, group::GroupRequest::Sync(requested)).await
+            groups::send_request(&shard, &group_id, GroupRequest::Sync(requested)).await
         }
     };
     let response = match result {
-        Ok(group::GroupResponse::Sync(response)) => response,
+        Ok(GroupResponse::Sync(response)) => response,
         Ok(_) => unreachable!("unexpected reply to a sync"),
         Err(error) => SyncGroupResponse {
             error_code: match error {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use controller::topic_name;
 use protocol::error::ErrorCode;
-use protocol::ids::{Offset, PartitionIndex};
+use protocol::ids::Offset;
 use protocol::messages::delete_records::in_frame::{DeleteRecordsRequest, DeleteRecordsTopic};
 use protocol::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsPartitionResult, DeleteRecordsResponse,
@@ -15,11 +15,11 @@ use protocol::messages::delete_records::{
 use protocol::wire::Encoder;
 
 use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
+use crate::handle::request_fields::partition_key;
 use crate::maintenance::checkpoints::WriteCheckpoints;
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::delete_records::{DeleteRecordsShardRequest, DeleteRecordsTarget};
-use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{METADATA_SHARD, Shard};
 
@@ -28,7 +28,7 @@ const NO_LOW_WATERMARK: i64 = -1;
 /// How long a deletion waits for its checkpoint.
 const CHECKPOINT_WITHIN: Duration = Duration::from_secs(5);
 
-pub async fn delete_records(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DeleteRecordsRequest::decode)?;
     let version = request.version();
     let image = shard.image();
@@ -37,30 +37,18 @@ pub async fn delete_records(shard: Rc<Shard>, request: ApiRequest) -> RequestOut
     response.begin(&mut encoder, version, body.topics.len());
     let timeout = Duration::from_millis(body.timeout_ms.max(0) as u64);
     let deadline = ring::timer::now() + timeout;
-    let mut known = None;
+
     let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
     walk.send_request(
         &shard,
-        |step, scatter: &mut PartitionsByShard<_, _>| match step {
-            TopicPartitionStep::Topic(topic) => known = image.topic(&topic.name),
-            TopicPartitionStep::End => {}
-            TopicPartitionStep::Partition(part) => {
-                let partition = PartitionIndex(part.partition_index);
-                match known.filter(|known| known.partition(partition).is_some()) {
-                    None => scatter.add_result(Err(ErrorCode::UnknownTopicOrPartition)),
-                    Some(known) if topic_name::is_internal(&known.name) => {
-                        scatter.add_result(Err(ErrorCode::InvalidTopicException));
-                    }
-                    Some(known) => {
-                        let key = PartitionKey {
-                            topic_id: known.id,
-                            partition,
-                        };
-                        let before = Offset(part.offset);
-                        scatter.add(shard.owner(&key), DeleteRecordsTarget { key, before });
-                    }
-                }
+        |topic| image.topic(&topic.name),
+        |known, part| {
+            let key = partition_key(known, part.partition_index)?;
+            if known.is_some_and(|known| topic_name::is_internal(&known.name)) {
+                return Err(ErrorCode::InvalidTopicException);
             }
+            let before = Offset(part.offset);
+            Ok((key, DeleteRecordsTarget { key, before }))
         },
         |partitions| {
             DeleteRecordsAndCheckpoint(DeleteRecordsShardRequest {
@@ -99,28 +87,20 @@ async fn wait_for_checkpoints(
     keys: &[PartitionKey],
     results: &mut [Result<Offset, ErrorCode>],
 ) {
+    let directories = &shard.node.directories;
     let mut by_directory = HashMap::new();
     for (slot, key) in keys.iter().enumerate() {
         let Some(partition) = shard.partition(key).filter(|_| results[slot].is_ok()) else {
             continue;
         };
-        let Ok(directory) = partition
-            .log()
-            .map(|log| shard.node.directories.id_of(&log))
-        else {
+        let Ok(directory) = partition.log().map(|log| directories.id_of(&log)) else {
             continue;
         };
-        let ask = || {
-            (
-                shard.send_request(METADATA_SHARD, WriteCheckpoints { directory }),
-                Vec::new(),
-            )
-        };
-        by_directory
-            .entry(directory)
-            .or_insert_with(ask)
-            .1
-            .push(slot);
+        let (_, slots) = by_directory.entry(directory).or_insert_with(|| {
+            let written = shard.send_request(METADATA_SHARD, WriteCheckpoints { directory });
+            (written, Vec::new())
+        });
+        slots.push(slot);
     }
     let deadline = ring::timer::now() + CHECKPOINT_WITHIN;
     for (written, slots) in by_directory.into_values() {

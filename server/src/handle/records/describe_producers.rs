@@ -8,13 +8,14 @@ use std::rc::Rc;
 use controller::{ApiError, ErrorMessageBudget, MetadataImage, topic_name};
 use engine::ActiveProducer;
 use protocol::error::ErrorCode;
-use protocol::ids::{PartitionIndex, Uuid};
+use protocol::ids::Uuid;
 use protocol::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState,
     TopicResponse,
 };
 
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
+use crate::handle::request_fields::partition_key;
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::split_by_shard::PartitionsByShard;
@@ -26,7 +27,7 @@ type ActiveProducersResult = Result<Vec<ActiveProducer>, ApiError>;
 /// Requests from a shard the producers of its partitions.
 struct ProducersShardRequest(Vec<PartitionKey>);
 
-pub async fn describe_producers(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DescribeProducersRequest::decode)?;
     let image = shard.image();
     let (scatter, mut requested) = plan(&shard, &image, &body);
@@ -94,21 +95,13 @@ fn plan(
             image.topic(&topic.name).ok_or_else(unknown)
         });
         for index in &topic.partition_indexes {
-            let partition = PartitionIndex(*index);
             match &known {
                 Ok(known) if !requested.insert((known.id, *index)) => {}
                 Err(rejected) => scatter.add_result(messages.admit(Err(rejected.clone()))),
-                Ok(known) if known.partition(partition).is_none() => {
-                    let unknown = ApiError::silent(ErrorCode::UnknownTopicOrPartition);
-                    scatter.add_result(Err(unknown));
-                }
-                Ok(known) => {
-                    let key = PartitionKey {
-                        topic_id: known.id,
-                        partition,
-                    };
-                    scatter.add(shard.owner(&key), key);
-                }
+                Ok(known) => match partition_key(Some(*known), *index) {
+                    Ok(key) => scatter.add(shard.owner(&key), key),
+                    Err(unknown) => scatter.add_result(Err(ApiError::silent(unknown))),
+                },
             }
         }
     }

@@ -68,7 +68,7 @@ struct FetchParams {
     replicas: ReadableReplicas,
 }
 
-pub async fn fetch(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(FetchRequest::decode)?;
     let version = request.version();
     let naming = if version >= BY_ID_SINCE {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use controller::image::TopicImage;
 use engine::{ListOffsetsQuery, TimestampAndOffset};
 use protocol::error::ErrorCode;
-use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, TimestampMs};
+use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use protocol::messages::list_offsets::in_frame::{ListOffsetsRequest, ListOffsetsTopic};
 use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsResponse,
@@ -20,11 +20,11 @@ use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
 use crate::handle::partition_walker::{
     TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
 };
+use crate::handle::request_fields::partition_key;
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::fetch_records::FetchIsolation;
 use crate::routing::offset_lookup::{ListOffsetsShardRequest, OffsetLookupPartition};
-use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 
 /// The id in place of a broker's. Tools that compare replicas have another negative one.
@@ -38,7 +38,7 @@ const LATEST_TIERED: i64 = -5;
 
 type OffsetLookupResult = Result<Option<TimestampAndOffset>, ErrorCode>;
 
-pub async fn list_offsets(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(ListOffsetsRequest::decode)?;
     let version = request.version();
     let isolation = match body.isolation_level {
@@ -56,20 +56,20 @@ pub async fn list_offsets(shard: Rc<Shard>, request: ApiRequest) -> RequestOutco
     let response = ListOffsetsResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
     let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
-    let (mut known, mut place) = (None, 0);
+    let mut place = 0;
     walk.send_request(
         &shard,
-        |step, scatter: &mut PartitionsByShard<_, _>| match step {
-            TopicPartitionStep::Topic(topic) => known = image.topic(&topic.name),
-            TopicPartitionStep::End => {}
-            TopicPartitionStep::Partition(part) => {
-                let is_duplicate = duplicates.contains(place);
-                place += 1;
-                match plan(known, &part, version, is_duplicate) {
-                    Err(error) => scatter.add_result(Err(error)),
-                    Ok(part) => scatter.add(shard.owner(&part.key), part),
-                }
-            }
+        |topic| image.topic(&topic.name),
+        |known, part| {
+            let is_duplicate = duplicates.contains(place);
+            place += 1;
+            let (key, query) = target(known, &part, version, is_duplicate)?;
+            let lookup = OffsetLookupPartition {
+                key,
+                current_leader_epoch: LeaderEpoch(part.current_leader_epoch),
+                query,
+            };
+            Ok((key, lookup))
         },
         |partitions| ListOffsetsShardRequest {
             partitions,
@@ -80,20 +80,6 @@ pub async fn list_offsets(shard: Rc<Shard>, request: ApiRequest) -> RequestOutco
     .await;
     response.end_topics(&mut encoder, version);
     request.finish_response(encoder)
-}
-
-fn plan(
-    known: Option<&Arc<TopicImage>>,
-    part: &ListOffsetsPartition,
-    version: i16,
-    is_duplicate: bool,
-) -> Result<OffsetLookupPartition, ErrorCode> {
-    let (key, query) = target(known, part, version, is_duplicate)?;
-    Ok(OffsetLookupPartition {
-        key,
-        current_leader_epoch: LeaderEpoch(part.current_leader_epoch),
-        query,
-    })
 }
 
 /// Returns the partition and the requested offset.
@@ -107,14 +93,7 @@ pub(super) fn target(
         return Err(ErrorCode::InvalidRequest);
     }
     let query = query_of(version, part.timestamp)?;
-    let partition = PartitionIndex(part.partition_index);
-    let known = known.filter(|known| known.partition(partition).is_some());
-    let topic_id = known.ok_or(ErrorCode::UnknownTopicOrPartition)?.id;
-    let key = PartitionKey {
-        topic_id,
-        partition,
-    };
-    Ok((key, query))
+    Ok((partition_key(known, part.partition_index)?, query))
 }
 
 fn write(
@@ -231,10 +210,9 @@ fn partition_response(
         error_code: error.code(),
         timestamp: found.timestamp.0,
         offset: found.offset.0,
-        leader_epoch: if version < 4 {
-            -1
-        } else {
-            found.leader_epoch.0
+        leader_epoch: match version {
+            ..4 => -1,
+            _ => found.leader_epoch.0,
         },
         ..Default::default()
     }

@@ -16,7 +16,6 @@ use super::list_offsets::{DuplicatePartitions, target};
 use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::segment_offsets::{SegmentOffsetsPartition, SegmentOffsetsShardRequest};
-use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 
 type SegmentOffsetsResult = Result<Vec<Offset>, ErrorCode>;
@@ -34,28 +33,20 @@ pub async fn list_segment_offsets(
     let response = ListOffsetsResponse::default();
     response.begin(&mut encoder, 0, body.topics.len());
     let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
-    let (mut known, mut place) = (None, 0);
+    let mut place = 0;
     walk.send_request(
         &shard,
-        |step, scatter: &mut PartitionsByShard<_, _>| match step {
-            TopicPartitionStep::Topic(topic) => known = image.topic(&topic.name),
-            TopicPartitionStep::End => {}
-            TopicPartitionStep::Partition(part) => {
-                let is_duplicate = duplicates.contains(place);
-                place += 1;
-                match target(known, &part, 0, is_duplicate) {
-                    Err(error) => scatter.add_result(Err(error)),
-                    Ok((key, query)) => {
-                        let count_max = usize::try_from(part.max_num_offsets).unwrap_or(0);
-                        let part = SegmentOffsetsPartition {
-                            key,
-                            query,
-                            count_max,
-                        };
-                        scatter.add(shard.owner(&key), part);
-                    }
-                }
-            }
+        |topic| image.topic(&topic.name),
+        |known, part| {
+            let is_duplicate = duplicates.contains(place);
+            place += 1;
+            let (key, query) = target(known, &part, 0, is_duplicate)?;
+            let lookup = SegmentOffsetsPartition {
+                key,
+                query,
+                count_max: usize::try_from(part.max_num_offsets).unwrap_or(0),
+            };
+            Ok((key, lookup))
         },
         |partitions| SegmentOffsetsShardRequest { partitions },
         |step| write(step, &mut encoder),

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use engine::LeaderEpochEnd;
 use protocol::error::ErrorCode;
-use protocol::ids::{LeaderEpoch, PartitionIndex};
+use protocol::ids::LeaderEpoch;
 use protocol::messages::offset_for_leader_epoch::in_frame::{
     OffsetForLeaderEpochRequest, OffsetForLeaderTopic,
 };
@@ -15,44 +15,33 @@ use protocol::messages::offset_for_leader_epoch::{
 use protocol::wire::Encoder;
 
 use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
-use crate::partition::PartitionKey;
+use crate::handle::request_fields::partition_key;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::offset_lookup::{EpochEndsShardRequest, EpochLookupPartition};
-use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 
-pub async fn offset_for_leader_epoch(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+type EpochEndResult = Result<Option<LeaderEpochEnd>, ErrorCode>;
+
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(OffsetForLeaderEpochRequest::decode)?;
     let version = request.version();
     let image = shard.image();
     let mut encoder = request.begin_response();
     let response = OffsetForLeaderEpochResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
-    let mut known = None;
+
     let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
     walk.send_request(
         &shard,
-        |step, scatter: &mut PartitionsByShard<_, _>| match step {
-            TopicPartitionStep::Topic(topic) => known = image.topic(&topic.topic),
-            TopicPartitionStep::End => {}
-            TopicPartitionStep::Partition(part) => {
-                let partition = PartitionIndex(part.partition);
-                match known.filter(|known| known.partition(partition).is_some()) {
-                    None => scatter.add_result(Err(ErrorCode::UnknownTopicOrPartition)),
-                    Some(known) => {
-                        let key = PartitionKey {
-                            topic_id: known.id,
-                            partition,
-                        };
-                        let part = EpochLookupPartition {
-                            key,
-                            current_leader_epoch: LeaderEpoch(part.current_leader_epoch),
-                            leader_epoch: LeaderEpoch(part.leader_epoch),
-                        };
-                        scatter.add(shard.owner(&key), part);
-                    }
-                }
-            }
+        |topic| image.topic(&topic.topic),
+        |known, part| {
+            let key = partition_key(known, part.partition)?;
+            let lookup = EpochLookupPartition {
+                key,
+                current_leader_epoch: LeaderEpoch(part.current_leader_epoch),
+                leader_epoch: LeaderEpoch(part.leader_epoch),
+            };
+            Ok((key, lookup))
         },
         |partitions| EpochEndsShardRequest { partitions },
         |step| write(step, &mut encoder, version),
@@ -63,13 +52,7 @@ pub async fn offset_for_leader_epoch(shard: Rc<Shard>, request: ApiRequest) -> R
 }
 
 fn write(
-    step: TopicPartitionStep<
-        OffsetForLeaderTopic<'_>,
-        (
-            OffsetForLeaderPartition,
-            Result<Option<LeaderEpochEnd>, ErrorCode>,
-        ),
-    >,
+    step: TopicPartitionStep<OffsetForLeaderTopic<'_>, (OffsetForLeaderPartition, EpochEndResult)>,
     encoder: &mut Encoder,
     version: i16,
 ) {

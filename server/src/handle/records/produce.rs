@@ -34,6 +34,7 @@ use crate::coordination::transactional_append::ProduceTransaction;
 use crate::handle::partition_walker::{
     TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
 };
+use crate::handle::request_fields::partition_key;
 use crate::logging::rate_limit::LogRateLimit;
 use crate::logging::text::QuotedText;
 use crate::node::rejected_first_batches::ProducedBatch;
@@ -49,7 +50,7 @@ const ABORTABLE_SINCE: i16 = 11;
 /// Clients with this id may write to internal topics, as in Kafka.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
-pub async fn produce(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(ProduceRequest::decode)?;
     let acks = match acks_of(body.acks) {
         None => Err(ErrorCode::InvalidRequiredAcks),
@@ -185,10 +186,8 @@ fn log_rejection(request: &ApiRequest, (topic, partition): (&str, i32), outcome:
         ErrorCode::NotLeaderOrFollower | ErrorCode::NotEnoughReplicas | ErrorCode::RequestTimedOut
     );
     if !is_explained && let Some(more) = LINES.due((topic, outcome.error)) {
-        let message = outcome
-            .details
-            .as_ref()
-            .and_then(|it| it.message.as_deref());
+        let details = outcome.details.as_ref();
+        let message = details.and_then(|it| it.message.as_deref());
         tracing::info!(
             topic = %QuotedText(topic),
             partition,
@@ -239,17 +238,13 @@ fn key_of(
     known: Option<&Arc<TopicImage>>,
     part: &PartitionProduceData<'_>,
 ) -> Result<PartitionKey, ErrorCode> {
-    let partition = PartitionIndex(part.index);
-    let known = known.filter(|known| known.partition(partition).is_some());
-    let known = known.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let key = partition_key(known, part.index)?;
     // Only coordinators write to internal topics, whose content they keep in memory.
-    if topic_name::is_internal(&known.name) && request.client_id() != ADMIN_CLIENT_ID {
+    let is_internal = known.is_some_and(|known| topic_name::is_internal(&known.name));
+    if is_internal && request.client_id() != ADMIN_CLIENT_ID {
         return Err(ErrorCode::InvalidTopicException);
     }
-    Ok(PartitionKey {
-        topic_id: known.id,
-        partition,
-    })
+    Ok(key)
 }
 
 /// Checks the records as Kafka's `ProduceRequest.validateRecords` does, which returns no error
@@ -261,10 +256,7 @@ fn usable_records<'a>(
     partition: &'a PartitionProduceData<'_>,
 ) -> Result<&'a [u8], AppendOutcome> {
     let reject = |error: ErrorCode| Err(AppendOutcome::rejected(error));
-    let records = partition
-        .records
-        .as_ref()
-        .and_then(|records| records.bytes());
+    let records = partition.records.as_ref().and_then(|it| it.bytes());
     let records = records.unwrap_or_default();
     let first = match first_batch(records) {
         Ok(Some(first)) => first,
@@ -368,9 +360,7 @@ fn write(step: ProduceResponseStep<'_>, encoder: &mut Encoder, version: i16) {
             response.begin_partition_responses(encoder, version, topic.partition_data.len());
         }
         TopicPartitionStep::Partition((part, outcome)) => {
-            let details = outcome
-                .details
-                .map_or_else(Default::default, |details| *details);
+            let details = outcome.details.map(|it| *it).unwrap_or_default();
             let response = PartitionProduceResponse {
                 index: part.index,
                 error_code: outcome.error.code(),

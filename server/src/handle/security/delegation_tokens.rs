@@ -29,7 +29,7 @@ const NEVER_MS: i64 = -1;
 /// The first version with the requester of a token (KIP-373).
 const REQUESTER_SINCE: i16 = 3;
 
-pub async fn create_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn create(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     request.body(CreateDelegationTokenRequest::decode)?;
     let mut response = CreateDelegationTokenResponse {
         error_code: NOT_ALLOWED,
@@ -47,7 +47,7 @@ pub async fn create_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> 
     request.respond(&response, CreateDelegationTokenResponse::encode)
 }
 
-pub async fn renew_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn renew(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     request.body(RenewDelegationTokenRequest::decode)?;
     let response = RenewDelegationTokenResponse {
         error_code: NOT_ALLOWED,
@@ -57,7 +57,7 @@ pub async fn renew_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> R
     request.respond(&response, RenewDelegationTokenResponse::encode)
 }
 
-pub async fn expire_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn expire(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     request.body(ExpireDelegationTokenRequest::decode)?;
     let response = ExpireDelegationTokenResponse {
         error_code: NOT_ALLOWED,
@@ -67,7 +67,7 @@ pub async fn expire_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> 
     request.respond(&response, ExpireDelegationTokenResponse::encode)
 }
 
-pub async fn describe_delegation_token(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn describe(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     request.body(DescribeDelegationTokenRequest::decode)?;
     let response = DescribeDelegationTokenResponse {
         error_code: NOT_ALLOWED,

@@ -19,6 +19,7 @@ use protocol::messages::create_partitions::{
 use crate::entropy::random_u64;
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::error_fields::{code_of, message_of};
+use crate::handle::request_fields::execution_mode;
 use crate::handle::topics::await_change::TopicChangeDeadline;
 use crate::metadata::change::ChangeMetadata;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -26,17 +27,11 @@ use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::admin_operations::busy_topics;
 use crate::zk::controller::handler_requests::publish;
 
-pub async fn create_partitions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(CreatePartitionsRequest::decode)?;
-    let mode = if body.validate_only {
-        ExecutionMode::ValidateOnly
-    } else {
-        ExecutionMode::Commit
-    };
-    let (version, deadline) = (
-        request.version(),
-        TopicChangeDeadline::after(body.timeout_ms),
-    );
+    let mode = execution_mode(body.validate_only);
+    let version = request.version();
+    let deadline = TopicChangeDeadline::after(body.timeout_ms);
     let mut encoder = request.begin_response();
     let response = CreatePartitionsResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
@@ -74,10 +69,8 @@ async fn grow_chunk(
     for topic in topics {
         let name = &*topic.name;
         let rejection = if busy.deleted.contains(name) {
-            ApiError::new(
-                ErrorCode::InvalidTopicException,
-                "The topic is queued for deletion.",
-            )
+            let text = "The topic is queued for deletion.";
+            ApiError::new(ErrorCode::InvalidTopicException, text)
         } else if busy.reassigned.contains(name) {
             let text = format!("A partition reassignment is in progress for the topic '{name}'.");
             ApiError::new(ErrorCode::ReassignmentInProgress, text)
@@ -90,28 +83,22 @@ async fn grow_chunk(
     let before = shard.image();
     let increases: Vec<PartitionIncrease> = allowed.iter().copied().map(increase).collect();
     let change = ChangeMetadata::new(move |image| grow(image, &increases, mode, &mut random_u64));
-    match shard
-        .send_request(METADATA_SHARD, change.by_controller())
-        .await
-    {
+    let change = change.by_controller();
+    match shard.send_request(METADATA_SHARD, change).await {
         Ok(decided) => results.extend(decided),
-        Err(rejection) => results.extend(
-            allowed
-                .iter()
-                .map(|topic| (topic.name.to_string(), Err(rejection.clone()))),
-        ),
+        Err(rejection) => {
+            let names = allowed.iter().map(|topic| topic.name.to_string());
+            results.extend(names.map(|name| (name, Err(rejection.clone()))));
+        }
     }
     if mode == ExecutionMode::Commit {
         let grown = results.iter().filter(|(_, result)| result.is_ok());
         publish(shard, grown.map(|(name, _)| name.as_str())).await;
         let counts: HashMap<&str, i32> = allowed.iter().map(|it| (&*it.name, it.count)).collect();
         for (name, result) in results.iter_mut().filter(|(_, result)| result.is_ok()) {
-            let first = before
-                .topic(name)
-                .map_or(0, |it| it.partitions.len() as i32);
-            *result = deadline
-                .created(shard, name, first..counts[name.as_str()])
-                .await;
+            let first = before.topic(name).map_or(0, |it| it.partitions.len());
+            let added = first as i32..counts[name.as_str()];
+            *result = deadline.created(shard, name, added).await;
         }
     }
     results

@@ -18,6 +18,7 @@ use protocol::messages::create_topics::{
 use protocol::wire::Elements;
 
 use crate::handle::change_chunks::MetadataChangeChunks;
+use crate::handle::request_fields::execution_mode;
 use crate::handle::topics::await_change::TopicChangeDeadline;
 use crate::metadata::change::ChangeMetadata;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -29,17 +30,11 @@ use crate::zk::controller::handler_requests::publish;
 /// unknown or duplicate one among them.
 const CONFIGS_MAX: usize = 1000;
 
-pub async fn create_topics(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(CreateTopicsRequest::decode)?;
-    let mode = if body.validate_only {
-        ExecutionMode::ValidateOnly
-    } else {
-        ExecutionMode::Commit
-    };
-    let (version, deadline) = (
-        request.version(),
-        TopicChangeDeadline::after(body.timeout_ms),
-    );
+    let mode = execution_mode(body.validate_only);
+    let version = request.version();
+    let deadline = TopicChangeDeadline::after(body.timeout_ms);
     let mut encoder = request.begin_response();
     let response = CreateTopicsResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
@@ -101,10 +96,8 @@ async fn create_chunk<'a>(
             }
             None if busy.deleted.contains(&*topic.name) => {
                 let text = format!("Topic '{}' is marked for deletion.", topic.name);
-                topics.push(rejected(
-                    &topic.name,
-                    &ApiError::new(ErrorCode::TopicAlreadyExists, text),
-                ));
+                let rejection = ApiError::new(ErrorCode::TopicAlreadyExists, text);
+                topics.push(rejected(&topic.name, &rejection));
             }
             None => allowed.push(new_topic(topic)),
         }
@@ -163,26 +156,16 @@ fn prohibited(name: &str, times: usize) -> Option<ApiError> {
 
 fn new_topic(topic: &CreatableTopic<'_>) -> NewTopic {
     let brokers = |ids: Elements<'_, i32>| ids.iter().map(BrokerId).collect();
+    let assignments = topic.assignments.iter();
+    let assignments = assignments.map(|it| (it.partition_index, brokers(it.broker_ids)));
+    let configs = topic.configs.iter().take(CONFIGS_MAX);
+    let configs = configs.map(|it| (it.name.into_owned(), it.value.map(Cow::into_owned)));
     NewTopic {
         name: topic.name.to_string(),
         partitions: topic.num_partitions,
         replication_factor: topic.replication_factor,
-        assignments: topic
-            .assignments
-            .iter()
-            .map(|assignment| (assignment.partition_index, brokers(assignment.broker_ids)))
-            .collect(),
-        configs: topic
-            .configs
-            .iter()
-            .take(CONFIGS_MAX)
-            .map(|config| {
-                (
-                    config.name.to_string(),
-                    config.value.as_ref().map(ToString::to_string),
-                )
-            })
-            .collect(),
+        assignments: assignments.collect(),
+        configs: configs.collect(),
     }
 }
 
@@ -199,27 +182,22 @@ fn rejected<'a>(name: &Cow<'a, str>, rejection: &ApiError) -> CreatableTopicResu
 }
 
 fn described<'a>(name: String, created: CreatedTopic, version: i16) -> CreatableTopicResult<'a> {
-    let with_details = version >= 5;
-    CreatableTopicResult {
+    let mut result = CreatableTopicResult {
         name: Cow::Owned(name),
-        topic_id: if version >= 7 {
-            created.id
-        } else {
-            Default::default()
-        },
-        error_code: ErrorCode::None.code(),
-        num_partitions: if with_details { created.partitions } else { -1 },
-        replication_factor: if with_details {
-            created.replication_factor
-        } else {
-            -1
-        },
-        configs: Some(match with_details {
-            true => created.configs.into_iter().map(config).collect(),
-            false => Vec::new(),
-        }),
+        num_partitions: -1,
+        replication_factor: -1,
+        configs: Some(Vec::new()),
         ..Default::default()
+    };
+    if version >= 5 {
+        result.num_partitions = created.partitions;
+        result.replication_factor = created.replication_factor;
+        result.configs = Some(created.configs.into_iter().map(config).collect());
     }
+    if version >= 7 {
+        result.topic_id = created.id;
+    }
+    result
 }
 
 fn config(entry: ConfigEntry) -> CreatableTopicConfigs<'static> {

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
+use controller::ApiError;
 use controller::topics::delete::{TopicDeletionResult, TopicToDelete, delete};
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
@@ -27,7 +28,7 @@ const DISABLED_SINCE: i16 = 3;
 /// The first version with error messages.
 const MESSAGES_SINCE: i16 = 5;
 
-pub async fn delete_topics(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DeleteTopicsRequest::decode)?;
     let mut encoder = request.begin_response();
     let response = DeleteTopicsResponse::default();
@@ -87,13 +88,12 @@ struct DeleteTopicsResponseWriter<'a> {
 impl DeleteTopicsResponseWriter<'_> {
     /// Deletes a chunk of the topics and writes their results.
     async fn delete(&mut self, to_delete: Vec<TopicToDelete>) {
-        for mut result in
-            delete_chunk(self.shard, self.request.version(), to_delete, self.deadline).await
-        {
+        let version = self.request.version();
+        for mut result in delete_chunk(self.shard, version, to_delete, self.deadline).await {
             if !self.request.has_room_for_texts(&self.encoder) {
                 result.error_message = None;
             }
-            result.write(&mut self.encoder, self.request.version());
+            result.write(&mut self.encoder, version);
             self.written += 1;
         }
     }
@@ -110,17 +110,11 @@ async fn delete_chunk(
             ..DISABLED_SINCE => ErrorCode::InvalidRequest,
             _ => ErrorCode::TopicDeletionDisabled,
         };
-        return to_delete
-            .into_iter()
-            .map(|topic| result(topic.name, topic.id, error, None))
-            .collect();
+        return rejected(to_delete, &ApiError::silent(error));
     }
     let requested: Vec<TopicToDelete> = to_delete.clone();
-    let change = ChangeMetadata::new(move |image| Ok(delete(image, &requested)));
-    match shard
-        .send_request(METADATA_SHARD, change.by_controller())
-        .await
-    {
+    let change = ChangeMetadata::new(move |image| Ok(delete(image, &requested))).by_controller();
+    match shard.send_request(METADATA_SHARD, change).await {
         Ok(mut deleted) => {
             let accepted = deleted.iter().filter(|topic| topic.result.is_ok());
             let names = accepted.filter_map(|topic| topic.name.as_deref());
@@ -131,23 +125,17 @@ async fn delete_chunk(
                 let name = topic.name.as_deref().unwrap_or_default();
                 topic.result = deadline.deleted(shard, name, topic.id).await;
             }
-            deleted
-                .into_iter()
-                .map(|topic| described(topic, version))
-                .collect()
+            let deleted = deleted.into_iter();
+            deleted.map(|topic| described(topic, version)).collect()
         }
-        Err(rejection) => to_delete
-            .into_iter()
-            .map(|topic| {
-                result(
-                    topic.name,
-                    topic.id,
-                    rejection.code,
-                    rejection.message.clone(),
-                )
-            })
-            .collect(),
+        Err(rejection) => rejected(to_delete, &rejection),
     }
+}
+
+fn rejected(topics: Vec<TopicToDelete>, error: &ApiError) -> Vec<DeletableTopicResult<'static>> {
+    let topics = topics.into_iter();
+    let results = topics.map(|it| result(it.name, it.id, error.code, error.message.clone()));
+    results.collect()
 }
 
 fn described(topic: TopicDeletionResult, version: i16) -> DeletableTopicResult<'static> {

@@ -22,7 +22,7 @@ use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// Handles a DescribeTopicPartitions request. If the cursor is invalid, each topic gets the error.
-pub async fn describe_topic_partitions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DescribeTopicPartitionsRequest::decode)?;
     let (from_topic, from_partition) = match &body.cursor {
         Some(cursor) => (&*cursor.topic_name, cursor.partition_index),
@@ -36,24 +36,20 @@ pub async fn describe_topic_partitions(shard: Rc<Shard>, request: ApiRequest) ->
     };
     let is_cursor_requested = all || body.cursor.is_none() || names.contains(from_topic);
     if !is_cursor_requested || from_partition < 0 {
-        let topics = body
-            .topics
-            .iter()
-            .map(|topic| DescribeTopicPartitionsResponseTopic {
-                error_code: ErrorCode::InvalidRequest.code(),
-                name: Some(topic.name.clone()),
-                ..Default::default()
-            });
+        let topics = body.topics.iter();
+        let topics = topics.map(|topic| DescribeTopicPartitionsResponseTopic {
+            error_code: ErrorCode::InvalidRequest.code(),
+            name: Some(topic.name.clone()),
+            ..Default::default()
+        });
         let response = DescribeTopicPartitionsResponse {
             topics: topics.collect(),
             ..Default::default()
         };
         return request.respond(&response, DescribeTopicPartitionsResponse::encode);
     }
-    let limit = shard
-        .config
-        .values
-        .count("max.request.partition.size.limit");
+    let settings = &shard.config.values;
+    let limit = settings.count("max.request.partition.size.limit");
     let requested = usize::try_from(body.response_partition_limit).unwrap_or(0);
     let mut remaining = limit.min(requested).max(1);
     let mut response = DescribeTopicPartitionsResponse::default();
@@ -64,10 +60,9 @@ pub async fn describe_topic_partitions(shard: Rc<Shard>, request: ApiRequest) ->
             response.next_cursor = Some(cursor(name, 0));
             break;
         }
-        let first = if *name == from_topic {
-            from_partition
-        } else {
-            0
+        let first = match *name == from_topic {
+            true => from_partition,
+            false => 0,
         };
         match image.topic(name) {
             Some(topic) => {
@@ -100,11 +95,8 @@ fn described<'a>(
     first: i32,
     count_max: usize,
 ) -> DescribeTopicPartitionsResponseTopic<'a> {
-    let partitions = topic
-        .partitions
-        .iter_from(&PartitionIndex(first))
-        .take(count_max);
-    let partitions = partitions.map(|(index, partition)| {
+    let partitions = topic.partitions.iter_from(&PartitionIndex(first));
+    let partitions = partitions.take(count_max).map(|(index, partition)| {
         let key = PartitionKey {
             topic_id: topic.id,
             partition: *index,

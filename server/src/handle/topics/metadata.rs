@@ -9,6 +9,7 @@ use std::rc::Rc;
 use controller::image::{MetadataImage, PartitionImage, TopicImage};
 use controller::topic_name;
 use controller::topics::ExecutionMode;
+use controller::topics::internal::new_topic;
 use controller::zk_broker::wire_topic_id;
 use engine::TopicPartition;
 use protocol::error::ErrorCode;
@@ -52,7 +53,7 @@ enum RequestedTopics<'a> {
     ById(Elements<'a, MetadataRequestTopic<'a>>),
 }
 
-pub async fn metadata(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(MetadataRequest::decode)?;
     let version = request.version();
     let requested = requested(&body, version).map_err(ConnectionCloseReason)?;
@@ -68,17 +69,15 @@ pub async fn metadata(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         request.wait_for_room(&shard, response_bytes(&image)).await;
     }
     let brokers = shard.node.brokers_for(&image, request.listener);
+    let described = brokers.iter().map(|broker| MetadataResponseBroker {
+        node_id: broker.id.0,
+        host: Cow::Borrowed(&broker.host),
+        port: i32::from(broker.port),
+        rack: broker.rack.as_deref().map(Cow::Borrowed),
+    });
     let with_operations = body.include_cluster_authorized_operations && version <= 10;
     let response = MetadataResponse {
-        brokers: brokers
-            .iter()
-            .map(|broker| MetadataResponseBroker {
-                node_id: broker.id.0,
-                host: Cow::Borrowed(&broker.host),
-                port: i32::from(broker.port),
-                rack: broker.rack.as_deref().map(Cow::Borrowed),
-            })
-            .collect(),
+        brokers: described.collect(),
         cluster_id: Some(Cow::Borrowed(image.cluster_id())),
         controller_id: shard.node.controller().map_or(-1, |id| id.0),
         cluster_authorized_operations: match with_operations {
@@ -170,10 +169,7 @@ async fn create_missing(
 
 async fn create(shard: &Rc<Shard>, missing: Vec<String>) -> Vec<(String, ErrorCode)> {
     let settings = shard.config.internal_topics;
-    let new = missing
-        .iter()
-        .map(|name| controller::topics::internal::new_topic(name, &settings))
-        .collect();
+    let new = missing.iter().map(|it| new_topic(it, &settings)).collect();
     let change = ChangeMetadata::new_topics(&shard.node, new, ExecutionMode::Commit);
     let rejected: Vec<_> = match shard.send_request(METADATA_SHARD, change).await {
         Err(rejection) => missing
@@ -198,10 +194,8 @@ async fn create(shard: &Rc<Shard>, missing: Vec<String>) -> Vec<(String, ErrorCo
             "could not create a topic that a client asks for{more}"
         );
     }
-    rejected
-        .into_iter()
-        .map(|(name, rejection)| (name, rejection.code))
-        .collect()
+    let rejected = rejected.into_iter();
+    rejected.map(|(name, error)| (name, error.code)).collect()
 }
 
 /// Writes the topics of a response, without duplicates.

@@ -70,9 +70,7 @@ impl<'a> ReachableBrokers<'a> {
     }
 
     fn has(&self, broker: BrokerId) -> bool {
-        let found = self
-            .brokers
-            .binary_search_by_key(&broker, |address| address.id);
+        let found = self.brokers.binary_search_by_key(&broker, |it| it.id);
         found.is_ok()
     }
 }

@@ -4,21 +4,20 @@
 use std::rc::Rc;
 
 use controller::topic_name::CONSUMER_OFFSETS;
-use coordinator::state_machine::TxnBatchProducer;
-use coordinator::transaction::{TxnRequest as CoordinatorRequest, TxnTopicPartition};
+use coordinator::transaction::{TxnRequest, TxnTopicPartition};
 use protocol::error::ErrorCode;
-use protocol::ids::{ProducerEpoch, ProducerId};
 use protocol::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
 use super::init_producer_id::supported_error;
 use crate::coordination::{internal_topic, transactions};
+use crate::handle::request_fields::txn_producer;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 
-pub async fn add_offsets_to_txn(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(AddOffsetsToTxnRequest::decode)?;
     let added = add(&shard, &body).await;
     let error = added.err().unwrap_or(ErrorCode::None);
@@ -37,12 +36,9 @@ async fn add(shard: &Rc<Shard>, body: &AddOffsetsToTxnRequest<'_>) -> Result<(),
         topic: CONSUMER_OFFSETS.into(),
         partition: key.partition,
     };
-    let requested = CoordinatorRequest::AddPartitions {
+    let requested = TxnRequest::AddPartitions {
         transactional_id: body.transactional_id.as_ref().into(),
-        producer: TxnBatchProducer {
-            id: ProducerId(body.producer_id),
-            epoch: ProducerEpoch(body.producer_epoch),
-        },
+        producer: txn_producer(body.producer_id, body.producer_epoch),
         partitions: [offsets].into(),
     };
     transactions::send_request(shard, &body.transactional_id, requested).await?;

@@ -8,10 +8,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use controller::topic_name;
-use coordinator::state_machine::TxnBatchProducer;
-use coordinator::transaction::{TxnRequest as CoordinatorRequest, TxnResponse, TxnTopicPartition};
+use coordinator::transaction::{TxnRequest, TxnResponse, TxnTopicPartition};
 use protocol::error::ErrorCode;
-use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId};
+use protocol::ids::PartitionIndex;
 use protocol::messages::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
     AddPartitionsToTxnResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
@@ -20,6 +19,7 @@ use protocol::messages::add_partitions_to_txn::{
 
 use super::init_producer_id::supported_error;
 use crate::coordination::transactions;
+use crate::handle::request_fields::{partition_key, txn_producer};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -28,7 +28,7 @@ const FENCED_SINCE: i16 = 2;
 /// The first version with several transactions.
 const BATCHED_SINCE: i16 = 4;
 
-pub async fn add_partitions_to_txn(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(AddPartitionsToTxnRequest::decode)?;
     let is_batched = request.version() >= BATCHED_SINCE;
     let transactions = match is_batched {
@@ -66,16 +66,12 @@ async fn serve<'a>(
     version: i16,
 ) -> Vec<AddPartitionsToTxnTopicResult<'a>> {
     let image = shard.image();
-    let exists = |topic: &str, index: i32| {
-        let topic = image.topic(topic);
-        topic.is_some_and(|topic| topic.partition(PartitionIndex(index)).is_some())
-    };
     let rejection = |topic: &str, index: i32| {
         if version < BATCHED_SINCE && topic_name::is_internal(topic) {
             // Clients write to internal topics only through the coordinators.
             Some(ErrorCode::TopicAuthorizationFailed)
         } else {
-            (!exists(topic, index)).then_some(ErrorCode::UnknownTopicOrPartition)
+            partition_key(image.topic(topic), index).err()
         }
     };
     let is_rejected = transaction.topics.iter().any(|topic| {
@@ -89,17 +85,14 @@ async fn serve<'a>(
     }
     let partitions = partitions_of(transaction);
     let transactional_id: Arc<str> = transaction.transactional_id.as_ref().into();
-    let producer = TxnBatchProducer {
-        id: ProducerId(transaction.producer_id),
-        epoch: ProducerEpoch(transaction.producer_epoch),
-    };
+    let producer = txn_producer(transaction.producer_id, transaction.producer_epoch);
     let requested = match transaction.verify_only {
-        true => CoordinatorRequest::VerifyPartitions {
+        true => TxnRequest::VerifyPartitions {
             transactional_id,
             producer,
             partitions,
         },
-        false => CoordinatorRequest::AddPartitions {
+        false => TxnRequest::AddPartitions {
             transactional_id,
             producer,
             partitions,
@@ -140,16 +133,15 @@ fn results<'a>(
     transaction: &AddPartitionsToTxnTransaction<'a>,
     error: impl Fn(&str, i32) -> ErrorCode,
 ) -> Vec<AddPartitionsToTxnTopicResult<'a>> {
-    let of_topic = |topic: &AddPartitionsToTxnTopic<'a>| AddPartitionsToTxnTopicResult {
-        name: topic.name.clone(),
-        results_by_partition: topic
-            .partitions
-            .iter()
-            .map(|index| AddPartitionsToTxnPartitionResult {
-                partition_index: *index,
-                partition_error_code: error(&topic.name, *index).code(),
-            })
-            .collect(),
+    let of_topic = |topic: &AddPartitionsToTxnTopic<'a>| {
+        let result = |index: &i32| AddPartitionsToTxnPartitionResult {
+            partition_index: *index,
+            partition_error_code: error(&topic.name, *index).code(),
+        };
+        AddPartitionsToTxnTopicResult {
+            name: topic.name.clone(),
+            results_by_partition: topic.partitions.iter().map(result).collect(),
+        }
     };
     transaction.topics.iter().map(of_topic).collect()
 }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 use std::rc::Rc;
 
-use coordinator::transaction::{TxnRequest as CoordinatorRequest, TxnResponse};
+use coordinator::transaction::{TxnRequest, TxnResponse};
 use protocol::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TransactionState,
 };
@@ -16,7 +16,7 @@ use crate::handle::partition_walker::yield_between_steps;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
-pub async fn describe_transactions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DescribeTransactionsRequest::decode)?;
     let ids = &body.transactional_ids;
     let (mut seen, mut described) = (HashSet::new(), 0);
@@ -38,7 +38,7 @@ pub async fn describe_transactions(shard: Rc<Shard>, request: ApiRequest) -> Req
 }
 
 async fn describe(shard: &Rc<Shard>, id: &str) -> TransactionState<'static> {
-    match transactions::send_request(shard, id, CoordinatorRequest::Describe(id.into())).await {
+    match transactions::send_request(shard, id, TxnRequest::Describe(id.into())).await {
         Ok(TxnResponse::Described(state)) => state,
         Ok(other) => unreachable!("unexpected reply to a description: {other:?}"),
         Err(error) => TransactionState {

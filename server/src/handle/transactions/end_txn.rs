@@ -2,29 +2,25 @@
 
 use std::rc::Rc;
 
-use coordinator::state_machine::TxnBatchProducer;
-use coordinator::transaction::TxnRequest as CoordinatorRequest;
+use coordinator::transaction::TxnRequest;
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
-use protocol::ids::{ProducerEpoch, ProducerId};
 use protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
 use super::init_producer_id::supported_error;
 use crate::coordination::transactions;
+use crate::handle::request_fields::txn_producer;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 
-pub async fn end_txn(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(EndTxnRequest::decode)?;
-    let requested = CoordinatorRequest::EndTransaction {
+    let requested = TxnRequest::EndTransaction {
         transactional_id: body.transactional_id.as_ref().into(),
-        producer: TxnBatchProducer {
-            id: ProducerId(body.producer_id),
-            epoch: ProducerEpoch(body.producer_epoch),
-        },
+        producer: txn_producer(body.producer_id, body.producer_epoch),
         result: match body.committed {
             true => TransactionResult::Commit,
             false => TransactionResult::Abort,

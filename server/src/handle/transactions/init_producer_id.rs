@@ -4,12 +4,13 @@
 use std::rc::Rc;
 
 use coordinator::state_machine::TxnBatchProducer;
-use coordinator::transaction::{TxnRequest as CoordinatorRequest, TxnResponse};
+use coordinator::transaction::{TxnRequest, TxnResponse};
 use protocol::error::ErrorCode;
 use protocol::ids::{ProducerEpoch, ProducerId};
 use protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
 use crate::coordination::transactions;
+use crate::handle::request_fields::txn_producer;
 use crate::metadata::producer_ids::ProducerIdManager;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -17,7 +18,7 @@ use crate::shard::Shard;
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 4;
 
-pub async fn init_producer_id(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(InitProducerIdRequest::decode)?;
     let response = match initialise(&shard, &body).await {
         Ok(producer) => InitProducerIdResponse {
@@ -39,10 +40,7 @@ async fn initialise(
     shard: &Rc<Shard>,
     body: &InitProducerIdRequest<'_>,
 ) -> Result<TxnBatchProducer, ErrorCode> {
-    let given = TxnBatchProducer {
-        id: ProducerId(body.producer_id),
-        epoch: ProducerEpoch(body.producer_epoch),
-    };
+    let given = txn_producer(body.producer_id, body.producer_epoch);
     let expected = match (given.id, given.epoch) {
         (ProducerId::NONE, ProducerEpoch::NONE) => None,
         (ProducerId::NONE, _) | (_, ProducerEpoch::NONE) => return Err(ErrorCode::InvalidRequest),
@@ -53,7 +51,7 @@ async fn initialise(
         let epoch = ProducerEpoch(0);
         return Ok(TxnBatchProducer { id, epoch });
     };
-    let requested = CoordinatorRequest::InitProducerId {
+    let requested = TxnRequest::InitProducerId {
         transactional_id: transactional_id.as_ref().into(),
         timeout_ms: body.transaction_timeout_ms,
         expected,

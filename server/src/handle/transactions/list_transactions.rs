@@ -3,22 +3,19 @@
 use std::rc::Rc;
 
 use controller::topic_name::TRANSACTION_STATE;
-use coordinator::transaction::{
-    ListTransactionsFilter, TxnRequest as CoordinatorRequest, TxnResponse,
-};
+use coordinator::transaction::{ListTransactionsFilter, TxnRequest, TxnResponse};
 use protocol::error::ErrorCode;
 use protocol::ids::ProducerId;
 use protocol::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
 };
 
-use crate::coordination::call_coordinators;
 use crate::coordination::transactions::Transactions;
-use crate::partition::PartitionKey;
+use crate::coordination::{call_coordinators, internal_topic};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
-pub async fn list_transactions(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(ListTransactionsRequest::decode)?;
     let producers = body.producer_id_filters.iter().copied().map(ProducerId);
     let states = body.state_filters.iter().map(AsRef::as_ref);
@@ -41,24 +38,14 @@ async fn list(
     shard: &Rc<Shard>,
     filter: &ListTransactionsFilter,
 ) -> Result<Vec<TransactionState<'static>>, ErrorCode> {
-    let image = shard.image();
-    let Some(topic) = image.topic(TRANSACTION_STATE) else {
-        return Ok(Vec::new());
-    };
-    let parts = topic.partitions.keys().map(|partition| {
-        let key = PartitionKey {
-            topic_id: topic.id,
-            partition: *partition,
-        };
-        (key, None)
-    });
-    let mut parts: Vec<_> = parts.collect();
+    let partitions = internal_topic::partitions(shard, TRANSACTION_STATE).into_iter();
+    let mut parts: Vec<_> = partitions.map(|key| (key, None)).collect();
     let mut states = Vec::new();
     while !parts.is_empty() {
         let keys: Vec<_> = parts.iter().map(|(key, _)| *key).collect();
         let requested = parts.drain(..);
         let requested =
-            requested.map(|(key, after)| (key, CoordinatorRequest::List(filter.clone(), after)));
+            requested.map(|(key, after)| (key, TxnRequest::List(filter.clone(), after)));
         let responses = call_coordinators::<Transactions>(shard, requested.collect()).await;
         for (key, result) in keys.into_iter().zip(responses) {
             match result {

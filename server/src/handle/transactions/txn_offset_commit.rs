@@ -5,10 +5,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use coordinator::group::request::{self as group, TxnOffsetCommitInput};
-use coordinator::state_machine::TxnBatchProducer;
+use coordinator::group::request::{GroupRequest, GroupResponse, TxnOffsetCommitInput};
 use protocol::error::ErrorCode;
-use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId};
 use protocol::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
     TxnOffsetCommitResponseTopic,
@@ -18,6 +16,7 @@ use crate::coordination::groups;
 use crate::coordination::transactional_append::ProduceTransaction;
 use crate::handle::groups::offset_commit::batch_bytes_max;
 use crate::handle::partition_walker::yield_between_steps;
+use crate::handle::request_fields::{partition_key, txn_producer};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -30,7 +29,7 @@ const ABORTABLE_SINCE: i16 = 4;
 /// The error codes of the response, by topic and partition.
 type PartitionErrorsByTopic = BTreeMap<String, Vec<(i32, ErrorCode)>>;
 
-pub async fn txn_offset_commit(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(TxnOffsetCommitRequest::decode)?;
     let image = shard.image();
     let mut requested = body.into_owned();
@@ -40,10 +39,10 @@ pub async fn txn_offset_commit(shard: Rc<Shard>, request: ApiRequest) -> Request
         let known = image.topic(&topic.name);
         let (mut existing, mut unknown) = (Vec::new(), Vec::new());
         for partition in std::mem::take(&mut topic.partitions) {
-            let index = PartitionIndex(partition.partition_index);
-            match known.is_some_and(|known| known.partition(index).is_some()) {
-                true => existing.push(partition),
-                false => unknown.push((index.0, ErrorCode::UnknownTopicOrPartition)),
+            let index = partition.partition_index;
+            match partition_key(known, index) {
+                Ok(_) => existing.push(partition),
+                Err(error) => unknown.push((index, error)),
             }
             yield_between_steps(step).await;
             step += 1;
@@ -64,35 +63,24 @@ pub async fn txn_offset_commit(shard: Rc<Shard>, request: ApiRequest) -> Request
         let group_id = requested.group_id.to_string();
         let transaction = ProduceTransaction {
             transactional_id: requested.transactional_id.as_ref().into(),
-            producer: TxnBatchProducer {
-                id: ProducerId(requested.producer_id),
-                epoch: ProducerEpoch(requested.producer_epoch),
-            },
+            producer: txn_producer(requested.producer_id, requested.producer_epoch),
             supports_abortable: request.version() >= ABORTABLE_SINCE,
         };
-        let partitions = requested
-            .topics
-            .iter()
-            .map(|topic| topic.partitions.len())
-            .sum();
-        let requested = group::GroupRequest::TxnCommit(Box::new(TxnOffsetCommitInput {
+        let topics = requested.topics.iter();
+        let partitions = topics.map(|topic| topic.partitions.len()).sum();
+        let requested = GroupRequest::TxnCommit(Box::new(TxnOffsetCommitInput {
             batch_bytes_max: batch_bytes_max(&shard, partitions),
             request: requested,
         }));
         match groups::send_in_transaction(&shard, &group_id, requested, &transaction).await {
-            Ok(group::GroupResponse::TxnCommit(response)) => {
+            Ok(GroupResponse::TxnCommit(response)) => {
                 for topic in response.topics {
-                    let described = topic.partitions.iter().map(|partition| {
+                    let of_topic = codes.entry(topic.name.into_owned()).or_default();
+                    of_topic.extend(topic.partitions.iter().map(|partition| {
                         let code = ErrorCode::from_code(partition.error_code);
-                        (
-                            partition.partition_index,
-                            code.unwrap_or(ErrorCode::UnknownServerError),
-                        )
-                    });
-                    codes
-                        .entry(topic.name.into_owned())
-                        .or_default()
-                        .extend(described);
+                        let code = code.unwrap_or(ErrorCode::UnknownServerError);
+                        (partition.partition_index, code)
+                    }));
                 }
             }
             Ok(_) => unreachable!("unexpected reply to a commit"),
@@ -114,18 +102,15 @@ fn respond(request: &ApiRequest, codes: PartitionErrorsByTopic) -> RequestOutcom
         }
         error => error.code(),
     };
-    let topics = codes
-        .into_iter()
-        .map(|(name, partitions)| TxnOffsetCommitResponseTopic {
-            name: Cow::Owned(name),
-            partitions: partitions
-                .into_iter()
-                .map(|(index, error)| TxnOffsetCommitResponsePartition {
-                    partition_index: index,
-                    error_code: code(error),
-                })
-                .collect(),
-        });
+    let result = |(partition_index, error)| TxnOffsetCommitResponsePartition {
+        partition_index,
+        error_code: code(error),
+    };
+    let topics = codes.into_iter();
+    let topics = topics.map(|(name, partitions)| TxnOffsetCommitResponseTopic {
+        name: Cow::Owned(name),
+        partitions: partitions.into_iter().map(result).collect(),
+    });
     let response = TxnOffsetCommitResponse {
         topics: topics.collect(),
         ..Default::default()

@@ -3,9 +3,8 @@
 
 use std::rc::Rc;
 
-use coordinator::state_machine::TxnBatchProducer;
 use protocol::batch::control::TransactionResult;
-use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId};
+use protocol::ids::PartitionIndex;
 use protocol::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
@@ -13,12 +12,13 @@ use protocol::messages::write_txn_markers::{
 
 use crate::coordination::append_markers;
 use crate::coordination::append_markers::TxnMarker;
+use crate::handle::request_fields::txn_producer;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
 /// Handles a WriteTxnMarkers request. The coordinator sends its next markers after the response, so
 /// all markers are written at the same time.
-pub async fn write_txn_markers(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(WriteTxnMarkersRequest::decode)?;
     let wanted = body.markers.iter().flat_map(|requested| {
         let marker = marker_of(requested);
@@ -38,13 +38,11 @@ pub async fn write_txn_markers(shard: Rc<Shard>, request: ApiRequest) -> Request
         error_code: errors.next().expect("one for each partition").code(),
     };
     let markers = body.markers.iter().map(|requested| {
-        let topics = requested
-            .topics
-            .iter()
-            .map(|topic| WritableTxnMarkerTopicResult {
-                name: topic.name.clone(),
-                partitions: topic.partition_indexes.iter().map(&mut result_of).collect(),
-            });
+        let topics = requested.topics.iter();
+        let topics = topics.map(|topic| WritableTxnMarkerTopicResult {
+            name: topic.name.clone(),
+            partitions: topic.partition_indexes.iter().map(&mut result_of).collect(),
+        });
         WritableTxnMarkerResult {
             producer_id: requested.producer_id,
             topics: topics.collect(),
@@ -58,10 +56,7 @@ pub async fn write_txn_markers(shard: Rc<Shard>, request: ApiRequest) -> Request
 
 fn marker_of(requested: &WritableTxnMarker<'_>) -> TxnMarker {
     TxnMarker {
-        producer: TxnBatchProducer {
-            id: ProducerId(requested.producer_id),
-            epoch: ProducerEpoch(requested.producer_epoch),
-        },
+        producer: txn_producer(requested.producer_id, requested.producer_epoch),
         result: match requested.transaction_result {
             true => TransactionResult::Commit,
             false => TransactionResult::Abort,
