@@ -36,7 +36,6 @@ const REQUESTS_IN_FLIGHT_MAX: usize = 64;
 pub struct ClientConnection {
     /// The number of its listener.
     pub listener: usize,
-    /// The client's address.
     pub peer: SocketAddr,
     stream: TcpStream,
     responses: Rc<ResponseQueue>,
@@ -76,13 +75,12 @@ impl MovedConnection {
 }
 
 impl ClientConnection {
-    /// A newly accepted connection.
     pub fn new(listener: usize, peer: SocketAddr, stream: TcpStream) -> Rc<ClientConnection> {
         Rc::new(ClientConnection {
             listener,
             peer,
             stream,
-            responses: ResponseQueue::new(),
+            responses: Rc::default(),
             changes: Cell::new(0),
             appends: Cell::new(0),
             last_active: Cell::new(ring::timer::now()),
@@ -256,7 +254,6 @@ impl ClientConnection {
             for outcome in self.responses.ready().await {
                 match outcome {
                     Ok(response) => pieces.extend(response),
-
                     Err(ConnectionCloseReason(reason)) => {
                         close = Some(reason);
                         break;

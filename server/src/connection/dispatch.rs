@@ -99,27 +99,24 @@ pub fn begin(
     admitted: RequestGuards,
     slot: ResponseSlot,
 ) {
-    match parse(shard, frame, admitted, connection) {
-        Err(reason) => slot.fill(Err(ConnectionCloseReason(reason))),
-        Ok((request, handler)) => {
-            let may_wait_long = matches!(
-                request.api,
-                ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup
-            );
-            let outcome = handler(shard.clone(), request);
-            if may_wait_long {
-                let connection = connection.clone();
-                ring::spawn(async move {
-                    if let FirstFinished::A(outcome) =
-                        first_of(outcome, connection.ended.wait()).await
-                    {
-                        slot.fill(outcome);
-                    }
-                });
-            } else {
-                ring::spawn(async move { slot.fill(outcome.await) });
+    let (request, handler) = match parse(shard, frame, admitted, connection) {
+        Ok(parsed) => parsed,
+        Err(reason) => return slot.fill(Err(ConnectionCloseReason(reason))),
+    };
+    let may_wait_long = matches!(
+        request.api,
+        ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup
+    );
+    let outcome = handler(shard.clone(), request);
+    if may_wait_long {
+        let connection = connection.clone();
+        ring::spawn(async move {
+            if let FirstFinished::A(outcome) = first_of(outcome, connection.ended.wait()).await {
+                slot.fill(outcome);
             }
-        }
+        });
+    } else {
+        ring::spawn(async move { slot.fill(outcome.await) });
     }
 }
 

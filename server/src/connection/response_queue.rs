@@ -11,6 +11,7 @@ use ring::event::LocalNotify;
 use crate::request::{ConnectionCloseReason, RequestOutcome};
 
 /// The responses of one connection, with a slot for each request in flight.
+#[derive(Default)]
 pub struct ResponseQueue {
     slots: RefCell<VecDeque<Option<RequestOutcome>>>,
     /// The number of the request at the front.
@@ -27,15 +28,6 @@ pub struct ResponseSlot {
 }
 
 impl ResponseQueue {
-    pub fn new() -> Rc<ResponseQueue> {
-        Rc::new(ResponseQueue {
-            slots: RefCell::new(VecDeque::new()),
-            front: Cell::new(0),
-            changed: LocalNotify::new(),
-            drained: LocalNotify::new(),
-        })
-    }
-
     /// Reserves the slot for the next response.
     pub fn reserve(self: &Rc<Self>) -> ResponseSlot {
         let mut slots = self.slots.borrow_mut();
@@ -106,7 +98,6 @@ impl ResponseQueue {
 }
 
 impl ResponseSlot {
-    /// Sets the outcome of the request.
     pub fn fill(mut self, outcome: RequestOutcome) {
         self.filled = true;
         self.queue.fill(self.number, outcome);
@@ -150,7 +141,7 @@ mod tests {
     fn replies_are_sent_in_request_order() {
         let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).expect("a ring");
         runtime.block_on(async {
-            let queue = ResponseQueue::new();
+            let queue = Rc::<ResponseQueue>::default();
             let (first, second, third) = (queue.reserve(), queue.reserve(), queue.reserve());
             third.fill(respond("3"));
             first.fill(respond("1"));

@@ -103,7 +103,6 @@ pub struct FetchShardRequest {
     pub replicas: ReadableReplicas,
     /// Whether the partitions are read again.
     pub attempt: FetchAttempt,
-    /// The formats that the client supports.
     pub supports: SupportedFormats,
     /// The byte limit of the response. Each partition is read as if it were the only one.
     pub max_bytes: usize,
@@ -131,10 +130,8 @@ pub(super) fn watch_for(
 ) -> Rc<FetchWatcher> {
     let owner_shard = shard.clone();
     FetchWatcher::new(needed, move || {
-        owner_shard.post_to(fetch_id.connection_shard, move |connection_shard| {
-            connection_shard
-                .service::<DelayedFetches>()
-                .wake(fetch_id.number)
+        owner_shard.post_to(fetch_id.connection_shard, move |there| {
+            there.service::<DelayedFetches>().wake(fetch_id.number)
         });
     })
 }
@@ -156,9 +153,8 @@ impl FetchShardRequest {
                 (Some(partition), _) => partition.watch(watch.clone()),
             }
         }
-        shard
-            .service::<FetchWatchers>()
-            .add(fetch_id, watch.clone());
+        let watchers = shard.service::<FetchWatchers>();
+        watchers.add(fetch_id, watch.clone());
         watch
     }
 }
@@ -194,10 +190,7 @@ pub(super) struct ShardFetchProgress {
 
 impl ShardFetchProgress {
     /// `watch` gets the number of bytes that are found.
-    pub(super) fn new(
-        request: FetchShardRequest,
-        watch: Option<Rc<FetchWatcher>>,
-    ) -> ShardFetchProgress {
+    pub(super) fn new(request: FetchShardRequest, watch: Option<Rc<FetchWatcher>>) -> Self {
         ShardFetchProgress {
             watch,
             reads: Vec::with_capacity(request.partitions.len()),
@@ -239,21 +232,16 @@ impl ShardFetchProgress {
     async fn read_rest(&mut self, shard: &Shard, cold: PartitionReadPlan) {
         let mut next = Some(cold);
         while let Some(cold) = next {
-            let read = cold.run().await;
-            self.push(
-                read.unwrap_or_else(|error| LogReadResult::failed(kafka_error::of_io(&error))),
-            );
+            let read = cold.run().await.map_err(|error| kafka_error::of_io(&error));
+            self.push(read.unwrap_or_else(LogReadResult::failed));
             next = self.read_warm(shard);
         }
     }
 
-    fn push(&mut self, read: LogReadResult) {
+    fn push(&mut self, mut read: LogReadResult) {
         let requested = &self.request.partitions[self.reads.len()];
-        let available_bytes = available_in(requested, &read);
-        self.reads.push(LogReadResult {
-            available_bytes,
-            ..read
-        });
+        read.available_bytes = available_in(requested, &read);
+        self.reads.push(read);
     }
 
     fn finish(self, done: impl FnOnce(Vec<ReadPartition>, Vec<LogReadResult>)) {

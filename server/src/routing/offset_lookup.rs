@@ -48,9 +48,8 @@ async fn find(
     requested: &OffsetLookupPartition,
     isolation: FetchIsolation,
 ) -> Result<Option<TimestampAndOffset>, ErrorCode> {
-    let partition = shard
-        .partition(&requested.key)
-        .ok_or(ErrorCode::NotLeaderOrFollower)?;
+    let partition = shard.partition(&requested.key);
+    let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
     let is_final = match isolation {
         FetchIsolation::OwnLogEnd => {
             partition.check_epoch(requested.current_leader_epoch)?;
@@ -80,19 +79,16 @@ async fn find(
     let look_up = match requested.query {
         ListOffsetsQuery::Latest if !is_final => return Err(ErrorCode::OffsetNotAvailable),
         ListOffsetsQuery::Latest => {
-            let timestamp = TimestampMs::NONE;
             return Ok(Some(TimestampAndOffset {
-                timestamp,
+                timestamp: TimestampMs::NONE,
                 offset: upper_bound,
                 leader_epoch: epoch,
             }));
         }
         query => partition.log()?.offset_for_timestamp(query),
     };
-    let found = look_up
-        .run()
-        .await
-        .map_err(|error| kafka_error::of_io(&error))?;
+    let found = look_up.run().await;
+    let found = found.map_err(|error| kafka_error::of_io(&error))?;
     // A record that consumers may not read yet is not returned; the log start offset always is.
     match requested.query {
         ListOffsetsQuery::At(_) | ListOffsetsQuery::MaxTimestamp => {
@@ -130,13 +126,11 @@ impl ShardRequest for EpochEndsShardRequest {
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         let results = self.partitions.iter().map(|requested| {
-            let partition = shard
-                .partition(&requested.key)
-                .ok_or(ErrorCode::NotLeaderOrFollower)?;
+            let partition = shard.partition(&requested.key);
+            let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
             partition.leader_in(requested.current_leader_epoch)?;
-            Ok(partition
-                .log()?
-                .offset_for_leader_epoch(requested.leader_epoch))
+            let log = partition.log()?;
+            Ok(log.offset_for_leader_epoch(requested.leader_epoch))
         });
         done.put(results.collect());
     }

@@ -42,9 +42,8 @@ impl ShardRequest for SegmentOffsetsShardRequest {
 }
 
 async fn find(shard: &Shard, requested: SegmentOffsetsPartition) -> Result<Vec<Offset>, ErrorCode> {
-    let partition = shard
-        .partition(&requested.key)
-        .ok_or(ErrorCode::NotLeaderOrFollower)?;
+    let partition = shard.partition(&requested.key);
+    let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower)?;
     let high_watermark = partition.leader()?.high_watermark();
     let segments = partition.log()?.segment_offsets();
     let (query, count_max, now) = (requested.query, requested.count_max, clock::now_ms());

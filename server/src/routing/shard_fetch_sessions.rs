@@ -131,10 +131,8 @@ impl ShardRequest for FollowerFetchShardRequest {
         drop(by_session);
         let owner_shard = shard.clone();
         ShardFetchProgress::new(request, watch).run(shard, move |partitions, reads| {
-            let mut by_session = owner_shard
-                .service::<ShardFetchSessions>()
-                .by_session
-                .borrow_mut();
+            let sessions = owner_shard.service::<ShardFetchSessions>();
+            let mut by_session = sessions.by_session.borrow_mut();
             let response = match by_session.get_mut(&self.session) {
                 None => FollowerFetchShardResponse::default(),
                 Some(shard_session) => {
@@ -157,7 +155,6 @@ impl ShardRequest for FollowerFetchShardRequest {
 }
 
 impl ShardFetchSessions {
-    /// Ends a session.
     pub fn end(&self, shard: &Shard, session: FollowerSessionKey) {
         let Some(shard_session) = self.by_session.borrow_mut().remove(&session) else {
             return;
@@ -221,14 +218,12 @@ impl ShardFetchSession {
     /// The partitions to read.
     fn take_marked(&self, shard: &Shard) -> Vec<ReadPartition> {
         let marked = self.marks.take().map(|key| {
-            let ShardSessionPartition {
-                requested, mark, ..
-            } = &self.partitions[&key];
-            mark.on_read();
+            let known = &self.partitions[&key];
+            known.mark.on_read();
             if let Some(partition) = shard.partition(&key) {
-                partition.add_mark(mark);
+                partition.add_mark(&known.mark);
             }
-            requested.clone()
+            known.requested.clone()
         });
         marked.collect()
     }
@@ -239,10 +234,8 @@ impl ShardFetchSession {
         partitions: Vec<ReadPartition>,
         reads: Vec<LogReadResult>,
     ) -> FollowerFetchShardResponse {
-        let reads = partitions
-            .into_iter()
-            .zip(reads)
-            .filter_map(|(requested, read)| self.record_result(shard, &requested, read));
+        let reads = partitions.iter().zip(reads);
+        let reads = reads.filter_map(|(part, read)| self.record_result(shard, part, read));
         FollowerFetchShardResponse {
             reads: reads.collect(),
             partitions: self.partitions.len(),

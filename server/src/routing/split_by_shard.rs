@@ -53,10 +53,7 @@ impl<P, A> PartitionsByShard<P, A> {
 
     /// The number of shards with partitions.
     pub fn shard_count(&self) -> usize {
-        self.by_shard
-            .iter()
-            .filter(|partitions| !partitions.is_empty())
-            .count()
+        self.by_shard.iter().filter(|it| !it.is_empty()).count()
     }
 
     /// Sends each shard its request, and returns the results in the order of the partitions.
@@ -104,12 +101,12 @@ impl<A> PendingShardResponses<A> {
                 None => Vec::new().into_iter(),
             });
         }
-        let answers_in_order = self.sources.into_iter().map(|source| match source {
+        let in_order = self.sources.into_iter().map(|source| match source {
             PartitionResultSource::Known(result) => result,
             PartitionResultSource::Shard(shard) => {
                 results[shard.0].next().expect("every part is answered")
             }
         });
-        answers_in_order.collect()
+        in_order.collect()
     }
 }

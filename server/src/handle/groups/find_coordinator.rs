@@ -28,7 +28,7 @@ const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
-    let body = request.body(FindTxnRequest::decode)?;
+    let body = request.body(FindCoordinatorRequest::decode)?;
     if request.version() >= BATCHED_SINCE {
         return find_all(&shard, &request, &body).await;
     }

@@ -24,7 +24,6 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let mut unknown = Vec::new();
     for topic in &mut requested.topics {
         let known = image.topic(&topic.name);
-
         let mut partitions = Vec::new();
         topic.partitions.retain(|partition| {
             let exists = partition_key(known, partition.partition_index).is_ok();

@@ -37,7 +37,6 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     response.begin(&mut encoder, version, body.topics.len());
     let timeout = Duration::from_millis(body.timeout_ms.max(0) as u64);
     let deadline = ring::timer::now() + timeout;
-
     let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
     walk.send_request(
         &shard,

@@ -18,11 +18,10 @@ use byte_budget::{AvailableRecords, FetchByteBudget};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, PartitionIndex};
 use protocol::legacy_record_set::LegacyMagic;
-use protocol::messages::fetch::FetchResponse;
 use protocol::messages::fetch::in_frame::FetchRequest;
 
 use crate::handle::records::fetch::down_conversion::{DownConversionTarget, convert};
-use crate::handle::records::fetch::response::{piece_of, topic_responses};
+use crate::handle::records::fetch::response::{respond, session_error};
 use crate::handle::records::fetch::session::{
     FetchPartitionKey, FetchPartitionParams, FetchSessionCache, FetchSessionMetadata, TopicNaming,
 };
@@ -39,6 +38,8 @@ use crate::routing::readable_replicas::ReadableReplicas;
 use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::{Shard, ShardId};
 
+/// The first version with fetch sessions.
+const SESSIONS_SINCE: i16 = 7;
 /// The first version that identifies topics by id.
 const BY_ID_SINCE: i16 = 13;
 /// Followers use another field from this version on, with the epoch of their registration.
@@ -71,24 +72,16 @@ struct FetchParams {
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(FetchRequest::decode)?;
     let version = request.version();
-    let naming = if version >= BY_ID_SINCE {
-        TopicNaming::ById
-    } else {
-        TopicNaming::ByName
+    let naming = match version {
+        ..BY_ID_SINCE => TopicNaming::ByName,
+        _ => TopicNaming::ById,
     };
-    let claim = match version {
-        ..7 => FetchSessionMetadata {
-            id: 0,
-            epoch: -1,
-            naming,
-            is_follower: false,
-        },
-        _ => FetchSessionMetadata {
-            id: body.session_id,
-            epoch: body.session_epoch,
-            naming,
-            is_follower: follower_of(&request, &body).is_some(),
-        },
+    let has_sessions = version >= SESSIONS_SINCE;
+    let claim = FetchSessionMetadata {
+        id: if has_sessions { body.session_id } else { 0 },
+        epoch: if has_sessions { body.session_epoch } else { -1 },
+        naming,
+        is_follower: has_sessions && follower_of(&request, &body).is_some(),
     };
     let Some(named) = large_request::named_partitions(&shard, &body, naming).await else {
         return large_request::fetch(&shard, &request, &body, claim).await;
@@ -101,56 +94,36 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
             return follower_session::fetch(&shard, &request, session, limits, (named, forgotten))
                 .await;
         }
-        Some(Err(error)) => return request.respond(&session_error(error), FetchResponse::encode),
+        Some(Err(error)) => return session_error(&request, error),
         None => {}
     }
-    let begun = shard
-        .service::<RefCell<FetchSessionCache>>()
-        .borrow_mut()
-        .begin(claim, named, &forgotten, now);
+    let sessions = shard.service::<RefCell<FetchSessionCache>>();
+    let begun = sessions.borrow_mut().begin(claim, named, &forgotten, now);
     let (session_use, mut partitions) = match begun {
         Ok(begun) => begun,
-        Err(error) => return request.respond(&session_error(error), FetchResponse::encode),
+        Err(error) => return session_error(&request, error),
     };
     session::find_new_topics(&shard.image(), &mut partitions);
     let limits = limits_of(&shard, &request, &body);
     let mut reads = read_until_enough(&shard, &limits, &partitions).await;
     let now = ring::timer::now();
-    let ended = shard
-        .service::<RefCell<FetchSessionCache>>()
+    let ended = sessions
         .borrow_mut()
         .end(session_use, &partitions, &reads, now);
     let (session_id, included) = match ended {
         Ok(ended) => ended,
-        Err(error) => return request.respond(&session_error(error), FetchResponse::encode),
+        Err(error) => return session_error(&request, error),
     };
     if version < STORAGE_ERROR_SINCE {
         convert_for_old_client(version, &partitions, &mut reads).await;
     }
-    let slices = RefCell::new(Vec::new());
     let included = partitions
         .iter()
         .zip(&mut reads)
         .zip(included)
         .filter_map(|((part, read), is_included)| is_included.then_some((&part.target, read)))
         .map(|(target, read)| ((&*target.topic, target.topic_id), target.partition, read));
-    let responses = topic_responses(included, naming, &slices);
-    let response = FetchResponse {
-        session_id,
-        responses,
-        ..Default::default()
-    };
-    let mut slices = slices.into_inner();
-    request.respond_with_slices(&response, FetchResponse::encode, |token| {
-        piece_of(&mut slices, token)
-    })
-}
-
-fn session_error(error: ErrorCode) -> FetchResponse<'static> {
-    FetchResponse {
-        error_code: error.code(),
-        ..Default::default()
-    }
+    respond(&request, session_id, included, naming)
 }
 
 fn forgotten_targets(
@@ -234,11 +207,12 @@ async fn read_until_enough(
     partitions: &[FetchPartitionParams],
 ) -> Vec<LogReadResult> {
     let fixed: Vec<Option<ErrorCode>> = partitions.iter().map(|part| reject(shard, part)).collect();
+    let waits = shard.service::<DelayedFetches>();
     let may_wait = !limits.wait.is_zero()
-        && shard.service::<DelayedFetches>().may_wait()
+        && waits.may_wait()
         && limits.min_bytes > 0
         && fixed.iter().any(Option::is_none);
-    let waiting = shard.service::<DelayedFetches>().register();
+    let waiting = waits.register();
     let ticket = DelayedFetchId {
         connection_shard: shard.id,
         number: waiting.number,
@@ -264,10 +238,8 @@ async fn read_until_enough(
         let left = limits
             .deadline
             .saturating_duration_since(ring::timer::now());
-        let woken = ring::timer::timeout(left, waiting.woken.wait())
-            .await
-            .is_ok();
-        let may_wait_again = woken && shard.service::<DelayedFetches>().may_wait();
+        let woken = ring::timer::timeout(left, waiting.woken.wait()).await;
+        let may_wait_again = woken.is_ok() && waits.may_wait();
         missing = may_wait_again.then_some(limits.min_bytes as u64);
     }
 }
@@ -295,11 +267,7 @@ struct FetchWatchGuard {
 }
 
 impl FetchWatchGuard {
-    fn new(
-        shard: &Rc<Shard>,
-        partitions: &[FetchPartitionParams],
-        ticket: DelayedFetchId,
-    ) -> FetchWatchGuard {
+    fn new(shard: &Rc<Shard>, partitions: &[FetchPartitionParams], ticket: DelayedFetchId) -> Self {
         let keys = partitions.iter().filter_map(|part| part.target.key(shard));
         let mut owners: Vec<ShardId> = keys.map(|key| shard.owner(&key)).collect();
         owners.sort_unstable();
@@ -371,7 +339,12 @@ async fn read_once(
         first_batch: limits.first_batch,
         watch: watch.map(|(ticket, needed)| (ticket, needed.div_ceil(shards))),
     });
-    within(limits, partitions, reads.await)
+    let mut reads = reads.await;
+    let mut allowance = FetchByteBudget::new(limits.max_bytes as u32, limits.first_batch);
+    for (part, read) in partitions.iter().zip(&mut reads) {
+        limit(&mut allowance, part.max_bytes.max(0) as u32, read);
+    }
+    reads
 }
 
 fn read_part(key: PartitionKey, part: &FetchPartitionParams) -> ReadPartition {
@@ -383,19 +356,6 @@ fn read_part(key: PartitionKey, part: &FetchPartitionParams) -> ReadPartition {
         log_start_offset: part.log_start_offset,
         max_bytes: part.max_bytes.max(0) as usize,
     }
-}
-
-/// Applies the limits of the response to the records.
-fn within(
-    limits: &FetchParams,
-    partitions: &[FetchPartitionParams],
-    mut reads: Vec<LogReadResult>,
-) -> Vec<LogReadResult> {
-    let mut allowance = FetchByteBudget::new(limits.max_bytes as u32, limits.first_batch);
-    for (part, read) in partitions.iter().zip(&mut reads) {
-        limit(&mut allowance, part.max_bytes.max(0) as u32, read);
-    }
-    reads
 }
 
 /// Takes the records of a partition from what is left of the response.

@@ -29,7 +29,6 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let mut encoder = request.begin_response();
     let response = OffsetForLeaderEpochResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
-
     let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
     walk.send_request(
         &shard,

@@ -21,7 +21,6 @@ const CHUNK_BYTES: u32 = 128 << 10;
 /// The limit of a batch's decompressed records.
 const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 
-/// The target of a conversion.
 #[derive(Clone, Copy)]
 pub struct DownConversionTarget {
     /// The format that the client supports.
@@ -30,6 +29,7 @@ pub struct DownConversionTarget {
     pub from: Offset,
 }
 
+#[derive(Default)]
 struct DownConvertedChunk {
     set: Vec<u8>,
     /// The number of bytes read from the log; 0 if the chunk has no complete batch.
@@ -88,12 +88,7 @@ async fn next(
 }
 
 fn convert_chunk(bytes: &Bytes, target: DownConversionTarget) -> DownConvertedChunk {
-    let mut converted = DownConvertedChunk {
-        set: Vec::new(),
-        bytes_read: 0,
-        first_bytes: 0,
-        stopped_by: None,
-    };
+    let mut converted = DownConvertedChunk::default();
     while converted.bytes_read < bytes.len() {
         let (set, bytes_read) = match convert_one(&bytes[converted.bytes_read..], target) {
             Ok(Some(one)) => one,
@@ -148,12 +143,8 @@ fn convert_old(bytes: &[u8], magic: LegacyMagic) -> Result<Option<(Vec<u8>, usiz
     let compression = entry.compression().map_err(|_| ErrorCode::CorruptMessage)?;
     let mut builder = LegacyRecordSetBuilder::new(magic, compression, None);
     read(message, DECOMPRESSED_BYTES_MAX, &mut |record| {
-        builder.append(
-            record.offset,
-            record.timestamp.unwrap_or_default(),
-            record.key,
-            record.value,
-        );
+        let timestamp = record.timestamp.unwrap_or_default();
+        builder.append(record.offset, timestamp, record.key, record.value);
     })
     .map_err(|_| ErrorCode::CorruptMessage)?;
     Ok(Some((builder.finish(), message.len())))

@@ -11,16 +11,15 @@ use std::time::Instant;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
-use protocol::messages::fetch::FetchResponse;
 use replication::fetch_linger::FetchLinger;
 
 use super::byte_budget::FetchByteBudget;
-use super::response::{piece_of, topic_responses};
+use super::response::{respond, session_error};
 use super::session::{
     CACHED_PARTITIONS_MAX, EVICTION_AFTER, FetchPartitionKey, FetchPartitionParams,
     FetchSessionIds, FetchSessionMetadata, INITIAL_EPOCH, TopicNaming, next_epoch,
 };
-use super::{FetchParams, limit, read_part, reject, session_error};
+use super::{FetchParams, limit, read_part, reject};
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::delayed_fetches::DelayedFetches;
@@ -128,10 +127,7 @@ impl FollowerSessionCache {
     }
 
     fn partitions(&self) -> usize {
-        self.by_id
-            .values()
-            .flat_map(|session| &session.partitions)
-            .sum()
+        self.by_id.values().flat_map(|it| &it.partitions).sum()
     }
 }
 
@@ -208,21 +204,12 @@ pub(super) async fn fetch(
         ended.iter().for_each(|session| end(shard, session));
     }
     if !is_current || !has_room {
-        let error = session_error(ErrorCode::FetchSessionIdNotFound);
-        return request.respond(&error, FetchResponse::encode);
+        return session_error(request, ErrorCode::FetchSessionIdNotFound);
     }
-    let slices = RefCell::new(Vec::new());
     let reads = changed.within(&limits);
     let reads = reads.inspect(|(_, _, read)| count_sent(shard, read));
-    let response = FetchResponse {
-        session_id: if session.is_empty() { 0 } else { session.id },
-        responses: topic_responses(reads, TopicNaming::ById, &slices),
-        ..Default::default()
-    };
-    let mut slices = slices.into_inner();
-    request.respond_with_slices(&response, FetchResponse::encode, |token| {
-        piece_of(&mut slices, token)
-    })
+    let session_id = if session.is_empty() { 0 } else { session.id };
+    respond(request, session_id, reads, TopicNaming::ById)
 }
 
 /// Reads from the shards. If they have too few bytes, it waits for more or for the end of the wait time, and
@@ -265,21 +252,16 @@ async fn read_until_enough(
             linger_appends: missing.div_ceil(owners.len() as u32),
         };
         let shard_requests: Vec<_> = owners.iter().copied().map(shard_request).collect();
-        let pending: Vec<_> = owners
-            .iter()
-            .zip(shard_requests)
-            .map(|(owner, shard_request)| {
-                (*owner, shard.send_request(ShardId(*owner), shard_request))
-            })
-            .collect();
+        let send =
+            |(owner, request): (&usize, _)| (*owner, shard.send_request(ShardId(*owner), request));
+        let pending: Vec<_> = owners.iter().zip(shard_requests).map(send).collect();
         for (owner, pending) in pending {
             let shard_response: FollowerFetchShardResponse = pending.await;
             session.partitions[owner] = shard_response.partitions;
             appends = shard_response.appends.saturating_add(appends);
-            shard_response
-                .reads
-                .into_iter()
-                .for_each(|read| changed.add(read));
+            for read in shard_response.reads {
+                changed.add(read);
+            }
         }
         let gather = gather.filter(|gather| gather.appends > appends);
         let is_gathered = gather.is_none() || changed.is_urgent();

@@ -14,10 +14,10 @@ use protocol::messages::fetch::in_frame::{FetchRequest, FetchTopic};
 use protocol::messages::fetch::{FetchPartition, FetchResponse, FetchableTopicResponse};
 use protocol::wire::Encoder;
 
-use super::response::{partition_data, piece_of};
+use super::response::{partition_data, piece_of, session_error};
 use super::{
     LogReadResult, STORAGE_ERROR_SINCE, convert_for_old_client, limits_of, read_until_enough,
-    reject, session_error,
+    reject,
 };
 use crate::handle::partition_walker::{
     TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
@@ -86,14 +86,7 @@ pub(super) async fn named_partitions(
     let mut topic = None;
     for (n, step) in walk(body).enumerate() {
         match step {
-            TopicPartitionStep::Topic(named) => {
-                topic = Some(session::topic_of(
-                    shard,
-                    &named.topic,
-                    named.topic_id,
-                    naming,
-                ));
-            }
+            TopicPartitionStep::Topic(named) => topic = Some(topic_of(shard, &named, naming)),
             TopicPartitionStep::End => {}
             TopicPartitionStep::Partition(part) => {
                 let part = named(topic.as_ref().expect("it has a topic"), &part);
@@ -119,13 +112,10 @@ pub(super) async fn fetch(
     body: &FetchRequest<'_>,
     claim: FetchSessionMetadata,
 ) -> RequestOutcome {
-    shard
-        .service::<RefCell<FetchSessionCache>>()
-        .borrow_mut()
-        .forget(claim.id);
+    let sessions = shard.service::<RefCell<FetchSessionCache>>();
+    sessions.borrow_mut().forget(claim.id);
     if claim.is_incremental() {
-        let error = session_error(ErrorCode::FetchSessionIdNotFound);
-        return request.respond(&error, FetchResponse::encode);
+        return session_error(request, ErrorCode::FetchSessionIdNotFound);
     }
     let version = request.version();
     let known = known_partitions(shard, body, claim.naming).await;
@@ -134,7 +124,7 @@ pub(super) async fn fetch(
     if version < STORAGE_ERROR_SINCE {
         convert_for_old_client(version, &known.partitions, &mut reads).await;
     }
-    let slices = RefCell::new(Vec::new());
+    let mut slices = Vec::new();
     let mut encoder = request.begin_response();
     let response = FetchResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
@@ -142,9 +132,8 @@ pub(super) async fn fetch(
     for (n, step) in walk(body).enumerate() {
         match step {
             TopicPartitionStep::Topic(named) => {
-                let target = session::topic_of(shard, &named.topic, named.topic_id, claim.naming);
+                topic = Some(topic_of(shard, &named, claim.naming));
                 begin_topic(&named, version, &mut encoder);
-                topic = Some(target);
             }
             TopicPartitionStep::End => {
                 FetchableTopicResponse::default().end_partitions(&mut encoder, version)
@@ -153,11 +142,11 @@ pub(super) async fn fetch(
                 let part = named(topic.as_ref().expect("it has a topic"), &part);
                 let index = part.target.partition;
                 let data = match known.place_of(&part.target) {
-                    Some(place) => partition_data(index, &mut reads[place], &slices),
+                    Some(place) => partition_data(index, &mut reads[place], &mut slices),
                     None => {
                         let error =
                             reject(shard, &part).unwrap_or(ErrorCode::UnknownTopicOrPartition);
-                        partition_data(index, &mut LogReadResult::failed(error), &slices)
+                        partition_data(index, &mut LogReadResult::failed(error), &mut slices)
                     }
                 };
                 data.write(&mut encoder, version);
@@ -166,7 +155,6 @@ pub(super) async fn fetch(
         yield_between_steps(n).await;
     }
     response.end_responses(&mut encoder, version);
-    let mut slices = slices.into_inner();
     request.finish_response_with_slices(encoder, |token| piece_of(&mut slices, token))
 }
 
@@ -180,14 +168,7 @@ async fn known_partitions(
     let mut topic = None;
     for (n, step) in walk(body).enumerate() {
         match step {
-            TopicPartitionStep::Topic(named) => {
-                topic = Some(session::topic_of(
-                    shard,
-                    &named.topic,
-                    named.topic_id,
-                    naming,
-                ));
-            }
+            TopicPartitionStep::Topic(named) => topic = Some(topic_of(shard, &named, naming)),
             TopicPartitionStep::End => {}
             TopicPartitionStep::Partition(part) => {
                 let part = named(topic.as_ref().expect("it has a topic"), &part);
@@ -203,6 +184,10 @@ async fn known_partitions(
 
 fn walk<'a>(body: &FetchRequest<'a>) -> TopicPartitionWalker<'a, FetchTopic<'a>, FetchPartition> {
     TopicPartitionWalker::new(&body.topics, |topic| topic.partitions)
+}
+
+fn topic_of(shard: &Shard, topic: &FetchTopic<'_>, naming: TopicNaming) -> OwnedTopicNameAndId {
+    session::topic_of(shard, &topic.topic, topic.topic_id, naming)
 }
 
 fn named((name, topic_id): &OwnedTopicNameAndId, part: &FetchPartition) -> FetchPartitionParams {

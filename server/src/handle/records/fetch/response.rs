@@ -1,18 +1,19 @@
 //! Builds the response to a fetch. Its records stay in the files of the logs until they are sent.
 
 use std::borrow::Cow;
-use std::cell::RefCell;
 use std::collections::HashMap;
 
 use engine::LogSlice;
+use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
 use protocol::messages::fetch::{
-    AbortedTransaction, EpochEndOffset, FetchableTopicResponse, PartitionData,
+    AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, PartitionData,
 };
 use protocol::wire::Records;
 use ring::net::OutgoingChunk;
 
 use crate::handle::records::fetch::session::TopicNaming;
+use crate::request::{ApiRequest, RequestOutcome};
 use crate::routing::fetch_records::LogReadResult;
 
 /// The id in place of a broker's.
@@ -21,12 +22,14 @@ const NO_REPLICA: i32 = -1;
 /// A topic's name and id. A client that uses ids does not need the name.
 type TopicNameAndId<'a> = (&'a str, Uuid);
 
-/// Groups partitions by topic, in the order of `reads`.
-pub(super) fn topic_responses<'a>(
+/// Responds with the partitions grouped by topic, in the order of `reads`.
+pub(super) fn respond<'a>(
+    request: &ApiRequest,
+    session_id: i32,
     reads: impl Iterator<Item = (TopicNameAndId<'a>, PartitionIndex, &'a mut LogReadResult)>,
     naming: TopicNaming,
-    slices: &RefCell<Vec<Option<LogSlice>>>,
-) -> Vec<FetchableTopicResponse<'static>> {
+) -> RequestOutcome {
+    let mut slices = Vec::new();
     let mut topics: Vec<FetchableTopicResponse<'static>> = Vec::new();
     let mut places: HashMap<TopicNameAndId<'_>, usize> = HashMap::new();
     for (topic, partition, read) in reads {
@@ -41,22 +44,36 @@ pub(super) fn topic_responses<'a>(
             });
             topics.len() - 1
         });
-        let data = partition_data(partition, read, slices);
+        let data = partition_data(partition, read, &mut slices);
         topics[place].partitions.push(data);
     }
-    topics
+    let response = FetchResponse {
+        session_id,
+        responses: topics,
+        ..Default::default()
+    };
+    request.respond_with_slices(&response, FetchResponse::encode, |token| {
+        piece_of(&mut slices, token)
+    })
+}
+
+pub(super) fn session_error(request: &ApiRequest, error: ErrorCode) -> RequestOutcome {
+    let response = FetchResponse {
+        error_code: error.code(),
+        ..Default::default()
+    };
+    request.respond(&response, FetchResponse::encode)
 }
 
 pub(super) fn partition_data(
     partition: PartitionIndex,
     read: &mut LogReadResult,
-    slices: &RefCell<Vec<Option<LogSlice>>>,
+    slices: &mut Vec<Option<LogSlice>>,
 ) -> PartitionData<'static> {
     let records = match (read.converted.take(), read.slice.take()) {
         (Some(set), _) => Records::Bytes(Cow::Owned(set)),
         (None, None) => Records::Bytes(Cow::Borrowed(&[])),
         (None, Some(slice)) => {
-            let mut slices = slices.borrow_mut();
             let len = slice.len;
             slices.push(Some(slice));
             Records::External {

@@ -53,10 +53,8 @@ pub fn topic_of(shard: &Shard, name: &str, id: Uuid, naming: TopicNaming) -> (Ar
         }
         TopicNaming::ById => {
             let known = image.topic_by_id(id);
-            (
-                known.map_or_else(|| "".into(), |topic| topic.name.clone()),
-                id,
-            )
+            let name = known.map_or_else(|| "".into(), |topic| topic.name.clone());
+            (name, id)
         }
     }
 }
@@ -113,7 +111,6 @@ pub struct FetchPartitionParams {
     pub target: FetchPartitionKey,
     /// The first offset to return.
     pub fetch_offset: Offset,
-    /// The byte limit.
     pub max_bytes: i32,
     /// See [`crate::routing::fetch_records::ReadPartition`].
     pub current_leader_epoch: LeaderEpoch,
@@ -137,9 +134,7 @@ pub enum TopicNaming {
 pub struct FetchSessionMetadata {
     /// The session's id, 0 for none.
     pub id: i32,
-    /// The epoch of the session.
     pub epoch: i32,
-    /// How the request identifies topics.
     pub naming: TopicNaming,
     /// Whether the client is a broker that replicates the partitions.
     pub is_follower: bool,
@@ -166,7 +161,6 @@ pub enum FetchSessionContext {
     },
     /// An existing session.
     Incremental {
-        /// The id of the session.
         id: i32,
         /// The epoch after this request.
         epoch: i32,
@@ -261,10 +255,8 @@ impl FetchSessionCache {
             };
             return Ok((session_use, named));
         }
-        let session = self
-            .sessions
-            .get_mut(&claim.id)
-            .ok_or(ErrorCode::FetchSessionIdNotFound)?;
+        let session = self.sessions.get_mut(&claim.id);
+        let session = session.ok_or(ErrorCode::FetchSessionIdNotFound)?;
         if session.epoch != claim.epoch {
             return Err(ErrorCode::InvalidFetchSessionEpoch);
         }
@@ -289,22 +281,14 @@ impl FetchSessionCache {
             id: claim.id,
             epoch: session.epoch,
         };
-        Ok((
-            session_use,
-            session
-                .partitions
-                .values()
-                .map(|cached| cached.part.clone())
-                .collect(),
-        ))
+        let cached = session.partitions.values();
+        Ok((session_use, cached.map(|it| it.part.clone()).collect()))
     }
 
     /// Deletes a session, so that its client creates a new one.
     pub fn forget(&mut self, id: i32) -> bool {
         let session = self.sessions.remove(&id);
-        self.partitions -= session
-            .as_ref()
-            .map_or(0, |session| session.partitions.len());
+        self.partitions -= session.as_ref().map_or(0, |it| it.partitions.len());
         session.is_some()
     }
 
@@ -337,18 +321,14 @@ impl FetchSessionCache {
                 Ok((id.unwrap_or(0), vec![true; reads.len()]))
             }
             FetchSessionContext::Incremental { id, epoch } => {
-                let session = self
-                    .sessions
-                    .get_mut(&id)
-                    .ok_or(ErrorCode::FetchSessionIdNotFound)?;
+                let session = self.sessions.get_mut(&id);
+                let session = session.ok_or(ErrorCode::FetchSessionIdNotFound)?;
                 if session.epoch != epoch {
                     return Err(ErrorCode::InvalidFetchSessionEpoch);
                 }
-                let named = partitions
-                    .iter()
-                    .zip(reads)
-                    .map(|(part, read)| session.update_response(part, read));
-                Ok((id, named.collect()))
+                let reads = partitions.iter().zip(reads);
+                let included = reads.map(|(part, read)| session.update_response(part, read));
+                Ok((id, included.collect()))
             }
         }
     }
@@ -360,11 +340,11 @@ impl FetchSessionCache {
         reads: &[LogReadResult],
     ) -> i32 {
         for (part, read) in partitions.iter().zip(reads) {
-            session.add(
-                part.clone(),
-                Some(read.high_watermark),
-                Some(read.log_start_offset),
-            );
+            session.add(CachedPartition {
+                part: part.clone(),
+                high_watermark: Some(read.high_watermark),
+                log_start_offset: Some(read.log_start_offset),
+            });
         }
         let id = self.ids.next(|id| self.sessions.contains_key(&id));
         self.partitions += session.partitions.len();
@@ -392,10 +372,8 @@ impl FetchSessionCache {
             let smallest = consumers.min_by_key(|(_, session)| session.partitions.len());
             smallest.filter(|(_, session)| is_follower || session.partitions.len() < partitions)
         };
-        match stale.or_else(smaller).map(|(id, _)| *id) {
-            Some(id) => self.forget(id),
-            None => false,
-        }
+        let evicted = stale.or_else(smaller).map(|(id, _)| *id);
+        evicted.is_some_and(|id| self.forget(id))
     }
 }
 
@@ -404,12 +382,14 @@ impl FetchSession {
         for part in named {
             match self.places.get(&part.target) {
                 Some(place) => {
-                    self.partitions
-                        .get_mut(place)
-                        .expect("a place has its partition")
-                        .part = part;
+                    let cached = self.partitions.get_mut(place);
+                    cached.expect("a place has its partition").part = part;
                 }
-                None => self.add(part, None, None),
+                None => self.add(CachedPartition {
+                    part,
+                    high_watermark: None,
+                    log_start_offset: None,
+                }),
             }
         }
         for target in forgotten {
@@ -419,23 +399,11 @@ impl FetchSession {
         }
     }
 
-    fn add(
-        &mut self,
-        part: FetchPartitionParams,
-        high_watermark: Option<Offset>,
-        log_start_offset: Option<Offset>,
-    ) {
+    fn add(&mut self, cached: CachedPartition) {
         let place = self.next_place;
         self.next_place += 1;
-        self.places.insert(part.target.clone(), place);
-        self.partitions.insert(
-            place,
-            CachedPartition {
-                part,
-                high_watermark,
-                log_start_offset,
-            },
-        );
+        self.places.insert(cached.part.target.clone(), place);
+        self.partitions.insert(place, cached);
     }
 
     /// Updates the last response of a partition. Returns whether it changed.
@@ -443,10 +411,8 @@ impl FetchSession {
         let Some(place) = self.places.get(&part.target).copied() else {
             return true;
         };
-        let cached = self
-            .partitions
-            .get_mut(&place)
-            .expect("a place has its partition");
+        let cached = self.partitions.get_mut(&place);
+        let cached = cached.expect("a place has its partition");
         let has_changed = read.bytes() > 0
             || read.is_urgent()
             || cached.high_watermark != Some(read.high_watermark)
@@ -457,7 +423,7 @@ impl FetchSession {
         cached.high_watermark = succeeded.then_some(read.high_watermark);
         if read.bytes() > 0 {
             let cached = self.partitions.remove(&place).expect("just seen");
-            self.add(cached.part, cached.high_watermark, cached.log_start_offset);
+            self.add(cached);
         }
         has_changed
     }
