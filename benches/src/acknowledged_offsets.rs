@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 pub struct AcknowledgedOffsets {
     next: i64,
     ahead: BTreeMap<i64, i64>,
-    records: u64,
 }
 
 /// Two batches have the same offset.
@@ -25,26 +24,30 @@ pub struct OffsetOverlap {
 
 impl AcknowledgedOffsets {
     /// Creates an empty range that begins with the offset `next`.
-    pub fn new(next: i64) -> AcknowledgedOffsets {
-        AcknowledgedOffsets {
+    pub fn new(next: i64) -> Self {
+        Self {
             next,
             ahead: BTreeMap::new(),
-            records: 0,
         }
     }
 
     /// Adds a batch with the offsets `base .. base + count`.
     pub fn place(&mut self, base: i64, count: u32) -> Result<(), OffsetOverlap> {
         let end = base + i64::from(count);
-        self.records += u64::from(count);
+        let overlap = |base, expected_at_least| {
+            Err(OffsetOverlap {
+                base,
+                expected_at_least,
+            })
+        };
         if base > self.next {
-            return self.place_ahead(base, end);
+            return match self.ahead.insert(base, end) {
+                Some(_) => overlap(base, end),
+                None => Ok(()),
+            };
         }
         if base < self.next {
-            return Err(OffsetOverlap {
-                base,
-                expected_at_least: self.next,
-            });
+            return overlap(base, self.next);
         }
         self.next = end;
         while let Some((&base, &end)) = self.ahead.first_key_value() {
@@ -52,10 +55,7 @@ impl AcknowledgedOffsets {
                 break;
             }
             if base < self.next {
-                return Err(OffsetOverlap {
-                    base,
-                    expected_at_least: self.next,
-                });
+                return overlap(base, self.next);
             }
             self.next = end;
             self.ahead.pop_first();
@@ -63,31 +63,11 @@ impl AcknowledgedOffsets {
         Ok(())
     }
 
-    /// The number of records.
-    pub fn records(&self) -> u64 {
-        self.records
-    }
-
-    /// The first offset that was not acknowledged.
-    pub fn next(&self) -> i64 {
-        self.next
-    }
-
     /// The first gap, as (first missing offset, offset after it), once all responses were received.
     pub fn gap(&self) -> Option<(i64, i64)> {
         self.ahead
             .first_key_value()
             .map(|(&base, _)| (self.next, base))
-    }
-
-    fn place_ahead(&mut self, base: i64, end: i64) -> Result<(), OffsetOverlap> {
-        match self.ahead.insert(base, end) {
-            Some(_) => Err(OffsetOverlap {
-                base,
-                expected_at_least: end,
-            }),
-            None => Ok(()),
-        }
     }
 }
 
@@ -101,10 +81,7 @@ mod tests {
         for (base, count) in [(110, 5), (100, 10), (130, 1), (115, 15)] {
             offsets.place(base, count).expect("no overlap");
         }
-        assert_eq!(
-            (offsets.next(), offsets.gap(), offsets.records()),
-            (131, None, 31)
-        );
+        assert_eq!((offsets.next, offsets.gap()), (131, None));
     }
 
     #[test]

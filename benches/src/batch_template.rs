@@ -9,7 +9,7 @@
 //! records. A batch of 3 is a header with the count 3 and about the first 3 x 1,010 bytes.
 
 use std::sync::{Arc, OnceLock};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use protocol::batch::{
     BASE_SEQUENCE_AT, BASE_TIMESTAMP_AT, BATCH_OVERHEAD, BatchBuilder, BatchOptions, CRC_AT,
@@ -69,21 +69,19 @@ struct BatchSizing {
     header_bits: Option<[u32; 32]>,
 }
 
-/// The state of a producer, which may be idempotent.
-#[derive(Clone, Debug)]
-pub struct ProducerSequencer {
+/// The state of a producer, which is not idempotent by default.
+#[derive(Default)]
+pub(crate) struct ProducerSequencer {
     identity: Option<(i64, i16)>,
     sequences: Vec<i32>,
     records_keyed: u64,
 }
 
 /// A batch to send: its header, and a prefix of shared records.
-pub struct ReadyBatch {
-    /// The header.
+pub(crate) struct ReadyBatch {
     pub header: [u8; BATCH_OVERHEAD],
     /// The shared bytes, of which the batch contains the first `records_bytes`.
     pub records: Arc<[u8]>,
-    /// The size of the batch's records in bytes.
     pub records_bytes: usize,
 }
 
@@ -95,18 +93,9 @@ impl ReadyBatch {
 }
 
 impl ProducerSequencer {
-    /// A producer that is not idempotent.
-    pub fn plain() -> ProducerSequencer {
-        ProducerSequencer {
-            identity: None,
-            sequences: Vec::new(),
-            records_keyed: 0,
-        }
-    }
-
     /// An idempotent producer with sequence number 0 in each partition.
-    pub fn idempotent(producer_id: i64, epoch: i16, partitions: usize) -> ProducerSequencer {
-        ProducerSequencer {
+    pub fn idempotent(producer_id: i64, epoch: i16, partitions: usize) -> Self {
+        Self {
             identity: Some((producer_id, epoch)),
             sequences: vec![0; partitions],
             records_keyed: 0,
@@ -126,7 +115,7 @@ impl ProducerSequencer {
 
 impl BatchTemplate {
     /// Builds the records of the largest batch.
-    pub fn new(shape: RecordShape) -> BatchTemplate {
+    pub fn new(shape: RecordShape) -> Self {
         let mut noise = PayloadRng::new(shape.seed);
         let mut values = Vec::new();
         let mut ends = vec![0];
@@ -146,7 +135,7 @@ impl BatchTemplate {
         }
         let sizes = (0..values.len()).map(|_| OnceLock::new()).collect();
         let plain = build(&values, shape.keys, Compression::None)[BATCH_OVERHEAD..].into();
-        BatchTemplate {
+        Self {
             shape,
             values,
             ends,
@@ -162,16 +151,8 @@ impl BatchTemplate {
 
     /// The maximum size of a record in a batch, before compression.
     pub fn record_bytes_max(&self) -> usize {
-        self.ends
-            .windows(2)
-            .map(|pair| pair[1] - pair[0])
-            .max()
-            .unwrap_or(0)
-    }
-
-    /// The properties of the records.
-    pub fn shape(&self) -> &RecordShape {
-        &self.shape
+        let sizes = self.ends.windows(2).map(|pair| pair[1] - pair[0]);
+        sizes.max().unwrap_or(0)
     }
 
     /// The CRC-32C of the first `records` records, for checksums.
@@ -180,7 +161,7 @@ impl BatchTemplate {
     }
 
     /// A batch for a partition, with the current time as the timestamp.
-    pub fn batch(
+    pub(crate) fn batch(
         &self,
         records: u32,
         sender: &mut ProducerSequencer,
@@ -198,17 +179,16 @@ impl BatchTemplate {
             None => crc32c_append(crc32c(covered), &sized.records[..sized.records_bytes]),
         };
         header[CRC_AT..][..4].copy_from_slice(&crc.to_be_bytes());
-        let records = sized.records.clone();
         ReadyBatch {
             header,
-            records,
+            records: sized.records.clone(),
             records_bytes: sized.records_bytes,
         }
     }
 
     /// A batch whose values begin with a time, for end-to-end latencies. `stamp` returns the time
     /// of each record, which is written as eight big-endian bytes.
-    pub fn stamped_batch(
+    pub(crate) fn stamped_batch(
         &self,
         records: u32,
         sender: &mut ProducerSequencer,
@@ -269,19 +249,13 @@ impl BatchTemplate {
     }
 
     fn size(&self, records: usize) -> BatchSizing {
-        let batch = build(
-            &self.values[..records],
-            self.shape.keys,
-            self.shape.compression,
-        );
+        let shape = &self.shape;
+        let batch = build(&self.values[..records], shape.keys, shape.compression);
         let (header, payload) = batch.split_at(BATCH_OVERHEAD);
-        let shared = match self.shape.compression {
+        let shared = match shape.compression {
             Compression::None => {
-                assert_eq!(
-                    payload,
-                    &self.plain[..self.ends[records]],
-                    "batches share a prefix"
-                );
+                let prefix = &self.plain[..self.ends[records]];
+                assert_eq!(payload, prefix, "batches share a prefix");
                 self.plain.clone()
             }
             _ => payload.into(),
@@ -324,9 +298,7 @@ fn varint_bytes(length: usize) -> usize {
 
 /// Writes the time and producer fields of a header.
 fn patch(header: &mut [u8; BATCH_OVERHEAD], (id, epoch, sequence): (i64, i16, i32)) {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
     let millis = (now.as_millis() as i64).to_be_bytes();
     header[BASE_TIMESTAMP_AT..][..8].copy_from_slice(&millis);
     header[MAX_TIMESTAMP_AT..][..8].copy_from_slice(&millis);
@@ -390,7 +362,7 @@ mod tests {
         for compression in Compression::ALL {
             let template = template(100, compression);
             for records in [1, 2, template.records_max()] {
-                let bytes = whole(&template.batch(records, &mut ProducerSequencer::plain(), 0));
+                let bytes = whole(&template.batch(records, &mut ProducerSequencer::default(), 0));
                 let view = BatchView::first_of(&bytes).expect("a batch");
                 view.validate_relaxed().expect("valid");
                 assert_eq!(view.compression(), Ok(compression));
@@ -403,7 +375,7 @@ mod tests {
     fn values_begin_with_timestamps() {
         let template = template(100, Compression::None);
         let stamp = |record| Nanos(1_000_000 + record);
-        let batch = template.stamped_batch(70, &mut ProducerSequencer::plain(), 0, stamp);
+        let batch = template.stamped_batch(70, &mut ProducerSequencer::default(), 0, stamp);
         let bytes = whole(&batch);
         let view = BatchView::first_of(&bytes).expect("a batch");
         view.validate_relaxed().expect("valid");
@@ -420,9 +392,9 @@ mod tests {
             let template = BatchTemplate::new(RecordShape {
                 record_bytes,
                 keys: 50,
-                ..*template(record_bytes, Compression::None).shape()
+                ..template(record_bytes, Compression::None).shape
             });
-            let mut sender = ProducerSequencer::plain();
+            let mut sender = ProducerSequencer::default();
             let mut seen = std::collections::HashMap::new();
             for _ in 0..25 {
                 let bytes = whole(&template.batch(8, &mut sender, 0));

@@ -37,6 +37,16 @@ impl Nanos {
         Nanos(self.0.saturating_add(span.0))
     }
 
+    /// The duration in milliseconds.
+    pub fn millis(self) -> f64 {
+        self.0 as f64 / 1e6
+    }
+
+    /// The duration from this time until now.
+    pub fn elapsed(self) -> Nanos {
+        Nanos::now().since(self)
+    }
+
     /// Sleeps for this duration; the measuring process has nothing else to do.
     pub fn pause(self) {
         std::thread::sleep(std::time::Duration::from_nanos(self.0));

@@ -6,6 +6,7 @@ mod topics;
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use protocol::api::ApiKey;
@@ -17,11 +18,11 @@ use protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
-use protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
+use protocol::wire::{EncodeError, Encoder};
 
-use crate::BenchError;
 use crate::clock::Nanos;
-use crate::frames;
+use crate::frames::{self, DecodeFn, VersionedApi};
+use crate::{BenchError, IoContext, Result};
 pub use leaders::{LeaderAndIsrView, LiveBrokersView, PartitionName};
 pub use topics::BenchTopicSpec;
 
@@ -65,30 +66,24 @@ pub enum BenchOffsetSpec {
 impl BenchTopic {
     /// The leaders with their partitions.
     pub fn by_leader(&self) -> Vec<(SocketAddr, Vec<usize>)> {
-        let mut partitions_by_leader: Vec<(SocketAddr, Vec<usize>)> = Vec::new();
+        let mut groups: Vec<(SocketAddr, Vec<usize>)> = Vec::new();
         for (partition, &leader) in self.leaders.iter().enumerate() {
-            match partitions_by_leader
-                .iter_mut()
-                .find(|(address, _)| *address == leader)
-            {
+            match groups.iter_mut().find(|(address, _)| *address == leader) {
                 Some((_, partitions)) => partitions.push(partition),
-                None => partitions_by_leader.push((leader, vec![partition])),
+                None => groups.push((leader, vec![partition])),
             }
         }
-        partitions_by_leader
+        groups
     }
 }
 
 impl BenchAdminClient {
     /// Connects to the first reachable broker of a comma-separated list of `host:port`.
-    pub fn connect(bootstrap: &str) -> Result<BenchAdminClient, BenchError> {
+    pub fn connect(bootstrap: &str) -> Result<Self> {
         let mut last = BenchError::Unusable(format!("'{bootstrap}' names no broker"));
-        for name in bootstrap
-            .split(',')
-            .map(str::trim)
-            .filter(|name| !name.is_empty())
-        {
-            match resolve(name).and_then(BenchAdminClient::connect_to) {
+        let names = bootstrap.split(',').map(str::trim);
+        for name in names.filter(|name| !name.is_empty()) {
+            match resolve(name).and_then(Self::connect_to) {
                 Ok(cluster) => return Ok(cluster),
                 Err(error) => last = error,
             }
@@ -97,17 +92,15 @@ impl BenchAdminClient {
     }
 
     /// Connects to a broker and requests its API versions.
-    pub fn connect_to(address: SocketAddr) -> Result<BenchAdminClient, BenchError> {
+    pub fn connect_to(address: SocketAddr) -> Result<Self> {
         let connecting = || format!("connecting to {address}");
         let stream = TcpStream::connect_timeout(&address, RESPONSE_TIMEOUT);
-        let stream = stream.map_err(BenchError::io(connecting()))?;
-        stream
-            .set_nodelay(true)
-            .map_err(BenchError::io(connecting()))?;
+        let stream = stream.context(connecting())?;
+        stream.set_nodelay(true).context(connecting())?;
         stream
             .set_read_timeout(Some(RESPONSE_TIMEOUT))
-            .map_err(BenchError::io(connecting()))?;
-        let mut cluster = BenchAdminClient {
+            .context(connecting())?;
+        let mut cluster = Self {
             stream,
             address,
             versions: Vec::new(),
@@ -118,46 +111,42 @@ impl BenchAdminClient {
     }
 
     /// Checks that a broker responds to ApiVersions.
-    pub fn ping(address: SocketAddr) -> Result<(), BenchError> {
-        BenchAdminClient::connect_to(address).map(drop)
+    pub fn ping(address: SocketAddr) -> Result<()> {
+        Self::connect_to(address).map(drop)
     }
 
-    /// The highest version of an API that the broker supports, up to `newest`.
-    pub fn version_of(&self, key: ApiKey, oldest: i16, newest: i16) -> Result<i16, BenchError> {
-        let offered = self.versions.iter().find(|api| api.api_key == key.code());
-        let agreed = offered.map(|api| api.max_version.min(newest));
-        match agreed.filter(|&version| version >= oldest) {
-            Some(version) if offered.is_some_and(|api| api.min_version <= version) => Ok(version),
-            _ => Err(BenchError::Unusable(format!(
-                "{} offers no version of {key:?} between {oldest} and {newest}",
-                self.address
-            ))),
+    /// The highest of these versions of an API that the broker supports.
+    pub(crate) fn negotiate(
+        &self,
+        key: ApiKey,
+        versions: RangeInclusive<i16>,
+    ) -> Result<VersionedApi> {
+        let (oldest, newest) = versions.into_inner();
+        if let Some(offered) = self.versions.iter().find(|api| api.api_key == key.code()) {
+            let version = offered.max_version.min(newest);
+            if version >= oldest.max(offered.min_version) {
+                return Ok(VersionedApi::new(key, version));
+            }
         }
+        Err(BenchError::Unusable(format!(
+            "{} offers no version of {key:?} between {oldest} and {newest}",
+            self.address
+        )))
     }
 
     /// Waits until all partitions of a topic have leaders, and returns the topic.
-    pub fn topic(&mut self, name: &str) -> Result<BenchTopic, BenchError> {
-        let begun = Nanos::now();
-        loop {
-            match self.topic_now(name) {
-                Err(BenchError::Rejected { code, .. })
-                    if is_temporary(code) && Nanos::now().since(begun) < LEADERS_WITHIN =>
-                {
-                    POLL_INTERVAL.pause();
-                }
-                other => return other,
-            }
-        }
+    pub fn topic(&mut self, name: &str) -> Result<BenchTopic> {
+        retry(Nanos::now(), || self.topic_now(name))
     }
 
-    fn topic_now(&mut self, name: &str) -> Result<BenchTopic, BenchError> {
-        let version = self.version_of(ApiKey::Metadata, 1, 12)?;
+    fn topic_now(&mut self, name: &str) -> Result<BenchTopic> {
+        let api = self.negotiate(ApiKey::Metadata, 1..=12)?;
         let request = MetadataRequest {
             topics: Some(vec![MetadataRequestTopic {
                 name: Some(name.into()),
                 ..MetadataRequestTopic::default()
             }]),
-            allow_auto_topic_creation: version < 4,
+            allow_auto_topic_creation: api.version < 4,
             ..MetadataRequest::default()
         };
         let response = self.metadata(&request)?;
@@ -171,23 +160,15 @@ impl BenchAdminClient {
         let mut leaders = vec![None; topic.partitions.len()];
         for partition in &topic.partitions {
             BenchError::rejected(doing, partition.error_code)?;
-            let leads = |broker: &&_| broker_id(broker) == partition.leader_id;
-            let no_leader = ErrorCode::LeaderNotAvailable.code();
-            let Some(leader) = response.brokers.iter().find(leads) else {
-                return Err(BenchError::Rejected {
-                    doing: doing(),
-                    code: no_leader,
-                });
+            let mut brokers = response.brokers.iter();
+            let Some(leader) = brokers.find(|it| it.node_id == partition.leader_id) else {
+                let (doing, code) = (doing(), ErrorCode::LeaderNotAvailable.code());
+                return Err(BenchError::Rejected { doing, code });
             };
             let address = resolve(&format!("{}:{}", leader.host, leader.port))?;
-            match leaders.get_mut(partition.partition_index as usize) {
-                Some(place) => *place = Some(address),
-                None => {
-                    return Err(BenchError::Broken(format!(
-                        "{name} has a hole in its partitions"
-                    )));
-                }
-            }
+            let hole = || BenchError::Broken(format!("{name} has a hole in its partitions"));
+            let place = leaders.get_mut(partition.partition_index as usize);
+            *place.ok_or_else(hole)? = Some(address);
         }
         let leaders = leaders.into_iter().collect::<Option<Vec<SocketAddr>>>();
         let leaders = leaders
@@ -200,22 +181,14 @@ impl BenchAdminClient {
     }
 
     /// The offsets of all partitions of a topic; waits until all leaders respond.
-    pub fn offsets(topic: &BenchTopic, end: BenchOffsetSpec) -> Result<Vec<i64>, BenchError> {
+    pub fn offsets(topic: &BenchTopic, end: BenchOffsetSpec) -> Result<Vec<i64>> {
         let begun = Nanos::now();
         let mut offsets = vec![-1; topic.leaders.len()];
         for (leader, partitions) in topic.by_leader() {
-            let mut leader = BenchAdminClient::connect_to(leader)?;
-            loop {
-                match leader.offsets_now(topic, &partitions, end, &mut offsets) {
-                    Ok(()) => break,
-                    Err(BenchError::Rejected { code, .. })
-                        if is_temporary(code) && Nanos::now().since(begun) < LEADERS_WITHIN =>
-                    {
-                        POLL_INTERVAL.pause();
-                    }
-                    Err(error) => return Err(error),
-                }
-            }
+            let mut leader = Self::connect_to(leader)?;
+            retry(begun, || {
+                leader.offsets_now(topic, &partitions, end, &mut offsets)
+            })?;
         }
         Ok(offsets)
     }
@@ -226,7 +199,7 @@ impl BenchAdminClient {
         partitions: &[usize],
         end: BenchOffsetSpec,
         offsets: &mut [i64],
-    ) -> Result<(), BenchError> {
+    ) -> Result<()> {
         let timestamp = match end {
             BenchOffsetSpec::Earliest => -2,
             BenchOffsetSpec::Latest => -1,
@@ -244,68 +217,44 @@ impl BenchAdminClient {
             }],
             ..ListOffsetsRequest::default()
         };
-        let version = self.version_of(ApiKey::ListOffsets, 1, 9)?;
-        let frame = self.send_request(ApiKey::ListOffsets, version, |out| {
-            request.encode(out, version)
-        })?;
-        let response = self.read(&frame, ApiKey::ListOffsets, version, |decoder| {
-            ListOffsetsResponse::decode(decoder, version)
-        })?;
+        let api = self.negotiate(ApiKey::ListOffsets, 1..=9)?;
+        let frame = self.send(api, |out| request.encode(out, api.version))?;
+        let response = frame.decode(ListOffsetsResponse::decode)?;
         for result in response.topics.iter().flat_map(|topic| &topic.partitions) {
             let index = result.partition_index;
             let doing = || format!("asking for the offsets of {}-{index}", topic.name);
             BenchError::rejected(doing, result.error_code)?;
-            match offsets.get_mut(index as usize) {
-                Some(offset) => *offset = result.offset,
-                None => {
-                    return Err(BenchError::Broken(format!(
-                        "an answer for partition {index}"
-                    )));
-                }
-            }
+            let unknown = || BenchError::Broken(format!("an answer for partition {index}"));
+            *offsets.get_mut(index as usize).ok_or_else(unknown)? = result.offset;
         }
         Ok(())
     }
 
     /// Allocates a producer id and returns it with its epoch.
-    pub fn producer_id(&mut self) -> Result<(i64, i16), BenchError> {
+    pub fn producer_id(&mut self) -> Result<(i64, i16)> {
         let request = InitProducerIdRequest {
             transactional_id: None,
             transaction_timeout_ms: 60_000,
             ..Default::default()
         };
-        let version = self.version_of(ApiKey::InitProducerId, 0, 4)?;
-        let begun = Nanos::now();
-        loop {
-            let frame = self.send_request(ApiKey::InitProducerId, version, |out| {
-                request.encode(out, version)
-            })?;
-            let response = self.read(&frame, ApiKey::InitProducerId, version, |decoder| {
-                InitProducerIdResponse::decode(decoder, version)
-            })?;
-            let passing = is_temporary(response.error_code);
-            if passing && Nanos::now().since(begun) < LEADERS_WITHIN {
-                POLL_INTERVAL.pause();
-                continue;
-            }
-            BenchError::rejected(
-                || "asking for a producer id".to_owned(),
-                response.error_code,
-            )?;
-            return Ok((response.producer_id, response.producer_epoch));
-        }
+        let api = self.negotiate(ApiKey::InitProducerId, 0..=4)?;
+        retry(Nanos::now(), || {
+            let frame = self.send(api, |out| request.encode(out, api.version))?;
+            let response = frame.decode(InitProducerIdResponse::decode)?;
+            let doing = || "asking for a producer id".to_owned();
+            BenchError::rejected(doing, response.error_code)?;
+            Ok((response.producer_id, response.producer_epoch))
+        })
     }
 
-    fn api_versions(&mut self) -> Result<Vec<ApiVersion>, BenchError> {
+    fn api_versions(&mut self) -> Result<Vec<ApiVersion>> {
         let request = ApiVersionsRequest {
             client_software_name: frames::CLIENT_ID.into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),
         };
-        let (key, version) = (ApiKey::ApiVersions, API_VERSIONS_VERSION);
-        let frame = self.send_request(key, version, |out| request.encode(out, version))?;
-        let response = self.read(&frame, key, version, |decoder| {
-            ApiVersionsResponse::decode(decoder, version)
-        })?;
+        let api = VersionedApi::new(ApiKey::ApiVersions, API_VERSIONS_VERSION);
+        let frame = self.send(api, |out| request.encode(out, api.version))?;
+        let response = frame.decode(ApiVersionsResponse::decode)?;
         BenchError::rejected(
             || "asking for the API versions".to_owned(),
             response.error_code,
@@ -314,47 +263,58 @@ impl BenchAdminClient {
     }
 
     /// Sends a request and waits for its response.
-    fn send_request(
+    fn send(
         &mut self,
-        key: ApiKey,
-        version: i16,
+        api: VersionedApi,
         body: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>,
-    ) -> Result<Vec<u8>, BenchError> {
+    ) -> Result<ResponseFrame> {
         self.correlation += 1;
-        let request = frames::write_request(key, version, self.correlation, body)?;
-        let doing = || format!("asking {} for {key:?}", self.address);
-        (&self.stream)
-            .write_all(&request.bytes)
-            .map_err(BenchError::io(doing()))?;
+        let (address, correlation) = (self.address, self.correlation);
+        let request = api.write_request(correlation, body)?;
+        let doing = || format!("asking {address} for {:?}", api.key);
+        let mut stream = &self.stream;
+        stream.write_all(&request.bytes).context(doing())?;
         let mut length = [0; 4];
-        (&self.stream)
-            .read_exact(&mut length)
-            .map_err(BenchError::io(doing()))?;
-        let mut frame = Vec::new();
+        stream.read_exact(&mut length).context(doing())?;
+        let mut bytes = Vec::new();
         let length = u64::from(u32::from_be_bytes(length));
-        let read = (&self.stream).take(length).read_to_end(&mut frame);
-        if read.map_err(BenchError::io(doing()))? as u64 != length {
-            return Err(BenchError::Broken(format!(
-                "{} closed the connection",
-                self.address
-            )));
+        let read = stream.take(length).read_to_end(&mut bytes);
+        if read.context(doing())? as u64 != length {
+            return Err(BenchError::closed(address));
         }
-        Ok(frame)
-    }
-
-    fn read<'a, T>(
-        &self,
-        frame: &'a [u8],
-        key: ApiKey,
-        version: i16,
-        body: impl FnOnce(&mut Decoder<'a>) -> Result<T, DecodeError>,
-    ) -> Result<T, BenchError> {
-        frames::read_response(frame, key, version, self.correlation, body)
+        Ok(ResponseFrame {
+            bytes,
+            api,
+            correlation,
+        })
     }
 }
 
-fn broker_id(broker: &protocol::messages::metadata::MetadataResponseBroker<'_>) -> i32 {
-    broker.node_id
+/// A response that is not decoded yet; the decoded message borrows from it.
+struct ResponseFrame {
+    bytes: Vec<u8>,
+    api: VersionedApi,
+    correlation: i32,
+}
+
+impl ResponseFrame {
+    fn decode<'a, T>(&'a self, body: DecodeFn<'a, T>) -> Result<T> {
+        self.api.read_response(&self.bytes, self.correlation, body)
+    }
+}
+
+/// Repeats a request while it fails with a temporary error, until `LEADERS_WITHIN` after `begun`.
+fn retry<T>(begun: Nanos, mut request: impl FnMut() -> Result<T>) -> Result<T> {
+    loop {
+        match request() {
+            Err(BenchError::Rejected { code, .. })
+                if is_temporary(code) && begun.elapsed() < LEADERS_WITHIN =>
+            {
+                POLL_INTERVAL.pause()
+            }
+            other => return other,
+        }
+    }
 }
 
 /// Temporary errors, while a topic is new or a broker is starting.
@@ -371,16 +331,11 @@ fn is_temporary(code: i16) -> bool {
     )
 }
 
-fn resolve(name: &str) -> Result<SocketAddr, BenchError> {
-    let doing = || format!("resolving {name}");
-    let mut addresses: Vec<SocketAddr> = name
+fn resolve(name: &str) -> Result<SocketAddr> {
+    let addresses = name
         .to_socket_addrs()
-        .map_err(BenchError::io(doing()))?
-        .collect();
+        .context(format!("resolving {name}"))?;
     // Brokers that advertise "localhost" usually listen on 127.0.0.1.
-    addresses.sort_by_key(SocketAddr::is_ipv6);
-    addresses
-        .first()
-        .copied()
-        .ok_or_else(|| BenchError::Unusable(format!("{name} has no address")))
+    let first = addresses.min_by_key(SocketAddr::is_ipv6);
+    first.ok_or_else(|| BenchError::Unusable(format!("{name} has no address")))
 }

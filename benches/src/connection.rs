@@ -13,25 +13,21 @@ use std::time::Duration;
 const PIECES_PER_WRITE_MAX: usize = 64;
 /// The minimum size of a read.
 const RECEIVE_BYTES: usize = 64 * 1024;
-/// The maximum size of a frame.
 const FRAME_BYTES_MAX: usize = 256 * 1024 * 1024;
-/// The timeout for connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Bytes in a connection's send queue.
 pub enum BenchSendChunk {
-    /// Bytes for one request.
     Owned(Vec<u8>),
     /// A range of bytes that several requests share.
     Shared(Arc<[u8]>, Range<usize>),
 }
 
 impl BenchSendChunk {
-    /// The bytes.
     pub fn bytes(&self) -> &[u8] {
         match self {
-            BenchSendChunk::Owned(bytes) => bytes,
-            BenchSendChunk::Shared(bytes, range) => &bytes[range.clone()],
+            Self::Owned(bytes) => bytes,
+            Self::Shared(bytes, range) => &bytes[range.clone()],
         }
     }
 }
@@ -39,7 +35,6 @@ impl BenchSendChunk {
 /// Whether all queued bytes were sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SocketFlushStatus {
-    /// All were sent.
     All,
     /// The send buffer of the socket is full.
     Partly,
@@ -48,11 +43,9 @@ pub enum SocketFlushStatus {
 /// The result of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SocketReadStatus {
-    /// Bytes were received.
     Some,
     /// No bytes are available.
     Nothing,
-    /// The peer has closed the connection.
     Closed,
 }
 
@@ -66,16 +59,14 @@ pub struct BenchConnection {
 }
 
 impl BenchConnection {
-    /// Opens a non-blocking connection.
-    pub fn open(address: SocketAddr) -> io::Result<BenchConnection> {
+    pub fn open(address: SocketAddr) -> io::Result<Self> {
         Self::over(TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?)
     }
 
-    /// Uses an existing connection.
-    pub fn over(stream: TcpStream) -> io::Result<BenchConnection> {
+    pub fn over(stream: TcpStream) -> io::Result<Self> {
         stream.set_nodelay(true)?;
         stream.set_nonblocking(true)?;
-        Ok(BenchConnection {
+        Ok(Self {
             stream,
             unsent: VecDeque::new(),
             unsent_at: 0,
@@ -133,6 +124,12 @@ impl BenchConnection {
         }
     }
 
+    /// Reads once, and returns whether the peer is still connected.
+    pub fn receive_unless_closed(&mut self) -> bool {
+        self.receive()
+            .is_ok_and(|read| read != SocketReadStatus::Closed)
+    }
+
     /// The next complete frame without its length, if there is one.
     pub fn next_frame(&mut self) -> io::Result<Option<&[u8]>> {
         let Some(length) = self.frame_length()? else {
@@ -144,11 +141,6 @@ impl BenchConnection {
         }
         self.inbox_used.start = start + length;
         Ok(Some(&self.inbox[start..start + length]))
-    }
-
-    /// The socket, for system calls that bypass the queue.
-    pub fn socket(&self) -> BorrowedFd<'_> {
-        self.stream.as_fd()
     }
 
     /// The length of the next frame, if it was received.
@@ -170,11 +162,8 @@ impl BenchConnection {
         if self.inbox_used.is_empty() {
             self.inbox_used = 0..0;
         }
-        let frame = self
-            .frame_length()
-            .ok()
-            .flatten()
-            .map_or(0, |length| length + 4);
+        let length = self.frame_length().unwrap_or(None);
+        let frame = length.map_or(0, |length| length + 4);
         let wanted = frame.max(self.inbox_used.len() + 1);
         if self.inbox.len() - self.inbox_used.start >= wanted {
             return;

@@ -3,11 +3,11 @@
 //! `load` contains the connections of one thread, `request` encodes Fetch requests and reads their
 //! batches, and `tail` reads a topic while records are produced to it.
 
-pub mod load;
+mod load;
 mod options;
 mod report;
-pub mod request;
-pub mod tail;
+mod request;
+pub(crate) mod tail;
 
 use std::sync::atomic::AtomicU64;
 use std::thread;
@@ -17,38 +17,33 @@ use protocol::api::ApiKey;
 pub use options::ConsumeBenchOptions;
 pub use report::ConsumeReport;
 
-use crate::BenchError;
 use crate::clock::Nanos;
-use crate::cluster::{BenchAdminClient, BenchOffsetSpec, BenchTopic};
+use crate::cluster::{BenchAdminClient, BenchOffsetSpec};
 use crate::measurement_window::MeasurementWindow;
+use crate::{BenchError, Result};
 use load::{ConsumeRunContext, ConsumeThreadStats, ConsumerThread};
-use request::{ConsumerFetchSession, ConsumerPosition, CrcCheckMode, FetchRequestFormat};
+use request::{ConsumerFetchSession, ConsumerPosition, FetchRequestFormat};
 
 /// Runs `bench consume`.
-pub fn run(options: ConsumeBenchOptions) -> Result<ConsumeReport, BenchError> {
+pub fn run(options: ConsumeBenchOptions) -> Result<ConsumeReport> {
     options.check()?;
     let mut cluster = BenchAdminClient::connect(&options.bootstrap_server)?;
     let topic = cluster.topic(&options.topic)?;
-    let version = cluster.version_of(ApiKey::Fetch, 4, 17)?;
+    let mut api = cluster.negotiate(ApiKey::Fetch, 4..=17)?;
+    // Requests contain topic ids from version 13 on, but not all brokers have ids.
+    if topic.id.is_zero() {
+        api.version = api.version.min(12);
+    }
     let from = BenchAdminClient::offsets(&topic, BenchOffsetSpec::Earliest)?;
     let to = BenchAdminClient::offsets(&topic, BenchOffsetSpec::Latest)?;
     let wire = FetchRequestFormat {
-        // Requests contain topic ids from version 13 on, but not all brokers have ids.
-        version: if topic.id.is_zero() {
-            version.min(12)
-        } else {
-            version
-        },
+        api,
         topic,
         max_bytes: options.max_bytes,
         partition_max_bytes: options.partition_max_bytes,
         max_wait_ms: options.max_wait_ms,
         min_bytes: options.min_bytes,
-        crc: if options.check_crc {
-            CrcCheckMode::Check
-        } else {
-            CrcCheckMode::Ignore
-        },
+        check_crc: options.check_crc,
     };
     let window = MeasurementWindow::new(Nanos::now(), options.broker_pid.clone());
     let mut total = ConsumeThreadStats::default();
@@ -74,7 +69,7 @@ fn pass(
     window: &MeasurementWindow,
     from: &[i64],
     to: &[i64],
-) -> Result<ConsumeThreadStats, BenchError> {
+) -> Result<ConsumeThreadStats> {
     let so_far = AtomicU64::new(0);
     let enough = AtomicU64::new(options.records.unwrap_or(u64::MAX));
     let timeout = Nanos::from_seconds(options.timeout);
@@ -85,7 +80,7 @@ fn pass(
         enough: &enough,
         so_far: &so_far,
     };
-    let loads = loads(options, &plan, &wire.topic, from, to)?;
+    let loads = loads(options, &plan, from, to)?;
     window.is_open(Nanos::now());
     thread::scope(|scope| {
         let threads: Vec<_> = loads
@@ -103,34 +98,26 @@ fn pass(
 fn loads<'a>(
     options: &ConsumeBenchOptions,
     plan: &'a ConsumeRunContext<'a>,
-    topic: &BenchTopic,
     from: &[i64],
     to: &[i64],
-) -> Result<Vec<ConsumerThread<'a>>, BenchError> {
+) -> Result<Vec<ConsumerThread<'a>>> {
     let consumers = options.connections;
     let threads = options.threads.min(consumers);
     let mut loads: Vec<ConsumerThread> = (0..threads)
         .map(|_| ConsumerThread::new(plan))
-        .collect::<Result<_, BenchError>>()?;
+        .collect::<Result<_>>()?;
     for consumer in 0..consumers {
-        for (leader, partitions) in topic.by_leader() {
+        for (leader, partitions) in plan.wire.topic.by_leader() {
             let own = partitions
                 .into_iter()
-                .filter(|partition| partition % consumers == consumer);
+                .filter(|it| it % consumers == consumer);
             let cursor = |partition: usize| ConsumerPosition {
                 partition,
                 next: from[partition],
                 end: to[partition],
             };
             let cursors: Vec<ConsumerPosition> = own.map(cursor).collect();
-            let session = match options.fetch_session {
-                true => ConsumerFetchSession::Open {
-                    id: 0,
-                    epoch: 0,
-                    known: Vec::new(),
-                },
-                false => ConsumerFetchSession::None,
-            };
+            let session = options.fetch_session.then(ConsumerFetchSession::default);
             if !cursors.is_empty() {
                 loads[consumer % threads].add(leader, cursors, session)?;
             }

@@ -1,9 +1,15 @@
 //! Errors of the benchmark. Nothing is retried, because a retry would invalidate the results.
 
 use std::io;
+use std::net::SocketAddr;
 
 use protocol::error::ErrorCode;
 use protocol::wire::{DecodeError, EncodeError};
+
+use crate::clock::Nanos;
+
+/// The result of a step of a benchmark.
+pub type Result<T, E = BenchError> = std::result::Result<T, E>;
 
 /// The reason why a run failed.
 #[derive(Debug, thiserror::Error)]
@@ -57,21 +63,42 @@ pub enum BenchError {
 }
 
 impl BenchError {
-    /// Wraps an error of the operating system with the operation.
-    pub fn io(doing: impl Into<String>) -> impl FnOnce(io::Error) -> BenchError {
-        let doing = doing.into();
-        move |source| BenchError::Io { doing, source }
+    /// The error of an operation that did not complete within `timeout`.
+    pub fn timed_out(doing: impl Into<String>, timeout: Nanos) -> Self {
+        let (doing, seconds) = (doing.into(), timeout.seconds());
+        Self::TimedOut { doing, seconds }
+    }
+
+    pub(crate) fn closed(broker: SocketAddr) -> Self {
+        Self::Broken(format!("{broker} closed the connection"))
+    }
+
+    pub(crate) fn io(doing: String, source: io::Error) -> Self {
+        Self::Io { doing, source }
     }
 
     /// Returns an error if the code is not 0.
-    pub fn rejected(doing: impl FnOnce() -> String, code: i16) -> Result<(), BenchError> {
+    pub fn rejected(doing: impl FnOnce() -> String, code: i16) -> Result<()> {
         match code {
             0 => Ok(()),
-            code => Err(BenchError::Rejected {
+            code => Err(Self::Rejected {
                 doing: doing(),
                 code,
             }),
         }
+    }
+}
+
+/// Adds the operation to an error of the operating system.
+pub trait IoContext<T> {
+    /// `doing` begins the message, such as "creating /tmp/data".
+    fn context(self, doing: impl Into<String>) -> Result<T>;
+}
+
+impl<T, E: Into<io::Error>> IoContext<T> for Result<T, E> {
+    fn context(self, doing: impl Into<String>) -> Result<T> {
+        let doing = doing.into();
+        self.map_err(|source| BenchError::io(doing, source.into()))
     }
 }
 

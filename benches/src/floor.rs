@@ -10,5 +10,6 @@
 //! the cost of these functions.
 
 pub mod handshake;
+mod listener;
 pub mod receive;
 pub mod sendfile;

@@ -4,60 +4,84 @@ use protocol::api::ApiKey;
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::wire::{DecodeError, Decoder, EncodeError, EncodedFrame, Encoder};
 
-use crate::BenchError;
+use crate::{BenchError, Result};
 
-/// The client id of the load generator.
 pub const CLIENT_ID: &str = "chiplog-bench";
 
-/// Encodes a request as a frame: its length, its header, and the output of `body`.
-pub fn write_request(
-    key: ApiKey,
-    version: i16,
-    correlation: i32,
-    body: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>,
-) -> Result<EncodedFrame, BenchError> {
-    let doing = || format!("writing {key:?} v{version}");
-    let wrap = |source| BenchError::Encode {
-        doing: doing(),
-        source,
-    };
-    let mut encoder = Encoder::with_capacity(256);
+/// The `decode` function of a message, which takes its version.
+pub type DecodeFn<'a, T> = fn(&mut Decoder<'a>, i16) -> Result<T, DecodeError>;
+
+/// An API in the version that a request and its response use.
+#[derive(Clone, Copy)]
+pub struct VersionedApi {
+    pub key: ApiKey,
+    pub version: i16,
+}
+
+impl VersionedApi {
+    pub fn new(key: ApiKey, version: i16) -> Self {
+        Self { key, version }
+    }
+
+    /// Encodes a request as a frame: its length, its header, and the output of `body`.
+    pub fn write_request(
+        self,
+        correlation: i32,
+        body: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>,
+    ) -> Result<EncodedFrame> {
+        let Self { key, version } = self;
+        let header = RequestHeader {
+            request_api_key: key.code(),
+            request_api_version: version,
+            correlation_id: correlation,
+            client_id: Some(CLIENT_ID.into()),
+        };
+        let frame = with_length(256, |out| {
+            header.encode(out, key.spec().request_header_version(version))?;
+            body(out)
+        });
+        frame.map_err(|source| BenchError::Encode {
+            doing: format!("writing {key:?} v{version}"),
+            source,
+        })
+    }
+
+    /// Decodes a response, which must have the correlation id `correlation`.
+    pub fn read_response<'a, T>(
+        self,
+        frame: &'a [u8],
+        correlation: i32,
+        body: impl FnOnce(&mut Decoder<'a>, i16) -> Result<T, DecodeError>,
+    ) -> Result<T> {
+        let Self { key, version } = self;
+        let wrap = |source| self.decode_error(source);
+        let mut decoder = Decoder::new(frame);
+        let header_version = key.spec().response_header_version(version);
+        let header = ResponseHeader::decode(&mut decoder, header_version).map_err(wrap)?;
+        if header.correlation_id != correlation {
+            return Err(BenchError::Broken(format!(
+                "a {key:?} answer has correlation id {}, and {correlation} was next",
+                header.correlation_id
+            )));
+        }
+        body(&mut decoder, version).map_err(wrap)
+    }
+
+    pub fn decode_error(self, source: DecodeError) -> BenchError {
+        let doing = format!("reading {:?} v{}", self.key, self.version);
+        BenchError::Decode { doing, source }
+    }
+}
+
+/// The output of `content` after its length, in a buffer that begins with `capacity` bytes.
+pub fn with_length(
+    capacity: usize,
+    content: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>,
+) -> Result<EncodedFrame, EncodeError> {
+    let mut encoder = Encoder::with_capacity(capacity);
     encoder.i32(0);
-    let header = RequestHeader {
-        request_api_key: key.code(),
-        request_api_version: version,
-        correlation_id: correlation,
-        client_id: Some(CLIENT_ID.into()),
-    };
-    header
-        .encode(&mut encoder, key.spec().request_header_version(version))
-        .map_err(wrap)?;
-    body(&mut encoder).map_err(wrap)?;
+    content(&mut encoder)?;
     let length = encoder.wire_len() - 4;
     encoder.patch_i32(0, length as i32);
     Ok(encoder.finish())
-}
-
-/// Decodes a response, which must have the correlation id `correlation`.
-pub fn read_response<'a, T>(
-    frame: &'a [u8],
-    key: ApiKey,
-    version: i16,
-    correlation: i32,
-    body: impl FnOnce(&mut Decoder<'a>) -> Result<T, DecodeError>,
-) -> Result<T, BenchError> {
-    let wrap = |source| BenchError::Decode {
-        doing: format!("reading {key:?} v{version}"),
-        source,
-    };
-    let mut decoder = Decoder::new(frame);
-    let header_version = key.spec().response_header_version(version);
-    let header = ResponseHeader::decode(&mut decoder, header_version).map_err(wrap)?;
-    if header.correlation_id != correlation {
-        return Err(BenchError::Broken(format!(
-            "a {key:?} answer has correlation id {}, and {correlation} was next",
-            header.correlation_id
-        )));
-    }
-    body(&mut decoder).map_err(wrap)
 }

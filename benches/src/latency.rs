@@ -13,38 +13,32 @@ use crate::clock::Nanos;
 /// Ten minutes, which is more than any timeout.
 const LATENCY_NS_MAX: u64 = 600_000_000_000;
 
-/// A histogram of latencies.
 #[derive(Clone)]
-pub struct LatencyHistogram(Histogram<u64>);
+pub(crate) struct LatencyHistogram(Histogram<u64>);
 
 impl Default for LatencyHistogram {
     fn default() -> Self {
         let histogram = Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3);
-        LatencyHistogram(
-            histogram.expect("bounds of the histogram are constants that are known to hold"),
-        )
+        Self(histogram.expect("the bounds are valid"))
     }
 }
 
 impl LatencyHistogram {
-    /// Adds one latency to the histogram.
     pub fn record(&mut self, latency: Nanos) {
         self.0.saturating_record(latency.0);
     }
 
-    /// Records a value `count` times.
     pub fn record_many(&mut self, latency: Nanos, count: u64) {
         self.0.saturating_record_n(latency.0, count);
     }
 
     /// Adds the histogram of another thread.
-    pub fn merge(&mut self, other: &LatencyHistogram) {
+    pub fn merge(&mut self, other: &Self) {
         self.0
             .add(&other.0)
             .expect("all histograms have the same bounds");
     }
 
-    /// Returns the percentiles.
     pub fn summary(&self) -> LatencyPercentiles {
         let at = |quantile: f64| Nanos(self.0.value_at_quantile(quantile));
         LatencyPercentiles {
@@ -89,17 +83,16 @@ pub struct LatencyPercentiles {
 
 impl fmt::Display for LatencyPercentiles {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ms = |value: Nanos| value.0 as f64 / 1e6;
         write!(
             f,
             "p50 {:.3}  p90 {:.3}  p95 {:.3}  p99 {:.3}  p99.9 {:.3}  p99.99 {:.3}  max {:.3} ms",
-            ms(self.p50_ns),
-            ms(self.p90_ns),
-            ms(self.p95_ns),
-            ms(self.p99_ns),
-            ms(self.p99_9_ns),
-            ms(self.p99_99_ns),
-            ms(self.max_ns)
+            self.p50_ns.millis(),
+            self.p90_ns.millis(),
+            self.p95_ns.millis(),
+            self.p99_ns.millis(),
+            self.p99_9_ns.millis(),
+            self.p99_99_ns.millis(),
+            self.max_ns.millis()
         )
     }
 }

@@ -5,21 +5,21 @@
 
 #![forbid(unsafe_code)]
 
-pub mod acknowledged_offsets;
+mod acknowledged_offsets;
 pub mod batch_template;
 pub mod clock;
 pub mod cluster;
-pub mod connection;
+mod connection;
 pub mod consume;
 mod error;
 pub mod floor;
 mod frames;
 pub mod latency;
-pub mod measurement_window;
-pub mod payload;
-pub mod poller;
+mod measurement_window;
+mod payload;
+mod poller;
 pub mod process_cost;
 pub mod produce;
-pub mod schedule;
+mod schedule;
 
-pub use error::BenchError;
+pub use error::{BenchError, IoContext, Result};

@@ -6,9 +6,9 @@
 use std::io;
 use std::sync::OnceLock;
 
-use crate::BenchError;
 use crate::clock::Nanos;
 use crate::process_cost::{ProcessCost, WorkCost};
+use crate::{BenchError, IoContext, Result};
 
 /// The start of the measurement, and the costs of the processes at that time.
 pub struct MeasurementWindow {
@@ -26,25 +26,21 @@ struct WindowStartSnapshot {
 
 /// The costs of the measured part.
 pub struct WindowCosts {
-    /// The duration in seconds.
     pub seconds: f64,
     /// The cost of all brokers whose process ids were given.
     pub broker: Option<WorkCost>,
-    /// The load generator's cost.
     pub generator: WorkCost,
 }
 
 impl MeasurementWindow {
-    /// Creates a window that opens at `opens_at`.
-    pub fn new(opens_at: Nanos, broker_pids: Vec<u32>) -> MeasurementWindow {
-        MeasurementWindow {
+    pub fn new(opens_at: Nanos, broker_pids: Vec<u32>) -> Self {
+        Self {
             opens_at,
             broker_pids,
             opened: OnceLock::new(),
         }
     }
 
-    /// The time at which it opens.
     pub fn opens_at(&self) -> Nanos {
         self.opens_at
     }
@@ -60,21 +56,16 @@ impl MeasurementWindow {
     }
 
     /// Ends the measurement at `until`, with the number of processed records.
-    pub fn close(
-        &self,
-        until: Nanos,
-        records: u64,
-        payload_bytes: u64,
-    ) -> Result<WindowCosts, BenchError> {
+    pub fn close(&self, until: Nanos, records: u64, payload_bytes: u64) -> Result<WindowCosts> {
         let doing = || format!("reading the cost of processes {:?}", self.broker_pids);
         if records == 0 {
             let said = "nothing was counted: the topic is empty or the run too short";
             return Err(BenchError::Unusable(said.to_owned()));
         }
-        let after = self.read(until).map_err(BenchError::io(doing()))?;
+        let after = self.read(until).context(doing())?;
         let before = match self.opened.get() {
             Some(Ok(before)) => *before,
-            Some(Err(kind)) => return Err(BenchError::io(doing())((*kind).into())),
+            Some(Err(kind)) => return Err(BenchError::io(doing(), (*kind).into())),
             None => after,
         };
         let seconds = until.since(before.at).seconds();

@@ -6,8 +6,8 @@ pub struct PayloadRng(u64);
 
 impl PayloadRng {
     /// Creates a generator; the same seed gives the same bytes.
-    pub fn new(seed: u64) -> PayloadRng {
-        PayloadRng(seed)
+    pub fn new(seed: u64) -> Self {
+        Self(seed)
     }
 
     /// Returns a value of `len` bytes, of which the fraction `random_ratio` is random and the rest

@@ -20,27 +20,22 @@ pub enum PollInterest {
     ReadWrite,
 }
 
-/// A socket that is ready.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadySocket {
-    /// The token of the socket.
     pub token: u64,
     /// Whether it can be read. This includes closed and failed connections.
     pub readable: bool,
-    /// Whether it can be written.
     pub writable: bool,
 }
 
-/// A level-triggered epoll instance.
 pub struct EpollPoller {
     epoll: OwnedFd,
 }
 
 impl EpollPoller {
-    /// Creates a poller without sockets.
-    pub fn new() -> io::Result<EpollPoller> {
+    pub fn new() -> io::Result<Self> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-        Ok(EpollPoller { epoll })
+        Ok(Self { epoll })
     }
 
     /// Adds a socket with a token that the caller chooses.
@@ -49,7 +44,6 @@ impl EpollPoller {
         Ok(epoll::add(&self.epoll, socket, data, flags(interest))?)
     }
 
-    /// Changes the events of a socket.
     pub fn change(&self, socket: impl AsFd, token: u64, interest: PollInterest) -> io::Result<()> {
         let data = epoll::EventData::new_u64(token);
         Ok(epoll::modify(&self.epoll, socket, data, flags(interest))?)

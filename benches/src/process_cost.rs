@@ -29,15 +29,15 @@ pub struct ProcessCost {
 
 impl ProcessCost {
     /// Reads the process with this id.
-    pub fn of(pid: u32) -> io::Result<ProcessCost> {
+    pub fn of(pid: u32) -> io::Result<Self> {
         Self::at(&format!("/proc/{pid}"))
     }
 
     /// The sum over these processes.
-    pub fn of_all(pids: &[u32]) -> io::Result<ProcessCost> {
-        let mut sum = ProcessCost::default();
+    pub fn of_all(pids: &[u32]) -> io::Result<Self> {
+        let mut sum = Self::default();
         for pid in pids {
-            let cost = ProcessCost::of(*pid)?;
+            let cost = Self::of(*pid)?;
             sum.cpu_seconds += cost.cpu_seconds;
             sum.rss_peak_kib += cost.rss_peak_kib;
             sum.rss_kib += cost.rss_kib;
@@ -47,16 +47,16 @@ impl ProcessCost {
     }
 
     /// Reads the calling process.
-    pub fn of_self() -> io::Result<ProcessCost> {
+    pub fn of_self() -> io::Result<Self> {
         Self::at("/proc/self")
     }
 
-    fn at(dir: &str) -> io::Result<ProcessCost> {
+    fn at(dir: &str) -> io::Result<Self> {
         let stat = fs::read_to_string(format!("{dir}/stat"))?;
         let status = fs::read_to_string(format!("{dir}/status"))?;
         let ticks = cpu_ticks(&stat).ok_or_else(|| malformed(dir, "stat"))?;
         let field = |name| status_number(&status, name).ok_or_else(|| malformed(dir, "status"));
-        Ok(ProcessCost {
+        Ok(Self {
             cpu_seconds: ticks as f64 / TICKS_PER_SECOND,
             rss_peak_kib: field("VmHWM:")?,
             rss_kib: field("VmRSS:")?,
@@ -90,9 +90,9 @@ impl WorkCost {
         seconds: f64,
         records: u64,
         payload_bytes: u64,
-    ) -> WorkCost {
+    ) -> Self {
         let cpu_seconds = after.cpu_seconds - before.cpu_seconds;
-        WorkCost {
+        Self {
             cpu_seconds,
             cpu_seconds_per_gb: cpu_seconds / (payload_bytes as f64 / 1e9),
             cpu_us_per_record: cpu_seconds * 1e6 / records as f64,
@@ -135,10 +135,8 @@ fn status_number(status: &str, name: &str) -> Option<u64> {
 }
 
 fn malformed(dir: &str, file: &str) -> io::Error {
-    io::Error::new(
-        io::ErrorKind::InvalidData,
-        format!("{dir}/{file} is not as Linux writes it"),
-    )
+    let message = format!("{dir}/{file} is not as Linux writes it");
+    io::Error::new(io::ErrorKind::InvalidData, message)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! `load` contains the connections of one thread, `feed` decides what to send and when, and
 //! `request` encodes requests. This module starts the threads and combines their results.
 
-pub mod feed;
+mod feed;
 mod load;
 mod options;
 mod report;
@@ -20,7 +20,6 @@ use protocol::batch::BATCH_OVERHEAD;
 pub use options::ProduceBenchOptions;
 pub use report::ProduceReport;
 
-use crate::BenchError;
 use crate::acknowledged_offsets::AcknowledgedOffsets;
 use crate::batch_template::{BatchTemplate, ProducerSequencer, RecordShape};
 use crate::clock::Nanos;
@@ -30,15 +29,16 @@ use crate::consume::tail;
 use crate::latency::LatencyHistogram;
 use crate::measurement_window::MeasurementWindow;
 use crate::schedule::{OpenLoopSchedule, share_of};
+use crate::{BenchError, IoContext, Result};
 use feed::{LeaderPartitions, PacedFeed, ProduceRequestLimits, RecordFeed, UnthrottledFeed};
 use load::{BenchProducer, ProduceRunContext, ProduceThreadStats, ProducerThread};
-use request::{ProduceRequestFormat, ProduceResponseFormat, SendTimeStamping};
+use request::ProduceRequestFormat;
 
 /// The time between the start of the threads and the first record.
 const START_AFTER: Nanos = Nanos(20_000_000);
 
 /// Runs `bench produce`.
-pub fn run(options: ProduceBenchOptions) -> Result<ProduceReport, BenchError> {
+pub fn run(options: ProduceBenchOptions) -> Result<ProduceReport> {
     options.check()?;
     let mut cluster = BenchAdminClient::connect(&options.bootstrap_server)?;
     let topic = find_topic(&mut cluster, &options)?;
@@ -52,33 +52,19 @@ pub fn run(options: ProduceBenchOptions) -> Result<ProduceReport, BenchError> {
     let connections = connections(&options, &topic)?;
     let begin = Nanos::now().plus(START_AFTER);
     let plan = plan(&options, wire, template, begin, &first_offsets)?;
-    let mut loads = loads(
-        &options,
-        &plan,
-        &topic,
-        senders.into_iter().zip(connections),
-        begin,
-    )?;
-    let (tally, end_to_end) = run_all(&options, &plan, &topic, &first_offsets, &mut loads)?;
+    let producers = senders.into_iter().zip(connections);
+    let loads = loads(&options, &plan, &topic, producers)?;
+    let (tally, end_to_end) = run_all(&options, &plan, &topic, &first_offsets, loads)?;
     let payload_bytes = tally.records * options.record_size as u64;
     let costs = plan
         .window
         .close(tally.last_ack, tally.records, payload_bytes);
     check_offsets(&options, &plan, &topic, &first_offsets, &tally)?;
-    let costs = costs?;
-    Ok(ProduceReport::new(
-        &options,
-        &topic,
-        &tally,
-        costs,
-        end_to_end.as_ref(),
-    ))
+    let report = ProduceReport::new(&options, &topic, &tally, costs?, end_to_end.as_ref());
+    Ok(report)
 }
 
-fn find_topic(
-    cluster: &mut BenchAdminClient,
-    options: &ProduceBenchOptions,
-) -> Result<BenchTopic, BenchError> {
+fn find_topic(cluster: &mut BenchAdminClient, options: &ProduceBenchOptions) -> Result<BenchTopic> {
     if options.create_topic {
         cluster.controller()?.create_topic(&BenchTopicSpec {
             name: options.topic.clone(),
@@ -95,11 +81,11 @@ fn senders(
     cluster: &mut BenchAdminClient,
     options: &ProduceBenchOptions,
     partitions: usize,
-) -> Result<Vec<ProducerSequencer>, BenchError> {
+) -> Result<Vec<ProducerSequencer>> {
     let mut senders = Vec::with_capacity(options.connections);
     for _ in 0..options.connections {
         senders.push(match options.idempotent {
-            false => ProducerSequencer::plain(),
+            false => ProducerSequencer::default(),
             true => {
                 let (producer_id, epoch) = cluster.producer_id()?;
                 ProducerSequencer::idempotent(producer_id, epoch, partitions)
@@ -113,36 +99,24 @@ fn wire(
     cluster: &BenchAdminClient,
     options: &ProduceBenchOptions,
     topic: &BenchTopic,
-) -> Result<ProduceRequestFormat, BenchError> {
+) -> Result<ProduceRequestFormat> {
     Ok(ProduceRequestFormat {
         topic: topic.name.clone(),
         acks: options.acks()?,
         timeout_ms: (options.timeout * 1e3) as i32,
-        version: cluster.version_of(ApiKey::Produce, 3, 11)?,
-        responses: if options.raw_target {
-            ProduceResponseFormat::Bare
-        } else {
-            ProduceResponseFormat::Full
-        },
-        stamps: if options.end_to_end {
-            SendTimeStamping::Intended
-        } else {
-            SendTimeStamping::None
-        },
+        api: cluster.negotiate(ApiKey::Produce, 3..=11)?,
+        is_bare_loop: options.raw_target,
+        stamps_send_time: options.end_to_end,
     })
 }
 
-fn template(options: &ProduceBenchOptions) -> Result<BatchTemplate, BenchError> {
+fn template(options: &ProduceBenchOptions) -> Result<BatchTemplate> {
     let template = BatchTemplate::new(RecordShape {
         record_bytes: options.record_size,
         random_ratio: options.random_ratio,
         seed: options.seed,
         batch_bytes_max: options.batch_bytes,
-        batch_records_max: if options.one_record_in_flight {
-            1
-        } else {
-            usize::MAX
-        },
+        batch_records_max: options.unless_one_record(usize::MAX),
         compression: options.compression()?,
         keys: options.keys,
     });
@@ -157,16 +131,12 @@ fn plan(
     template: BatchTemplate,
     begin: Nanos,
     first_offsets: &[i64],
-) -> Result<ProduceRunContext, BenchError> {
+) -> Result<ProduceRunContext> {
     let (warmup, duration) = options.spans();
     let opens_at = begin.plus(warmup);
     let limits = ProduceRequestLimits {
         batch_records_max: template.records_max(),
-        batches_max: if options.one_record_in_flight {
-            1
-        } else {
-            usize::MAX
-        },
+        batches_max: options.unless_one_record(usize::MAX),
         request_bytes_max: options.request_bytes,
         batch_overhead_bytes: BATCH_OVERHEAD,
         record_bytes_max: template.record_bytes_max(),
@@ -175,11 +145,7 @@ fn plan(
         wire,
         template,
         limits,
-        in_flight_max: if options.one_record_in_flight {
-            1
-        } else {
-            options.in_flight
-        },
+        in_flight_max: options.unless_one_record(options.in_flight),
         acknowledged: first_offsets
             .iter()
             .map(|&first| Mutex::new(AcknowledgedOffsets::new(first)))
@@ -196,14 +162,10 @@ fn plan(
 fn connections(
     options: &ProduceBenchOptions,
     topic: &BenchTopic,
-) -> Result<Vec<Vec<BenchConnection>>, BenchError> {
-    let leaders: Vec<_> = topic
-        .by_leader()
-        .into_iter()
-        .map(|leader_partitions| leader_partitions.0)
-        .collect();
-    let open = |&address: &SocketAddr| {
-        BenchConnection::open(address).map_err(BenchError::io(format!("connecting to {address}")))
+) -> Result<Vec<Vec<BenchConnection>>> {
+    let leaders = topic.by_leader();
+    let open = |&(address, _): &(SocketAddr, _)| {
+        BenchConnection::open(address).context(format!("connecting to {address}"))
     };
     (0..options.connections)
         .map(|_| leaders.iter().map(open).collect())
@@ -216,24 +178,19 @@ fn loads<'a>(
     plan: &'a ProduceRunContext,
     topic: &BenchTopic,
     producers: impl Iterator<Item = (ProducerSequencer, Vec<BenchConnection>)>,
-    begin: Nanos,
-) -> Result<Vec<ProducerThread<'a>>, BenchError> {
+) -> Result<Vec<ProducerThread<'a>>> {
     let threads = options.threads.min(options.connections);
     let mut loads: Vec<ProducerThread> = (0..threads)
         .map(|_| ProducerThread::new(plan))
-        .collect::<Result<_, BenchError>>()?;
+        .collect::<Result<_>>()?;
     let partitions_by_leader = topic.by_leader();
     for (at, (sender, connections)) in producers.enumerate() {
-        let feed = feed(options, at, topic.leaders.len(), begin);
-        let own_leaders = partitions_by_leader.iter().zip(connections).map(
-            |((address, partitions), connection)| {
-                (
-                    *address,
-                    connection,
-                    LeaderPartitions::new(partitions.clone(), at),
-                )
-            },
-        );
+        let feed = feed(options, at, topic.leaders.len(), plan.begin);
+        let leaders = partitions_by_leader.iter().zip(connections);
+        let own_leaders = leaders.map(|((address, partitions), connection)| {
+            let partitions = LeaderPartitions::new(partitions.clone(), at);
+            (*address, connection, partitions)
+        });
         loads[at % threads].add(BenchProducer { feed, sender }, own_leaders)?;
     }
     Ok(loads)
@@ -252,13 +209,8 @@ fn feed(options: &ProduceBenchOptions, at: usize, partitions: usize, begin: Nano
     });
     let schedule = OpenLoopSchedule::new(begin, rate, records.min(scheduled), producer, producers);
     let linger = Nanos::from_millis(options.linger_ms);
-    RecordFeed::Paced(PacedFeed::new(
-        schedule,
-        options.partitioner,
-        linger,
-        partitions,
-        at,
-    ))
+    let paced = PacedFeed::new(schedule, options.partitioner, linger, partitions, at);
+    RecordFeed::Paced(paced)
 }
 
 /// Runs all threads, and the consumer if there is one, and combines their results.
@@ -267,8 +219,8 @@ fn run_all(
     plan: &ProduceRunContext,
     topic: &BenchTopic,
     first_offsets: &[i64],
-    loads: &mut Vec<ProducerThread<'_>>,
-) -> Result<(ProduceThreadStats, Option<LatencyHistogram>), BenchError> {
+    loads: Vec<ProducerThread<'_>>,
+) -> Result<(ProduceThreadStats, Option<LatencyHistogram>)> {
     let expected = AtomicU64::new(u64::MAX);
     let opens_at = plan.window.opens_at();
     thread::scope(|scope| {
@@ -276,7 +228,7 @@ fn run_all(
             scope.spawn(|| tail::follow(topic, first_offsets, opens_at, &expected, plan.timeout))
         });
         let threads: Vec<_> = loads
-            .drain(..)
+            .into_iter()
             .map(|load| scope.spawn(move || load.run()))
             .collect();
         let mut total = ProduceThreadStats::default();
@@ -288,11 +240,7 @@ fn run_all(
             }
         }
         // The consumer must not wait for records that were not sent.
-        let produced = if failure.is_some() {
-            0
-        } else {
-            total.records_ever
-        };
+        let produced = failure.as_ref().map_or(total.records_ever, |_| 0);
         expected.store(produced, std::sync::atomic::Ordering::Release);
         let end_to_end = tail.map(|tail| tail.join().expect("the consumer panicked"));
         match failure {
@@ -309,7 +257,7 @@ fn check_offsets(
     topic: &BenchTopic,
     first_offsets: &[i64],
     tally: &ProduceThreadStats,
-) -> Result<(), BenchError> {
+) -> Result<()> {
     for (partition, acknowledged) in plan.acknowledged.iter().enumerate() {
         let acknowledged = acknowledged.lock().expect("no thread panicked");
         if let Some((from, to)) = acknowledged.gap() {
@@ -322,11 +270,8 @@ fn check_offsets(
         return Ok(());
     }
     let ends = BenchAdminClient::offsets(topic, BenchOffsetSpec::Latest)?;
-    let there: i64 = ends
-        .iter()
-        .zip(first_offsets)
-        .map(|(end, first)| end - first)
-        .sum();
+    let ranges = ends.iter().zip(first_offsets);
+    let there: i64 = ranges.map(|(end, first)| end - first).sum();
     if there as u64 != tally.records_ever && options.acks()? != 0 {
         return Err(BenchError::Broken(format!(
             "{} records were acknowledged, and the logs grew by {there}",

@@ -4,7 +4,6 @@
 //! rate`. Producer `k` of `n` sends the records `k, k + n, k + 2n, ..`, which have the *local*
 //! indexes 0, 1, 2, .. The records that are due are computed from the clock. If a broker stalls,
 //! records are sent late but never skipped, which avoids coordinated omission.
-//! broker that stalls makes records late, never fewer (no coordinated omission).
 
 use crate::clock::Nanos;
 
@@ -27,11 +26,11 @@ impl OpenLoopSchedule {
         records_total: u64,
         producer: u64,
         producers: u64,
-    ) -> OpenLoopSchedule {
+    ) -> Self {
         assert!(rate_per_second > 0, "an open-loop schedule needs a rate");
         assert!(producer < producers, "producer {producer} of {producers}");
         let records = share_of(records_total, producer, producers);
-        OpenLoopSchedule {
+        Self {
             start,
             rate_per_second,
             producers,

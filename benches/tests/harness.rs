@@ -7,8 +7,7 @@ use std::net::TcpListener;
 use std::thread;
 
 use benches::batch_template::{BatchTemplate, RecordShape};
-use benches::floor::receive::BareProduceLoop;
-use benches::floor::sendfile::{self, BareFetchLoop};
+use benches::floor::{receive, sendfile};
 use benches::{BenchError, consume, produce};
 use fake_broker::{FakeBroker, Fault};
 use protocol::batch::Compression;
@@ -151,8 +150,8 @@ fn the_receive_loop_writes_all_frames() {
     let dir = tempfile::tempdir().expect("directory");
     let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
     let address = listener.local_addr().expect("address");
-    let receive = BareProduceLoop::new(listener, dir.path(), PARTITIONS).expect("bare loop");
-    thread::spawn(move || receive.serve().map(|never| match never {}));
+    let path = dir.path().to_owned();
+    thread::spawn(move || receive::serve(listener, &path, PARTITIONS).expect("bare loop"));
     let report = produce::run(produce::ProduceBenchOptions {
         bootstrap_server: address.to_string(),
         raw_target: true,
@@ -186,8 +185,8 @@ fn the_sendfile_loop_sends_the_prepared_files() {
     sendfile::prepare(dir.path(), PARTITIONS, 50, &template).expect("files");
     let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
     let address = listener.local_addr().expect("address");
-    let serve = BareFetchLoop::new(listener, dir.path()).expect("bare loop");
-    thread::spawn(move || serve.serve().map(|never| match never {}));
+    let path = dir.path().to_owned();
+    thread::spawn(move || sendfile::serve(listener, &path).expect("bare loop"));
     for partition_max_bytes in [10_000, 1_000_000] {
         let report = consume::run(consume::ConsumeBenchOptions {
             bootstrap_server: address.to_string(),

@@ -11,7 +11,7 @@ use protocol::messages::produce::{
 use protocol::wire::Records;
 
 use super::{BenchAdminClient, RESPONSE_TIMEOUT};
-use crate::BenchError;
+use crate::{BenchError, Result};
 
 /// A topic's name and the index of a partition.
 pub type PartitionName = (String, i32);
@@ -40,7 +40,7 @@ pub struct LeaderAndIsrView {
 
 impl BenchAdminClient {
     /// The brokers and the controller.
-    pub fn membership(&mut self) -> Result<LiveBrokersView, BenchError> {
+    pub fn membership(&mut self) -> Result<LiveBrokersView> {
         let response = self.brokers()?;
         Ok(LiveBrokersView {
             brokers: response.brokers.iter().map(|it| it.node_id).collect(),
@@ -50,16 +50,16 @@ impl BenchAdminClient {
 
     /// Connects to the controller: in a cluster with ZooKeeper no other broker creates topics. Without a known
     /// controller it is this broker again.
-    pub fn controller(&mut self) -> Result<BenchAdminClient, BenchError> {
+    pub fn controller(&mut self) -> Result<Self> {
         let response = self.brokers()?;
         let mut brokers = response.brokers.iter();
         match brokers.find(|it| it.node_id == response.controller_id) {
-            Some(it) => BenchAdminClient::connect(&format!("{}:{}", it.host, it.port)),
-            None => BenchAdminClient::connect_to(self.address),
+            Some(it) => Self::connect(&format!("{}:{}", it.host, it.port)),
+            None => Self::connect_to(self.address),
         }
     }
 
-    fn brokers(&mut self) -> Result<MetadataResponse<'static>, BenchError> {
+    fn brokers(&mut self) -> Result<MetadataResponse<'static>> {
         self.metadata(&MetadataRequest {
             topics: Some(Vec::new()),
             ..MetadataRequest::default()
@@ -67,7 +67,7 @@ impl BenchAdminClient {
     }
 
     /// The partitions of all topics.
-    pub fn leaderships(&mut self) -> Result<Vec<LeaderAndIsrView>, BenchError> {
+    pub fn leaderships(&mut self) -> Result<Vec<LeaderAndIsrView>> {
         let request = MetadataRequest {
             topics: None,
             ..MetadataRequest::default()
@@ -86,28 +86,22 @@ impl BenchAdminClient {
     }
 
     /// Requests an election of the preferred leader of each partition where that is possible.
-    pub fn elect_preferred_leaders(&mut self) -> Result<(), BenchError> {
+    pub fn elect_preferred_leaders(&mut self) -> Result<()> {
         const PREFERRED: i8 = 0;
         let request = ElectLeadersRequest {
             election_type: PREFERRED,
             topic_partitions: None,
             timeout_ms: RESPONSE_TIMEOUT.as_millis() as i32,
         };
-        let key = ApiKey::ElectLeaders;
-        let version = self.version_of(key, 1, 2)?;
-        let frame = self.send_request(key, version, |out| request.encode(out, version))?;
-        let response = self.read(&frame, key, version, |decoder| {
-            ElectLeadersResponse::decode(decoder, version)
-        })?;
+        let api = self.negotiate(ApiKey::ElectLeaders, 1..=2)?;
+        let frame = self.send(api, |out| request.encode(out, api.version))?;
+        let response = frame.decode(ElectLeadersResponse::decode)?;
         BenchError::rejected(|| "electing leaders".to_owned(), response.error_code)
     }
 
     /// Writes a record of 100 bytes to each of the sorted partitions with acks=all, in one request. Returns the
     /// partitions that acknowledged it.
-    pub fn write_once(
-        &mut self,
-        partitions: &[&PartitionName],
-    ) -> Result<Vec<PartitionName>, BenchError> {
+    pub fn write_once(&mut self, partitions: &[&PartitionName]) -> Result<Vec<PartitionName>> {
         let mut batch = BatchBuilder::new(BatchOptions::default());
         batch.append(&NewRecord {
             value: Some(&[0; 100]),
@@ -129,25 +123,20 @@ impl BenchAdminClient {
             topic_data: topics.collect(),
             ..ProduceRequest::default()
         };
-        let key = ApiKey::Produce;
-        let version = self.version_of(key, 3, 9)?;
-        let frame = self.send_request(key, version, |out| request.encode(out, version))?;
-        let response = self.read(&frame, key, version, |decoder| {
-            ProduceResponse::decode(decoder, version)
-        })?;
+        let api = self.negotiate(ApiKey::Produce, 3..=9)?;
+        let frame = self.send(api, |out| request.encode(out, api.version))?;
+        let response = frame.decode(ProduceResponse::decode)?;
         let mut acknowledged = Vec::new();
         for topic in &response.responses {
-            let written = topic
-                .partition_responses
-                .iter()
-                .filter(|it| it.error_code == 0);
+            let results = topic.partition_responses.iter();
+            let written = results.filter(|it| it.error_code == 0);
             acknowledged.extend(written.map(|it| (topic.name.to_string(), it.index)));
         }
         Ok(acknowledged)
     }
 
     /// Fetches the first batch of each of the sorted partitions, in one request.
-    pub fn read_first_batches(&mut self, partitions: &[&PartitionName]) -> Result<(), BenchError> {
+    pub fn read_first_batches(&mut self, partitions: &[&PartitionName]) -> Result<()> {
         /// Before topics were named by their ids.
         const VERSION_MAX: i16 = 12;
         let first = |(_, index): &&PartitionName| FetchPartition {
@@ -165,17 +154,11 @@ impl BenchAdminClient {
             topics: topics.collect(),
             ..FetchRequest::default()
         };
-        let key = ApiKey::Fetch;
-        let version = self.version_of(key, 4, VERSION_MAX)?;
-        let frame = self.send_request(key, version, |out| request.encode(out, version))?;
-        let response = self.read(&frame, key, version, |decoder| {
-            FetchResponse::decode(decoder, version)
-        })?;
-        let partition_results = response
-            .responses
-            .iter()
-            .flat_map(|topic| &topic.partitions);
-        let with_records = partition_results
+        let api = self.negotiate(ApiKey::Fetch, 4..=VERSION_MAX)?;
+        let frame = self.send(api, |out| request.encode(out, api.version))?;
+        let response = frame.decode(FetchResponse::decode)?;
+        let results = response.responses.iter().flat_map(|it| &it.partitions);
+        let with_records = results
             .filter(|it| matches!(&it.records, Some(Records::Bytes(bytes)) if !bytes.is_empty()));
         match partitions.len() - with_records.count() {
             0 => Ok(()),
@@ -188,12 +171,9 @@ impl BenchAdminClient {
     pub(super) fn metadata(
         &mut self,
         request: &MetadataRequest<'_>,
-    ) -> Result<MetadataResponse<'static>, BenchError> {
-        let key = ApiKey::Metadata;
-        let version = self.version_of(key, 1, 12)?;
-        let frame = self.send_request(key, version, |out| request.encode(out, version))?;
-        self.read(&frame, key, version, |decoder| {
-            MetadataResponse::decode(decoder, version).map(MetadataResponse::into_owned)
-        })
+    ) -> Result<MetadataResponse<'static>> {
+        let api = self.negotiate(ApiKey::Metadata, 1..=12)?;
+        let frame = self.send(api, |out| request.encode(out, api.version))?;
+        Ok(frame.decode(MetadataResponse::decode)?.into_owned())
     }
 }

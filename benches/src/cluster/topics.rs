@@ -14,7 +14,7 @@ use protocol::messages::incremental_alter_configs::{
 };
 
 use super::{BenchAdminClient, RESPONSE_TIMEOUT};
-use crate::BenchError;
+use crate::{BenchError, Result};
 
 /// The resource type of topics.
 const RESOURCE_TOPIC: i8 = 2;
@@ -39,7 +39,7 @@ pub struct BenchTopicSpec {
 
 impl BenchAdminClient {
     /// Creates a topic. `topic` waits until it can be used.
-    pub fn create_topic(&mut self, topic: &BenchTopicSpec) -> Result<(), BenchError> {
+    pub fn create_topic(&mut self, topic: &BenchTopicSpec) -> Result<()> {
         let setting = |(name, value): &(String, String)| CreatableTopicConfig {
             name: name.clone().into(),
             value: Some(value.clone().into()),
@@ -48,33 +48,24 @@ impl BenchAdminClient {
             partition_index: partition as i32,
             broker_ids: brokers.clone(),
         };
-        let is_assigned = !topic.replicas.is_empty();
+        let (num_partitions, replication_factor) = match topic.replicas.is_empty() {
+            true => (topic.partitions as i32, topic.replication_factor),
+            false => (-1, -1),
+        };
         let request = CreateTopicsRequest {
             topics: vec![CreatableTopic {
                 name: topic.name.clone().into(),
-                num_partitions: if is_assigned {
-                    -1
-                } else {
-                    topic.partitions as i32
-                },
-                replication_factor: if is_assigned {
-                    -1
-                } else {
-                    topic.replication_factor
-                },
+                num_partitions,
+                replication_factor,
                 assignments: topic.replicas.iter().enumerate().map(assignment).collect(),
                 configs: topic.settings.iter().map(setting).collect(),
             }],
             timeout_ms: RESPONSE_TIMEOUT.as_millis() as i32,
             ..CreateTopicsRequest::default()
         };
-        let version = self.version_of(ApiKey::CreateTopics, 2, 7)?;
-        let frame = self.send_request(ApiKey::CreateTopics, version, |out| {
-            request.encode(out, version)
-        })?;
-        let response = self.read(&frame, ApiKey::CreateTopics, version, |decoder| {
-            CreateTopicsResponse::decode(decoder, version)
-        })?;
+        let api = self.negotiate(ApiKey::CreateTopics, 2..=7)?;
+        let frame = self.send(api, |out| request.encode(out, api.version))?;
+        let response = frame.decode(CreateTopicsResponse::decode)?;
         for result in &response.topics {
             BenchError::rejected(
                 || format!("creating the topic {}", topic.name),
@@ -85,13 +76,8 @@ impl BenchAdminClient {
     }
 
     /// Changes the configuration of a topic.
-    pub fn set_topic_config(
-        &mut self,
-        topic: &str,
-        name: &str,
-        value: &str,
-    ) -> Result<(), BenchError> {
-        let version = self.version_of(ApiKey::IncrementalAlterConfigs, 0, 1)?;
+    pub fn set_topic_config(&mut self, topic: &str, name: &str, value: &str) -> Result<()> {
+        let api = self.negotiate(ApiKey::IncrementalAlterConfigs, 0..=1)?;
         let request = IncrementalAlterConfigsRequest {
             resources: vec![AlterConfigsResource {
                 resource_type: RESOURCE_TOPIC,
@@ -104,11 +90,8 @@ impl BenchAdminClient {
             }],
             validate_only: false,
         };
-        let key = ApiKey::IncrementalAlterConfigs;
-        let frame = self.send_request(key, version, |out| request.encode(out, version))?;
-        let response = self.read(&frame, key, version, |decoder| {
-            IncrementalAlterConfigsResponse::decode(decoder, version)
-        })?;
+        let frame = self.send(api, |out| request.encode(out, api.version))?;
+        let response = frame.decode(IncrementalAlterConfigsResponse::decode)?;
         for result in &response.responses {
             BenchError::rejected(|| format!("setting {name} of {topic}"), result.error_code)?;
         }
@@ -116,31 +99,23 @@ impl BenchAdminClient {
     }
 
     /// Deletes a topic.
-    pub fn delete_topic(&mut self, name: &str) -> Result<(), BenchError> {
-        let version = self.version_of(ApiKey::DeleteTopics, 1, 6)?;
-        let by_name = || DeleteTopicState {
+    pub fn delete_topic(&mut self, name: &str) -> Result<()> {
+        let api = self.negotiate(ApiKey::DeleteTopics, 1..=6)?;
+        let by_name = DeleteTopicState {
             name: Some(name.into()),
             ..Default::default()
         };
+        let (topics, topic_names) = match api.version {
+            6.. => (vec![by_name], Vec::new()),
+            _ => (Vec::new(), vec![name.into()]),
+        };
         let request = DeleteTopicsRequest {
-            topics: if version >= 6 {
-                vec![by_name()]
-            } else {
-                Vec::new()
-            },
-            topic_names: if version >= 6 {
-                Vec::new()
-            } else {
-                vec![name.into()]
-            },
+            topics,
+            topic_names,
             timeout_ms: RESPONSE_TIMEOUT.as_millis() as i32,
         };
-        let frame = self.send_request(ApiKey::DeleteTopics, version, |out| {
-            request.encode(out, version)
-        })?;
-        let response = self.read(&frame, ApiKey::DeleteTopics, version, |decoder| {
-            DeleteTopicsResponse::decode(decoder, version)
-        })?;
+        let frame = self.send(api, |out| request.encode(out, api.version))?;
+        let response = frame.decode(DeleteTopicsResponse::decode)?;
         for result in &response.responses {
             BenchError::rejected(|| format!("deleting the topic {name}"), result.error_code)?;
         }

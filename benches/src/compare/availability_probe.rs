@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::thread;
 
-use benches::BenchError;
+use benches::Result;
 use benches::clock::Nanos;
 use benches::cluster::{BenchAdminClient, PartitionName};
 
@@ -35,16 +35,13 @@ struct ProbeConnection {
 
 impl AvailabilityProbe {
     /// Writes to all partitions once. The broker `informant` must run whenever the probe is used.
-    pub fn start(
-        zk_cluster: &ZkBenchCluster,
-        informant: i32,
-    ) -> Result<AvailabilityProbe, BenchError> {
-        let links = zk_cluster.brokers.iter().map(|broker| ProbeConnection {
-            address: broker.address(),
+    pub fn start(cluster: &ZkBenchCluster, informant: i32) -> Result<Self> {
+        let links = cluster.brokers.iter().map(|broker| ProbeConnection {
+            address: broker.address,
             connection: None,
         });
-        let partitions = zk_cluster.connect(informant)?.leaderships()?.into_iter();
-        let mut probe = AvailabilityProbe {
+        let partitions = cluster.connect(informant)?.leaderships()?.into_iter();
+        let mut probe = Self {
             links: BROKERS.into_iter().zip(links).collect(),
             informant,
             leaders: partitions.map(|it| (it.partition, it.leader)).collect(),
@@ -55,7 +52,7 @@ impl AvailabilityProbe {
     }
 
     /// Writes until each partition has acknowledged a record, and returns that time.
-    pub fn write_to_all(&mut self) -> Result<Nanos, BenchError> {
+    pub fn write_to_all(&mut self) -> Result<Nanos> {
         let mut missing: BTreeSet<_> = self.leaders.keys().cloned().collect();
         reach("all partitions acknowledge a record", self.pause(), || {
             for (partition, _) in self.write(&missing) {
@@ -67,7 +64,7 @@ impl AvailabilityProbe {
 
     /// Writes to evenly spaced partitions until each has acknowledged a record after `is_over` returned true.
     /// Returns the longest time that one of them was without an acknowledgement.
-    pub fn longest_gap(&mut self, mut is_over: impl FnMut() -> bool) -> Result<Nanos, BenchError> {
+    pub fn longest_gap(&mut self, mut is_over: impl FnMut() -> bool) -> Result<Nanos> {
         // An odd step, because successors alternate between the followers.
         let step = self.leaders.len().div_ceil(SAMPLE_MAX) | 1;
         let sample: BTreeSet<_> = self.leaders.keys().step_by(step).cloned().collect();
@@ -86,20 +83,16 @@ impl AvailabilityProbe {
     fn write(&mut self, partitions: &BTreeSet<PartitionName>) -> Vec<(PartitionName, Nanos)> {
         if self.is_outdated {
             let informant = self.links.get_mut(&self.informant).expect("a broker's id");
-            let known = informant
-                .send_request(BenchAdminClient::leaderships)
-                .into_iter();
-            self.leaders
-                .extend(known.map(|it| (it.partition, it.leader)));
+            for known in informant.send_request(BenchAdminClient::leaderships) {
+                self.leaders.insert(known.partition, known.leader);
+            }
         }
         let mut acknowledged = Vec::new();
         thread::scope(|scope| {
             let mut requests = Vec::new();
             for (id, link) in &mut self.links {
-                let led: Vec<_> = partitions
-                    .iter()
-                    .filter(|it| self.leaders[*it] == *id)
-                    .collect();
+                let led = partitions.iter().filter(|it| self.leaders[*it] == *id);
+                let led: Vec<_> = led.collect();
                 if !led.is_empty() {
                     let write = move || (link.send_request(|it| it.write_once(&led)), Nanos::now());
                     requests.push(scope.spawn(write));
@@ -123,7 +116,7 @@ impl ProbeConnection {
     /// The result of a request; empty if the broker does not respond.
     fn send_request<T>(
         &mut self,
-        request: impl FnOnce(&mut BenchAdminClient) -> Result<Vec<T>, BenchError>,
+        request: impl FnOnce(&mut BenchAdminClient) -> Result<Vec<T>>,
     ) -> Vec<T> {
         let connection = self.connection.take();
         let connection = connection.map_or_else(|| BenchAdminClient::connect_to(self.address), Ok);

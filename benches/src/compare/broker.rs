@@ -8,9 +8,9 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use benches::BenchError;
 use benches::clock::Nanos;
 use benches::cluster::BenchAdminClient;
+use benches::{BenchError, IoContext, Result};
 
 use crate::child_process::{BenchChildProcess, CpuAffinity};
 
@@ -52,43 +52,31 @@ pub struct ZkBrokerPlacement {
 
 /// A chiplog or Kafka broker process that the comparison started.
 pub struct BenchBroker {
-    process: BenchChildProcess,
+    pub process: BenchChildProcess,
     name: &'static str,
     command: Command,
     placement: CpuAffinity,
-    address: SocketAddr,
-    started_within: Nanos,
+    pub address: SocketAddr,
+    /// The time from the start of the process to its first response to ApiVersions.
+    pub started_within: Nanos,
     dir: PathBuf,
 }
 
 impl BenchBroker {
     /// Starts a broker with all data in `dir`, which must not exist, and waits for its first
     /// response.
-    pub fn start(
-        make: &BrokerImplementation,
-        dir: &Path,
-        placement: CpuAffinity,
-    ) -> Result<BenchBroker, BenchError> {
-        BenchBroker::start_as(make, None, dir, placement)
+    pub fn start(make: &BrokerImplementation, dir: &Path, placement: CpuAffinity) -> Result<Self> {
+        Self::start_as(make, None, dir, placement)
     }
 
-    /// Starts a broker of a cluster, like [`BenchBroker::start`].
-    pub fn start_zk_broker(
-        make: &BrokerImplementation,
-        zk_placement: &ZkBrokerPlacement,
-        dir: &Path,
-        placement: CpuAffinity,
-    ) -> Result<BenchBroker, BenchError> {
-        BenchBroker::start_as(make, Some(zk_placement), dir, placement)
-    }
-
-    fn start_as(
+    /// Like [`BenchBroker::start`]; with a `zk_placement` the broker joins a cluster.
+    pub fn start_as(
         make: &BrokerImplementation,
         zk_placement: Option<&ZkBrokerPlacement>,
         dir: &Path,
         placement: CpuAffinity,
-    ) -> Result<BenchBroker, BenchError> {
-        fs::create_dir_all(dir).map_err(BenchError::io(format!("creating {}", dir.display())))?;
+    ) -> Result<Self> {
+        fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
         let address = free_address()?;
         let mut command = match make {
             BrokerImplementation::Chiplog { binary, settings } => {
@@ -99,7 +87,7 @@ impl BenchBroker {
             }
         };
         let (name, begun) = (make.name(), Nanos::now());
-        let mut broker = BenchBroker {
+        let mut broker = Self {
             process: BenchChildProcess::start(name, &mut command, &dir.join(OUTPUT), placement)?,
             name,
             command,
@@ -109,12 +97,12 @@ impl BenchBroker {
             dir: dir.to_owned(),
         };
         broker.wait_for_response()?;
-        broker.started_within = Nanos::now().since(begun);
+        broker.started_within = begun.elapsed();
         Ok(broker)
     }
 
     /// Starts a broker that has ended with its address and data, and does not wait for it.
-    pub fn spawn_again(&mut self) -> Result<(), BenchError> {
+    pub fn spawn_again(&mut self) -> Result<()> {
         let output = self.dir.join(OUTPUT);
         self.process =
             BenchChildProcess::start(self.name, &mut self.command, &output, self.placement)?;
@@ -122,51 +110,32 @@ impl BenchBroker {
     }
 
     /// Waits for the first response after a start.
-    pub fn wait_for_response(&mut self) -> Result<(), BenchError> {
+    pub fn wait_for_response(&mut self) -> Result<()> {
         let begun = Nanos::now();
         while BenchAdminClient::ping(self.address).is_err() {
             self.process.require_alive()?;
-            if Nanos::now().since(begun) > START_WITHIN {
-                return Err(BenchError::TimedOut {
-                    doing: format!("starting {}", self.name),
-                    seconds: START_WITHIN.seconds(),
-                });
+            if begun.elapsed() > START_WITHIN {
+                let doing = format!("starting {}", self.name);
+                return Err(BenchError::timed_out(doing, START_WITHIN));
             }
             POLL_INTERVAL.pause();
         }
         Ok(())
     }
 
-    /// The process, for ending it.
-    pub fn process(&mut self) -> &mut BenchChildProcess {
-        &mut self.process
-    }
-
-    /// The address for clients.
-    pub fn address(&self) -> SocketAddr {
-        self.address
-    }
-
     pub fn pid(&self) -> u32 {
         self.process.pid()
     }
 
-    /// The time from the start of the process to its first response to ApiVersions.
-    pub fn started_within(&self) -> Nanos {
-        self.started_within
-    }
-
     /// Waits until the files of a deleted topic are removed, because their removal would affect the
     /// next measurement.
-    pub fn wait_for_removal(&self, topic: &str) -> Result<(), BenchError> {
+    pub fn wait_for_removal(&self, topic: &str) -> Result<()> {
         let prefix = format!("{topic}-");
         let begun = Nanos::now();
         while has_entry(&data_of(&self.dir), &prefix)? {
-            if Nanos::now().since(begun) > REMOVED_WITHIN {
-                return Err(BenchError::TimedOut {
-                    doing: format!("waiting until the files of {topic} are removed"),
-                    seconds: REMOVED_WITHIN.seconds(),
-                });
+            if begun.elapsed() > REMOVED_WITHIN {
+                let doing = format!("waiting until the files of {topic} are removed");
+                return Err(BenchError::timed_out(doing, REMOVED_WITHIN));
             }
             LOOK_AGAIN_AFTER.pause();
         }
@@ -174,10 +143,9 @@ impl BenchBroker {
     }
 
     /// Stops the broker and deletes its data.
-    pub fn remove(self) -> Result<(), BenchError> {
+    pub fn remove(self) -> Result<()> {
         drop(self.process);
-        fs::remove_dir_all(&self.dir)
-            .map_err(BenchError::io(format!("removing {}", self.dir.display())))
+        fs::remove_dir_all(&self.dir).context(format!("removing {}", self.dir.display()))
     }
 }
 
@@ -185,17 +153,17 @@ impl BrokerImplementation {
     /// The name in tables.
     pub fn name(&self) -> &'static str {
         match self {
-            BrokerImplementation::Chiplog { .. } => "chiplog",
-            BrokerImplementation::Kafka { .. } => "Kafka",
+            Self::Chiplog { .. } => "chiplog",
+            Self::Kafka { .. } => "Kafka",
         }
     }
 }
 
 /// A free port of the loopback interface.
-pub fn free_address() -> Result<SocketAddr, BenchError> {
+pub fn free_address() -> Result<SocketAddr> {
     let doing = "looking for a free port";
-    let probe = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(BenchError::io(doing))?;
-    probe.local_addr().map_err(BenchError::io(doing))
+    let probe = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context(doing)?;
+    probe.local_addr().context(doing)
 }
 
 /// The log directory of a broker with its files in `dir`.
@@ -203,10 +171,10 @@ fn data_of(dir: &Path) -> PathBuf {
     dir.join("data")
 }
 
-fn has_entry(dir: &Path, prefix: &str) -> Result<bool, BenchError> {
-    let reading = || BenchError::io(format!("reading {}", dir.display()));
-    for entry in fs::read_dir(dir).map_err(reading())? {
-        let name = entry.map_err(reading())?.file_name();
+fn has_entry(dir: &Path, prefix: &str) -> Result<bool> {
+    let reading = || format!("reading {}", dir.display());
+    for entry in fs::read_dir(dir).context(reading())? {
+        let name = entry.context(reading())?.file_name();
         if name.as_encoded_bytes().starts_with(prefix.as_bytes()) {
             return Ok(true);
         }
@@ -230,12 +198,8 @@ fn common_settings(dir: &Path, address: SocketAddr) -> String {
 
 /// The settings of a broker in ZooKeeper mode.
 fn zk_settings(zk_placement: &ZkBrokerPlacement) -> String {
-    let ZkBrokerPlacement {
-        id,
-        zookeeper,
-        settings,
-    } = zk_placement;
-    format!("broker.id={id}\nzookeeper.connect={zookeeper}\n{settings}")
+    let (id, zookeeper) = (zk_placement.id, zk_placement.zookeeper);
+    format!("broker.id={id}\nzookeeper.connect={zookeeper}\n") + &zk_placement.settings
 }
 
 fn chiplog(
@@ -244,7 +208,7 @@ fn chiplog(
     zk_placement: Option<&ZkBrokerPlacement>,
     dir: &Path,
     address: SocketAddr,
-) -> Result<Command, BenchError> {
+) -> Result<Command> {
     let listener = format!("listeners=PLAINTEXT://{address}\n");
     let own = listener + &zk_placement.map(zk_settings).unwrap_or_default();
     let config = write_settings(dir, common_settings(dir, address) + &own)?;
@@ -262,12 +226,9 @@ fn kafka(
     zk_placement: Option<&ZkBrokerPlacement>,
     dir: &Path,
     address: SocketAddr,
-) -> Result<Command, BenchError> {
+) -> Result<Command> {
     let settings = match zk_placement {
-        Some(zk_placement) => format!(
-            "{}listeners=PLAINTEXT://{address}\n",
-            zk_settings(zk_placement)
-        ),
+        Some(zk) => format!("{}listeners=PLAINTEXT://{address}\n", zk_settings(zk)),
         None => {
             let controller = free_address()?;
             format!(
@@ -299,42 +260,40 @@ fn kafka(
     command
         .args(["-Xmx1G", "-Xms1G"])
         .args(["-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"])
-        .args([
-            "-XX:InitiatingHeapOccupancyPercent=35",
-            "-XX:+ExplicitGCInvokesConcurrent",
-        ])
+        .arg("-XX:InitiatingHeapOccupancyPercent=35")
+        .arg("-XX:+ExplicitGCInvokesConcurrent")
         .args(["-XX:MaxInlineLevel=15", "-Djava.awt.headless=true"])
         .arg(format!(
             "-Xlog:gc*:file={}:time,tags:filecount=10,filesize=100M",
             dir.join("gc.log").display()
         ))
-        .args(["-Dcom.sun.management.jmxremote=true"])
-        .args(["-Dcom.sun.management.jmxremote.authenticate=false"])
-        .args(["-Dcom.sun.management.jmxremote.ssl=false"])
+        .arg("-Dcom.sun.management.jmxremote=true")
+        .arg("-Dcom.sun.management.jmxremote.authenticate=false")
+        .arg("-Dcom.sun.management.jmxremote.ssl=false")
         .arg("kafka.Kafka")
         .arg(config);
     Ok(command)
 }
 
 /// Writes the logging settings of a JVM to `dir`, and returns their path.
-pub fn write_logging(dir: &Path) -> Result<PathBuf, BenchError> {
+pub fn write_logging(dir: &Path) -> Result<PathBuf> {
     let path = dir.join("log4j.properties");
     let logging = "log4j.rootLogger=INFO, out\n\
          log4j.appender.out=org.apache.log4j.ConsoleAppender\n\
          log4j.appender.out.layout=org.apache.log4j.PatternLayout\n\
          log4j.appender.out.layout.ConversionPattern=[%d] %p %m (%c)%n\n";
-    fs::write(&path, logging).map_err(BenchError::io("writing Kafka's logging settings"))?;
+    fs::write(&path, logging).context("writing Kafka's logging settings")?;
     Ok(path)
 }
 
 /// `kafka-storage.sh format`, which a KRaft broker needs once before its first start.
-fn format_storage(libs: &Path, dir: &Path, config: &Path) -> Result<(), BenchError> {
+fn format_storage(libs: &Path, dir: &Path, config: &Path) -> Result<()> {
     let mut command = java(libs, &dir.join("log4j.properties"));
     command.args(["-Xmx256M", "kafka.tools.StorageTool", "format"]);
     command
         .args(["--cluster-id", CLUSTER_ID, "--config"])
         .arg(config);
-    let output = command.output().map_err(BenchError::io("running java"))?;
+    let output = command.output().context("running java")?;
     if !output.status.success() {
         let said = String::from_utf8_lossy(&output.stdout).into_owned()
             + &String::from_utf8_lossy(&output.stderr);
@@ -353,8 +312,8 @@ pub fn java(libs: &Path, log4j: &Path) -> Command {
     command
 }
 
-fn write_settings(dir: &Path, settings: String) -> Result<PathBuf, BenchError> {
+fn write_settings(dir: &Path, settings: String) -> Result<PathBuf> {
     let path = dir.join("server.properties");
-    fs::write(&path, settings).map_err(BenchError::io(format!("writing {}", path.display())))?;
+    fs::write(&path, settings).context(format!("writing {}", path.display()))?;
     Ok(path)
 }

@@ -6,8 +6,8 @@ use std::fs::File;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use benches::BenchError;
 use benches::clock::Nanos;
+use benches::{BenchError, IoContext, Result};
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
@@ -38,18 +38,18 @@ impl BenchChildProcess {
         command: &mut Command,
         output: &Path,
         placement: CpuAffinity,
-    ) -> Result<BenchChildProcess, BenchError> {
+    ) -> Result<Self> {
         let doing = || format!("starting {name}");
-        let log = File::create(output).map_err(BenchError::io(doing()))?;
-        let log_too = log.try_clone().map_err(BenchError::io(doing()))?;
+        let log = File::create(output).context(doing())?;
+        let log_too = log.try_clone().context(doing())?;
         command.stdin(Stdio::null()).stdout(log).stderr(log_too);
         // A child inherits the CPU affinity of the thread that starts it.
-        let own = sched_getaffinity(None).map_err(|errno| BenchError::io(doing())(errno.into()))?;
+        let own = sched_getaffinity(None).context(doing())?;
         set_affinity(placement)?;
         let child = command.spawn();
-        sched_setaffinity(None, &own).map_err(|errno| BenchError::io(doing())(errno.into()))?;
-        Ok(BenchChildProcess {
-            child: child.map_err(BenchError::io(doing()))?,
+        sched_setaffinity(None, &own).context(doing())?;
+        Ok(Self {
+            child: child.context(doing())?,
             name: name.to_owned(),
         })
     }
@@ -59,21 +59,14 @@ impl BenchChildProcess {
     }
 
     /// Returns an error if the process has ended.
-    pub fn require_alive(&mut self) -> Result<(), BenchError> {
-        match self
-            .child
-            .try_wait()
-            .map_err(BenchError::io(format!("watching {}", self.name)))?
-        {
+    pub fn require_alive(&mut self) -> Result<()> {
+        let name = &self.name;
+        match self.child.try_wait().context(format!("watching {name}"))? {
             None => Ok(()),
-            Some(status) => Err(BenchError::Unusable(format!(
-                "{} ended: {status}",
-                self.name
-            ))),
+            Some(status) => Err(BenchError::Unusable(format!("{name} ended: {status}"))),
         }
     }
 
-    /// Whether the process has ended.
     pub fn has_ended(&mut self) -> bool {
         !matches!(self.child.try_wait(), Ok(None))
     }
@@ -85,8 +78,10 @@ impl BenchChildProcess {
             let _ = kill_process(Pid::from_child(&self.child), signal);
         }
     }
+}
 
-    fn end(&mut self) {
+impl Drop for BenchChildProcess {
+    fn drop(&mut self) {
         self.signal(Signal::TERM);
         let deadline = Nanos::now().plus(END_WITHIN);
         while let Ok(None) = self.child.try_wait() {
@@ -100,19 +95,12 @@ impl BenchChildProcess {
     }
 }
 
-impl Drop for BenchChildProcess {
-    fn drop(&mut self) {
-        self.end();
-    }
-}
-
 /// Sets the CPU affinity of the calling thread and of processes that it starts.
-pub fn set_affinity(placement: CpuAffinity) -> Result<(), BenchError> {
+pub fn set_affinity(placement: CpuAffinity) -> Result<()> {
     let CpuAffinity::Core(core) = placement else {
         return Ok(());
     };
     let mut cores = CpuSet::new();
     cores.set(core);
-    sched_setaffinity(None, &cores)
-        .map_err(|errno| BenchError::io(format!("moving to core {core}"))(errno.into()))
+    sched_setaffinity(None, &cores).context(format!("moving to core {core}"))
 }

@@ -6,9 +6,10 @@
 
 use std::fs;
 
-use benches::BenchError;
 use benches::clock::Nanos;
-use benches::produce;
+use benches::latency::LatencyPercentiles;
+use benches::produce::ProduceBenchOptions;
+use benches::{BenchError, IoContext, Result};
 
 use crate::compared_server::ComparedServer;
 use crate::options::{BenchScenario, ComparisonOptions};
@@ -35,7 +36,7 @@ pub fn measure(
     options: &ComparisonOptions,
     who: &ComparedServer,
     run: usize,
-) -> Result<Option<NamedMetrics>, BenchError> {
+) -> Result<Option<NamedMetrics>> {
     let Some(pid) = who.pid() else {
         return Ok(None);
     };
@@ -59,41 +60,40 @@ pub fn measure(
 
 /// The results of one half of a pair.
 struct CleaningRunResult {
-    p50_ms: f64,
-    p99_ms: f64,
-    p999_ms: f64,
-    max_ms: f64,
+    latency: LatencyPercentiles,
     cleaner_cores: f64,
 }
 
 fn figures(without: &CleaningRunResult, with: &CleaningRunResult) -> NamedMetrics {
+    let (alone, beside) = (&without.latency, &with.latency);
+    let p99_ratio = beside.p99_ns.millis() / alone.p99_ns.millis();
     vec![
-        ("p50 without, ms", without.p50_ms),
-        ("p50 beside the cleaner, ms", with.p50_ms),
-        ("p99 without, ms", without.p99_ms),
-        ("p99 beside the cleaner, ms", with.p99_ms),
-        ("p99 beside it / without", with.p99_ms / without.p99_ms),
-        ("p99.9 without, ms", without.p999_ms),
-        ("p99.9 beside the cleaner, ms", with.p999_ms),
-        ("max without, ms", without.max_ms),
-        ("max beside the cleaner, ms", with.max_ms),
+        ("p50 without, ms", alone.p50_ns.millis()),
+        ("p50 beside the cleaner, ms", beside.p50_ns.millis()),
+        ("p99 without, ms", alone.p99_ns.millis()),
+        ("p99 beside the cleaner, ms", beside.p99_ns.millis()),
+        ("p99 beside it / without", p99_ratio),
+        ("p99.9 without, ms", alone.p99_9_ns.millis()),
+        ("p99.9 beside the cleaner, ms", beside.p99_9_ns.millis()),
+        ("max without, ms", alone.max_ns.millis()),
+        ("max beside the cleaner, ms", beside.max_ns.millis()),
         ("cleaner without, cores", without.cleaner_cores),
         ("cleaner, cores", with.cleaner_cores),
     ]
 }
 
-fn filling(options: &ComparisonOptions) -> produce::ProduceBenchOptions {
+fn filling(options: &ComparisonOptions) -> ProduceBenchOptions {
     let settings = [
         "cleanup.policy=compact".to_owned(),
         format!("segment.bytes={SEGMENT_BYTES}"),
         format!("min.cleanable.dirty.ratio={NEVER}"),
     ];
-    produce::ProduceBenchOptions {
+    ProduceBenchOptions {
         topic_config: settings.to_vec(),
         record_size: RECORD_BYTES,
         keys: KEYS,
         records: Some((options.garbage_gb * 1e9 / RECORD_BYTES as f64) as u64),
-        ..produce::ProduceBenchOptions::default()
+        ..ProduceBenchOptions::default()
     }
 }
 
@@ -103,17 +103,15 @@ fn beside_cleaner(
     pid: u32,
     garbage: &str,
     run: usize,
-) -> Result<CleaningRunResult, BenchError> {
+) -> Result<CleaningRunResult> {
     let before = cleaner_seconds(pid)?;
     who.set(garbage, "min.cleanable.dirty.ratio", ALWAYS)?;
     let begun = Nanos::now();
     // An idle cleaner uses less than three ticks.
     while cleaner_seconds(pid)? < before + 0.03 {
-        if Nanos::now().since(begun) > CLEANER_WITHIN {
-            return Err(BenchError::TimedOut {
-                doing: "waiting for the cleaner to begin".to_owned(),
-                seconds: CLEANER_WITHIN.seconds(),
-            });
+        if begun.elapsed() > CLEANER_WITHIN {
+            let doing = "waiting for the cleaner to begin";
+            return Err(BenchError::timed_out(doing, CLEANER_WITHIN));
         }
         LOOK_AGAIN_AFTER.pause();
     }
@@ -125,11 +123,11 @@ fn load(
     who: &ComparedServer,
     pid: u32,
     topic: &str,
-) -> Result<CleaningRunResult, BenchError> {
+) -> Result<CleaningRunResult> {
     let (began, before) = (Nanos::now(), cleaner_seconds(pid)?);
     let load = workloads::load(BenchScenario::OpenLoop, options, options.seconds);
     let report = who.produce(topic, load)?;
-    let cleaner_cores = (cleaner_seconds(pid)? - before) / Nanos::now().since(began).seconds();
+    let cleaner_cores = (cleaner_seconds(pid)? - before) / began.elapsed().seconds();
     who.delete(topic)?;
     REMOVED_AFTER.pause();
     let Some(latency) = report.latency_from_intended else {
@@ -137,18 +135,14 @@ fn load(
             "no record was acknowledged".to_owned(),
         ));
     };
-    let ms = |ns: Nanos| ns.0 as f64 / 1e6;
     Ok(CleaningRunResult {
-        p50_ms: ms(latency.p50_ns),
-        p99_ms: ms(latency.p99_ns),
-        p999_ms: ms(latency.p99_9_ns),
-        max_ms: ms(latency.max_ns),
+        latency,
         cleaner_cores,
     })
 }
 
 /// Waits until the cleaner is idle.
-fn wait_for_idle(pid: u32) -> Result<(), BenchError> {
+fn wait_for_idle(pid: u32) -> Result<()> {
     let begun = Nanos::now();
     loop {
         let before = cleaner_seconds(pid)?;
@@ -156,21 +150,19 @@ fn wait_for_idle(pid: u32) -> Result<(), BenchError> {
         if cleaner_seconds(pid)? < before + 0.05 {
             return Ok(());
         }
-        if Nanos::now().since(begun) > CLEANER_WITHIN {
-            return Err(BenchError::TimedOut {
-                doing: "waiting for the cleaner to end".to_owned(),
-                seconds: CLEANER_WITHIN.seconds(),
-            });
+        if begun.elapsed() > CLEANER_WITHIN {
+            let doing = "waiting for the cleaner to end";
+            return Err(BenchError::timed_out(doing, CLEANER_WITHIN));
         }
     }
 }
 
 /// The CPU time of the cleaner's threads.
-fn cleaner_seconds(pid: u32) -> Result<f64, BenchError> {
-    let reading = || BenchError::io(format!("reading the threads of the process {pid}"));
+fn cleaner_seconds(pid: u32) -> Result<f64> {
+    let reading = || format!("reading the threads of the process {pid}");
     let mut ticks = 0;
-    for thread in fs::read_dir(format!("/proc/{pid}/task")).map_err(reading())? {
-        let path = thread.map_err(reading())?.path();
+    for thread in fs::read_dir(format!("/proc/{pid}/task")).context(reading())? {
+        let path = thread.context(reading())?.path();
         // A thread may have ended.
         let Ok(stat) = fs::read_to_string(path.join("stat")) else {
             continue;

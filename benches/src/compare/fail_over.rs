@@ -5,8 +5,8 @@
 
 use std::path::Path;
 
-use benches::BenchError;
 use benches::clock::Nanos;
+use benches::{BenchError, Result};
 use rustix::process::Signal;
 
 use crate::availability_probe::AvailabilityProbe;
@@ -29,17 +29,17 @@ pub fn of_leaders(
     options: &ComparisonOptions,
     dir: &Path,
     mut keep: impl FnMut(ComparisonSide, usize, NamedMetrics),
-) -> Result<(), BenchError> {
+) -> Result<()> {
     let clusters = options
         .broker_sides()
         .map(|side| Ok((side, start(side, options, dir)?)));
-    let mut clusters = clusters.collect::<Result<Vec<_>, BenchError>>()?;
+    let mut clusters = clusters.collect::<Result<Vec<_>>>()?;
     let mut counts = options.led_partitions.clone();
     counts.sort_unstable();
     let mut existing = 0;
     for count in counts {
-        for (_, zk_cluster) in &clusters {
-            grow(zk_cluster, existing, count, LeaderPlacement::Only(LEADER))?;
+        for (_, cluster) in &clusters {
+            grow(cluster, existing, count, LeaderPlacement::Only(LEADER))?;
         }
         existing = count;
         let names = [
@@ -50,8 +50,8 @@ pub fn of_leaders(
         ];
         let names = names.map(|name| &*format!("leader of {count}: {name}").leak());
         for run in 0..options.runs {
-            for (side, zk_cluster) in &mut clusters {
-                let times = [kill_leader(zk_cluster)?, stop_leader(zk_cluster)?];
+            for (side, cluster) in &mut clusters {
+                let times = [kill_leader(cluster)?, stop_leader(cluster)?];
                 let millis = times.as_flattened().iter().map(|it| it.seconds() * 1e3);
                 keep(*side, run, names.into_iter().zip(millis).collect());
             }
@@ -59,7 +59,7 @@ pub fn of_leaders(
     }
     clusters
         .into_iter()
-        .try_for_each(|(_, zk_cluster)| zk_cluster.remove())
+        .try_for_each(|(_, cluster)| cluster.remove())
 }
 
 /// Restarts a new cluster with many partitions, and kills its controller. Such a cluster is busy even without
@@ -68,29 +68,25 @@ pub fn of_large_cluster(
     side: ComparisonSide,
     options: &ComparisonOptions,
     dir: &Path,
-) -> Result<NamedMetrics, BenchError> {
-    let mut zk_cluster = start(side, options, dir)?;
+) -> Result<NamedMetrics> {
+    let mut cluster = start(side, options, dir)?;
     let begun = Nanos::now();
     grow(
-        &zk_cluster,
+        &cluster,
         0,
         options.cluster_partitions,
         LeaderPlacement::InTurn,
     )?;
-    let probe = AvailabilityProbe::start(&zk_cluster, BYSTANDER)?;
+    let probe = AvailabilityProbe::start(&cluster, BYSTANDER)?;
     let mut figures = vec![("creation to writes in all, s", seconds_since(begun))];
-    figures.extend(restart_all(&mut zk_cluster, probe)?);
-    zk_cluster.restore_leaders()?;
-    figures.extend(kill_controller(&mut zk_cluster)?);
-    zk_cluster.remove()?;
+    figures.extend(restart_all(&mut cluster, probe)?);
+    cluster.restore_leaders()?;
+    figures.extend(kill_controller(&mut cluster)?);
+    cluster.remove()?;
     Ok(figures)
 }
 
-fn start(
-    side: ComparisonSide,
-    options: &ComparisonOptions,
-    dir: &Path,
-) -> Result<ZkBenchCluster, BenchError> {
+fn start(side: ComparisonSide, options: &ComparisonOptions, dir: &Path) -> Result<ZkBenchCluster> {
     let settings = format!(
         "zookeeper.session.timeout.ms={}\n\
          zookeeper.connection.timeout.ms=18000\n\
@@ -103,47 +99,47 @@ fn start(
 
 /// Creates topics until the cluster has `wanted` partitions.
 fn grow(
-    zk_cluster: &ZkBenchCluster,
+    cluster: &ZkBenchCluster,
     existing: u32,
     wanted: u32,
     leaders: LeaderPlacement,
-) -> Result<(), BenchError> {
+) -> Result<()> {
     for first in (existing..wanted).step_by(TOPIC_PARTITIONS_MAX as usize) {
         let partitions = TOPIC_PARTITIONS_MAX.min(wanted - first);
-        zk_cluster.create(&format!("from-{first}"), partitions, leaders)?;
+        cluster.create(&format!("from-{first}"), partitions, leaders)?;
     }
     Ok(())
 }
 
 /// The times until all partitions have acknowledged a write: from the signal, and from the session's end.
-fn kill_leader(zk_cluster: &mut ZkBenchCluster) -> Result<[Nanos; 2], BenchError> {
-    let mut probe = AvailabilityProbe::start(zk_cluster, BYSTANDER)?;
-    let (killed, expired) = kill(zk_cluster, LEADER)?;
+fn kill_leader(cluster: &mut ZkBenchCluster) -> Result<[Nanos; 2]> {
+    let mut probe = AvailabilityProbe::start(cluster, BYSTANDER)?;
+    let (killed, expired) = kill(cluster, LEADER)?;
     let written = probe.write_to_all()?;
-    restore_leader(zk_cluster)?;
+    restore_leader(cluster)?;
     Ok([written.since(killed), written.since(expired)])
 }
 
 /// The longest time without an acknowledgement, and the time until the process has ended.
-fn stop_leader(zk_cluster: &mut ZkBenchCluster) -> Result<[Nanos; 2], BenchError> {
-    let mut probe = AvailabilityProbe::start(zk_cluster, BYSTANDER)?;
-    let process = zk_cluster.broker_mut(LEADER).process();
+fn stop_leader(cluster: &mut ZkBenchCluster) -> Result<[Nanos; 2]> {
+    let mut probe = AvailabilityProbe::start(cluster, BYSTANDER)?;
+    let process = &mut cluster.broker_mut(LEADER).process;
     let (begun, mut took) = (Nanos::now(), None);
     process.signal(Signal::TERM);
     let gap = probe.longest_gap(|| {
-        took = took.or_else(|| process.has_ended().then(|| Nanos::now().since(begun)));
+        took = took.or_else(|| process.has_ended().then(|| begun.elapsed()));
         took.is_some()
     })?;
-    restore_leader(zk_cluster)?;
+    restore_leader(cluster)?;
     Ok([gap, took.expect("the probe ends after the process")])
 }
 
-fn restore_leader(zk_cluster: &mut ZkBenchCluster) -> Result<(), BenchError> {
-    let leader = zk_cluster.broker_mut(LEADER);
+fn restore_leader(cluster: &mut ZkBenchCluster) -> Result<()> {
+    let leader = cluster.broker_mut(LEADER);
     leader.spawn_again()?;
     leader.wait_for_response()?;
-    zk_cluster.restore_leaders()?;
-    match zk_cluster.controller()? {
+    cluster.restore_leaders()?;
+    match cluster.controller()? {
         CONTROLLER => Ok(()),
         _ => Err(BenchError::Unusable(
             "the controller lost its session: raise --session-ms".to_owned(),
@@ -152,72 +148,59 @@ fn restore_leader(zk_cluster: &mut ZkBenchCluster) -> Result<(), BenchError> {
 }
 
 /// Stops all brokers at once with SIGTERM, and starts them at once.
-fn restart_all(
-    zk_cluster: &mut ZkBenchCluster,
-    mut probe: AvailabilityProbe,
-) -> Result<NamedMetrics, BenchError> {
+fn restart_all(cluster: &mut ZkBenchCluster, mut probe: AvailabilityProbe) -> Result<NamedMetrics> {
     let begun = Nanos::now();
-    for broker in &mut zk_cluster.brokers {
-        broker.process().signal(Signal::TERM);
+    for broker in &mut cluster.brokers {
+        broker.process.signal(Signal::TERM);
     }
     reach("all brokers have ended", LOOK_AGAIN_AFTER, || {
-        let mut brokers = zk_cluster.brokers.iter_mut();
-        brokers.all(|it| it.process().has_ended()).then_some(())
+        let mut brokers = cluster.brokers.iter_mut();
+        brokers.all(|it| it.process.has_ended()).then_some(())
     })?;
     let mut figures = vec![("restart: SIGTERM to the last exit, s", seconds_since(begun))];
     let begun = Nanos::now();
-    zk_cluster
+    cluster
         .brokers
         .iter_mut()
         .try_for_each(BenchBroker::spawn_again)?;
-    zk_cluster
+    cluster
         .brokers
         .iter_mut()
         .try_for_each(BenchBroker::wait_for_response)?;
     probe.write_to_all()?;
     figures.push(("restart: start to writes in all, s", seconds_since(begun)));
-    zk_cluster.wait_until_in_sync()?;
+    cluster.wait_until_in_sync()?;
     figures.push(("restart: start to all in sync, s", seconds_since(begun)));
     Ok(figures)
 }
 
 /// Kills the controller, which also leads a third of the partitions and follows the others.
-fn kill_controller(zk_cluster: &mut ZkBenchCluster) -> Result<NamedMetrics, BenchError> {
-    let controller = zk_cluster.controller()?;
+fn kill_controller(cluster: &mut ZkBenchCluster) -> Result<NamedMetrics> {
+    let controller = cluster.controller()?;
     let other = controller % BROKERS.len() as i32 + 1;
-    let mut probe = AvailabilityProbe::start(zk_cluster, other)?;
-    let (killed, expired) = kill(zk_cluster, controller)?;
+    let mut probe = AvailabilityProbe::start(cluster, other)?;
+    let (killed, expired) = kill(cluster, controller)?;
     let announced = reach("another controller is known", LOOK_AGAIN_AFTER, || {
-        let known = zk_cluster
-            .connect(other)
-            .ok()?
-            .membership()
-            .ok()?
-            .controller;
+        let known = cluster.connect(other).ok()?.membership().ok()?.controller;
         (known >= 0 && known != controller).then(|| seconds_since(expired))
     })?;
     probe.write_to_all()?;
+    let (from_kill, from_expiry) = (seconds_since(killed), seconds_since(expired));
     Ok(vec![
-        (
-            "controller: kill -9 to writes in all, s",
-            seconds_since(killed),
-        ),
+        ("controller: kill -9 to writes in all, s", from_kill),
         ("controller: session's end to a new one, s", announced),
-        (
-            "controller: session's end to writes in all, s",
-            seconds_since(expired),
-        ),
+        ("controller: session's end to writes in all, s", from_expiry),
     ])
 }
 
 /// Kills a broker and waits for the end of its session. Returns the times of both.
-fn kill(zk_cluster: &mut ZkBenchCluster, id: i32) -> Result<(Nanos, Nanos), BenchError> {
-    let watch = zk_cluster.zookeeper.watch(id)?;
+fn kill(cluster: &mut ZkBenchCluster, id: i32) -> Result<(Nanos, Nanos)> {
+    let watch = cluster.zookeeper.watch(id)?;
     let killed = Nanos::now();
-    zk_cluster.broker_mut(id).process().signal(Signal::KILL);
+    cluster.broker_mut(id).process.signal(Signal::KILL);
     Ok((killed, watch.wait_for_deletion()?))
 }
 
 fn seconds_since(earlier: Nanos) -> f64 {
-    Nanos::now().since(earlier).seconds()
+    earlier.elapsed().seconds()
 }

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use benches::BenchError;
 use benches::clock::Nanos;
 use benches::cluster::BenchAdminClient;
+use benches::{IoContext, Result};
 
 use crate::broker::free_address;
 use crate::child_process::{BenchChildProcess, CpuAffinity};
@@ -24,50 +24,36 @@ pub enum BareLoopKind {
     Sendfile,
 }
 
-/// A running bare loop.
 pub struct BareLoopProcess {
     process: BenchChildProcess,
-    address: SocketAddr,
+    pub address: SocketAddr,
     removes: Option<PathBuf>,
 }
 
 impl BareLoopProcess {
     /// Starts a bare loop and waits for its first response.
-    pub fn start(
-        which: BareLoopKind,
-        dir: &Path,
-        placement: CpuAffinity,
-    ) -> Result<BareLoopProcess, BenchError> {
+    pub fn start(which: BareLoopKind, dir: &Path, placement: CpuAffinity) -> Result<Self> {
         let address = free_address()?;
-        let own = std::env::current_exe().map_err(BenchError::io("looking for the own program"))?;
-        fs::create_dir_all(dir).map_err(BenchError::io(format!("creating {}", dir.display())))?;
+        let own = std::env::current_exe().context("looking for the own program")?;
+        fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
         let mut command = Command::new(own);
         let (name, removes) = match which {
             BareLoopKind::Receive => ("floor-receive", Some(dir.to_owned())),
             BareLoopKind::Sendfile => ("floor-sendfile", None),
         };
-        command
-            .arg(name)
-            .arg("--listen")
-            .arg(address.to_string())
-            .arg("--dir")
-            .arg(dir);
+        command.args([name, "--listen", &address.to_string(), "--dir"]);
+        command.arg(dir);
         let output = dir.join("output.log");
         let mut process = BenchChildProcess::start(name, &mut command, &output, placement)?;
         while BenchAdminClient::ping(address).is_err() {
             process.require_alive()?;
             POLL_INTERVAL.pause();
         }
-        Ok(BareLoopProcess {
+        Ok(Self {
             process,
             address,
             removes,
         })
-    }
-
-    /// The address for the load generator.
-    pub fn address(&self) -> SocketAddr {
-        self.address
     }
 
     pub fn pid(&self) -> u32 {
@@ -75,12 +61,11 @@ impl BareLoopProcess {
     }
 
     /// Stops the loop and deletes its files.
-    pub fn remove(self) -> Result<(), BenchError> {
+    pub fn remove(self) -> Result<()> {
         drop(self.process);
         match self.removes {
             None => Ok(()),
-            Some(dir) => fs::remove_dir_all(&dir)
-                .map_err(BenchError::io(format!("removing {}", dir.display()))),
+            Some(dir) => fs::remove_dir_all(&dir).context(format!("removing {}", dir.display())),
         }
     }
 }

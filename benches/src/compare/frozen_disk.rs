@@ -7,9 +7,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use benches::BenchError;
 use benches::clock::Nanos;
 use benches::cluster::{BenchAdminClient, BenchOffsetSpec, BenchTopicSpec, PartitionName};
+use benches::{BenchError, IoContext, Result};
 use clap::{Args, value_parser};
 
 use crate::broker::{BenchBroker, BrokerImplementation};
@@ -50,24 +50,22 @@ pub struct FrozenDiskOptions {
 }
 
 /// Runs all tries and prints a table.
-pub fn run(options: &FrozenDiskOptions) -> Result<(), BenchError> {
+pub fn run(options: &FrozenDiskOptions) -> Result<()> {
     let name = format!("bench-compare-{}", std::process::id());
     let dir = std::path::absolute(options.common.data_dir.join(name));
-    let dir = dir.map_err(BenchError::io("looking for the data directory"))?;
-    fs::create_dir_all(&dir).map_err(BenchError::io(format!("creating {}", dir.display())))?;
+    let dir = dir.context("looking for the data directory")?;
+    fs::create_dir_all(&dir).context(format!("creating {}", dir.display()))?;
     println!("The longest wait of a try in ms: median and maximum of all tries.\n");
-    println!(
-        "| file system | broker | tries below {WAIT_MAX_MS} ms | {} |",
-        CLIENTS.join(" | ")
-    );
+    let clients = CLIENTS.join(" | ");
+    println!("| file system | broker | tries below {WAIT_MAX_MS} ms | {clients} |");
     println!("|{}", "---|".repeat(3 + CLIENTS.len()));
     let mut file_systems = options.file_systems.iter();
     let outcome = file_systems.try_for_each(|file_system| measure(options, file_system, &dir));
-    let removed = fs::remove_dir_all(&dir).map_err(BenchError::io("removing the data"));
+    let removed = fs::remove_dir_all(&dir).context("removing the data");
     outcome.and(removed)
 }
 
-fn measure(options: &FrozenDiskOptions, file_system: &str, dir: &Path) -> Result<(), BenchError> {
+fn measure(options: &FrozenDiskOptions, file_system: &str, dir: &Path) -> Result<()> {
     let mut frozen = LoopDisk::mount(file_system, &dir.join("frozen"))?;
     let healthy = LoopDisk::mount(file_system, &dir.join("healthy"))?;
     for side in options.common.broker_sides() {
@@ -98,23 +96,17 @@ fn try_once(
     dir: &Path,
     frozen: &mut LoopDisk,
     healthy: &LoopDisk,
-) -> Result<Vec<f64>, BenchError> {
-    let log_dirs = [frozen.path().join("data"), healthy.path().join("data")];
+) -> Result<Vec<f64>> {
+    let log_dirs = [frozen.path.join("data"), healthy.path.join("data")];
     let mut make = options.common.make(side)?.expect("the side has a broker");
     let (BrokerImplementation::Chiplog { settings, .. }
     | BrokerImplementation::Kafka { settings, .. }) = &mut make;
-    settings.push(format!(
-        "log.dirs={},{}",
-        log_dirs[0].display(),
-        log_dirs[1].display()
-    ));
+    let [first, second] = log_dirs.each_ref().map(|dir| dir.display());
+    settings.push(format!("log.dirs={first},{second}"));
     // Checkpoints are due during each freeze.
     settings.push("replica.high.watermark.checkpoint.interval.ms=500".to_owned());
-    let broker = BenchBroker::start(
-        &make,
-        &dir.join("broker"),
-        options.common.server_placement(),
-    )?;
+    let placement = options.common.server_placement();
+    let broker = BenchBroker::start(&make, &dir.join("broker"), placement)?;
     let all = create_partitions(&broker, 2 * options.disk_partitions)?;
     let all: Vec<_> = all.iter().collect();
     let is_frozen =
@@ -128,7 +120,7 @@ fn try_once(
     ];
     let is_over = AtomicBool::new(false);
     let waits = thread::scope(|scope| {
-        let (address, is_over) = (broker.address(), &is_over);
+        let (address, is_over) = (broker.address, &is_over);
         let clients = requests.map(|request| {
             scope.spawn(move || {
                 longest_wait_ms(BenchAdminClient::connect_to(address)?, request, is_over)
@@ -143,16 +135,16 @@ fn try_once(
     });
     broker.remove()?;
     for log_dir in log_dirs {
-        fs::remove_dir_all(log_dir).map_err(BenchError::io("removing the logs"))?;
+        fs::remove_dir_all(log_dir).context("removing the logs")?;
     }
     waits
 }
 
-type TimedRequestFn<'a> = dyn Fn(&mut BenchAdminClient) -> Result<(), BenchError> + Sync + 'a;
+type TimedRequestFn<'a> = dyn Fn(&mut BenchAdminClient) -> Result<()> + Sync + 'a;
 
 /// Creates partitions, each with a record.
-fn create_partitions(broker: &BenchBroker, count: u32) -> Result<Vec<PartitionName>, BenchError> {
-    let mut cluster = BenchAdminClient::connect_to(broker.address())?;
+fn create_partitions(broker: &BenchBroker, count: u32) -> Result<Vec<PartitionName>> {
+    let mut cluster = BenchAdminClient::connect_to(broker.address)?;
     cluster.create_topic(&BenchTopicSpec {
         name: TOPIC.to_owned(),
         partitions: count,
@@ -169,7 +161,7 @@ fn create_partitions(broker: &BenchBroker, count: u32) -> Result<Vec<PartitionNa
     Ok(all)
 }
 
-fn append(broker: &mut BenchAdminClient, partitions: &[&PartitionName]) -> Result<(), BenchError> {
+fn append(broker: &mut BenchAdminClient, partitions: &[&PartitionName]) -> Result<()> {
     match partitions.len() - broker.write_once(partitions)?.len() {
         0 => Ok(()),
         rejected => Err(BenchError::Broken(format!(
@@ -182,12 +174,12 @@ fn longest_wait_ms(
     mut broker: BenchAdminClient,
     request: &TimedRequestFn,
     is_over: &AtomicBool,
-) -> Result<f64, BenchError> {
+) -> Result<f64> {
     let mut longest = Nanos(0);
     while !is_over.load(Ordering::Relaxed) {
         let begun = Nanos::now();
         request(&mut broker)?;
-        longest = longest.max(Nanos::now().since(begun));
+        longest = longest.max(begun.elapsed());
         PAUSE.pause();
     }
     Ok(longest.seconds() * 1000.0)

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use benches::BenchError;
 use benches::clock::Nanos;
+use benches::{BenchError, IoContext, Result};
 use rustix::process::{Pid, Signal, kill_process};
 
 const SYSTEM_CALL: &str = "raw_syscalls:sys_enter";
@@ -20,7 +20,6 @@ pub struct KernelEventCounter {
     output: PathBuf,
 }
 
-/// The results of a measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KernelEventCounts {
     /// The system calls of all threads.
@@ -31,32 +30,29 @@ pub struct KernelEventCounts {
 
 impl KernelEventCounter {
     /// Starts counting; perf writes its output to `dir`.
-    pub fn start(pid: u32, dir: &Path) -> Result<KernelEventCounter, BenchError> {
+    pub fn start(pid: u32, dir: &Path) -> Result<Self> {
         let output = dir.join("perf-stat.csv");
         let perf = Command::new("perf")
             .args(["stat", "-x", ",", "-e", SYSTEM_CALL, "-e", WORKER_OPERATION])
-            .arg("-p")
-            .arg(pid.to_string())
-            .arg("-o")
+            .args(["-p", &pid.to_string(), "-o"])
             .arg(&output)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
-            .map_err(BenchError::io("starting perf, which counts system calls"))?;
+            .context("starting perf, which counts system calls")?;
         ATTACH_WITHIN.pause();
-        Ok(KernelEventCounter { perf, output })
+        Ok(Self { perf, output })
     }
 
-    pub fn stop(mut self) -> Result<KernelEventCounts, BenchError> {
+    pub fn stop(mut self) -> Result<KernelEventCounts> {
         let pid = i32::try_from(self.perf.id()).ok().and_then(Pid::from_raw);
         let doing = "ending perf";
         if let Some(pid) = pid {
-            kill_process(pid, Signal::INT).map_err(|errno| BenchError::io(doing)(errno.into()))?;
+            kill_process(pid, Signal::INT).context(doing)?;
         }
-        self.perf.wait().map_err(BenchError::io(doing))?;
-        let csv =
-            fs::read_to_string(&self.output).map_err(BenchError::io("reading perf's counts"))?;
+        self.perf.wait().context(doing)?;
+        let csv = fs::read_to_string(&self.output).context("reading perf's counts")?;
         let count = |event| {
             count_of(&csv, event)
                 .ok_or_else(|| BenchError::Unusable(format!("perf cannot count {event} here")))

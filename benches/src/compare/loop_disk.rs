@@ -7,7 +7,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use benches::BenchError;
+use benches::{BenchError, IoContext, Result};
 
 const SCRIPT: &str = r#"
 trap '' INT TERM HUP PIPE
@@ -22,20 +22,19 @@ umount --lazy "$1" && rmdir "$1" && rm "$1.image"
 pub struct LoopDisk {
     shell: Child,
     output: BufReader<ChildStdout>,
-    path: PathBuf,
+    /// The mount point.
+    pub path: PathBuf,
 }
 
 impl LoopDisk {
     /// Creates a file system of this type, and mounts it at `path`, which must not exist.
-    pub fn mount(file_system: &str, path: &Path) -> Result<LoopDisk, BenchError> {
+    pub fn mount(file_system: &str, path: &Path) -> Result<Self> {
         let mut command = Command::new("sh");
-        command
-            .args(["-c", SCRIPT, "sh"])
-            .arg(path)
-            .arg(file_system);
+        command.args(["-c", SCRIPT, "sh"]);
+        command.arg(path).arg(file_system);
         let started = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut shell = started.map_err(BenchError::io("starting sh"))?;
-        let mut disk = LoopDisk {
+        let mut shell = started.context("starting sh")?;
+        let mut disk = Self {
             output: BufReader::new(shell.stdout.take().expect("a pipe")),
             shell,
             path: path.to_owned(),
@@ -46,30 +45,23 @@ impl LoopDisk {
         Ok(disk)
     }
 
-    /// The mount point.
-    pub fn path(&self) -> &Path {
-        &self.path
-    }
-
     /// Blocks all changes of the file system while `meanwhile` runs.
-    pub fn freeze_during(&mut self, meanwhile: impl FnOnce()) -> Result<(), BenchError> {
+    pub fn freeze_during(&mut self, meanwhile: impl FnOnce()) -> Result<()> {
         self.fsfreeze("--freeze")?;
         meanwhile();
         self.fsfreeze("--unfreeze")
     }
 
-    fn fsfreeze(&mut self, option: &str) -> Result<(), BenchError> {
+    fn fsfreeze(&mut self, option: &str) -> Result<()> {
         let doing = format!("fsfreeze {option}");
         let input = self.shell.stdin.as_mut().expect("a pipe");
-        writeln!(input, "{option}").map_err(BenchError::io(&doing))?;
+        writeln!(input, "{option}").context(&doing)?;
         self.wait(&doing)
     }
 
-    fn wait(&mut self, doing: &str) -> Result<(), BenchError> {
+    fn wait(&mut self, doing: &str) -> Result<()> {
         let mut line = String::new();
-        self.output
-            .read_line(&mut line)
-            .map_err(BenchError::io(doing))?;
+        self.output.read_line(&mut line).context(doing)?;
         match line == "done\n" {
             true => Ok(()),
             false => Err(BenchError::Unusable(format!("{doing} failed"))),

@@ -13,27 +13,21 @@ pub struct MachineDescription {
     /// The number of cores that this process can use.
     pub cores: usize,
     pub memory_gib: f64,
-    /// The version of the kernel.
     pub kernel: String,
     /// The file system of the data directories.
     pub file_system: String,
     /// The git commit of the source code.
     pub commit: String,
-    /// The date of the measurement.
     pub date: String,
 }
 
 impl MachineDescription {
     /// Returns the properties of this machine and of the file system of `dir`.
-    pub fn describe(dir: &Path) -> MachineDescription {
+    pub fn describe(dir: &Path) -> Self {
         let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
         let processor = field(&read("/proc/cpuinfo"), "model name");
-        let memory_kib: f64 = field(&read("/proc/meminfo"), "MemTotal")
-            .split_ascii_whitespace()
-            .next()
-            .and_then(|kib| kib.parse().ok())
-            .unwrap_or(0.0);
-        MachineDescription {
+        let memory_kib = memory_kib("MemTotal") as f64;
+        Self {
             processor,
             cores: std::thread::available_parallelism().map_or(0, usize::from),
             memory_gib: (memory_kib / 1024.0 / 1024.0).round(),
@@ -45,11 +39,16 @@ impl MachineDescription {
     }
 }
 
+/// A line of /proc/meminfo; 0 if it cannot be read.
+pub fn memory_kib(name: &str) -> u64 {
+    let meminfo = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    let kib = field(&meminfo, name);
+    kib.trim_end_matches(" kB").parse().unwrap_or(0)
+}
+
 fn field(text: &str, name: &str) -> String {
     let line = text.lines().find_map(|line| line.strip_prefix(name));
-    let value = line
-        .and_then(|line| line.split_once(':'))
-        .map(|(_, value)| value.trim());
+    let value = line.and_then(|line| Some(line.split_once(':')?.1.trim()));
     value.unwrap_or("unknown").to_owned()
 }
 
@@ -66,14 +65,12 @@ fn file_system(mounts: &str, dir: &Path) -> String {
 }
 
 fn output(program: &str, arguments: &[&str]) -> String {
-    let output = Command::new(program).args(arguments).output();
-    let text = output
-        .ok()
-        .filter(|output| output.status.success())
-        .map(|output| output.stdout);
-    text.map_or_else(String::new, |text| {
-        String::from_utf8_lossy(&text).trim().to_owned()
-    })
+    match Command::new(program).args(arguments).output() {
+        Ok(output) if output.status.success() => {
+            String::from_utf8_lossy(&output.stdout).trim().to_owned()
+        }
+        _ => String::new(),
+    }
 }
 
 #[cfg(test)]

@@ -29,9 +29,8 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use benches::BenchError;
-use benches::floor::receive::BareProduceLoop;
-use benches::floor::sendfile::BareFetchLoop;
+use benches::floor::{receive, sendfile};
+use benches::{IoContext, Result};
 use clap::{Parser, Subcommand};
 
 use frozen_disk::FrozenDiskOptions;
@@ -83,10 +82,8 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(command: CompareCommand) -> Result<(), BenchError> {
-    let listen_at = |address| {
-        TcpListener::bind(address).map_err(BenchError::io(format!("listening at {address}")))
-    };
+fn run(command: CompareCommand) -> Result<()> {
+    let listen_at = |address| TcpListener::bind(address).context(format!("listening at {address}"));
     match command {
         CompareCommand::Run(options) => scenario::run(&options),
         CompareCommand::FrozenDisk(options) => frozen_disk::run(&options),
@@ -94,13 +91,9 @@ fn run(command: CompareCommand) -> Result<(), BenchError> {
             listen,
             dir,
             partitions,
-        } => {
-            let never = BareProduceLoop::new(listen_at(listen)?, &dir, partitions)?.serve()?;
-            match never {}
-        }
+        } => match receive::serve(listen_at(listen)?, &dir, partitions)? {},
         CompareCommand::FloorSendfile { listen, dir } => {
-            let never = BareFetchLoop::new(listen_at(listen)?, &dir)?.serve()?;
-            match never {}
+            match sendfile::serve(listen_at(listen)?, &dir)? {}
         }
     }
 }

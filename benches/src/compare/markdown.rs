@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-use benches::BenchError;
+use benches::{IoContext, Result};
 
 use crate::machine::MachineDescription;
 use crate::summary::{MetricSpread, SummaryRow, short};
@@ -18,11 +18,8 @@ pub fn text(lines: &[SummaryRow]) -> String {
     let rows: Vec<[String; HEADS.len()]> = lines.iter().map(cells).collect();
     let heads = HEADS.map(str::to_owned);
     let width = |column: usize| {
-        let cells = rows
-            .iter()
-            .chain([&heads])
-            .map(|row| row[column].chars().count());
-        cells.max().unwrap_or(0)
+        let cells = rows.iter().chain([&heads]).map(|row| &row[column]);
+        cells.map(|it| it.chars().count()).max().unwrap_or(0)
     };
     let widths: Vec<usize> = (0..columns(lines)).map(width).collect();
     let mut out = String::new();
@@ -69,11 +66,11 @@ pub fn markdown(
 }
 
 /// Replaces the text between the marker lines of a file, or the whole file if it has none.
-pub fn write(path: &Path, tables: &str) -> Result<(), BenchError> {
+pub fn write(path: &Path, tables: &str) -> Result<()> {
     let doing = || format!("writing {}", path.display());
     let old = fs::read_to_string(path).unwrap_or_default();
     let new = between_markers(&old, tables).unwrap_or_else(|| tables.to_owned());
-    fs::write(path, new).map_err(BenchError::io(doing()))
+    fs::write(path, new).context(doing())
 }
 
 fn between_markers(old: &str, tables: &str) -> Option<String> {

@@ -5,7 +5,7 @@
 //! pay five times the usual cost of a write. All free memory is therefore written to and freed
 //! once, and again before each run as much as the run will use.
 
-use std::fs;
+use crate::machine::memory_kib;
 
 /// Memory that is not touched, so that nothing is evicted.
 const LEAVE_KIB: u64 = 1024 * 1024;
@@ -34,13 +34,5 @@ fn touch(bytes: u64) {
 }
 
 fn free_bytes() -> u64 {
-    let meminfo = fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let free_kib = meminfo.lines().find_map(|line| {
-        line.strip_prefix("MemFree:")?
-            .split_ascii_whitespace()
-            .next()?
-            .parse::<u64>()
-            .ok()
-    });
-    free_kib.unwrap_or(0).saturating_sub(LEAVE_KIB) * 1024
+    memory_kib("MemFree").saturating_sub(LEAVE_KIB) * 1024
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use benches::BenchError;
+use benches::{BenchError, Result};
 use clap::{Args, ValueEnum, value_parser};
 
 use crate::broker::BrokerImplementation;
@@ -96,8 +96,8 @@ pub struct ComparisonOptions {
     pub markdown: Option<PathBuf>,
 }
 
-/// The scenarios.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+/// The scenarios, in the order of the tables. Those up to `OpenLoop` run by default.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, ValueEnum)]
 pub enum BenchScenario {
     /// Time to the first response, and memory and CPU time of an idle broker.
     Startup,
@@ -129,7 +129,7 @@ pub enum BenchScenario {
     LargeCluster,
 }
 
-/// The participants.
+/// The participants, in the order in which they run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ComparisonSide {
     /// chiplog.
@@ -145,81 +145,44 @@ pub enum ComparisonSide {
 }
 
 impl BenchScenario {
-    pub const ALL: [BenchScenario; 14] = [
-        BenchScenario::Startup,
-        BenchScenario::ProduceMax,
-        BenchScenario::Consume,
-        BenchScenario::Small,
-        BenchScenario::SmallPaced,
-        BenchScenario::OpenLoop,
-        BenchScenario::GroupCommit,
-        BenchScenario::SystemCalls,
-        BenchScenario::Cleaning,
-        BenchScenario::ReplicatedMax,
-        BenchScenario::ReplicatedPaced,
-        BenchScenario::ManyPartitions,
-        BenchScenario::FailOver,
-        BenchScenario::LargeCluster,
-    ];
-
-    /// The scenarios that send load to a running broker.
-    pub const LOADS: [BenchScenario; 5] = [
-        BenchScenario::ProduceMax,
-        BenchScenario::Consume,
-        BenchScenario::Small,
-        BenchScenario::SmallPaced,
-        BenchScenario::OpenLoop,
-    ];
-
     /// Whether it is a load for a cluster of several brokers.
     pub fn is_replicated(self) -> bool {
         matches!(
             self,
-            BenchScenario::ReplicatedMax
-                | BenchScenario::ReplicatedPaced
-                | BenchScenario::ManyPartitions
+            Self::ReplicatedMax | Self::ReplicatedPaced | Self::ManyPartitions
         )
     }
 
     /// The name in tables.
     pub fn name(self) -> &'static str {
         match self {
-            BenchScenario::Startup => "startup",
-            BenchScenario::ProduceMax => "produce-max",
-            BenchScenario::Consume => "consume",
-            BenchScenario::Small => "small",
-            BenchScenario::SmallPaced => "small-paced",
-            BenchScenario::OpenLoop => "open-loop",
-            BenchScenario::GroupCommit => "group commit",
-            BenchScenario::SystemCalls => "system calls",
-            BenchScenario::Cleaning => "cleaning",
-            BenchScenario::ReplicatedMax => "replicated-max",
-            BenchScenario::ReplicatedPaced => "replicated-paced",
-            BenchScenario::ManyPartitions => "many-partitions",
-            BenchScenario::FailOver => "fail-over",
-            BenchScenario::LargeCluster => "large-cluster",
+            Self::Startup => "startup",
+            Self::ProduceMax => "produce-max",
+            Self::Consume => "consume",
+            Self::Small => "small",
+            Self::SmallPaced => "small-paced",
+            Self::OpenLoop => "open-loop",
+            Self::GroupCommit => "group commit",
+            Self::SystemCalls => "system calls",
+            Self::Cleaning => "cleaning",
+            Self::ReplicatedMax => "replicated-max",
+            Self::ReplicatedPaced => "replicated-paced",
+            Self::ManyPartitions => "many-partitions",
+            Self::FailOver => "fail-over",
+            Self::LargeCluster => "large-cluster",
         }
     }
 }
 
 impl ComparisonSide {
-    /// All participants, in the order in which they run.
-    pub const ALL: [ComparisonSide; 5] = [
-        ComparisonSide::Chiplog,
-        ComparisonSide::ChiplogEpoll,
-        ComparisonSide::Baseline,
-        ComparisonSide::Kafka,
-        ComparisonSide::Floor,
-    ];
-
     /// The name in tables.
     pub fn name(self) -> &'static str {
         match self {
-            ComparisonSide::Chiplog => "chiplog",
-            ComparisonSide::ChiplogEpoll => "chiplog-epoll",
-            ComparisonSide::Baseline => "baseline",
-            ComparisonSide::Kafka => "Kafka",
-            ComparisonSide::Floor => "bare loop",
+            Self::Chiplog => "chiplog",
+            Self::ChiplogEpoll => "chiplog-epoll",
+            Self::Baseline => "baseline",
+            Self::Kafka => "Kafka",
+            Self::Floor => "bare loop",
         }
     }
 }
@@ -228,31 +191,33 @@ impl ComparisonOptions {
     /// Whether a scenario is selected.
     pub fn wants(&self, scenario: BenchScenario) -> bool {
         match self.scenarios.is_empty() {
-            true => !matches!(
-                scenario,
-                BenchScenario::GroupCommit
-                    | BenchScenario::SystemCalls
-                    | BenchScenario::Cleaning
-                    | BenchScenario::ReplicatedMax
-                    | BenchScenario::ReplicatedPaced
-                    | BenchScenario::ManyPartitions
-                    | BenchScenario::FailOver
-                    | BenchScenario::LargeCluster
-            ),
+            true => scenario <= BenchScenario::OpenLoop,
             false => self.scenarios.contains(&scenario),
         }
     }
 
+    /// Whether the bare loops are selected.
+    pub fn wants_floor(&self) -> bool {
+        self.sides().any(|side| side == ComparisonSide::Floor)
+    }
+
+    /// Whether a scenario with this property is selected.
+    pub fn wants_any(&self, has_property: impl Fn(BenchScenario) -> bool) -> bool {
+        let mut all = BenchScenario::value_variants().iter();
+        all.any(|&it| has_property(it) && self.wants(it))
+    }
+
     /// The selected participants.
     pub fn sides(&self) -> impl Iterator<Item = ComparisonSide> {
-        let asked_for = |side: &ComparisonSide| match self.sides.is_empty() {
+        let is_selected = |side: &ComparisonSide| match self.sides.is_empty() {
             true => !matches!(
                 side,
                 ComparisonSide::ChiplogEpoll | ComparisonSide::Baseline
             ),
             false => self.sides.contains(side),
         };
-        ComparisonSide::ALL.into_iter().filter(asked_for)
+        let all = ComparisonSide::value_variants().iter().copied();
+        all.filter(is_selected)
     }
 
     /// The selected participants without the bare loops.
@@ -261,7 +226,7 @@ impl ComparisonOptions {
     }
 
     /// The broker of a participant; `None` for the bare loops.
-    pub fn make(&self, side: ComparisonSide) -> Result<Option<BrokerImplementation>, BenchError> {
+    pub fn make(&self, side: ComparisonSide) -> Result<Option<BrokerImplementation>> {
         match side {
             ComparisonSide::Floor => Ok(None),
             ComparisonSide::Baseline => Ok(Some(BrokerImplementation::Chiplog {

@@ -1,14 +1,11 @@
 //! Loads for clusters of three brokers in which each has a replica of every partition.
 
-use std::path::Path;
-
-use benches::BenchError;
 use benches::clock::Nanos;
 use benches::process_cost::ProcessCost;
-use benches::produce;
+use benches::produce::{self, ProduceBenchOptions, ProduceReport};
+use benches::{IoContext, Result};
 
 use crate::broker::BenchBroker;
-use crate::options::{ComparisonOptions, ComparisonSide};
 use crate::workloads::{NamedMetrics, PARTITIONS};
 use crate::zk_cluster::{BROKERS, LeaderPlacement, ZkBenchCluster};
 
@@ -21,32 +18,12 @@ const IDLE: Nanos = Nanos(5_000_000_000);
 /// Records per second while latencies are measured.
 const CALM_RATE: u64 = 200;
 
-/// A running cluster for the scenarios with replication.
-pub struct ReplicatedCluster {
-    zk_cluster: ZkBenchCluster,
-}
-
-impl ReplicatedCluster {
-    /// Starts the cluster of a side, with its data in `dir`.
-    pub fn start(
-        side: ComparisonSide,
-        options: &ComparisonOptions,
-        dir: &Path,
-    ) -> Result<ReplicatedCluster, BenchError> {
-        let zk_cluster = ZkBenchCluster::start(side, options, dir, "")?;
-        Ok(ReplicatedCluster { zk_cluster })
-    }
-
+impl ZkBenchCluster {
     /// Produces to a new topic, and deletes it.
-    pub fn produce(
-        &self,
-        topic: &str,
-        load: produce::ProduceBenchOptions,
-    ) -> Result<produce::ProduceReport, BenchError> {
-        self.zk_cluster
-            .create(topic, PARTITIONS, LeaderPlacement::InTurn)?;
+    pub fn produce(&self, topic: &str, load: ProduceBenchOptions) -> Result<ProduceReport> {
+        self.create(topic, PARTITIONS, LeaderPlacement::InTurn)?;
         let report = self.produce_to(topic, load)?;
-        self.zk_cluster.delete(topic)?;
+        self.delete(topic)?;
         Ok(report)
     }
 
@@ -56,15 +33,15 @@ impl ReplicatedCluster {
         &self,
         partitions: u32,
         runs: usize,
-        load: &produce::ProduceBenchOptions,
-    ) -> Result<Vec<NamedMetrics>, BenchError> {
+        load: &ProduceBenchOptions,
+    ) -> Result<Vec<NamedMetrics>> {
         let leaders = LeaderPlacement::Only(BROKERS[0]);
-        let calm = produce::ProduceBenchOptions {
+        let calm = ProduceBenchOptions {
             one_record_in_flight: true,
             rate: Some(CALM_RATE),
             ..load.clone()
         };
-        self.zk_cluster.create("few", FEW_PARTITIONS, leaders)?;
+        self.create("few", FEW_PARTITIONS, leaders)?;
         SETTLE.pause();
         let few = [
             "few partitions: leader's idle CPU, %",
@@ -76,8 +53,7 @@ impl ReplicatedCluster {
         for _ in 0..runs {
             all.push(self.calm_figures(few, &calm)?);
         }
-        self.zk_cluster
-            .create("many", partitions - FEW_PARTITIONS, leaders)?;
+        self.create("many", partitions - FEW_PARTITIONS, leaders)?;
         SETTLE.pause();
         let many = [
             "many partitions: leader's idle CPU, %",
@@ -88,24 +64,20 @@ impl ReplicatedCluster {
         for figures in &mut all {
             figures.extend(self.calm_figures(many, &calm)?);
         }
-        self.zk_cluster.delete("few")?;
-        self.zk_cluster.delete("many")?;
+        self.delete("few")?;
+        self.delete("many")?;
         Ok(all)
     }
 
     fn calm_figures(
         &self,
         names: [&'static str; 4],
-        load: &produce::ProduceBenchOptions,
-    ) -> Result<NamedMetrics, BenchError> {
+        load: &ProduceBenchOptions,
+    ) -> Result<NamedMetrics> {
         let costs = || {
-            let costs = self
-                .zk_cluster
-                .brokers
-                .iter()
-                .map(|it| ProcessCost::of(it.pid()));
+            let costs = self.brokers.iter().map(|it| ProcessCost::of(it.pid()));
             let costs: Result<Vec<_>, _> = costs.collect();
-            costs.map_err(BenchError::io("reading a broker's cost"))
+            costs.context("reading a broker's cost")
         };
         let before = costs()?;
         IDLE.pause();
@@ -118,33 +90,19 @@ impl ReplicatedCluster {
         let figures = [
             percent[0],
             percent[1..].iter().sum(),
-            latency.p50_ns.0 as f64 / 1e6,
-            latency.p99_ns.0 as f64 / 1e6,
+            latency.p50_ns.millis(),
+            latency.p99_ns.millis(),
         ];
         Ok(names.into_iter().zip(figures).collect())
     }
 
-    fn produce_to(
-        &self,
-        topic: &str,
-        load: produce::ProduceBenchOptions,
-    ) -> Result<produce::ProduceReport, BenchError> {
-        produce::run(produce::ProduceBenchOptions {
-            bootstrap_server: self.zk_cluster.brokers[0].address().to_string(),
-            broker_pid: self
-                .zk_cluster
-                .brokers
-                .iter()
-                .map(BenchBroker::pid)
-                .collect(),
+    fn produce_to(&self, topic: &str, load: ProduceBenchOptions) -> Result<ProduceReport> {
+        produce::run(ProduceBenchOptions {
+            bootstrap_server: self.brokers[0].address.to_string(),
+            broker_pid: self.brokers.iter().map(BenchBroker::pid).collect(),
             topic: topic.to_owned(),
             verify_offsets: true,
             ..load
         })
-    }
-
-    /// Stops the cluster and deletes its data.
-    pub fn remove(self) -> Result<(), BenchError> {
-        self.zk_cluster.remove()
     }
 }

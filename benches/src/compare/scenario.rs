@@ -3,25 +3,24 @@
 use std::fs;
 use std::path::PathBuf;
 
-use benches::BenchError;
 use benches::clock::Nanos;
 use benches::process_cost::{ProcessCost, WorkCost};
-use benches::produce;
+use benches::{BenchError, IoContext, Result};
 use serde::Serialize;
 
 use crate::broker::{BenchBroker, BrokerImplementation};
-use crate::child_process;
-use crate::cleaner_impact;
 use crate::compared_server::ComparedServer;
-use crate::fail_over;
 use crate::kernel_events::KernelEventCounter;
 use crate::machine::MachineDescription;
-use crate::markdown;
-use crate::memory_warm_up;
+use crate::options::BenchScenario::{
+    Cleaning, Consume, FailOver, GroupCommit, LargeCluster, ManyPartitions, OpenLoop, ProduceMax,
+    ReplicatedMax, ReplicatedPaced, Small, SmallPaced, Startup, SystemCalls,
+};
 use crate::options::{BenchScenario, ComparisonOptions, ComparisonSide};
-use crate::replicated_workloads::ReplicatedCluster;
 use crate::summary::{RunSamples, SummaryRow};
 use crate::workloads::{self, FlushLoad, NamedMetrics};
+use crate::zk_cluster::ZkBenchCluster;
+use crate::{child_process, cleaner_impact, fail_over, markdown, memory_warm_up};
 
 /// The time between the start of a broker and the measurement of its idle memory.
 const IDLE: Nanos = Nanos(3_000_000_000);
@@ -32,14 +31,14 @@ const WARM_MAX_SECONDS: f64 = 15.0;
 const FLUSH_LOAD_BYTES_PER_S: f64 = 1.5e9;
 
 /// Runs the comparison and prints its tables.
-pub fn run(options: &ComparisonOptions) -> Result<(), BenchError> {
+pub fn run(options: &ComparisonOptions) -> Result<()> {
     let dir = options
         .data_dir
         .join(format!("bench-compare-{}", std::process::id()));
-    fs::create_dir_all(&dir).map_err(BenchError::io(format!("creating {}", dir.display())))?;
+    fs::create_dir_all(&dir).context(format!("creating {}", dir.display()))?;
     let dir = dir
         .canonicalize()
-        .map_err(BenchError::io("looking for the data directory"))?;
+        .context("looking for the data directory")?;
     if !options.skip_memory_touch {
         memory_warm_up::touch_free();
     }
@@ -51,7 +50,7 @@ pub fn run(options: &ComparisonOptions) -> Result<(), BenchError> {
         samples: RunSamples::default(),
     };
     let outcome = contest.run();
-    let removed = fs::remove_dir_all(&dir).map_err(BenchError::io("removing the data"));
+    let removed = fs::remove_dir_all(&dir).context("removing the data");
     outcome?;
     removed?;
     print(options, &machine, &contest.samples)
@@ -70,7 +69,7 @@ fn print(
     options: &ComparisonOptions,
     machine: &MachineDescription,
     samples: &RunSamples,
-) -> Result<(), BenchError> {
+) -> Result<()> {
     let lines = samples.lines();
     let arguments = std::env::args().skip(1).collect::<Vec<_>>().join(" ");
     let command =
@@ -89,7 +88,7 @@ fn print(
         };
         let json = serde_json::to_string_pretty(&outcome)
             .map_err(|error| BenchError::Unusable(error.to_string()))?;
-        fs::write(path, json).map_err(BenchError::io(format!("writing {}", path.display())))?;
+        fs::write(path, json).context(format!("writing {}", path.display()))?;
     }
     Ok(())
 }
@@ -101,59 +100,46 @@ struct ScenarioRunner<'a> {
 }
 
 impl ScenarioRunner<'_> {
-    fn run(&mut self) -> Result<(), BenchError> {
-        if self.options.wants(BenchScenario::Startup) {
+    fn run(&mut self) -> Result<()> {
+        if self.options.wants(Startup) {
             self.startup()?;
         }
         self.replicated()?;
         self.fail_over()?;
-        let measured = [
-            BenchScenario::Startup,
-            BenchScenario::FailOver,
-            BenchScenario::LargeCluster,
-        ];
-        let starts_brokers = |it: &BenchScenario| !measured.contains(it) && !it.is_replicated();
-        if !BenchScenario::ALL
-            .into_iter()
-            .filter(starts_brokers)
-            .any(|scenario| self.options.wants(scenario))
-        {
+        let measured = [Startup, FailOver, LargeCluster];
+        let starts_brokers = |it: BenchScenario| !measured.contains(&it) && !it.is_replicated();
+        if !self.options.wants_any(starts_brokers) {
             return Ok(());
         }
-        let contestants: Vec<ComparedServer> = self
+        let start = |side| ComparedServer::start(side, self.options, &self.dir);
+        let contestants = self
             .options
             .sides()
-            .map(|side| ComparedServer::start(side, self.options, &self.dir))
-            .collect::<Result<_, BenchError>>()?;
+            .map(start)
+            .collect::<Result<Vec<_>>>()?;
         self.warm_up(&contestants)?;
-        if self.options.wants(BenchScenario::ProduceMax)
-            || self.options.wants(BenchScenario::Consume)
-        {
+        if self.options.wants(ProduceMax) || self.options.wants(Consume) {
             self.prepare_sendfile()?;
             self.take_turns(&contestants, Self::produce_and_consume)?;
         }
-        for scenario in [
-            BenchScenario::Small,
-            BenchScenario::SmallPaced,
-            BenchScenario::OpenLoop,
-        ] {
+        for scenario in [Small, SmallPaced, OpenLoop] {
             if self.options.wants(scenario) {
                 self.take_turns(&contestants, |contest, contestant, run| {
                     contest.produce(scenario, contestant, run)
                 })?;
             }
         }
-        if self.options.wants(BenchScenario::GroupCommit) {
+        if self.options.wants(GroupCommit) {
             self.take_turns(&contestants, Self::group_commit)?;
         }
-        if self.options.wants(BenchScenario::SystemCalls) {
+        if self.options.wants(SystemCalls) {
             self.take_turns(&contestants, Self::count_system_calls)?;
         }
-        if self.options.wants(BenchScenario::Cleaning) {
+        if self.options.wants(Cleaning) {
             self.take_turns(&contestants, |contest, contestant, run| {
                 let figures = cleaner_impact::measure(contest.options, contestant, run)?;
                 if let Some(figures) = figures {
-                    contest.keep(BenchScenario::Cleaning, contestant.side(), run, figures);
+                    contest.keep(Cleaning, contestant.side, run, figures);
                 }
                 Ok(())
             })?;
@@ -162,39 +148,31 @@ impl ScenarioRunner<'_> {
     }
 
     /// Compares clusters of three brokers.
-    fn replicated(&mut self) -> Result<(), BenchError> {
-        let mut replicated = BenchScenario::ALL
-            .into_iter()
-            .filter(|it| it.is_replicated());
-        if !replicated.any(|it| self.options.wants(it)) {
+    fn replicated(&mut self) -> Result<()> {
+        if !self.options.wants_any(BenchScenario::is_replicated) {
             return Ok(());
         }
         let options = self.options;
-        let clusters: Vec<(ComparisonSide, ReplicatedCluster)> = options
-            .broker_sides()
-            .map(|side| {
-                let cluster = ReplicatedCluster::start(side, options, &self.dir);
-                cluster.map(|cluster| (side, cluster))
-            })
-            .collect::<Result<_, BenchError>>()?;
+        let start = |side| Ok((side, ZkBenchCluster::start(side, options, &self.dir, "")?));
+        let clusters: Vec<_> = options.broker_sides().map(start).collect::<Result<_>>()?;
         let load = |scenario, seconds| workloads::load(scenario, options, seconds);
-        if options.wants(BenchScenario::ManyPartitions) {
+        if options.wants(ManyPartitions) {
             for (side, cluster) in &clusters {
-                let load = load(BenchScenario::ManyPartitions, options.seconds);
+                let load = load(ManyPartitions, options.seconds);
                 let all = cluster.many_partitions(options.many_partitions, options.runs, &load)?;
                 for (run, figures) in all.into_iter().enumerate() {
-                    self.keep(BenchScenario::ManyPartitions, *side, run, figures);
+                    self.keep(ManyPartitions, *side, run, figures);
                 }
             }
         }
-        for scenario in [BenchScenario::ReplicatedMax, BenchScenario::ReplicatedPaced] {
+        for scenario in [ReplicatedMax, ReplicatedPaced] {
             if !options.wants(scenario) {
                 continue;
             }
             for (_, cluster) in &clusters {
                 // The maximum rate ends after its GB, long before a JVM is warm.
                 let begin = Nanos::now();
-                while Nanos::now().since(begin).seconds() < options.warmup {
+                while begin.elapsed().seconds() < options.warmup {
                     cluster.produce("warm", load(scenario, options.warmup))?;
                 }
             }
@@ -205,9 +183,7 @@ impl ScenarioRunner<'_> {
                     let figures = workloads::produce_figures(scenario, &report);
                     self.keep(scenario, *side, run, figures);
                 }
-                if scenario == BenchScenario::ReplicatedMax
-                    && options.sides().any(|it| it == ComparisonSide::Floor)
-                {
+                if scenario == ReplicatedMax && options.wants_floor() {
                     self.replicated_floor(run)?;
                 }
             }
@@ -217,19 +193,19 @@ impl ScenarioRunner<'_> {
     }
 
     /// Compares clusters whose brokers end.
-    fn fail_over(&mut self) -> Result<(), BenchError> {
+    fn fail_over(&mut self) -> Result<()> {
         let (options, dir) = (self.options, self.dir.clone());
-        if options.wants(BenchScenario::FailOver) {
+        if options.wants(FailOver) {
             fail_over::of_leaders(options, &dir, |side, run, figures| {
-                self.keep(BenchScenario::FailOver, side, run, figures);
+                self.keep(FailOver, side, run, figures);
             })?;
         }
-        if options.wants(BenchScenario::LargeCluster) {
+        if options.wants(LargeCluster) {
             for run in 0..options.runs {
                 for side in options.broker_sides() {
                     rustix::fs::sync();
                     let figures = fail_over::of_large_cluster(side, options, &dir)?;
-                    self.keep(BenchScenario::LargeCluster, side, run, figures);
+                    self.keep(LargeCluster, side, run, figures);
                 }
             }
         }
@@ -237,57 +213,45 @@ impl ScenarioRunner<'_> {
     }
 
     /// The sum of the bare loops for three replicas: each is received and written, and two are sent.
-    fn replicated_floor(&mut self, run: usize) -> Result<(), BenchError> {
+    fn replicated_floor(&mut self, run: usize) -> Result<()> {
         if run == 0 {
             self.prepare_sendfile()?;
         }
         self.settle((self.options.produce_gb * 1.5e9) as u64);
         let floor = ComparedServer::start(ComparisonSide::Floor, self.options, &self.dir)?;
-        let load = workloads::load(BenchScenario::ReplicatedMax, self.options, 0.0);
+        let load = workloads::load(ReplicatedMax, self.options, 0.0);
         let per_gb = |cost: Option<WorkCost>| cost.map_or(0.0, |cost| cost.cpu_seconds_per_gb);
         let received = per_gb(floor.produce("load", load)?.broker);
         let sent = per_gb(floor.consume("load")?.broker);
         let figures = vec![("broker CPU-s/GB", 3.0 * received + 2.0 * sent)];
-        self.keep(
-            BenchScenario::ReplicatedMax,
-            ComparisonSide::Floor,
-            run,
-            figures,
-        );
+        self.keep(ReplicatedMax, ComparisonSide::Floor, run, figures);
         Ok(())
     }
 
     /// Measures the start of each broker several times, with empty directories.
-    fn startup(&mut self) -> Result<(), BenchError> {
+    fn startup(&mut self) -> Result<()> {
         for run in 0..self.options.runs {
             for side in self.options.sides() {
                 if let Some(make) = self.options.make(side)? {
                     let figures = self.start_and_idle(&make, run)?;
-                    self.keep(BenchScenario::Startup, side, run, figures);
+                    self.keep(Startup, side, run, figures);
                 }
             }
         }
         Ok(())
     }
 
-    fn start_and_idle(
-        &self,
-        make: &BrokerImplementation,
-        run: usize,
-    ) -> Result<NamedMetrics, BenchError> {
+    fn start_and_idle(&self, make: &BrokerImplementation, run: usize) -> Result<NamedMetrics> {
         let dir = self.dir.join(format!("startup-{}-{run}", make.name()));
         let broker = BenchBroker::start(make, &dir, self.options.server_placement())?;
-        let cost =
-            || ProcessCost::of(broker.pid()).map_err(BenchError::io("reading a broker's cost"));
+        let cost = || ProcessCost::of(broker.pid()).context("reading a broker's cost");
         let started = cost()?;
         IDLE.pause();
         let idle = cost()?;
         let cpu_percent = (idle.cpu_seconds - started.cpu_seconds) / IDLE.seconds() * 100.0;
+        let start_ms = broker.started_within.seconds() * 1e3;
         let figures = vec![
-            (
-                "start to first answer, ms",
-                broker.started_within().seconds() * 1e3,
-            ),
+            ("start to first answer, ms", start_ms),
             ("CPU time until then, s", started.cpu_seconds),
             ("resident when idle, MiB", idle.rss_kib as f64 / 1024.0),
             ("CPU in the first idle seconds, %", cpu_percent),
@@ -298,23 +262,18 @@ impl ScenarioRunner<'_> {
 
     /// Runs each load for some seconds without measuring it, because a JVM compiles code that runs
     /// often.
-    fn warm_up(&mut self, contestants: &[ComparedServer]) -> Result<(), BenchError> {
+    fn warm_up(&mut self, contestants: &[ComparedServer]) -> Result<()> {
         let seconds = self.options.warmup;
         if seconds <= 0.0 {
             return Ok(());
         }
         for contestant in contestants.iter().filter(|it| it.pid().is_some()) {
-            eprintln!("warming up {}", contestant.side().name());
-            for scenario in BenchScenario::LOADS {
-                let load = workloads::load(scenario, self.options, seconds);
-                let load = match scenario {
-                    BenchScenario::Consume => continue,
-                    BenchScenario::ProduceMax => produce::ProduceBenchOptions {
-                        duration: Some(seconds.min(WARM_MAX_SECONDS)),
-                        ..load
-                    },
-                    _ => load,
-                };
+            eprintln!("warming up {}", contestant.side.name());
+            for scenario in [ProduceMax, Small, SmallPaced, OpenLoop] {
+                let mut load = workloads::load(scenario, self.options, seconds);
+                if scenario == ProduceMax {
+                    load.duration = Some(seconds.min(WARM_MAX_SECONDS));
+                }
                 let topic = format!("warm-{}", scenario.name());
                 contestant.produce(&topic, load)?;
                 contestant.consume(&topic)?;
@@ -324,14 +283,10 @@ impl ScenarioRunner<'_> {
         Ok(())
     }
 
-    fn prepare_sendfile(&self) -> Result<(), BenchError> {
+    fn prepare_sendfile(&self) -> Result<()> {
         let dir = self.dir.join("floor-sendfile");
-        fs::create_dir_all(&dir).map_err(BenchError::io(format!("creating {}", dir.display())))?;
-        match self
-            .options
-            .sides()
-            .any(|side| side == ComparisonSide::Floor)
-        {
+        fs::create_dir_all(&dir).context(format!("creating {}", dir.display()))?;
+        match self.options.wants_floor() {
             true => workloads::prepare_sendfile(&dir, self.options),
             false => Ok(()),
         }
@@ -340,8 +295,8 @@ impl ScenarioRunner<'_> {
     fn take_turns(
         &mut self,
         contestants: &[ComparedServer],
-        mut turn: impl FnMut(&mut Self, &ComparedServer, usize) -> Result<(), BenchError>,
-    ) -> Result<(), BenchError> {
+        mut turn: impl FnMut(&mut Self, &ComparedServer, usize) -> Result<()>,
+    ) -> Result<()> {
         for run in 0..self.options.runs {
             for contestant in contestants {
                 self.settle((self.options.produce_gb * 1.5e9) as u64);
@@ -360,37 +315,32 @@ impl ScenarioRunner<'_> {
         }
     }
 
-    fn produce_and_consume(&mut self, who: &ComparedServer, run: usize) -> Result<(), BenchError> {
+    fn produce_and_consume(&mut self, who: &ComparedServer, run: usize) -> Result<()> {
         let topic = format!("max-{run}");
-        let load = workloads::load(BenchScenario::ProduceMax, self.options, 0.0);
+        let load = workloads::load(ProduceMax, self.options, 0.0);
         let produced = who.produce(&topic, load)?;
-        let figures = workloads::produce_figures(BenchScenario::ProduceMax, &produced);
-        self.keep(BenchScenario::ProduceMax, who.side(), run, figures);
-        if self.options.wants(BenchScenario::Consume) {
+        let figures = workloads::produce_figures(ProduceMax, &produced);
+        self.keep(ProduceMax, who.side, run, figures);
+        if self.options.wants(Consume) {
             let consumed = who.consume(&topic)?;
             let figures = workloads::consume_figures(&consumed);
-            self.keep(BenchScenario::Consume, who.side(), run, figures);
+            self.keep(Consume, who.side, run, figures);
         }
         who.delete(&topic)
     }
 
-    fn produce(
-        &mut self,
-        scenario: BenchScenario,
-        who: &ComparedServer,
-        run: usize,
-    ) -> Result<(), BenchError> {
+    fn produce(&mut self, scenario: BenchScenario, who: &ComparedServer, run: usize) -> Result<()> {
         let topic = format!("{}-{run}", scenario.name());
         let load = workloads::load(scenario, self.options, self.options.seconds);
         let produced = who.produce(&topic, load)?;
         who.delete(&topic)?;
         let figures = workloads::produce_figures(scenario, &produced);
-        self.keep(scenario, who.side(), run, figures);
+        self.keep(scenario, who.side, run, figures);
         Ok(())
     }
 
     /// Measures the cost of flushing each append. The bare loops do not flush and are skipped.
-    fn group_commit(&mut self, who: &ComparedServer, run: usize) -> Result<(), BenchError> {
+    fn group_commit(&mut self, who: &ComparedServer, run: usize) -> Result<()> {
         if who.pid().is_none() {
             return Ok(());
         }
@@ -409,45 +359,34 @@ impl ScenarioRunner<'_> {
                 who.delete(&topic)?;
             }
         }
-        self.keep(BenchScenario::GroupCommit, who.side(), run, figures);
+        self.keep(GroupCommit, who.side, run, figures);
         Ok(())
     }
 
     /// Runs the loads again and counts system calls. Their times are not recorded.
-    fn count_system_calls(&mut self, who: &ComparedServer, run: usize) -> Result<(), BenchError> {
+    fn count_system_calls(&mut self, who: &ComparedServer, run: usize) -> Result<()> {
         let Some(pid) = who.pid() else {
             return Ok(());
         };
         let mut all = Vec::new();
-        for scenario in [
-            BenchScenario::ProduceMax,
-            BenchScenario::Small,
-            BenchScenario::OpenLoop,
-        ] {
+        for scenario in [ProduceMax, Small, OpenLoop] {
             let topic = format!("calls-{}-{run}", scenario.name());
-            let load = workloads::load(scenario, self.options, self.options.seconds);
+            let mut load = workloads::load(scenario, self.options, self.options.seconds);
             let counter = KernelEventCounter::start(pid, &self.dir)?;
             // The counts include the warm-up, so the report must include it too.
-            let produced = who.produce(
-                &topic,
-                produce::ProduceBenchOptions {
-                    warmup: 0.0,
-                    ..load
-                },
-            )?;
+            load.warmup = 0.0;
+            let produced = who.produce(&topic, load)?;
             let counts = counter.stop()?;
             all.extend(workloads::kernel_figures(scenario, &produced, counts).unwrap_or_default());
-            if scenario == BenchScenario::ProduceMax {
+            if scenario == ProduceMax {
                 let counter = KernelEventCounter::start(pid, &self.dir)?;
                 let consumed = who.consume(&topic)?;
-                all.extend(workloads::kernel_consume_figures(
-                    &consumed,
-                    counter.stop()?,
-                ));
+                let counts = counter.stop()?;
+                all.extend(workloads::kernel_consume_figures(&consumed, counts));
             }
             who.delete(&topic)?;
         }
-        self.keep(BenchScenario::SystemCalls, who.side(), run, all);
+        self.keep(SystemCalls, who.side, run, all);
         Ok(())
     }
 

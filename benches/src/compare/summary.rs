@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use clap::ValueEnum;
 use serde::Serialize;
 
 use crate::options::{BenchScenario, ComparisonSide};
@@ -9,13 +10,10 @@ use crate::options::{BenchScenario, ComparisonSide};
 /// The results of one run.
 #[derive(Clone, Debug, Serialize)]
 pub struct RunSample {
-    /// The name of the scenario.
     pub scenario: &'static str,
-    /// The name of the participant.
     pub side: &'static str,
     /// The index of the run, from 0.
     pub run: usize,
-    /// The metrics with their values.
     pub figures: Vec<(&'static str, f64)>,
 }
 
@@ -34,15 +32,11 @@ pub struct MetricSpread {
 /// A line of the tables.
 #[derive(Clone, Debug, Serialize)]
 pub struct SummaryRow {
-    /// The name of the scenario.
     pub scenario: &'static str,
     /// The name of the metric, including its unit.
     pub metric: &'static str,
-    /// The result of chiplog.
     pub chiplog: Option<MetricSpread>,
-    /// The result of Kafka.
     pub kafka: Option<MetricSpread>,
-    /// The result of the bare loop.
     pub floor: Option<MetricSpread>,
     /// Kafka's median divided by chiplog's.
     pub kafka_over_chiplog: Option<f64>,
@@ -59,7 +53,6 @@ pub struct SummaryRow {
 }
 
 impl RunSamples {
-    /// Adds the results of a run.
     pub fn add(
         &mut self,
         scenario: BenchScenario,
@@ -86,11 +79,8 @@ impl RunSamples {
                 }
             }
         }
-        names.sort_by_key(|(scenario, _)| {
-            BenchScenario::ALL
-                .iter()
-                .position(|known| known.name() == *scenario)
-        });
+        let all = BenchScenario::value_variants();
+        names.sort_by_key(|(scenario, _)| all.iter().position(|it| it.name() == *scenario));
         names
             .into_iter()
             .map(|(scenario, metric)| self.line(scenario, metric))
@@ -108,14 +98,10 @@ impl RunSamples {
                 .map(|(_, value)| *value);
             MetricSpread::of(values.collect())
         };
-        let (chiplog, kafka) = (
-            spread(ComparisonSide::Chiplog),
-            spread(ComparisonSide::Kafka),
-        );
-        let (floor, epoll) = (
-            spread(ComparisonSide::Floor),
-            spread(ComparisonSide::ChiplogEpoll),
-        );
+        let chiplog = spread(ComparisonSide::Chiplog);
+        let kafka = spread(ComparisonSide::Kafka);
+        let floor = spread(ComparisonSide::Floor);
+        let epoll = spread(ComparisonSide::ChiplogEpoll);
         let ratio = |above: Option<MetricSpread>, below: Option<MetricSpread>| {
             Some(above?.median / below?.median).filter(|ratio| ratio.is_finite())
         };
@@ -137,7 +123,7 @@ impl RunSamples {
 
 impl MetricSpread {
     /// The median and range of the values; `None` if there are none.
-    pub fn of(mut values: Vec<f64>) -> Option<MetricSpread> {
+    pub fn of(mut values: Vec<f64>) -> Option<Self> {
         values.sort_by(f64::total_cmp);
         let (min, max) = (*values.first()?, *values.last()?);
         let half = values.len() / 2;
@@ -145,7 +131,7 @@ impl MetricSpread {
             0 => (values[half - 1] + values[half]) / 2.0,
             _ => values[half],
         };
-        Some(MetricSpread { median, min, max })
+        Some(Self { median, min, max })
     }
 }
 

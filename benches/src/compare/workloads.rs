@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
-use benches::BenchError;
+use benches::Result;
 use benches::batch_template::{BatchTemplate, RecordShape};
+use benches::consume::ConsumeReport;
 use benches::floor::sendfile;
 use benches::latency::LatencyPercentiles;
 use benches::process_cost::WorkCost;
-use benches::{consume, produce};
+use benches::produce::{ProduceBenchOptions, ProduceReport};
 use protocol::batch::Compression;
 
 use crate::kernel_events::KernelEventCounts;
@@ -41,13 +42,13 @@ pub fn load(
     scenario: BenchScenario,
     options: &ComparisonOptions,
     seconds: f64,
-) -> produce::ProduceBenchOptions {
-    let timed = produce::ProduceBenchOptions {
+) -> ProduceBenchOptions {
+    let timed = ProduceBenchOptions {
         warmup: SETTLE_SECONDS,
         duration: Some(seconds),
-        ..produce::ProduceBenchOptions::default()
+        ..ProduceBenchOptions::default()
     };
-    let small = produce::ProduceBenchOptions {
+    let small = ProduceBenchOptions {
         record_size: SMALL_RECORD_BYTES,
         connections: SMALL_CONNECTIONS,
         one_record_in_flight: true,
@@ -55,41 +56,33 @@ pub fn load(
     };
     match scenario {
         BenchScenario::Small => small,
-        BenchScenario::SmallPaced => produce::ProduceBenchOptions {
+        BenchScenario::SmallPaced => ProduceBenchOptions {
             rate: Some(options.small_rate),
             ..small
         },
-        BenchScenario::OpenLoop => produce::ProduceBenchOptions {
+        BenchScenario::OpenLoop => ProduceBenchOptions {
             record_size: RECORD_BYTES,
             batch_bytes: BATCH_BYTES,
             rate: Some(options.rate),
             linger_ms: options.linger_ms,
             ..timed
         },
-        BenchScenario::ReplicatedPaced => produce::ProduceBenchOptions {
+        BenchScenario::ReplicatedPaced => ProduceBenchOptions {
             record_size: RECORD_BYTES,
             batch_bytes: BATCH_BYTES,
             rate: Some(REPLICATED_RATE),
             ..timed
         },
-        BenchScenario::ManyPartitions => produce::ProduceBenchOptions {
+        BenchScenario::ManyPartitions => ProduceBenchOptions {
             record_size: SMALL_RECORD_BYTES,
             ..timed
         },
-        BenchScenario::Startup
-        | BenchScenario::ProduceMax
-        | BenchScenario::Consume
-        | BenchScenario::GroupCommit
-        | BenchScenario::SystemCalls
-        | BenchScenario::Cleaning
-        | BenchScenario::FailOver
-        | BenchScenario::LargeCluster
-        | BenchScenario::ReplicatedMax => produce::ProduceBenchOptions {
+        _ => ProduceBenchOptions {
             record_size: RECORD_BYTES,
             batch_bytes: BATCH_BYTES,
             connections: options.producers,
             records: Some((options.produce_gb * 1e9 / RECORD_BYTES as f64) as u64),
-            ..produce::ProduceBenchOptions::default()
+            ..ProduceBenchOptions::default()
         },
     }
 }
@@ -100,40 +93,40 @@ pub struct FlushLoad {
     pub flushed: &'static str,
     /// The name of the line without flushes.
     pub unflushed: &'static str,
-    load: produce::ProduceBenchOptions,
+    load: ProduceBenchOptions,
 }
 
 impl FlushLoad {
     /// All loads: few records per flush, many records per flush, and the maximum number of bytes.
-    pub fn all(options: &ComparisonOptions) -> [FlushLoad; 3] {
-        let timed = produce::ProduceBenchOptions {
+    pub fn all(options: &ComparisonOptions) -> [Self; 3] {
+        let timed = ProduceBenchOptions {
             record_size: RECORD_BYTES,
             connections: options.waiting_producers,
             warmup: SETTLE_SECONDS,
             duration: Some(options.seconds),
-            ..produce::ProduceBenchOptions::default()
+            ..ProduceBenchOptions::default()
         };
         [
-            FlushLoad {
+            Self {
                 flushed: "one record in flight each, flushed: records/s",
                 unflushed: "one record in flight each: records/s",
-                load: produce::ProduceBenchOptions {
+                load: ProduceBenchOptions {
                     one_record_in_flight: true,
                     ..timed.clone()
                 },
             },
-            FlushLoad {
+            Self {
                 flushed: "batches of one record, flushed: records/s",
                 unflushed: "batches of one record: records/s",
-                load: produce::ProduceBenchOptions {
+                load: ProduceBenchOptions {
                     batch_bytes: ONE_RECORD_BATCH_BYTES,
                     ..timed.clone()
                 },
             },
-            FlushLoad {
+            Self {
                 flushed: "batches of 128 KiB, flushed: records/s",
                 unflushed: "batches of 128 KiB: records/s",
-                load: produce::ProduceBenchOptions {
+                load: ProduceBenchOptions {
                     batch_bytes: BATCH_BYTES,
                     ..timed
                 },
@@ -142,7 +135,7 @@ impl FlushLoad {
     }
 
     /// The load for a topic with or without a flush for each append.
-    pub fn load(&self, flush: bool) -> produce::ProduceBenchOptions {
+    pub fn load(&self, flush: bool) -> ProduceBenchOptions {
         let mut load = self.load.clone();
         if flush {
             load.topic_config.push("flush.messages=1".to_owned());
@@ -152,7 +145,7 @@ impl FlushLoad {
 }
 
 /// Writes the files for the sendfile loop, with as many batches as a produce-max run sends.
-pub fn prepare_sendfile(dir: &Path, options: &ComparisonOptions) -> Result<(), BenchError> {
+pub fn prepare_sendfile(dir: &Path, options: &ComparisonOptions) -> Result<()> {
     let template = BatchTemplate::new(RecordShape {
         record_bytes: RECORD_BYTES,
         random_ratio: 1.0,
@@ -169,7 +162,7 @@ pub fn prepare_sendfile(dir: &Path, options: &ComparisonOptions) -> Result<(), B
 }
 
 /// The values of a produce run.
-pub fn produce_figures(scenario: BenchScenario, report: &produce::ProduceReport) -> NamedMetrics {
+pub fn produce_figures(scenario: BenchScenario, report: &ProduceReport) -> NamedMetrics {
     let cost = cost(&report.broker);
     let per_gb = ("broker CPU-s/GB", cost.cpu_seconds_per_gb);
     let per_record = ("broker CPU-us/record", cost.cpu_us_per_record);
@@ -177,13 +170,8 @@ pub fn produce_figures(scenario: BenchScenario, report: &produce::ProduceReport)
     match scenario {
         BenchScenario::Small => {
             let sent = &report.latency_from_sent;
-            let p50 = ("p50, ms", sent.p50_ns.0 as f64 / 1e6);
-            vec![
-                per_record,
-                records,
-                p50,
-                ("p99, ms", sent.p99_ns.0 as f64 / 1e6),
-            ]
+            let p50 = ("p50, ms", sent.p50_ns.millis());
+            vec![per_record, records, p50, ("p99, ms", sent.p99_ns.millis())]
         }
         BenchScenario::SmallPaced => {
             let mut figures = vec![per_record];
@@ -196,16 +184,7 @@ pub fn produce_figures(scenario: BenchScenario, report: &produce::ProduceReport)
             figures.push(records);
             figures
         }
-        BenchScenario::Startup
-        | BenchScenario::ProduceMax
-        | BenchScenario::Consume
-        | BenchScenario::GroupCommit
-        | BenchScenario::SystemCalls
-        | BenchScenario::Cleaning
-        | BenchScenario::FailOver
-        | BenchScenario::LargeCluster
-        | BenchScenario::ReplicatedMax
-        | BenchScenario::ManyPartitions => {
+        _ => {
             let resident = ("resident at most, MiB", cost.rss_peak_mib);
             vec![per_gb, ("MB/s", report.mb_per_second), resident]
         }
@@ -213,7 +192,7 @@ pub fn produce_figures(scenario: BenchScenario, report: &produce::ProduceReport)
 }
 
 /// The values of a consume run.
-pub fn consume_figures(report: &consume::ConsumeReport) -> NamedMetrics {
+pub fn consume_figures(report: &ConsumeReport) -> NamedMetrics {
     let per_gb = cost(&report.broker).cpu_seconds_per_gb;
     vec![("broker CPU-s/GB", per_gb), ("MB/s", report.mb_per_second)]
 }
@@ -221,26 +200,14 @@ pub fn consume_figures(report: &consume::ConsumeReport) -> NamedMetrics {
 /// The values of a run with counted system calls, per produced batch.
 pub fn kernel_figures(
     scenario: BenchScenario,
-    report: &produce::ProduceReport,
+    report: &ProduceReport,
     counts: KernelEventCounts,
 ) -> Option<NamedMetrics> {
     let names = match scenario {
         BenchScenario::ProduceMax => ["produce-max: calls/batch", "produce-max: to workers/batch"],
         BenchScenario::Small => ["small: calls/batch", "small: to workers/batch"],
         BenchScenario::OpenLoop => ["open-loop: calls/batch", "open-loop: to workers/batch"],
-        BenchScenario::Startup
-        | BenchScenario::Consume
-        | BenchScenario::SmallPaced
-        | BenchScenario::GroupCommit
-        | BenchScenario::SystemCalls
-        | BenchScenario::Cleaning
-        | BenchScenario::FailOver
-        | BenchScenario::LargeCluster
-        | BenchScenario::ReplicatedMax
-        | BenchScenario::ReplicatedPaced
-        | BenchScenario::ManyPartitions => {
-            return None;
-        }
+        _ => return None,
     };
     let by_batch = |count: u64| count as f64 / report.batches as f64;
     let figures = [
@@ -251,10 +218,7 @@ pub fn kernel_figures(
 }
 
 /// The values of a consume run with counted system calls, per fetched MiB.
-pub fn kernel_consume_figures(
-    report: &consume::ConsumeReport,
-    counts: KernelEventCounts,
-) -> NamedMetrics {
+pub fn kernel_consume_figures(report: &ConsumeReport, counts: KernelEventCounts) -> NamedMetrics {
     let by_mib = |count: u64| count as f64 / (report.bytes as f64 / 1024.0 / 1024.0);
     vec![
         ("consume: calls/MiB", by_mib(counts.system_calls)),
@@ -266,12 +230,11 @@ fn from_intended(summary: &Option<LatencyPercentiles>) -> NamedMetrics {
     let Some(summary) = summary else {
         return Vec::new();
     };
-    let ms = |ns: u64| ns as f64 / 1e6;
     vec![
-        ("p50 from intended send, ms", ms(summary.p50_ns.0)),
-        ("p99 from intended send, ms", ms(summary.p99_ns.0)),
-        ("p99.9 from intended send, ms", ms(summary.p99_9_ns.0)),
-        ("max from intended send, ms", ms(summary.max_ns.0)),
+        ("p50 from intended send, ms", summary.p50_ns.millis()),
+        ("p99 from intended send, ms", summary.p99_ns.millis()),
+        ("p99.9 from intended send, ms", summary.p99_9_ns.millis()),
+        ("max from intended send, ms", summary.max_ns.millis()),
     ]
 }
 

@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use benches::BenchError;
 use benches::clock::Nanos;
 use benches::cluster::{BenchAdminClient, BenchTopicSpec, LeaderAndIsrView};
+use benches::{BenchError, IoContext, Result};
 use rustix::process::Signal;
 
 use crate::broker::{BenchBroker, ZkBrokerPlacement};
@@ -39,13 +39,13 @@ impl ZkBenchCluster {
         options: &ComparisonOptions,
         dir: &Path,
         settings: &str,
-    ) -> Result<ZkBenchCluster, BenchError> {
+    ) -> Result<Self> {
         let dir = dir.join(format!("{}-cluster", side.name()));
         let kafka = options
             .make(ComparisonSide::Kafka)?
             .expect("Kafka has a broker");
         let make = options.make(side)?.expect("a side with brokers");
-        let mut zk_cluster = ZkBenchCluster {
+        let mut cluster = Self {
             brokers: Vec::new(),
             zookeeper: BenchZooKeeper::start(&kafka, &dir.join("zookeeper"))?,
             dir,
@@ -53,34 +53,29 @@ impl ZkBenchCluster {
         for id in BROKERS {
             let zk_placement = ZkBrokerPlacement {
                 id,
-                zookeeper: zk_cluster.zookeeper.address(),
+                zookeeper: cluster.zookeeper.address,
                 settings: settings.to_owned(),
             };
-            let dir = zk_cluster.dir.join(id.to_string());
-            let broker = BenchBroker::start_zk_broker(
-                &make,
-                &zk_placement,
-                &dir,
-                options.server_placement(),
-            )?;
-            zk_cluster.brokers.push(broker);
-            zk_cluster.controller()?;
+            let dir = cluster.dir.join(id.to_string());
+            let placement = options.server_placement();
+            let broker = BenchBroker::start_as(&make, Some(&zk_placement), &dir, placement)?;
+            cluster.brokers.push(broker);
+            cluster.controller()?;
         }
-        Ok(zk_cluster)
+        Ok(cluster)
     }
 
-    /// The broker with this id.
     pub fn broker_mut(&mut self, id: i32) -> &mut BenchBroker {
         &mut self.brokers[id as usize - 1]
     }
 
     /// Connects to the broker with this id.
-    pub fn connect(&self, id: i32) -> Result<BenchAdminClient, BenchError> {
-        BenchAdminClient::connect_to(self.brokers[id as usize - 1].address())
+    pub fn connect(&self, id: i32) -> Result<BenchAdminClient> {
+        BenchAdminClient::connect_to(self.brokers[id as usize - 1].address)
     }
 
     /// The id of the controller, once it knows all brokers.
-    pub fn controller(&self) -> Result<i32, BenchError> {
+    pub fn controller(&self) -> Result<i32> {
         let knows_all = |id: &i32| {
             let known = self.connect(*id).and_then(|mut it| it.membership());
             known.is_ok_and(|it| it.controller == *id && it.brokers.len() == self.brokers.len())
@@ -91,12 +86,7 @@ impl ZkBenchCluster {
     }
 
     /// Creates a topic with a replica on each broker, and waits until all know its leaders.
-    pub fn create(
-        &self,
-        name: &str,
-        partitions: u32,
-        leaders: LeaderPlacement,
-    ) -> Result<(), BenchError> {
+    pub fn create(&self, name: &str, partitions: u32, leaders: LeaderPlacement) -> Result<()> {
         let replicas = |partition: u32| {
             let mut brokers = BROKERS.to_vec();
             brokers.rotate_left(match leaders {
@@ -121,38 +111,36 @@ impl ZkBenchCluster {
     }
 
     /// Deletes a topic, and waits until its files are removed.
-    pub fn delete(&self, topic: &str) -> Result<(), BenchError> {
+    pub fn delete(&self, topic: &str) -> Result<()> {
         self.connect(self.controller()?)?.delete_topic(topic)?;
         let mut brokers = self.brokers.iter();
         brokers.try_for_each(|broker| broker.wait_for_removal(topic))
     }
 
     /// Waits until all brokers say that all replicas are in sync.
-    pub fn wait_until_in_sync(&self) -> Result<(), BenchError> {
+    pub fn wait_until_in_sync(&self) -> Result<()> {
         reach("all replicas are in sync", POLL_INTERVAL, || {
             self.all_say(|it| it.is_in_sync).then_some(())
         })
     }
 
     /// Waits until all replicas are in sync, and has the preferred ones elected.
-    pub fn restore_leaders(&self) -> Result<(), BenchError> {
+    pub fn restore_leaders(&self) -> Result<()> {
         self.wait_until_in_sync()?;
         let controller = self.controller()?;
         reach("the preferred replicas lead", POLL_INTERVAL, || {
-            self.connect(controller)
-                .ok()?
-                .elect_preferred_leaders()
-                .ok()?;
+            let mut controller = self.connect(controller).ok()?;
+            controller.elect_preferred_leaders().ok()?;
             self.all_say(|it| it.is_in_sync && it.is_preferred)
                 .then_some(())
         })
     }
 
     /// Ends the servers and deletes their data.
-    pub fn remove(self) -> Result<(), BenchError> {
+    pub fn remove(self) -> Result<()> {
         let dir = self.dir.clone();
         drop(self);
-        std::fs::remove_dir_all(&dir).map_err(BenchError::io(format!("removing {}", dir.display())))
+        std::fs::remove_dir_all(&dir).context(format!("removing {}", dir.display()))
     }
 
     fn all_say(&self, is_met: fn(&LeaderAndIsrView) -> bool) -> bool {
@@ -167,26 +155,20 @@ impl Drop for ZkBenchCluster {
     fn drop(&mut self) {
         // A controlled shutdown would only take time.
         for broker in &mut self.brokers {
-            broker.process().signal(Signal::KILL);
+            broker.process.signal(Signal::KILL);
         }
     }
 }
 
 /// Calls `probe` with pauses until it returns a value. Errors of brokers are expected while a cluster changes.
-pub fn reach<T>(
-    what: &str,
-    pause: Nanos,
-    mut probe: impl FnMut() -> Option<T>,
-) -> Result<T, BenchError> {
+pub fn reach<T>(what: &str, pause: Nanos, mut probe: impl FnMut() -> Option<T>) -> Result<T> {
     let begun = Nanos::now();
-    while Nanos::now().since(begun) < REACHED_WITHIN {
+    while begun.elapsed() < REACHED_WITHIN {
         if let Some(value) = probe() {
             return Ok(value);
         }
         pause.pause();
     }
-    Err(BenchError::TimedOut {
-        doing: format!("waiting until {what}"),
-        seconds: REACHED_WITHIN.seconds(),
-    })
+    let doing = format!("waiting until {what}");
+    Err(BenchError::timed_out(doing, REACHED_WITHIN))
 }

@@ -6,8 +6,8 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-use benches::BenchError;
 use benches::clock::Nanos;
+use benches::{IoContext, Result};
 
 use crate::broker::{BrokerImplementation, free_address, java, write_logging};
 use crate::child_process::{BenchChildProcess, CpuAffinity};
@@ -21,7 +21,7 @@ const LOOK_AGAIN_AFTER: Nanos = Nanos(50_000_000);
 /// A ZooKeeper process, started from Kafka's jars.
 pub struct BenchZooKeeper {
     _process: BenchChildProcess,
-    address: SocketAddr,
+    pub address: SocketAddr,
 }
 
 /// A session that watches the registration of a broker.
@@ -29,11 +29,11 @@ pub struct RegistrationWatch(TcpStream);
 
 impl BenchZooKeeper {
     /// Starts a server with its data in `dir`, and waits until it accepts connections.
-    pub fn start(kafka: &BrokerImplementation, dir: &Path) -> Result<BenchZooKeeper, BenchError> {
+    pub fn start(kafka: &BrokerImplementation, dir: &Path) -> Result<Self> {
         let BrokerImplementation::Kafka { libs, .. } = kafka else {
             unreachable!("ZooKeeper is started from Kafka's jars");
         };
-        fs::create_dir_all(dir).map_err(BenchError::io(format!("creating {}", dir.display())))?;
+        fs::create_dir_all(dir).context(format!("creating {}", dir.display()))?;
         let address = free_address()?;
         let settings = format!(
             "clientPortAddress={}\nclientPort={}\ndataDir={}\n\
@@ -43,7 +43,7 @@ impl BenchZooKeeper {
             dir.display()
         );
         let config = dir.join("zoo.cfg");
-        fs::write(&config, settings).map_err(BenchError::io("writing ZooKeeper's settings"))?;
+        fs::write(&config, settings).context("writing ZooKeeper's settings")?;
         let mut command = java(libs, &write_logging(dir)?);
         command
             .args(["-Xmx512M", "-Dzookeeper.admin.enableServer=false"])
@@ -56,22 +56,16 @@ impl BenchZooKeeper {
             process.require_alive()?;
             LOOK_AGAIN_AFTER.pause();
         }
-        Ok(BenchZooKeeper {
+        Ok(Self {
             _process: process,
             address,
         })
     }
 
-    /// The address for brokers.
-    pub fn address(&self) -> SocketAddr {
-        self.address
-    }
-
     /// Watches the znode of a registered broker, as the controller does.
-    pub fn watch(&self, broker: i32) -> Result<RegistrationWatch, BenchError> {
+    pub fn watch(&self, broker: i32) -> Result<RegistrationWatch> {
         let path = format!("/brokers/ids/{broker}");
-        RegistrationWatch::set(self.address, &path)
-            .map_err(BenchError::io(format!("watching {path}")))
+        RegistrationWatch::set(self.address, &path).context(format!("watching {path}"))
     }
 }
 
@@ -80,11 +74,11 @@ impl RegistrationWatch {
     const ERROR_AT: usize = 12;
     const EVENT_AT: usize = 16;
 
-    fn set(address: SocketAddr, path: &str) -> io::Result<RegistrationWatch> {
+    fn set(address: SocketAddr, path: &str) -> io::Result<Self> {
         const EXISTS: u32 = 3;
         let stream = TcpStream::connect(address)?;
         stream.set_read_timeout(Some(Duration::from_millis(WATCH_TIMEOUT_MS.into())))?;
-        let mut watch = RegistrationWatch(stream);
+        let mut watch = Self(stream);
         // Version and last transaction; timeout; no session, no password, not read-only.
         watch.send(&[&[0; 12], &WATCH_TIMEOUT_MS.to_be_bytes(), &[0; 13]])?;
         watch.receive()?;
@@ -96,10 +90,10 @@ impl RegistrationWatch {
     }
 
     /// Waits until the znode is deleted, and returns that time.
-    pub fn wait_for_deletion(mut self) -> Result<Nanos, BenchError> {
+    pub fn wait_for_deletion(mut self) -> Result<Nanos> {
         const NODE_DELETED: u32 = 2;
         let deleted = self.expect_field(Self::EVENT_AT, NODE_DELETED);
-        deleted.map_err(BenchError::io("waiting for the end of a broker's session"))?;
+        deleted.context("waiting for the end of a broker's session")?;
         Ok(Nanos::now())
     }
 

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use protocol::batch::BatchView;
 
-use crate::BenchError;
 use crate::clock::Nanos;
 use crate::connection::{BenchConnection, BenchSendChunk, SocketReadStatus};
 use crate::consume::request::{
@@ -15,15 +14,14 @@ use crate::consume::request::{
 use crate::latency::LatencyHistogram;
 use crate::measurement_window::MeasurementWindow;
 use crate::poller::{EpollPoller, PollInterest};
+use crate::{BenchError, IoContext, Result};
 
 /// The maximum time between checks for the end of the run and for timeouts.
 const WAKE_AT_LEAST: Nanos = Nanos(100_000_000);
 
 /// The parameters and counters that all threads share.
 pub struct ConsumeRunContext<'a> {
-    /// The properties of requests.
     pub wire: FetchRequestFormat,
-    /// The measured part of the run.
     pub window: &'a MeasurementWindow,
     /// The timeout of a response.
     pub timeout: Nanos,
@@ -36,7 +34,6 @@ pub struct ConsumeRunContext<'a> {
 /// The results of a thread in the measured time.
 #[derive(Clone, Default)]
 pub struct ConsumeThreadStats {
-    /// The fetched records.
     pub fetched: FetchedRecordCount,
     /// The number of responses.
     pub fetches: u64,
@@ -48,7 +45,7 @@ pub struct ConsumeThreadStats {
 
 impl ConsumeThreadStats {
     /// Adds the results of another thread.
-    pub fn merge(&mut self, other: &ConsumeThreadStats) {
+    pub fn merge(&mut self, other: &Self) {
         self.add(&other.fetched);
         self.fetches += other.fetches;
         self.from_sent.merge(&other.from_sent);
@@ -75,18 +72,17 @@ struct ConsumerConnection {
     connection: BenchConnection,
     address: SocketAddr,
     cursors: Vec<ConsumerPosition>,
-    session: ConsumerFetchSession,
+    session: Option<ConsumerFetchSession>,
     correlation: i32,
     sent_at: Option<Nanos>,
 }
 
 impl<'a> ConsumerThread<'a> {
-    /// Creates a thread without consumers.
-    pub fn new(plan: &'a ConsumeRunContext<'a>) -> Result<ConsumerThread<'a>, BenchError> {
-        Ok(ConsumerThread {
+    pub fn new(plan: &'a ConsumeRunContext<'a>) -> Result<Self> {
+        Ok(Self {
             plan,
             links: Vec::new(),
-            poller: EpollPoller::new().map_err(BenchError::io("creating an epoll instance"))?,
+            poller: EpollPoller::new().context("creating an epoll instance")?,
             tally: ConsumeThreadStats::default(),
         })
     }
@@ -96,14 +92,14 @@ impl<'a> ConsumerThread<'a> {
         &mut self,
         address: SocketAddr,
         cursors: Vec<ConsumerPosition>,
-        session: ConsumerFetchSession,
-    ) -> Result<(), BenchError> {
+        session: Option<ConsumerFetchSession>,
+    ) -> Result<()> {
         let connecting = || format!("connecting to {address}");
-        let connection = BenchConnection::open(address).map_err(BenchError::io(connecting()))?;
+        let connection = BenchConnection::open(address).context(connecting())?;
         let token = self.links.len() as u64;
         self.poller
             .add(&connection, token, PollInterest::Read)
-            .map_err(BenchError::io(connecting()))?;
+            .context(connecting())?;
         self.links.push(ConsumerConnection {
             connection,
             address,
@@ -119,19 +115,19 @@ impl<'a> ConsumerThread<'a> {
     /// with each batch and the time at which it was received.
     pub fn run(
         mut self,
-        mut seen: impl FnMut(&BatchView<'_>, Nanos) -> Result<(), BenchError>,
-    ) -> Result<ConsumeThreadStats, BenchError> {
+        mut seen: impl FnMut(&BatchView<'_>, Nanos) -> Result<()>,
+    ) -> Result<ConsumeThreadStats> {
         let mut ready = Vec::new();
         for link in 0..self.links.len() {
             self.fetch(link)?;
         }
         while !self.is_done() {
             let waiting = self.poller.wait(Some(WAKE_AT_LEAST), &mut ready);
-            waiting.map_err(BenchError::io("waiting for answers"))?;
+            waiting.context("waiting for answers")?;
             for event in &ready {
                 self.receive(event.token as usize, &mut seen)?;
             }
-            self.look_for_silence()?;
+            self.check_timeouts()?;
         }
         Ok(self.tally)
     }
@@ -143,22 +139,18 @@ impl<'a> ConsumerThread<'a> {
     }
 
     /// Sends the next request of a connection, unless its cursors are at their ends.
-    fn fetch(&mut self, at: usize) -> Result<(), BenchError> {
+    fn fetch(&mut self, at: usize) -> Result<()> {
         let link = &mut self.links[at];
         if link.cursors.iter().all(|cursor| cursor.next >= cursor.end) {
             return Ok(());
         }
         link.correlation = (link.correlation + 1) & i32::MAX;
-        let frame = request::write(
-            &self.plan.wire,
-            &link.cursors,
-            &mut link.session,
-            link.correlation,
-        )?;
+        let wire = &self.plan.wire;
+        let frame = request::write(wire, &link.cursors, &mut link.session, link.correlation)?;
         link.connection.queue(BenchSendChunk::Owned(frame.bytes));
         // Requests are small and only one is in flight, so the send buffer has room.
         let sending = || format!("sending to {}", link.address);
-        link.connection.flush().map_err(BenchError::io(sending()))?;
+        link.connection.flush().context(sending())?;
         link.sent_at = Some(Nanos::now());
         Ok(())
     }
@@ -166,29 +158,16 @@ impl<'a> ConsumerThread<'a> {
     fn receive(
         &mut self,
         at: usize,
-        seen: &mut impl FnMut(&BatchView<'_>, Nanos) -> Result<(), BenchError>,
-    ) -> Result<(), BenchError> {
+        seen: &mut impl FnMut(&BatchView<'_>, Nanos) -> Result<()>,
+    ) -> Result<()> {
         let link = &mut self.links[at];
         let receiving = || format!("receiving from {}", link.address);
-        match link
-            .connection
-            .receive()
-            .map_err(BenchError::io(receiving()))?
-        {
+        match link.connection.receive().context(receiving())? {
             SocketReadStatus::Some => {}
             SocketReadStatus::Nothing => return Ok(()),
-            SocketReadStatus::Closed => {
-                return Err(BenchError::Broken(format!(
-                    "{} closed the connection",
-                    link.address
-                )));
-            }
+            SocketReadStatus::Closed => return Err(BenchError::closed(link.address)),
         }
-        let Some(frame) = link
-            .connection
-            .next_frame()
-            .map_err(BenchError::io(receiving()))?
-        else {
+        let Some(frame) = link.connection.next_frame().context(receiving())? else {
             return Ok(());
         };
         let now = Nanos::now();
@@ -218,18 +197,12 @@ impl<'a> ConsumerThread<'a> {
         self.fetch(at)
     }
 
-    fn look_for_silence(&self) -> Result<(), BenchError> {
-        let now = Nanos::now();
+    fn check_timeouts(&self) -> Result<()> {
+        let (now, timeout) = (Nanos::now(), self.plan.timeout);
         for link in &self.links {
-            if link
-                .sent_at
-                .is_some_and(|sent_at| now.since(sent_at) > self.plan.timeout)
-            {
+            if link.sent_at.is_some_and(|at| now.since(at) > timeout) {
                 let doing = format!("fetching from {}", link.address);
-                return Err(BenchError::TimedOut {
-                    doing,
-                    seconds: self.plan.timeout.seconds(),
-                });
+                return Err(BenchError::timed_out(doing, timeout));
             }
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use clap::{Args, Parser};
 
-use crate::BenchError;
+use crate::{BenchError, Result};
 
 /// Consumes the records that a topic contains at the start of the run, as fast as possible.
 ///
@@ -65,14 +65,14 @@ struct ConsumeDefaultsParser {
 }
 
 impl Default for ConsumeBenchOptions {
-    fn default() -> ConsumeBenchOptions {
+    fn default() -> Self {
         ConsumeDefaultsParser::parse_from(["consume"]).options
     }
 }
 
 impl ConsumeBenchOptions {
     /// Checks that the options are consistent.
-    pub fn check(&self) -> Result<(), BenchError> {
+    pub fn check(&self) -> Result<()> {
         if self.connections == 0 || self.threads == 0 || self.passes == 0 {
             let said = "--connections, --threads and --passes must be at least 1";
             return Err(BenchError::Unusable(said.to_owned()));

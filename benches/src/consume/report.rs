@@ -52,9 +52,9 @@ impl ConsumeReport {
         topic: &BenchTopic,
         tally: &ConsumeThreadStats,
         costs: WindowCosts,
-    ) -> ConsumeReport {
+    ) -> Self {
         let fetched = &tally.fetched;
-        ConsumeReport {
+        Self {
             topic: topic.name.clone(),
             partitions: topic.leaders.len(),
             connections: options.connections,
@@ -80,22 +80,15 @@ impl fmt::Display for ConsumeReport {
             let json = serde_json::to_string_pretty(self).map_err(|_| fmt::Error)?;
             return f.write_str(&json);
         }
-        let ConsumeReport {
-            records,
-            seconds,
-            partitions,
-            connections,
-            ..
-        } = self;
         writeln!(
             f,
-            "{records} records, {} bytes in {seconds:.3} s: {:.0} records/s, {:.1} MB/s",
-            self.bytes, self.records_per_second, self.mb_per_second
+            "{} records, {} bytes in {:.3} s: {:.0} records/s, {:.1} MB/s",
+            self.records, self.bytes, self.seconds, self.records_per_second, self.mb_per_second
         )?;
         writeln!(
             f,
-            "{} fetches, {} batches, {partitions} partitions, {connections} consumers",
-            self.fetches, self.batches
+            "{} fetches, {} batches, {} partitions, {} consumers",
+            self.fetches, self.batches, self.partitions, self.connections
         )?;
         writeln!(f, "request to answer: {}", self.latency_from_sent)?;
         if let Some(broker) = &self.broker {

@@ -1,42 +1,29 @@
 //! Encodes Fetch requests, and reads the batch headers of their responses.
 
-use protocol::api::ApiKey;
 use protocol::batch::{BatchError, BatchIter, BatchView};
 use protocol::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, PartitionData,
 };
 use protocol::wire::{EncodedFrame, Records};
 
-use crate::BenchError;
 use crate::cluster::BenchTopic;
-use crate::frames;
+use crate::frames::VersionedApi;
+use crate::{BenchError, Result};
 
 /// The properties of requests, and how responses are checked.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct FetchRequestFormat {
-    /// The topic that is fetched.
     pub topic: BenchTopic,
-    /// The version of Fetch.
-    pub version: i16,
+    pub api: VersionedApi,
     /// The maximum size of a response.
     pub max_bytes: i32,
     /// The maximum size of a partition in a response.
     pub partition_max_bytes: i32,
     /// How long the broker may wait for `min_bytes`, in milliseconds.
     pub max_wait_ms: i32,
-    /// The number of bytes for which the broker may wait.
     pub min_bytes: i32,
-    /// Whether CRCs are checked.
-    pub crc: CrcCheckMode,
-}
-
-/// Whether CRCs are checked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CrcCheckMode {
-    /// Only headers are read.
-    Ignore,
-    /// The CRC of every batch is verified.
-    Check,
+    /// Otherwise only the headers of batches are read.
+    pub check_crc: bool,
 }
 
 /// The position of a consumer in a partition.
@@ -44,7 +31,6 @@ pub enum CrcCheckMode {
 /// Invariant: every record below `next` was received once.
 #[derive(Clone, Copy, Debug)]
 pub struct ConsumerPosition {
-    /// The index of the partition.
     pub partition: usize,
     /// The next offset to fetch.
     pub next: i64,
@@ -53,20 +39,14 @@ pub struct ConsumerPosition {
 }
 
 /// A fetch session (KIP-227), with which requests contain only changes.
-#[derive(Clone, Debug)]
-pub enum ConsumerFetchSession {
-    /// No session: every request contains all partitions.
-    None,
-    /// A session: its id (0 before the first response), the epoch of the next request, and the
-    /// offsets that the broker knows.
-    Open {
-        /// The session id that the broker assigned.
-        id: i32,
-        /// The session epoch of the next request.
-        epoch: i32,
-        /// The partitions and offsets of the last request.
-        known: Vec<(usize, i64)>,
-    },
+#[derive(Default)]
+pub struct ConsumerFetchSession {
+    /// 0 before the first response.
+    id: i32,
+    /// The epoch of the next request.
+    epoch: i32,
+    /// The partitions and offsets of the last request.
+    known: Vec<(usize, i64)>,
 }
 
 /// The number of records in a response.
@@ -74,7 +54,6 @@ pub enum ConsumerFetchSession {
 pub struct FetchedRecordCount {
     /// The number of records, according to batch headers.
     pub records: u64,
-    /// The number of batches.
     pub batches: u64,
     /// The size of all batches in bytes.
     pub bytes: u64,
@@ -86,19 +65,16 @@ pub struct FetchedRecordCount {
 pub fn write(
     wire: &FetchRequestFormat,
     cursors: &[ConsumerPosition],
-    session: &mut ConsumerFetchSession,
+    session: &mut Option<ConsumerFetchSession>,
     correlation: i32,
-) -> Result<EncodedFrame, BenchError> {
+) -> Result<EncodedFrame> {
     let wanted = cursors.iter().filter(|cursor| cursor.next < cursor.end);
     let (session_id, session_epoch, named, forgotten) = match session {
-        ConsumerFetchSession::None => (0, -1, wanted.copied().collect(), Vec::new()),
-        ConsumerFetchSession::Open { id, epoch, known } => {
+        None => (0, -1, wanted.copied().collect(), Vec::new()),
+        Some(ConsumerFetchSession { id, epoch, known }) => {
             let wanted: Vec<ConsumerPosition> = wanted.copied().collect();
             let (named, forgotten) = difference(known, &wanted);
-            *known = wanted
-                .iter()
-                .map(|cursor| (cursor.partition, cursor.next))
-                .collect();
+            *known = wanted.iter().map(|it| (it.partition, it.next)).collect();
             (*id, *epoch, named, forgotten)
         }
     };
@@ -119,26 +95,22 @@ pub fn write(
         topic_id: wire.topic.id,
         partitions: forgotten,
     };
-    let request = FetchRequest {
+    let mut request = FetchRequest {
         max_wait_ms: wire.max_wait_ms,
         min_bytes: wire.min_bytes,
         max_bytes: wire.max_bytes,
         session_id,
         session_epoch,
-        topics: vec![fetched]
-            .into_iter()
-            .filter(|topic| !topic.partitions.is_empty())
-            .collect(),
-        forgotten_topics_data: vec![forgotten_topic]
-            .into_iter()
-            .filter(|topic| !topic.partitions.is_empty())
-            .collect(),
+        topics: vec![fetched],
+        forgotten_topics_data: vec![forgotten_topic],
         ..FetchRequest::default()
     };
-    let version = wire.version;
-    frames::write_request(ApiKey::Fetch, version, correlation, |out| {
-        request.encode(out, version)
-    })
+    request.topics.retain(|it| !it.partitions.is_empty());
+    request
+        .forgotten_topics_data
+        .retain(|it| !it.partitions.is_empty());
+    let api = wire.api;
+    api.write_request(correlation, |out| request.encode(out, api.version))
 }
 
 /// Reads the response to the request `correlation`, updates the cursors, and calls `seen` with each
@@ -148,18 +120,17 @@ pub fn read_response(
     wire: &FetchRequestFormat,
     correlation: i32,
     cursors: &mut [ConsumerPosition],
-    session: &mut ConsumerFetchSession,
-    mut seen: impl FnMut(&BatchView<'_>) -> Result<(), BenchError>,
-) -> Result<FetchedRecordCount, BenchError> {
-    let version = wire.version;
-    let response = frames::read_response(frame, ApiKey::Fetch, version, correlation, |decoder| {
-        FetchResponse::decode(decoder, version)
-    })?;
+    session: &mut Option<ConsumerFetchSession>,
+    mut seen: impl FnMut(&BatchView<'_>) -> Result<()>,
+) -> Result<FetchedRecordCount> {
+    let response = wire
+        .api
+        .read_response(frame, correlation, FetchResponse::decode)?;
     BenchError::rejected(
         || format!("fetching from {}", wire.topic.name),
         response.error_code,
     )?;
-    if let ConsumerFetchSession::Open { id, epoch, known } = session {
+    if let Some(ConsumerFetchSession { id, epoch, known }) = session {
         *id = response.session_id;
         *epoch = (*epoch + 1) & i32::MAX;
         if *id == 0 {
@@ -169,11 +140,7 @@ pub fn read_response(
         }
     }
     let mut brought = FetchedRecordCount::default();
-    for data in response
-        .responses
-        .iter()
-        .flat_map(|topic| &topic.partitions)
-    {
+    for data in response.responses.iter().flat_map(|it| &it.partitions) {
         let index = data.partition_index;
         let Some(cursor) = cursors.iter_mut().find(|at| at.partition as i32 == index) else {
             return Err(BenchError::Broken(format!(
@@ -192,8 +159,8 @@ fn walk(
     wire: &FetchRequestFormat,
     cursor: &mut ConsumerPosition,
     brought: &mut FetchedRecordCount,
-    seen: &mut impl FnMut(&BatchView<'_>) -> Result<(), BenchError>,
-) -> Result<(), BenchError> {
+    seen: &mut impl FnMut(&BatchView<'_>) -> Result<()>,
+) -> Result<()> {
     let Some(Records::Bytes(bytes)) = &data.records else {
         return Ok(());
     };
@@ -215,7 +182,7 @@ fn walk(
                 "offsets {base} to {next} came where {wanted} was next"
             )));
         }
-        if wire.crc == CrcCheckMode::Check {
+        if wire.check_crc {
             batch
                 .validate_relaxed()
                 .map_err(|error| broken(error.to_string()))?;
@@ -238,11 +205,7 @@ fn difference(
     wanted: &[ConsumerPosition],
 ) -> (Vec<ConsumerPosition>, Vec<i32>) {
     let is_known = |cursor: &&ConsumerPosition| known.contains(&(cursor.partition, cursor.next));
-    let named = wanted
-        .iter()
-        .filter(|cursor| !is_known(cursor))
-        .copied()
-        .collect();
+    let named = wanted.iter().filter(|it| !is_known(it)).copied().collect();
     let is_wanted = |partition| wanted.iter().any(|cursor| cursor.partition == partition);
     let forgotten = known.iter().map(|(partition, _)| *partition);
     let forgotten = forgotten.filter(|&partition| !is_wanted(partition));

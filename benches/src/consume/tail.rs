@@ -6,15 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use protocol::api::ApiKey;
 use protocol::batch::BatchView;
 
-use crate::BenchError;
 use crate::clock::Nanos;
 use crate::cluster::{BenchAdminClient, BenchTopic};
 use crate::consume::load::{ConsumeRunContext, ConsumerThread};
-use crate::consume::request::{
-    ConsumerFetchSession, ConsumerPosition, CrcCheckMode, FetchRequestFormat,
-};
+use crate::consume::request::{ConsumerFetchSession, ConsumerPosition, FetchRequestFormat};
 use crate::latency::LatencyHistogram;
 use crate::measurement_window::MeasurementWindow;
+use crate::{BenchError, Result};
 
 /// Consumes from `first_offsets` on until `expected` records were received. Measures those with an
 /// intended send time of `opens_at` or later.
@@ -24,19 +22,19 @@ pub fn follow(
     opens_at: Nanos,
     expected: &AtomicU64,
     timeout: Nanos,
-) -> Result<LatencyHistogram, BenchError> {
+) -> Result<LatencyHistogram> {
     let partitions_by_leader = topic.by_leader();
     let any = partitions_by_leader.first().map(|(address, _)| *address);
     let any =
         any.ok_or_else(|| BenchError::Unusable(format!("{} has no partition", topic.name)))?;
     let wire = FetchRequestFormat {
         topic: topic.clone(),
-        version: BenchAdminClient::connect_to(any)?.version_of(ApiKey::Fetch, 4, 17)?,
+        api: BenchAdminClient::connect_to(any)?.negotiate(ApiKey::Fetch, 4..=17)?,
         max_bytes: 52_428_800,
         partition_max_bytes: 1_048_576,
         max_wait_ms: 500,
         min_bytes: 1,
-        crc: CrcCheckMode::Ignore,
+        check_crc: false,
     };
     let window = MeasurementWindow::new(opens_at, Vec::new());
     let so_far = AtomicU64::new(0);
@@ -55,19 +53,12 @@ pub fn follow(
             end: i64::MAX,
         };
         let cursors = partitions.into_iter().map(cursor).collect();
-        let session = ConsumerFetchSession::Open {
-            id: 0,
-            epoch: 0,
-            known: Vec::new(),
-        };
-        load.add(leader, cursors, session)?;
+        load.add(leader, cursors, Some(ConsumerFetchSession::default()))?;
     }
     let mut latencies = LatencyHistogram::default();
     load.run(|batch, now| count(batch, now, opens_at, &mut latencies))?;
-    let (came, wanted) = (
-        so_far.load(Ordering::Acquire),
-        expected.load(Ordering::Acquire),
-    );
+    let came = so_far.load(Ordering::Acquire);
+    let wanted = expected.load(Ordering::Acquire);
     if came > wanted && wanted > 0 {
         return Err(BenchError::Broken(format!(
             "{came} records came where {wanted} were sent"
@@ -81,7 +72,7 @@ fn count(
     now: Nanos,
     opens_at: Nanos,
     latencies: &mut LatencyHistogram,
-) -> Result<(), BenchError> {
+) -> Result<()> {
     let broken = |said: String| BenchError::Broken(format!("a batch that was fetched: {said}"));
     for record in batch.records().map_err(|error| broken(error.to_string()))? {
         let record = record.map_err(|error| broken(error.to_string()))?;

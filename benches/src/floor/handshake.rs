@@ -7,15 +7,17 @@ use protocol::api::ApiKey;
 use protocol::messages::api_versions::{ApiVersion, ApiVersionsResponse};
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::messages::list_offsets::{
-    ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopicResponse,
+    ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
+    ListOffsetsTopicResponse,
 };
 use protocol::messages::metadata::{
     MetadataRequest, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
     MetadataResponseTopic,
 };
-use protocol::wire::{DecodeError, Decoder, EncodeError, EncodedFrame, Encoder};
+use protocol::wire::{Decoder, EncodeError, EncodedFrame, Encoder};
 
-use crate::BenchError;
+use crate::frames::{self, DecodeFn, VersionedApi};
+use crate::{BenchError, Result};
 
 /// The supported APIs, each with its only version.
 const SUPPORTED: [(ApiKey, i16); 5] = [
@@ -48,13 +50,13 @@ pub struct FakeCluster {
 
 impl Head {
     /// Reads the API key, version and correlation id of a request.
-    pub fn of(frame: &[u8]) -> Result<Head, BenchError> {
+    pub fn of(frame: &[u8]) -> Result<Self> {
         let [k0, k1, v0, v1, c0, c1, c2, c3, ..] = *frame else {
             return Err(BenchError::Broken(
                 "a request is shorter than its header".to_owned(),
             ));
         };
-        Ok(Head {
+        Ok(Self {
             key: i16::from_be_bytes([k0, k1]),
             version: i16::from_be_bytes([v0, v1]),
             correlation: i32::from_be_bytes([c0, c1, c2, c3]),
@@ -68,31 +70,23 @@ impl Head {
 }
 
 /// Returns the response to ApiVersions, Metadata or ListOffsets as a frame.
-pub fn respond(frame: &[u8], cluster: &FakeCluster) -> Result<Vec<u8>, BenchError> {
+pub fn respond(frame: &[u8], cluster: &FakeCluster) -> Result<Vec<u8>> {
     let head = Head::of(frame)?;
     let known = SUPPORTED.into_iter().find(|&(key, _)| head.is(key));
     let encoded = match known {
-        Some((ApiKey::ApiVersions, version)) => {
+        Some((key @ ApiKey::ApiVersions, version)) => {
             let response = api_versions();
-            write(ApiKey::ApiVersions, head, |out| {
-                response.encode(out, version)
-            })
+            write(key, head, |out| response.encode(out, version))
         }
-        Some((ApiKey::Metadata, version)) => {
-            let request = body(frame, ApiKey::Metadata, version, |decoder| {
-                MetadataRequest::decode(decoder, version)
-            })?;
+        Some((key @ ApiKey::Metadata, version)) => {
+            let request = body(frame, key, version, MetadataRequest::decode)?;
             let response = metadata(&request, cluster);
-            write(ApiKey::Metadata, head, |out| response.encode(out, version))
+            write(key, head, |out| response.encode(out, version))
         }
-        Some((ApiKey::ListOffsets, version)) => {
-            let request = body(frame, ApiKey::ListOffsets, version, |decoder| {
-                ListOffsetsRequest::decode(decoder, version)
-            })?;
+        Some((key @ ApiKey::ListOffsets, version)) => {
+            let request = body(frame, key, version, ListOffsetsRequest::decode)?;
             let response = list_offsets(&request, cluster);
-            write(ApiKey::ListOffsets, head, |out| {
-                response.encode(out, version)
-            })
+            write(key, head, |out| response.encode(out, version))
         }
         _ => {
             return Err(BenchError::Broken(format!(
@@ -104,20 +98,12 @@ pub fn respond(frame: &[u8], cluster: &FakeCluster) -> Result<Vec<u8>, BenchErro
 }
 
 /// Decodes the body of a request.
-pub fn body<'a, T>(
-    frame: &'a [u8],
-    key: ApiKey,
-    version: i16,
-    read: impl FnOnce(&mut Decoder<'a>) -> Result<T, DecodeError>,
-) -> Result<T, BenchError> {
-    let wrap = |source| BenchError::Decode {
-        doing: format!("reading {key:?} v{version}"),
-        source,
-    };
+pub fn body<'a, T>(frame: &'a [u8], key: ApiKey, version: i16, read: DecodeFn<'a, T>) -> Result<T> {
+    let wrap = |source| VersionedApi::new(key, version).decode_error(source);
     let mut decoder = Decoder::new(frame);
     RequestHeader::decode(&mut decoder, key.spec().request_header_version(version))
         .map_err(wrap)?;
-    read(&mut decoder).map_err(wrap)
+    read(&mut decoder, version).map_err(wrap)
 }
 
 /// Encodes a response as a frame.
@@ -125,26 +111,18 @@ pub fn write(
     key: ApiKey,
     head: Head,
     body: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>,
-) -> Result<EncodedFrame, BenchError> {
-    let wrap = |source| BenchError::Encode {
-        doing: format!("answering {key:?}"),
-        source,
-    };
-    let mut encoder = Encoder::with_capacity(512);
-    encoder.i32(0);
+) -> Result<EncodedFrame> {
     let header = ResponseHeader {
         correlation_id: head.correlation,
     };
-    header
-        .encode(
-            &mut encoder,
-            key.spec().response_header_version(head.version),
-        )
-        .map_err(wrap)?;
-    body(&mut encoder).map_err(wrap)?;
-    let length = encoder.wire_len() - 4;
-    encoder.patch_i32(0, length as i32);
-    Ok(encoder.finish())
+    let frame = frames::with_length(512, |out| {
+        header.encode(out, key.spec().response_header_version(head.version))?;
+        body(out)
+    });
+    frame.map_err(|source| BenchError::Encode {
+        doing: format!("answering {key:?}"),
+        source,
+    })
 }
 
 fn api_versions() -> ApiVersionsResponse<'static> {
@@ -168,15 +146,12 @@ fn metadata<'a>(request: &MetadataRequest<'a>, cluster: &FakeCluster) -> Metadat
         isr_nodes: vec![0],
         ..MetadataResponsePartition::default()
     };
-    let topics = request
-        .topics
-        .iter()
-        .flatten()
-        .map(|topic| MetadataResponseTopic {
-            name: topic.name.clone(),
-            partitions: (0..cluster.records.len() as i32).map(partition).collect(),
-            ..MetadataResponseTopic::default()
-        });
+    let requested = request.topics.iter().flatten();
+    let topics = requested.map(|topic| MetadataResponseTopic {
+        name: topic.name.clone(),
+        partitions: (0..cluster.records.len() as i32).map(partition).collect(),
+        ..MetadataResponseTopic::default()
+    });
     MetadataResponse {
         brokers: vec![MetadataResponseBroker {
             node_id: 0,
@@ -193,27 +168,20 @@ fn list_offsets<'a>(
     request: &ListOffsetsRequest<'a>,
     cluster: &FakeCluster,
 ) -> ListOffsetsResponse<'a> {
+    let partition = |requested: &ListOffsetsPartition| {
+        let end = cluster.records.get(requested.partition_index as usize);
+        ListOffsetsPartitionResponse {
+            partition_index: requested.partition_index,
+            offset: match requested.timestamp {
+                -2 => 0,
+                _ => end.copied().unwrap_or(-1),
+            },
+            ..ListOffsetsPartitionResponse::default()
+        }
+    };
     let topics = request.topics.iter().map(|topic| ListOffsetsTopicResponse {
         name: topic.name.clone(),
-        partitions: topic
-            .partitions
-            .iter()
-            .map(|requested| {
-                let records = cluster
-                    .records
-                    .get(requested.partition_index as usize)
-                    .copied();
-                ListOffsetsPartitionResponse {
-                    partition_index: requested.partition_index,
-                    offset: if requested.timestamp == -2 {
-                        0
-                    } else {
-                        records.unwrap_or(-1)
-                    },
-                    ..ListOffsetsPartitionResponse::default()
-                }
-            })
-            .collect(),
+        partitions: topic.partitions.iter().map(partition).collect(),
     });
     ListOffsetsResponse {
         topics: topics.collect(),

@@ -7,7 +7,9 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use protocol::api::ApiKey;
@@ -21,21 +23,18 @@ use rustix::io::Errno;
 use rustix::net::sockopt::set_socket_send_buffer_size;
 use rustix::net::{SendFlags, send};
 
-use crate::BenchError;
 use crate::batch_template::{BatchTemplate, ProducerSequencer};
-use crate::connection::{BenchConnection, SocketReadStatus};
+use crate::connection::BenchConnection;
 use crate::floor::handshake::{self, FakeCluster, Head};
-use crate::poller::{EpollPoller, PollInterest, ReadySocket};
+use crate::floor::listener::BareLoopListener;
+use crate::poller::PollInterest;
+use crate::{IoContext, Result};
 
-/// The token of the listener; connections have tokens from 0.
-const LISTENER: u64 = u64::MAX;
 /// SO_SNDBUF of the sockets, as in chiplog's default configuration. Without a limit the kernel
 /// buffers several MiB in the socket, which are no longer in the CPU cache when they are read: 0.35
 /// instead of 0.23 CPU-s/GB, and the same for the reader. With a smaller buffer, the reader waits
 /// more often.
 const SEND_BUFFER_BYTES: usize = 262_144;
-/// The supported version of Fetch.
-const FETCH_VERSION: i16 = 12;
 
 /// Writes the files for this loop, with `batches` full batches for each of `partitions`.
 pub fn prepare(
@@ -43,33 +42,23 @@ pub fn prepare(
     partitions: usize,
     batches: u64,
     template: &BatchTemplate,
-) -> Result<(), BenchError> {
+) -> Result<()> {
     for partition in 0..partitions {
         let path = dir.join(format!("{partition}.batches"));
         let doing = || format!("writing {}", path.display());
-        let mut out = BufWriter::new(File::create(&path).map_err(BenchError::io(doing()))?);
+        let mut out = BufWriter::new(File::create(&path).context(doing())?);
         for at in 0..batches {
             let records = template.records_max();
-            let mut batch = template.batch(records, &mut ProducerSequencer::plain(), partition);
+            let mut batch = template.batch(records, &mut ProducerSequencer::default(), partition);
             let base_offset = (at * u64::from(records)) as i64;
             batch.header[BASE_OFFSET_AT..][..8].copy_from_slice(&base_offset.to_be_bytes());
-            out.write_all(&batch.header)
-                .map_err(BenchError::io(doing()))?;
+            out.write_all(&batch.header).context(doing())?;
             let records = &batch.records[..batch.records_bytes];
-            out.write_all(records).map_err(BenchError::io(doing()))?;
+            out.write_all(records).context(doing())?;
         }
-        out.flush().map_err(BenchError::io(doing()))?;
+        out.flush().context(doing())?;
     }
     Ok(())
-}
-
-/// A bare loop that serves Fetch requests.
-pub struct BareFetchLoop {
-    listener: TcpListener,
-    cluster: FakeCluster,
-    poller: EpollPoller,
-    clients: Vec<Option<SendfileConnection>>,
-    files: Vec<BatchFile>,
 }
 
 /// A file with batches of the same size.
@@ -96,107 +85,54 @@ enum UnsentResponseChunk {
     },
 }
 
-impl BareFetchLoop {
-    /// Creates a loop for the files that `prepare` has written to `dir`.
-    pub fn new(listener: TcpListener, dir: &Path) -> Result<BareFetchLoop, BenchError> {
-        let listening = || "listening".to_owned();
-        let address = listener.local_addr().map_err(BenchError::io(listening()))?;
-        listener
-            .set_nonblocking(true)
-            .map_err(BenchError::io(listening()))?;
-        let poller = EpollPoller::new().map_err(BenchError::io(listening()))?;
-        poller
-            .add(&listener, LISTENER, PollInterest::Read)
-            .map_err(BenchError::io(listening()))?;
-        let mut files = Vec::new();
-        while let Ok(file) = File::open(dir.join(format!("{}.batches", files.len()))) {
-            files.push(BatchFile::new(file)?);
-        }
-        let records = files.iter().map(BatchFile::records).collect();
-        let cluster = FakeCluster { address, records };
-        Ok(BareFetchLoop {
-            listener,
-            cluster,
-            poller,
-            clients: Vec::new(),
-            files,
-        })
+/// Serves Fetch requests from the files that `prepare` has written to `dir`.
+pub fn serve(listener: TcpListener, dir: &Path) -> Result<Infallible> {
+    let listener = BareLoopListener::new(listener).context("listening")?;
+    let mut files = Vec::new();
+    while let Ok(file) = File::open(dir.join(format!("{}.batches", files.len()))) {
+        files.push(BatchFile::new(file).context("reading a file of batches")?);
     }
-
-    /// Runs until an error affects more than one client.
-    pub fn serve(mut self) -> Result<Infallible, BenchError> {
-        let mut ready = Vec::new();
-        loop {
-            self.poller
-                .wait(None, &mut ready)
-                .map_err(BenchError::io("waiting for clients"))?;
-            for event in &ready {
-                if event.token == LISTENER {
-                    self.accept()?;
-                } else {
-                    self.attend(*event)?;
-                }
-            }
-        }
-    }
-
-    fn accept(&mut self) -> Result<(), BenchError> {
-        let Ok((stream, _)) = self.listener.accept() else {
-            return Ok(());
-        };
-        set_socket_send_buffer_size(&stream, SEND_BUFFER_BYTES)
-            .map_err(|errno| BenchError::io("accepting")(errno.into()))?;
-        let connection = BenchConnection::over(stream).map_err(BenchError::io("accepting"))?;
-        let token = self.clients.len() as u64;
-        self.poller
-            .add(&connection, token, PollInterest::Read)
-            .map_err(BenchError::io("accepting"))?;
-        let (unsent, watches_for) = (VecDeque::new(), PollInterest::Read);
-        self.clients.push(Some(SendfileConnection {
-            connection,
-            unsent,
-            watches_for,
-        }));
-        Ok(())
-    }
-
-    /// Handles an event of a client. Errors of its connection only close the connection.
-    fn attend(&mut self, event: ReadySocket) -> Result<(), BenchError> {
-        let at = event.token as usize;
-        let Some(client) = self.clients[at].as_mut() else {
-            return Ok(());
-        };
+    let cluster = FakeCluster {
+        address: listener.address,
+        records: files.iter().map(BatchFile::records).collect(),
+    };
+    listener.serve(SendfileConnection::new, |client, event| {
         let connection = &mut client.connection;
-        let heard = !event.readable
-            || matches!(
-                connection.receive(),
-                Ok(SocketReadStatus::Some | SocketReadStatus::Nothing)
-            );
-        while let Some(frame) = connection
-            .next_frame()
-            .map_err(BenchError::io("receiving"))?
-        {
-            respond(frame, &self.cluster, &self.files, &mut client.unsent)?;
+        let is_open = !event.readable || connection.receive_unless_closed();
+        while let Some(frame) = connection.next_frame().context("receiving")? {
+            respond(frame, &cluster, &files, &mut client.unsent)?;
         }
-        let sent = client.send(&self.files);
-        let Ok(wants) = sent.and_then(|wants| heard.then_some(wants).ok_or(Errno::CONNRESET))
-        else {
-            self.clients[at] = None;
-            return Ok(());
+        let (Ok(wants), true) = (client.send(&files), is_open) else {
+            return Ok(false);
         };
         if wants != client.watches_for {
             client.watches_for = wants;
-            let changed = self.poller.change(&client.connection, event.token, wants);
-            changed.map_err(BenchError::io("changing what is waited for"))?;
+            let changed = listener.poller.change(&*client, event.token, wants);
+            changed.context("changing what is waited for")?;
         }
-        Ok(())
+        Ok(true)
+    })
+}
+
+impl AsFd for SendfileConnection {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.connection.as_fd()
     }
 }
 
 impl SendfileConnection {
+    fn new(stream: TcpStream) -> io::Result<Self> {
+        set_socket_send_buffer_size(&stream, SEND_BUFFER_BYTES)?;
+        Ok(Self {
+            connection: BenchConnection::over(stream)?,
+            unsent: VecDeque::new(),
+            watches_for: PollInterest::Read,
+        })
+    }
+
     /// Sends until the send buffer is full, and returns the events to wait for.
     fn send(&mut self, files: &[BatchFile]) -> Result<PollInterest, Errno> {
-        let socket = self.connection.socket();
+        let socket = self.connection.as_fd();
         loop {
             // Sends all but the last part of a response with MSG_MORE, to fill TCP segments.
             let flags = match self.unsent.len() {
@@ -235,16 +171,13 @@ impl SendfileConnection {
 }
 
 impl BatchFile {
-    fn new(file: File) -> Result<BatchFile, BenchError> {
-        let doing = || "reading a file of batches".to_owned();
+    fn new(file: File) -> io::Result<Self> {
         let mut header = [0; BATCH_OVERHEAD];
-        std::os::unix::fs::FileExt::read_exact_at(&file, &mut header, 0)
-            .map_err(BenchError::io(doing()))?;
-        let header = BatchHeader::parse(&header)
-            .map_err(|error| BenchError::io(doing())(io::Error::other(error.to_string())))?;
-        let bytes = file.metadata().map_err(BenchError::io(doing()))?.len();
+        file.read_exact_at(&mut header, 0)?;
+        let header = BatchHeader::parse(&header).map_err(io::Error::other)?;
+        let bytes = file.metadata()?.len();
         let (batch_bytes, batch_records) = (header.size() as u64, header.records_count as u64);
-        Ok(BatchFile {
+        Ok(Self {
             file,
             bytes,
             batch_bytes,
@@ -261,10 +194,8 @@ impl BatchFile {
     fn slice(&self, offset: i64, max_bytes: usize) -> (u64, usize) {
         let position = (offset as u64 / self.batch_records * self.batch_bytes).min(self.bytes);
         let there = (self.bytes - position) as usize;
-        (
-            position,
-            there.min(max_bytes.max(self.batch_bytes as usize)),
-        )
+        let limit = max_bytes.max(self.batch_bytes as usize);
+        (position, there.min(limit))
     }
 }
 
@@ -273,18 +204,14 @@ fn respond(
     cluster: &FakeCluster,
     files: &[BatchFile],
     unsent: &mut VecDeque<UnsentResponseChunk>,
-) -> Result<(), BenchError> {
+) -> Result<()> {
+    let in_memory = |bytes| UnsentResponseChunk::Bytes(bytes, 0);
     let head = Head::of(frame)?;
     if !head.is(ApiKey::Fetch) {
-        unsent.push_back(UnsentResponseChunk::Bytes(
-            handshake::respond(frame, cluster)?,
-            0,
-        ));
+        unsent.push_back(in_memory(handshake::respond(frame, cluster)?));
         return Ok(());
     }
-    let request = handshake::body(frame, ApiKey::Fetch, FETCH_VERSION, |decoder| {
-        FetchRequest::decode(decoder, FETCH_VERSION)
-    })?;
+    let request = handshake::body(frame, ApiKey::Fetch, head.version, FetchRequest::decode)?;
     let mut slices = Vec::new();
     let mut room = request.max_bytes as usize;
     let mut topics = Vec::new();
@@ -321,23 +248,17 @@ fn respond(
         ..FetchResponse::default()
     };
     let encoded = handshake::write(ApiKey::Fetch, head, |out| {
-        response.encode(out, FETCH_VERSION)
+        response.encode(out, head.version)
     })?;
     let mut written = 0;
     for (splice, slice) in encoded.splices.iter().zip(slices) {
-        unsent.push_back(UnsentResponseChunk::Bytes(
-            encoded.bytes[written..splice.at].to_vec(),
-            0,
-        ));
+        unsent.push_back(in_memory(encoded.bytes[written..splice.at].to_vec()));
         written = splice.at;
         if splice.len > 0 {
             unsent.push_back(slice);
         }
     }
     // A frame ends with tagged fields, so bytes follow the last slice.
-    unsent.push_back(UnsentResponseChunk::Bytes(
-        encoded.bytes[written..].to_vec(),
-        0,
-    ));
+    unsent.push_back(in_memory(encoded.bytes[written..].to_vec()));
     Ok(())
 }

@@ -8,7 +8,6 @@
 use crate::clock::Nanos;
 use crate::schedule::OpenLoopSchedule;
 
-/// The limits of a request.
 #[derive(Clone, Copy, Debug)]
 pub struct ProduceRequestLimits {
     /// The maximum number of records in a batch.
@@ -32,9 +31,9 @@ pub struct LeaderPartitions {
 
 impl LeaderPartitions {
     /// Creates a rotation that starts with the partition at the index `first`, modulo their number.
-    pub fn new(partitions: Vec<usize>, first: usize) -> LeaderPartitions {
+    pub fn new(partitions: Vec<usize>, first: usize) -> Self {
         let cursor = first % partitions.len().max(1);
-        LeaderPartitions { partitions, cursor }
+        Self { partitions, cursor }
     }
 
     fn advance(&mut self) -> usize {
@@ -47,9 +46,7 @@ impl LeaderPartitions {
 /// The batch of one partition in a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionBatchSpec {
-    /// The index of the partition.
     pub partition: usize,
-    /// The number of records.
     pub records: u32,
     /// The local index of the first record in the schedule.
     pub first_local: u64,
@@ -78,22 +75,22 @@ impl RecordFeed {
     /// Writes the batches of the next request to this leader to `out`; none if nothing is due.
     pub fn take(
         &mut self,
-        leader_partitions: &mut LeaderPartitions,
+        leader: &mut LeaderPartitions,
         now: Nanos,
         limits: &ProduceRequestLimits,
         out: &mut Vec<PartitionBatchSpec>,
     ) {
         match self {
-            RecordFeed::Flood(flood) => flood.take(leader_partitions, limits, out),
-            RecordFeed::Paced(paced) => paced.take(leader_partitions, now, limits, out),
+            Self::Flood(flood) => flood.take(leader, limits, out),
+            Self::Paced(paced) => paced.take(leader, now, limits, out),
         }
     }
 
     /// Whether all records were taken.
     pub fn used_up(&self) -> bool {
         match self {
-            RecordFeed::Flood(flood) => flood.left == 0,
-            RecordFeed::Paced(paced) => paced.taken == paced.schedule.records(),
+            Self::Flood(flood) => flood.left == 0,
+            Self::Paced(paced) => paced.taken == paced.schedule.records(),
         }
     }
 
@@ -101,18 +98,17 @@ impl RecordFeed {
     /// because all records were taken or another leader is next.
     pub fn ready_at(
         &self,
-        leader_partitions: &LeaderPartitions,
+        leader: &LeaderPartitions,
         limits: &ProduceRequestLimits,
     ) -> Option<Nanos> {
         match self {
-            RecordFeed::Flood(flood) => (flood.left > 0).then_some(Nanos(0)),
-            RecordFeed::Paced(paced) => paced.ready_at(leader_partitions, limits),
+            Self::Flood(flood) => (flood.left > 0).then_some(Nanos(0)),
+            Self::Paced(paced) => paced.ready_at(leader, limits),
         }
     }
 
-    /// Ends the feed.
     pub fn stop(&mut self) {
-        if let RecordFeed::Flood(flood) = self {
+        if let Self::Flood(flood) = self {
             flood.left = 0;
         }
     }
@@ -120,8 +116,8 @@ impl RecordFeed {
     /// The intended send time of a record; `None` in an unthrottled feed.
     pub fn intended(&self, local: u64) -> Option<Nanos> {
         match self {
-            RecordFeed::Flood(_) => None,
-            RecordFeed::Paced(paced) => Some(paced.schedule.intended(local)),
+            Self::Flood(_) => None,
+            Self::Paced(paced) => Some(paced.schedule.intended(local)),
         }
     }
 }
@@ -132,25 +128,24 @@ pub struct UnthrottledFeed {
 }
 
 impl UnthrottledFeed {
-    /// Creates an unthrottled feed of `records` records.
-    pub fn new(records: u64) -> UnthrottledFeed {
-        UnthrottledFeed { left: records }
+    pub fn new(records: u64) -> Self {
+        Self { left: records }
     }
 
     fn take(
         &mut self,
-        leader_partitions: &mut LeaderPartitions,
+        leader: &mut LeaderPartitions,
         limits: &ProduceRequestLimits,
         out: &mut Vec<PartitionBatchSpec>,
     ) {
         let mut budget = ProduceRequestBudget::new(limits);
-        for _ in 0..leader_partitions.partitions.len() {
+        for _ in 0..leader.partitions.len() {
             let records = u64::from(limits.batch_records_max).min(self.left) as u32;
             if records == 0 || !budget.allows(records) {
                 return;
             }
             self.left -= u64::from(records);
-            let partition = leader_partitions.advance();
+            let partition = leader.advance();
             out.push(PartitionBatchSpec {
                 partition,
                 records,
@@ -184,9 +179,9 @@ impl PacedFeed {
         linger: Nanos,
         partitions: usize,
         first_partition: usize,
-    ) -> PacedFeed {
+    ) -> Self {
         let first_partition = first_partition % partitions;
-        PacedFeed {
+        Self {
             schedule,
             partitioner,
             linger,
@@ -200,42 +195,37 @@ impl PacedFeed {
 
     fn take(
         &mut self,
-        leader_partitions: &mut LeaderPartitions,
+        leader: &mut LeaderPartitions,
         now: Nanos,
         limits: &ProduceRequestLimits,
         out: &mut Vec<PartitionBatchSpec>,
     ) {
-        if self
-            .ready_at(leader_partitions, limits)
-            .is_none_or(|at| at > now)
-        {
+        if self.ready_at(leader, limits).is_none_or(|at| at > now) {
             return;
         }
         match self.partitioner {
-            FeedPartitioner::RoundRobin => {
-                self.take_round_robin(leader_partitions, now, limits, out)
-            }
-            FeedPartitioner::Sticky => self.take_sticky(leader_partitions, now, limits, out),
+            FeedPartitioner::RoundRobin => self.take_round_robin(leader, now, limits, out),
+            FeedPartitioner::Sticky => self.take_sticky(leader, now, limits, out),
         }
     }
 
     fn take_round_robin(
         &mut self,
-        leader_partitions: &mut LeaderPartitions,
+        leader: &mut LeaderPartitions,
         now: Nanos,
         limits: &ProduceRequestLimits,
         out: &mut Vec<PartitionBatchSpec>,
     ) {
         let mut budget = ProduceRequestBudget::new(limits);
         let due = self.schedule.due(now);
-        for _ in 0..leader_partitions.partitions.len() {
-            let partition = leader_partitions.partitions[leader_partitions.cursor];
+        for _ in 0..leader.partitions.len() {
+            let partition = leader.partitions[leader.cursor];
             let waiting = self.count_of(partition, due) - self.sent[partition];
             let records = waiting.min(u64::from(limits.batch_records_max)) as u32;
             if records > 0 && !budget.allows(records) {
                 return;
             }
-            leader_partitions.advance();
+            leader.advance();
             if records > 0 {
                 let first_local = self.local_of(partition, self.sent[partition]);
                 self.sent[partition] += u64::from(records);
@@ -253,7 +243,7 @@ impl PacedFeed {
 
     fn take_sticky(
         &mut self,
-        leader_partitions: &mut LeaderPartitions,
+        leader: &mut LeaderPartitions,
         now: Nanos,
         limits: &ProduceRequestLimits,
         out: &mut Vec<PartitionBatchSpec>,
@@ -261,12 +251,8 @@ impl PacedFeed {
         let mut budget = ProduceRequestBudget::new(limits);
         let due = self.schedule.due(now);
         while due > self.sent_in_turn
-            && leader_partitions
-                .partitions
-                .contains(&self.sticky_partition)
-            && out
-                .iter()
-                .all(|batch_spec| batch_spec.partition != self.sticky_partition)
+            && leader.partitions.contains(&self.sticky_partition)
+            && out.iter().all(|it| it.partition != self.sticky_partition)
         {
             let waiting = due - self.sent_in_turn;
             let records = waiting.min(u64::from(limits.batch_records_max)) as u32;
@@ -287,14 +273,10 @@ impl PacedFeed {
     }
 
     /// A batch is ready when it is full or its first record has lingered.
-    fn ready_at(
-        &self,
-        leader_partitions: &LeaderPartitions,
-        limits: &ProduceRequestLimits,
-    ) -> Option<Nanos> {
+    fn ready_at(&self, leader: &LeaderPartitions, limits: &ProduceRequestLimits) -> Option<Nanos> {
         let batch_records_max = u64::from(limits.batch_records_max);
         match self.partitioner {
-            FeedPartitioner::RoundRobin => leader_partitions
+            FeedPartitioner::RoundRobin => leader
                 .partitions
                 .iter()
                 .filter_map(|&partition| {
@@ -304,10 +286,7 @@ impl PacedFeed {
                 })
                 .min(),
             FeedPartitioner::Sticky => {
-                if !leader_partitions
-                    .partitions
-                    .contains(&self.sticky_partition)
-                {
+                if !leader.partitions.contains(&self.sticky_partition) {
                     return None;
                 }
                 let first = self.sent_in_turn;
@@ -344,7 +323,7 @@ impl PacedFeed {
 /// The remaining limits of a request.
 struct ProduceRequestBudget<'a> {
     limits: &'a ProduceRequestLimits,
-    batch_specs: usize,
+    batches: usize,
     bytes: usize,
 }
 
@@ -352,7 +331,7 @@ impl ProduceRequestBudget<'_> {
     fn new(limits: &ProduceRequestLimits) -> ProduceRequestBudget<'_> {
         ProduceRequestBudget {
             limits,
-            batch_specs: 0,
+            batches: 0,
             bytes: 0,
         }
     }
@@ -361,10 +340,10 @@ impl ProduceRequestBudget<'_> {
     fn allows(&mut self, records: u32) -> bool {
         let records_bytes = records as usize * self.limits.record_bytes_max;
         let bytes = self.bytes + self.limits.batch_overhead_bytes + records_bytes;
-        let fits = self.batch_specs < self.limits.batches_max
-            && (self.batch_specs == 0 || bytes <= self.limits.request_bytes_max);
+        let fits = self.batches < self.limits.batches_max
+            && (self.batches == 0 || bytes <= self.limits.request_bytes_max);
         if fits {
-            self.batch_specs += 1;
+            self.batches += 1;
             self.bytes = bytes;
         }
         fits
@@ -385,34 +364,28 @@ mod tests {
 
     fn take(
         feed: &mut RecordFeed,
-        leader_partitions: &mut LeaderPartitions,
+        leader: &mut LeaderPartitions,
         now: u64,
     ) -> Vec<PartitionBatchSpec> {
         let mut out = Vec::new();
-        feed.take(leader_partitions, Nanos(now), &LIMITS, &mut out);
+        feed.take(leader, Nanos(now), &LIMITS, &mut out);
         out
     }
 
     #[test]
     fn floods_alternate_partitions_within_the_request_limit() {
-        let mut leader_partitions = LeaderPartitions::new(vec![0, 1, 2, 3], 0);
+        let mut leader = LeaderPartitions::new(vec![0, 1, 2, 3], 0);
         let mut feed = RecordFeed::Flood(UnthrottledFeed::new(45));
-        let taken = |batch_specs: Vec<PartitionBatchSpec>| -> Vec<(usize, u32)> {
-            batch_specs
+        let taken = |batches: Vec<PartitionBatchSpec>| -> Vec<(usize, u32)> {
+            batches
                 .iter()
                 .map(|batch_spec| (batch_spec.partition, batch_spec.records))
                 .collect()
         };
-        assert_eq!(
-            taken(take(&mut feed, &mut leader_partitions, 0)),
-            [(0, 10), (1, 10)]
-        );
-        assert_eq!(
-            taken(take(&mut feed, &mut leader_partitions, 0)),
-            [(2, 10), (3, 10)]
-        );
-        assert_eq!(taken(take(&mut feed, &mut leader_partitions, 0)), [(0, 5)]);
-        assert_eq!(feed.ready_at(&leader_partitions, &LIMITS), None);
+        assert_eq!(taken(take(&mut feed, &mut leader, 0)), [(0, 10), (1, 10)]);
+        assert_eq!(taken(take(&mut feed, &mut leader, 0)), [(2, 10), (3, 10)]);
+        assert_eq!(taken(take(&mut feed, &mut leader, 0)), [(0, 5)]);
+        assert_eq!(feed.ready_at(&leader, &LIMITS), None);
     }
 
     /// 1,000 records/s with 5 ms of linger and two partitions, polled at random times: every record
@@ -423,12 +396,12 @@ mod tests {
             let schedule = OpenLoopSchedule::new(Nanos(0), 1_000, 1_000, 0, 1);
             let linger = Nanos::from_millis(5.0);
             let mut feed = RecordFeed::Paced(PacedFeed::new(schedule, partitioner, linger, 2, 1));
-            let mut leader_partitions = LeaderPartitions::new(vec![0, 1], 1);
+            let mut leader = LeaderPartitions::new(vec![0, 1], 1);
             let mut seen = vec![false; 1_000];
             let mut now = 0;
-            while let Some(ready) = feed.ready_at(&leader_partitions, &LIMITS) {
+            while let Some(ready) = feed.ready_at(&leader, &LIMITS) {
                 now = ready.0.max(now + 700_000);
-                for batch_spec in take(&mut feed, &mut leader_partitions, now) {
+                for batch_spec in take(&mut feed, &mut leader, now) {
                     for at in 0..u64::from(batch_spec.records) {
                         let local = batch_spec.first_local + at * batch_spec.stride;
                         assert!(schedule.intended(local).0 <= now);
@@ -449,23 +422,14 @@ mod tests {
         let linger = Nanos::from_millis(5.0);
         let paced = PacedFeed::new(schedule, FeedPartitioner::Sticky, linger, 1, 0);
         let mut feed = RecordFeed::Paced(paced);
-        let mut leader_partitions = LeaderPartitions::new(vec![0], 0);
-        assert_eq!(take(&mut feed, &mut leader_partitions, 4_999_999), []);
-        assert_eq!(
-            take(&mut feed, &mut leader_partitions, 5_000_000)[0].records,
-            6
-        );
-        assert_eq!(
-            feed.ready_at(&leader_partitions, &LIMITS),
-            Some(Nanos(11_000_000))
-        );
+        let mut leader = LeaderPartitions::new(vec![0], 0);
+        assert_eq!(take(&mut feed, &mut leader, 4_999_999), []);
+        assert_eq!(take(&mut feed, &mut leader, 5_000_000)[0].records, 6);
+        assert_eq!(feed.ready_at(&leader, &LIMITS), Some(Nanos(11_000_000)));
         let full = ProduceRequestLimits {
             batch_records_max: 3,
             ..LIMITS
         };
-        assert_eq!(
-            feed.ready_at(&leader_partitions, &full),
-            Some(Nanos(8_000_000))
-        );
+        assert_eq!(feed.ready_at(&leader, &full), Some(Nanos(8_000_000)));
     }
 }

@@ -8,7 +8,6 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Mutex;
 
-use crate::BenchError;
 use crate::acknowledged_offsets::AcknowledgedOffsets;
 use crate::batch_template::{BatchTemplate, ProducerSequencer};
 use crate::clock::Nanos;
@@ -20,17 +19,15 @@ use crate::produce::feed::{
     LeaderPartitions, PartitionBatchSpec, ProduceRequestLimits, RecordFeed,
 };
 use crate::produce::request::{self, PartitionAck, ProduceRequestFormat};
+use crate::{BenchError, IoContext, Result};
 
 /// The maximum time between checks for timeouts.
 const WAKE_AT_LEAST: Nanos = Nanos(500_000_000);
 
 /// The parameters and counters that all threads share.
 pub struct ProduceRunContext {
-    /// The properties of requests.
     pub wire: ProduceRequestFormat,
-    /// The source of batches.
     pub template: BatchTemplate,
-    /// The limits of a request.
     pub limits: ProduceRequestLimits,
     /// The maximum number of requests in flight on each connection.
     pub in_flight_max: usize,
@@ -40,7 +37,6 @@ pub struct ProduceRunContext {
     pub begin: Nanos,
     /// The time at which an unthrottled feed ends.
     pub stop_at: Nanos,
-    /// The measured time.
     pub window: MeasurementWindow,
     /// The timeout of a response.
     pub timeout: Nanos,
@@ -48,7 +44,6 @@ pub struct ProduceRunContext {
 
 /// One simulated producer of the benchmark.
 pub struct BenchProducer {
-    /// The records to send.
     pub feed: RecordFeed,
     /// The producer id, the epoch, and the next sequence number of each partition.
     pub sender: ProducerSequencer,
@@ -79,7 +74,7 @@ pub struct ProduceThreadStats {
 
 impl ProduceThreadStats {
     /// Adds the results of another thread.
-    pub fn merge(&mut self, other: &ProduceThreadStats) {
+    pub fn merge(&mut self, other: &Self) {
         self.records += other.records;
         self.batches += other.batches;
         self.requests += other.requests;
@@ -109,7 +104,7 @@ struct ProducerConnection {
     connection: BenchConnection,
     address: SocketAddr,
     producer: usize,
-    leader_partitions: LeaderPartitions,
+    leader: LeaderPartitions,
     in_flight: VecDeque<InFlightProduceRequest>,
     correlation_next: i32,
     flushed: SocketFlushStatus,
@@ -119,17 +114,16 @@ struct InFlightProduceRequest {
     correlation: i32,
     sent_at: Nanos,
     wire_bytes: u64,
-    batch_specs: Vec<PartitionBatchSpec>,
+    batches: Vec<PartitionBatchSpec>,
 }
 
 impl<'a> ProducerThread<'a> {
-    /// Creates a thread without producers.
-    pub fn new(plan: &'a ProduceRunContext) -> Result<ProducerThread<'a>, BenchError> {
-        Ok(ProducerThread {
+    pub fn new(plan: &'a ProduceRunContext) -> Result<Self> {
+        Ok(Self {
             plan,
             producers: Vec::new(),
             links: Vec::new(),
-            poller: EpollPoller::new().map_err(BenchError::io("creating an epoll instance"))?,
+            poller: EpollPoller::new().context("creating an epoll instance")?,
             tally: ProduceThreadStats::default(),
             responses: Vec::new(),
         })
@@ -140,18 +134,18 @@ impl<'a> ProducerThread<'a> {
         &mut self,
         producer: BenchProducer,
         partitions_by_leader: impl IntoIterator<Item = (SocketAddr, BenchConnection, LeaderPartitions)>,
-    ) -> Result<(), BenchError> {
-        for (address, connection, leader_partitions) in partitions_by_leader {
+    ) -> Result<()> {
+        for (address, connection, leader) in partitions_by_leader {
             let connecting = || format!("connecting to {address}");
             let token = self.links.len() as u64;
             self.poller
                 .add(&connection, token, PollInterest::Read)
-                .map_err(BenchError::io(connecting()))?;
+                .context(connecting())?;
             self.links.push(ProducerConnection {
                 connection,
                 address,
                 producer: self.producers.len(),
-                leader_partitions,
+                leader,
                 in_flight: VecDeque::new(),
                 correlation_next: 0,
                 flushed: SocketFlushStatus::All,
@@ -162,16 +156,14 @@ impl<'a> ProducerThread<'a> {
     }
 
     /// Sends all records, and waits for the responses.
-    pub fn run(mut self) -> Result<ProduceThreadStats, BenchError> {
+    pub fn run(mut self) -> Result<ProduceThreadStats> {
         let mut ready = Vec::new();
         self.plan.begin.since(Nanos::now()).pause();
         loop {
             let now = Nanos::now();
             self.plan.window.is_open(now);
             if now >= self.plan.stop_at {
-                self.producers
-                    .iter_mut()
-                    .for_each(|producer| producer.feed.stop());
+                self.producers.iter_mut().for_each(|it| it.feed.stop());
             }
             for link in 0..self.links.len() {
                 self.send_due(link, now)?;
@@ -180,7 +172,7 @@ impl<'a> ProducerThread<'a> {
                 return Ok(self.tally);
             };
             let waiting = self.poller.wait(Some(timeout), &mut ready);
-            waiting.map_err(BenchError::io("waiting for answers"))?;
+            waiting.context("waiting for answers")?;
             for event in &ready {
                 let link = event.token as usize;
                 if event.writable {
@@ -194,7 +186,7 @@ impl<'a> ProducerThread<'a> {
     }
 
     /// Sends the requests that are due on a connection.
-    fn send_due(&mut self, at: usize, now: Nanos) -> Result<(), BenchError> {
+    fn send_due(&mut self, at: usize, now: Nanos) -> Result<()> {
         while self.queue_due(at, now)? {
             self.flush(at)?;
         }
@@ -202,48 +194,39 @@ impl<'a> ProducerThread<'a> {
     }
 
     /// Builds the requests that are due on a connection. Returns whether there were any.
-    fn queue_due(&mut self, at: usize, now: Nanos) -> Result<bool, BenchError> {
+    fn queue_due(&mut self, at: usize, now: Nanos) -> Result<bool> {
         let plan = self.plan;
         let link = &mut self.links[at];
         let producer = &mut self.producers[link.producer];
         let mut any = false;
         while link.flushed == SocketFlushStatus::All && link.in_flight.len() < plan.in_flight_max {
-            let mut batch_specs = Vec::new();
-            producer.feed.take(
-                &mut link.leader_partitions,
-                now,
-                &plan.limits,
-                &mut batch_specs,
-            );
-            if batch_specs.is_empty() {
+            let mut batches = Vec::new();
+            producer
+                .feed
+                .take(&mut link.leader, now, &plan.limits, &mut batches);
+            if batches.is_empty() {
                 break;
             }
             any = true;
             let correlation = link.correlation_next;
             link.correlation_next = correlation.wrapping_add(1) & i32::MAX;
-            let wire_bytes = request::queue(
-                &mut link.connection,
-                &plan.wire,
-                &plan.template,
-                producer,
-                &batch_specs,
-                correlation,
-            )?;
-            let wire_bytes = wire_bytes as u64;
+            let connection = &mut link.connection;
+            let wire_bytes =
+                request::queue(connection, plan, producer, &batches, correlation)? as u64;
             link.in_flight.push_back(InFlightProduceRequest {
                 correlation,
                 sent_at: now,
                 wire_bytes,
-                batch_specs,
+                batches,
             });
         }
         Ok(any)
     }
 
     /// Sends queued bytes. If the send buffer is full, waits for an event to continue.
-    fn flush(&mut self, at: usize) -> Result<(), BenchError> {
+    fn flush(&mut self, at: usize) -> Result<()> {
         let link = &mut self.links[at];
-        let failed = |error| BenchError::io(format!("sending to {}", link.address))(error);
+        let failed = |error| BenchError::io(format!("sending to {}", link.address), error);
         let flushed = link.connection.flush().map_err(failed)?;
         if flushed != link.flushed {
             link.flushed = flushed;
@@ -252,7 +235,7 @@ impl<'a> ProducerThread<'a> {
                 SocketFlushStatus::Partly => PollInterest::ReadWrite,
             };
             let changed = self.poller.change(&link.connection, at as u64, interest);
-            changed.map_err(BenchError::io("changing what is waited for"))?;
+            changed.context("changing what is waited for")?;
         }
         if flushed == SocketFlushStatus::All && self.plan.wire.acks == 0 {
             let now = Nanos::now();
@@ -263,17 +246,13 @@ impl<'a> ProducerThread<'a> {
         Ok(())
     }
 
-    fn receive(&mut self, at: usize) -> Result<(), BenchError> {
+    fn receive(&mut self, at: usize) -> Result<()> {
         let address = self.links[at].address;
-        let failed = |error| BenchError::io(format!("receiving from {address}"))(error);
+        let failed = |error| BenchError::io(format!("receiving from {address}"), error);
         match self.links[at].connection.receive().map_err(failed)? {
             SocketReadStatus::Some => {}
             SocketReadStatus::Nothing => return Ok(()),
-            SocketReadStatus::Closed => {
-                return Err(BenchError::Broken(format!(
-                    "{address} closed the connection"
-                )));
-            }
+            SocketReadStatus::Closed => return Err(BenchError::closed(address)),
         }
         let now = Nanos::now();
         loop {
@@ -286,28 +265,21 @@ impl<'a> ProducerThread<'a> {
                     "{address} sent an unexpected response"
                 )));
             };
-            request::read_response(
-                frame,
-                &self.plan.wire,
-                sent.correlation,
-                &mut self.responses,
-            )?;
+            let wire = &self.plan.wire;
+            request::read_response(frame, wire, sent.correlation, &mut self.responses)?;
             self.check(&sent)?;
             self.count(&sent, at, now);
         }
     }
 
     /// Checks that all batches were acknowledged, with offsets that no other batch has.
-    fn check(&self, sent: &InFlightProduceRequest) -> Result<(), BenchError> {
-        if self.plan.wire.is_raw() {
+    fn check(&self, sent: &InFlightProduceRequest) -> Result<()> {
+        if self.plan.wire.is_bare_loop {
             return Ok(());
         }
-        for batch_spec in &sent.batch_specs {
-            let partition = batch_spec.partition;
-            let response = self
-                .responses
-                .iter()
-                .find(|response| response.partition == partition);
+        for batch in &sent.batches {
+            let partition = batch.partition;
+            let response = self.responses.iter().find(|it| it.partition == partition);
             let Some(response) = response else {
                 let said = format!("partition {partition} is missing in a Produce answer");
                 return Err(BenchError::Broken(said));
@@ -319,7 +291,7 @@ impl<'a> ProducerThread<'a> {
             let mut acknowledged = self.plan.acknowledged[partition]
                 .lock()
                 .expect("no thread panicked");
-            if let Err(overlap) = acknowledged.place(response.base_offset, batch_spec.records) {
+            if let Err(overlap) = acknowledged.place(response.base_offset, batch.records) {
                 return Err(BenchError::Broken(format!(
                     "partition {partition} acknowledged offset {} after all below {}",
                     overlap.base, overlap.expected_at_least
@@ -337,15 +309,14 @@ impl<'a> ProducerThread<'a> {
         if within {
             tally.requests += 1;
             tally.wire_bytes += sent.wire_bytes;
-            tally.batches += sent.batch_specs.len() as u64;
+            tally.batches += sent.batches.len() as u64;
         }
         let feed = &self.producers[self.links[at].producer].feed;
-        for batch_spec in &sent.batch_specs {
-            let records = u64::from(batch_spec.records);
+        for batch in &sent.batches {
+            let records = u64::from(batch.records);
             tally.records_ever += records;
-            tally.checksum = tally
-                .checksum
-                .wrapping_add(checksum_of(&self.plan.template, batch_spec));
+            let checksum = checksum_of(&self.plan.template, batch);
+            tally.checksum = tally.checksum.wrapping_add(checksum);
             if within {
                 tally.records += records;
             }
@@ -355,7 +326,7 @@ impl<'a> ProducerThread<'a> {
                     .record_many(now.since(sent.sent_at), records);
             }
             for record in 0..records {
-                match feed.intended(batch_spec.first_local + record * batch_spec.stride) {
+                match feed.intended(batch.first_local + record * batch.stride) {
                     None => break,
                     Some(intended) if intended < opens_at => {}
                     Some(intended) => tally.from_intended.record(now.since(intended)),
@@ -365,27 +336,23 @@ impl<'a> ProducerThread<'a> {
     }
 
     /// The maximum time to wait for events; `None` if the run is complete.
-    fn sleep_for(&self) -> Result<Option<Nanos>, BenchError> {
+    fn sleep_for(&self) -> Result<Option<Nanos>> {
         let now = Nanos::now();
         let mut wake_at = now.plus(WAKE_AT_LEAST);
-        let mut all_done = self
-            .producers
-            .iter()
-            .all(|producer| producer.feed.used_up());
+        let mut all_done = self.producers.iter().all(|it| it.feed.used_up());
         for link in &self.links {
             if let Some(oldest) = link.in_flight.front() {
                 all_done = false;
                 if now.since(oldest.sent_at) > self.plan.timeout {
                     let doing = format!("producing to {}", link.address);
-                    let seconds = self.plan.timeout.seconds();
-                    return Err(BenchError::TimedOut { doing, seconds });
+                    return Err(BenchError::timed_out(doing, self.plan.timeout));
                 }
             }
             if link.flushed == SocketFlushStatus::All
                 && link.in_flight.len() < self.plan.in_flight_max
             {
                 let feed = &self.producers[link.producer].feed;
-                let ready_at = feed.ready_at(&link.leader_partitions, &self.plan.limits);
+                let ready_at = feed.ready_at(&link.leader, &self.plan.limits);
                 wake_at = wake_at.min(ready_at.unwrap_or(wake_at));
             }
         }
@@ -394,8 +361,8 @@ impl<'a> ProducerThread<'a> {
 }
 
 /// The contribution of a batch to the checksum, which does not depend on the order of batches.
-fn checksum_of(template: &BatchTemplate, batch_spec: &PartitionBatchSpec) -> u64 {
-    let payload = u64::from(template.payload_crc(batch_spec.records));
-    let place = (batch_spec.partition as u64) << 32 | u64::from(batch_spec.records);
+fn checksum_of(template: &BatchTemplate, batch: &PartitionBatchSpec) -> u64 {
+    let payload = u64::from(template.payload_crc(batch.records));
+    let place = (batch.partition as u64) << 32 | u64::from(batch.records);
     (payload << 32 | payload).wrapping_mul(place | 1)
 }

@@ -3,9 +3,9 @@
 use clap::{Args, Parser};
 use protocol::batch::Compression;
 
-use crate::BenchError;
 use crate::clock::Nanos;
 use crate::produce::feed::FeedPartitioner;
+use crate::{BenchError, Result};
 
 /// The default duration of a run in seconds.
 const DURATION_SECONDS_DEFAULT: f64 = 10.0;
@@ -120,14 +120,14 @@ struct ProduceDefaultsParser {
 }
 
 impl Default for ProduceBenchOptions {
-    fn default() -> ProduceBenchOptions {
+    fn default() -> Self {
         ProduceDefaultsParser::parse_from(["produce"]).options
     }
 }
 
 impl ProduceBenchOptions {
     /// Checks that the options are consistent.
-    pub fn check(&self) -> Result<(), BenchError> {
+    pub fn check(&self) -> Result<()> {
         let unusable = |said: &str| Err(BenchError::Unusable(said.to_owned()));
         if self.connections == 0 || self.threads == 0 || self.in_flight == 0 {
             return unusable("--connections, --threads and --in-flight must be at least 1");
@@ -155,7 +155,7 @@ impl ProduceBenchOptions {
     }
 
     /// The value of acks in requests.
-    pub fn acks(&self) -> Result<i16, BenchError> {
+    pub fn acks(&self) -> Result<i16> {
         match self.acks.as_str() {
             "all" | "-1" => Ok(-1),
             "0" => Ok(0),
@@ -166,8 +166,13 @@ impl ProduceBenchOptions {
         }
     }
 
+    /// A limit, which `--one-record-in-flight` lowers to 1.
+    pub(super) fn unless_one_record(&self, limit: usize) -> usize {
+        if self.one_record_in_flight { 1 } else { limit }
+    }
+
     /// The compression type.
-    pub fn compression(&self) -> Result<Compression, BenchError> {
+    pub fn compression(&self) -> Result<Compression> {
         let known = Compression::ALL
             .into_iter()
             .find(|known| known.name() == self.compression);
@@ -175,7 +180,7 @@ impl ProduceBenchOptions {
     }
 
     /// The configuration of the topic as (key, value).
-    pub fn settings(&self) -> Result<Vec<(String, String)>, BenchError> {
+    pub fn settings(&self) -> Result<Vec<(String, String)>> {
         let split = |setting: &String| {
             let pair = setting
                 .split_once('=')

@@ -61,9 +61,9 @@ impl ProduceReport {
         tally: &ProduceThreadStats,
         costs: WindowCosts,
         end_to_end: Option<&LatencyHistogram>,
-    ) -> ProduceReport {
+    ) -> Self {
         let payload_bytes = tally.records * options.record_size as u64;
-        ProduceReport {
+        Self {
             topic: topic.name.clone(),
             partitions: topic.leaders.len(),
             connections: options.connections,
@@ -93,22 +93,19 @@ impl fmt::Display for ProduceReport {
             let json = serde_json::to_string_pretty(self).map_err(|_| fmt::Error)?;
             return f.write_str(&json);
         }
-        let ProduceReport {
-            records,
-            seconds,
-            partitions,
-            connections,
-            ..
-        } = self;
         writeln!(
             f,
-            "{records} records of {} bytes in {seconds:.3} s: {:.0} records/s, {:.1} MB/s",
-            self.record_size, self.records_per_second, self.mb_per_second
+            "{} records of {} bytes in {:.3} s: {:.0} records/s, {:.1} MB/s",
+            self.records,
+            self.record_size,
+            self.seconds,
+            self.records_per_second,
+            self.mb_per_second
         )?;
         writeln!(
             f,
-            "{} requests, {} batches, {partitions} partitions, {connections} producers",
-            self.requests, self.batches
+            "{} requests, {} batches, {} partitions, {} producers",
+            self.requests, self.batches, self.partitions, self.connections
         )?;
         if let Some(latency) = &self.latency_from_intended {
             writeln!(f, "from intended send:  {latency}")?;

@@ -1,17 +1,16 @@
 //! Encodes Produce requests around shared records, and decodes the responses.
 
-use protocol::api::ApiKey;
 use protocol::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
 use protocol::wire::Records;
 
-use crate::BenchError;
-use crate::batch_template::{BatchTemplate, ReadyBatch};
+use crate::Result;
+use crate::batch_template::ReadyBatch;
 use crate::connection::{BenchConnection, BenchSendChunk};
-use crate::frames;
+use crate::frames::VersionedApi;
 use crate::produce::feed::PartitionBatchSpec;
-use crate::produce::load::BenchProducer;
+use crate::produce::load::{BenchProducer, ProduceRunContext};
 
 /// Records of smaller batches are copied to the frame, because this is cheaper than an additional
 /// piece.
@@ -19,42 +18,20 @@ const COPY_BELOW_BYTES: usize = 4096;
 
 /// The properties of requests.
 pub struct ProduceRequestFormat {
-    /// The name of the topic that is written.
     pub topic: String,
     /// -1, 0 or 1.
     pub acks: i16,
-    /// The timeout for acknowledgements in milliseconds.
     pub timeout_ms: i32,
-    /// The version of Produce.
-    pub version: i16,
-    /// The content of responses.
-    pub responses: ProduceResponseFormat,
+    pub api: VersionedApi,
+    /// Whether responses have only the correlation id.
+    pub is_bare_loop: bool,
     /// Whether values begin with their intended send time.
-    pub stamps: SendTimeStamping,
-}
-
-/// The content of responses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ProduceResponseFormat {
-    /// A broker's response, with the base offset of every partition.
-    Full,
-    /// A bare loop's response, with only the correlation id.
-    Bare,
-}
-
-/// Whether values contain a time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SendTimeStamping {
-    /// Values are those of the template.
-    None,
-    /// Values begin with the intended send time.
-    Intended,
+    pub stamps_send_time: bool,
 }
 
 /// The response for one partition.
 #[derive(Clone, Copy, Debug)]
 pub struct PartitionAck {
-    /// The index of the partition.
     pub partition: usize,
     /// The error code; 0 if there is none.
     pub error_code: i16,
@@ -62,48 +39,34 @@ pub struct PartitionAck {
     pub base_offset: i64,
 }
 
-impl ProduceRequestFormat {
-    /// Whether the server is a bare loop.
-    pub fn is_raw(&self) -> bool {
-        self.responses == ProduceResponseFormat::Bare
-    }
-}
-
 /// Queues a request on a connection, and returns its size on the wire.
 pub fn queue(
     connection: &mut BenchConnection,
-    wire: &ProduceRequestFormat,
-    template: &BatchTemplate,
+    plan: &ProduceRunContext,
     producer: &mut BenchProducer,
-    batch_specs: &[PartitionBatchSpec],
+    specs: &[PartitionBatchSpec],
     correlation: i32,
-) -> Result<usize, BenchError> {
+) -> Result<usize> {
+    let ProduceRunContext { wire, template, .. } = plan;
     let BenchProducer { feed, sender } = producer;
-    let mut batches: Vec<ReadyBatch> = Vec::with_capacity(batch_specs.len());
-    for batch_spec in batch_specs {
-        let (records, partition) = (batch_spec.records, batch_spec.partition);
-        batches.push(match wire.stamps {
-            SendTimeStamping::None => template.batch(records, sender, partition),
-            SendTimeStamping::Intended => {
-                template.stamped_batch(records, sender, partition, |record| {
-                    let local = batch_spec.first_local + record * batch_spec.stride;
-                    feed.intended(local).unwrap_or_default()
-                })
-            }
+    let mut batches: Vec<ReadyBatch> = Vec::with_capacity(specs.len());
+    for spec in specs {
+        let (records, partition) = (spec.records, spec.partition);
+        batches.push(match wire.stamps_send_time {
+            false => template.batch(records, sender, partition),
+            true => template.stamped_batch(records, sender, partition, |record| {
+                let local = spec.first_local + record * spec.stride;
+                feed.intended(local).unwrap_or_default()
+            }),
         });
     }
-    let partition_data =
-        batch_specs
-            .iter()
-            .zip(&batches)
-            .enumerate()
-            .map(|(token, (batch_spec, batch))| {
-                let (token, len) = (token as u64, batch.bytes() as u32);
-                PartitionProduceData {
-                    index: batch_spec.partition as i32,
-                    records: Some(Records::External { token, len }),
-                }
-            });
+    let partition_data = (0..batches.len()).map(|at| {
+        let (token, len) = (at as u64, batches[at].bytes() as u32);
+        PartitionProduceData {
+            index: specs[at].partition as i32,
+            records: Some(Records::External { token, len }),
+        }
+    });
     let request = ProduceRequest {
         acks: wire.acks,
         timeout_ms: wire.timeout_ms,
@@ -113,10 +76,8 @@ pub fn queue(
         }],
         ..ProduceRequest::default()
     };
-    let version = wire.version;
-    let frame = frames::write_request(ApiKey::Produce, version, correlation, |encoder| {
-        request.encode(encoder, version)
-    })?;
+    let api = wire.api;
+    let frame = api.write_request(correlation, |out| request.encode(out, api.version))?;
     let wire_bytes = frame.wire_len();
     let mut piece = Vec::with_capacity(frame.bytes.len() + 64 * batches.len() + COPY_BELOW_BYTES);
     let mut written = 0;
@@ -129,10 +90,8 @@ pub fn queue(
             piece.extend_from_slice(&batch.records[..batch.records_bytes]);
         } else {
             connection.queue(BenchSendChunk::Owned(std::mem::take(&mut piece)));
-            connection.queue(BenchSendChunk::Shared(
-                batch.records.clone(),
-                0..batch.records_bytes,
-            ));
+            let records = batch.records.clone();
+            connection.queue(BenchSendChunk::Shared(records, 0..batch.records_bytes));
         }
     }
     piece.extend_from_slice(&frame.bytes[written..]);
@@ -146,19 +105,16 @@ pub fn read_response(
     wire: &ProduceRequestFormat,
     correlation: i32,
     responses: &mut Vec<PartitionAck>,
-) -> Result<(), BenchError> {
+) -> Result<()> {
     responses.clear();
-    let version = wire.version;
-    frames::read_response(frame, ApiKey::Produce, version, correlation, |decoder| {
-        if wire.responses == ProduceResponseFormat::Bare {
+    let api = wire.api;
+    api.read_response(frame, correlation, |decoder, version| {
+        if wire.is_bare_loop {
             return Ok(());
         }
         let response = ProduceResponse::decode(decoder, version)?;
-        for partition in response
-            .responses
-            .iter()
-            .flat_map(|topic| &topic.partition_responses)
-        {
+        let topics = response.responses.iter();
+        for partition in topics.flat_map(|topic| &topic.partition_responses) {
             responses.push(PartitionAck {
                 partition: partition.index as usize,
                 error_code: partition.error_code,

@@ -100,9 +100,7 @@ fn attend(mut stream: TcpStream, address: SocketAddr, partitions: &Partitions) {
 }
 
 fn produce(frame: &[u8], head: Head, partitions: &Partitions) -> Vec<u8> {
-    let request = handshake::body(frame, ApiKey::Produce, head.version, |decoder| {
-        ProduceRequest::decode(decoder, head.version)
-    });
+    let request = handshake::body(frame, ApiKey::Produce, head.version, ProduceRequest::decode);
     let mut logs = partitions.logs.lock().expect("logs");
     let mut responses = Vec::new();
     for topic in &request.expect("a Produce request").topic_data {
@@ -176,9 +174,7 @@ impl Log {
 
 /// Waits until a partition has new batches, and returns those of all partitions.
 fn fetch(frame: &[u8], head: Head, partitions: &Partitions) -> Vec<u8> {
-    let request = handshake::body(frame, ApiKey::Fetch, head.version, |decoder| {
-        FetchRequest::decode(decoder, head.version)
-    });
+    let request = handshake::body(frame, ApiKey::Fetch, head.version, FetchRequest::decode);
     let request = request.expect("a Fetch request");
     let requested = || request.topics.iter().flat_map(|topic| &topic.partitions);
     let nothing_new = |logs: &mut Vec<Log>| {
