@@ -5,7 +5,6 @@
 use crate::append::flush::FlushTarget;
 use crate::append::roll::FinalIndexEntries;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
-use crate::directory::{checkpoint, partition_files};
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
 use crate::log::Log;
@@ -34,17 +33,9 @@ impl Log {
     /// # Panics
     /// If a write or a flush is in flight.
     pub fn close(mut self) -> io::Result<ClosedLogCheckpoint> {
-        assert!(
-            !self.write_in_flight() && !self.flush_in_flight(),
-            "a write or flush of this log is in flight"
-        );
-        if let Some(reason) = self.health.failure() {
-            return Err(io::Error::other(format!("the log is offline: {reason}")));
-        }
+        self.check_idle()?;
         if self.epochs_dirty {
-            let path = self.directory.join(partition_files::EPOCHS);
-            checkpoint::write_epochs(&path, self.epochs.entries())?;
-            self.flush.new_names = true;
+            self.store_epochs()?;
         }
         FinalIndexEntries::of(&self.segments.active).store_blocking(&self.directory)?;
         self.snapshots
@@ -65,13 +56,11 @@ impl Log {
     /// Deletes the log: renames its directory at once and returns a removal that deletes the files.
     /// Readers keep the files they have open.
     pub fn delete(self) -> io::Result<DelayedFileRemoval> {
-        let parent = self
-            .directory
-            .parent()
-            .expect("a partition's directory has a parent");
+        let parent = self.directory.parent();
+        let parent = parent.expect("a partition's directory has a parent");
         let name = self
             .topic_partition
-            .directory_name_as(PartitionDirectoryKind::Deleted, crate::random::unique());
+            .new_directory_name(PartitionDirectoryKind::Deleted);
         let renamed = parent.join(name);
         disk::rename(&self.directory, &renamed)?;
         if let Err(error) = sync_directory(parent) {
@@ -80,9 +69,7 @@ impl Log {
             tracing::warn!(directory = %renamed.display(), %error, "cannot sync the parent directory; the deletion may be undone by a power loss");
         }
         tracing::info!(partition = %self.topic_partition, directory = %renamed.display(), "deleted a log");
-        Ok(DelayedFileRemoval::of_directory(
-            renamed,
-            self.config.file_delete_delay_ms,
-        ))
+        let delay_ms = self.config.file_delete_delay_ms;
+        Ok(DelayedFileRemoval::of_directory(renamed, delay_ms))
     }
 }

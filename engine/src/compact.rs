@@ -26,6 +26,7 @@ mod transactions;
 use crate::append::write::is_transient;
 use crate::log::Log;
 use protocol::ids::Offset;
+use std::error::Error;
 use std::io;
 
 #[cfg(test)]
@@ -96,4 +97,9 @@ impl Log {
         self.compaction.failed = true;
         CompactionFailure::Uncleanable
     }
+}
+
+/// The error of a segment whose content cannot be decoded.
+fn damaged(error: impl Into<Box<dyn Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, error)
 }

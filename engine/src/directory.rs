@@ -14,7 +14,7 @@ pub(crate) mod partition_files;
 pub(crate) mod partition_name;
 pub(crate) mod replica_checkpoint;
 pub(crate) mod scan_partitions;
-mod shutdown_marker;
+pub(crate) mod shutdown_marker;
 pub(crate) mod space;
 pub(crate) mod stray;
 pub(crate) mod zookeeper_checkpoint;
@@ -43,7 +43,7 @@ pub(crate) const CLEANED: &str = "cleaner-offset-checkpoint";
 pub(crate) const LOG_STARTS: &str = "log-start-offset-checkpoint";
 pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 pub(crate) const CHECKPOINTS: [&str; 4] = [RECOVERY_POINTS, CLEANED, LOG_STARTS, HIGH_WATERMARKS];
-const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
+pub(crate) const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 
 /// The topic whose log is opened separately, before the others.
 pub(crate) const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -54,7 +54,6 @@ pub struct LogDirectory {
     path: PathBuf,
     disk: ring::Disk,
     identity: Mutex<Option<MetaProperties>>,
-    clean_epoch: Option<BrokerEpoch>,
     clean: bool,
     /// Read when the first log is opened, which also removes the marker.
     opened: OnceLock<DirectoryCheckpoints>,
@@ -150,11 +149,10 @@ impl LogDirectory {
             DirectoryLockError::Io(source) => io(source),
         })?;
         let identity = MetaProperties::read(&path).map_err(io)?;
-        let (clean, clean_epoch) = shutdown_marker::read(&path.join(CLEAN_SHUTDOWN)).map_err(io)?;
+        let (clean, _) = shutdown_marker::read(&path.join(CLEAN_SHUTDOWN)).map_err(io)?;
         Ok(Self {
             identity: Mutex::new(identity),
             clean,
-            clean_epoch,
             opened: OnceLock::new(),
             health: Arc::default(),
             disk: ring::Disk::holding(&path),
@@ -194,12 +192,6 @@ impl LogDirectory {
     /// Whether its logs were closed properly by the last process that used it.
     pub fn was_clean(&self) -> bool {
         self.clean
-    }
-
-    /// The epoch of the broker that closed them (KIP-966); `None` without a clean shutdown, or if
-    /// Kafka did not record it.
-    pub fn last_broker_epoch(&self) -> Option<BrokerEpoch> {
-        self.clean_epoch
     }
 
     /// Loads every log but the metadata log, several in parallel. Removes logs marked as deleted;
@@ -281,34 +273,33 @@ impl LogDirectory {
     /// Opens a partition's log if it exists.
     pub fn open_log(
         &self,
-        topic_partition: &TopicPartition,
+        partition: &TopicPartition,
         config: Arc<LogConfig>,
         now: TimestampMs,
     ) -> Result<Option<Log>, LogOpenError> {
-        let path = self.directory_of(topic_partition);
+        let path = self.directory_of(partition);
         if !disk::is_directory(&path).map_err(LogOpenError::at(&path))? {
             return Ok(None);
         }
-        self.load_log_at(path, topic_partition, config, now)
-            .map(Some)
+        self.load_log_at(path, partition, config, now).map(Some)
     }
 
     /// Creates a partition's log. A failed attempt leaves no files.
     pub fn create_log(
         &self,
-        topic_partition: &TopicPartition,
+        partition: &TopicPartition,
         topic_id: Uuid,
         config: Arc<LogConfig>,
         now: TimestampMs,
     ) -> Result<Log, LogOpenError> {
-        let path = self.directory_of(topic_partition);
-        self.create_log_at(path, topic_partition, topic_id, config, now)
+        let path = self.directory_of(partition);
+        self.create_log_at(path, partition, topic_id, config, now)
     }
 
     pub(crate) fn create_log_at(
         &self,
         path: PathBuf,
-        topic_partition: &TopicPartition,
+        partition: &TopicPartition,
         topic_id: Uuid,
         config: Arc<LogConfig>,
         now: TimestampMs,
@@ -320,7 +311,7 @@ impl LogDirectory {
             }
             created => created.map_err(LogOpenError::at(&path))?,
         }
-        let begun = self.create_files(&path, topic_partition, topic_id, config, now);
+        let begun = self.create_files(&path, partition, topic_id, config, now);
         if begun.is_err() {
             // Would block the next attempt; it contains no records.
             remove_unfinished(&path);
@@ -331,7 +322,7 @@ impl LogDirectory {
     fn create_files(
         &self,
         path: &Path,
-        topic_partition: &TopicPartition,
+        partition: &TopicPartition,
         topic_id: Uuid,
         config: Arc<LogConfig>,
         now: TimestampMs,
@@ -341,7 +332,7 @@ impl LogDirectory {
         }
         Log::load(LogLoadParams {
             directory: path.to_owned(),
-            topic_partition: topic_partition.clone(),
+            topic_partition: partition.clone(),
             config,
             log_start: Offset::ZERO,
             recovery_point: Offset::ZERO,
@@ -355,20 +346,20 @@ impl LogDirectory {
     pub(crate) fn load_log_at(
         &self,
         path: PathBuf,
-        topic_partition: &TopicPartition,
+        partition: &TopicPartition,
         config: Arc<LogConfig>,
         now: TimestampMs,
     ) -> Result<Log, LogOpenError> {
         let checkpoints = self.begin_use().map_err(LogOpenError::at(&self.path))?;
         let of = |map: &HashMap<TopicPartition, Offset>| {
-            map.get(topic_partition).copied().unwrap_or(Offset::ZERO)
+            map.get(partition).copied().unwrap_or(Offset::ZERO)
         };
         let may_have_gaps = config.cleanup.compact
-            || checkpoints.cleaned.contains_key(topic_partition)
+            || checkpoints.cleaned.contains_key(partition)
             || checkpoints.in_doubt;
         let mut log = Log::load(LogLoadParams {
             directory: path,
-            topic_partition: topic_partition.clone(),
+            topic_partition: partition.clone(),
             config,
             log_start: of(&checkpoints.log_starts),
             recovery_point: of(&checkpoints.recovery_points),
@@ -377,7 +368,7 @@ impl LogDirectory {
             now,
             health: self.health.clone(),
         })?;
-        log.set_cleaned_to(checkpoints.cleaned.get(topic_partition).copied());
+        log.set_cleaned_to(checkpoints.cleaned.get(partition).copied());
         Ok(log)
     }
 
@@ -429,8 +420,8 @@ impl LogDirectory {
         }
     }
 
-    fn directory_of(&self, topic_partition: &TopicPartition) -> PathBuf {
-        self.path.join(topic_partition.to_string())
+    fn directory_of(&self, partition: &TopicPartition) -> PathBuf {
+        self.path.join(partition.to_string())
     }
 
     /// Replaces the recovery points of all its partitions.
@@ -452,11 +443,6 @@ impl LogDirectory {
     /// Replaces the high watermarks of all its partitions.
     pub fn write_high_watermarks(&self, marks: &[(TopicPartition, Offset)]) -> io::Result<()> {
         checkpoint::write_offsets(&self.path.join(HIGH_WATERMARKS), marks)
-    }
-
-    /// Reads the high watermarks from the checkpoint.
-    pub fn high_watermarks(&self) -> io::Result<HashMap<TopicPartition, Offset>> {
-        checkpoint::read_offsets(&self.path.join(HIGH_WATERMARKS))
     }
 
     /// Marks the directory as cleanly closed. Must be the last step, after all logs were closed and

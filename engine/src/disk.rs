@@ -43,7 +43,6 @@ pub(crate) fn offload<T: Send + 'static>(
     disk.offload(work, call)
 }
 
-/// Opens a file with the given options.
 #[track_caller]
 pub(crate) fn open(options: &OpenOptions, path: &Path) -> io::Result<File> {
     #[cfg(test)]
@@ -51,7 +50,6 @@ pub(crate) fn open(options: &OpenOptions, path: &Path) -> io::Result<File> {
     options.open(path).map_err(DiskError::at("open", path))
 }
 
-/// Opens a file for reading.
 #[track_caller]
 pub(crate) fn open_to_read(path: &Path) -> io::Result<File> {
     open(OpenOptions::new().read(true), path)
@@ -194,7 +192,6 @@ pub(crate) fn target_of_link(path: &Path) -> io::Result<Option<PathBuf>> {
     }
 }
 
-/// Whether the path exists.
 #[track_caller]
 pub(crate) fn exists(path: &Path) -> io::Result<bool> {
     match metadata(path) {
@@ -203,7 +200,6 @@ pub(crate) fn exists(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// An open file's length.
 #[track_caller]
 pub(crate) fn length(file: &File) -> io::Result<u64> {
     #[cfg(test)]
@@ -225,7 +221,6 @@ pub(crate) fn has_blocks_behind_end(file: &File) -> io::Result<bool> {
     Ok(found.blocks() * UNIT_BYTES > content)
 }
 
-/// The entries of a directory.
 #[track_caller]
 pub(crate) fn list(directory: &Path) -> io::Result<Vec<DirEntry>> {
     #[cfg(test)]
@@ -263,7 +258,6 @@ pub(crate) fn write_in_ring(
     }
 }
 
-/// Sets a file's length.
 #[track_caller]
 pub(crate) fn set_length(file: &File, bytes: u64) -> io::Result<()> {
     #[cfg(test)]
@@ -318,7 +312,6 @@ pub(crate) fn trim(file: &File, bytes: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Sets a file's modification time.
 #[track_caller]
 pub(crate) fn set_modified(file: &File, modified: SystemTime) -> io::Result<()> {
     #[cfg(test)]
@@ -327,7 +320,6 @@ pub(crate) fn set_modified(file: &File, modified: SystemTime) -> io::Result<()> 
         .map_err(DiskError::of("set the time of", file))
 }
 
-/// Makes a file read-only.
 #[track_caller]
 pub(crate) fn set_read_only(file: &File) -> io::Result<()> {
     #[cfg(test)]
@@ -340,7 +332,6 @@ pub(crate) fn set_read_only(file: &File) -> io::Result<()> {
     protect().map_err(DiskError::of("protect", file))
 }
 
-/// A second descriptor of an open file.
 #[track_caller]
 pub(crate) fn second_descriptor(file: &ring::file::File) -> io::Result<File> {
     #[cfg(test)]
@@ -357,7 +348,6 @@ pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     std::fs::rename(from, to).map_err(DiskError::at("rename", from))
 }
 
-/// Removes a file.
 #[track_caller]
 pub(crate) fn remove_file(path: &Path) -> io::Result<()> {
     #[cfg(test)]
@@ -381,7 +371,6 @@ pub(crate) fn remove_tree(path: &Path) -> io::Result<()> {
     std::fs::remove_dir_all(path).map_err(DiskError::at("remove", path))
 }
 
-/// Creates a directory.
 #[track_caller]
 pub(crate) fn make_directory(path: &Path) -> io::Result<()> {
     #[cfg(test)]
@@ -447,6 +436,5 @@ pub(crate) fn sync_file_system(file: &File) -> io::Result<()> {
 
 /// An error for invalid content of a file.
 pub(crate) fn invalid(file: impl AsFd, what: impl std::fmt::Display) -> io::Error {
-    let text = format!("{}: {what}", path_of(file).display());
-    io::Error::new(io::ErrorKind::InvalidData, text)
+    error::invalid_file(&path_of(file), what)
 }

@@ -38,11 +38,8 @@ impl LeaderEpochCache {
         if epoch.0 < 0 || start_offset.0 < 0 {
             return false;
         }
-        let known = self
-            .starts
-            .last()
-            .is_some_and(|last| last.epoch == epoch && start_offset >= last.start_offset);
-        if known {
+        let last = self.starts.last();
+        if last.is_some_and(|last| last.epoch == epoch && start_offset >= last.start_offset) {
             return false;
         }
         let contradicts = |e: &EpochStart| e.epoch >= epoch || e.start_offset >= start_offset;
@@ -59,13 +56,7 @@ impl LeaderEpochCache {
     /// Removes epochs that start at or after `end`. Returns whether anything changed.
     pub(crate) fn truncate_from_end(&mut self, end: Offset) -> bool {
         let before = self.starts.len();
-        while self
-            .starts
-            .last()
-            .is_some_and(|last| last.start_offset >= end)
-        {
-            self.starts.pop();
-        }
+        self.starts.retain(|e| e.start_offset < end);
         self.starts.len() != before
     }
 
@@ -89,7 +80,6 @@ impl LeaderEpochCache {
         self.starts.retain(|e| e.start_offset > offset);
     }
 
-    /// Removes all entries.
     pub(crate) fn clear(&mut self) {
         self.starts.clear();
     }

@@ -13,7 +13,6 @@ use crate::append::check_and_enqueue::{AppendCheckOutcome, AppendQueue, QueuedAp
 use crate::append::{AppendError, AppendRequest};
 use crate::compact::CompactionState;
 use crate::config::LogConfig;
-use crate::directory::checkpoint::EpochStart;
 use crate::directory::health::DirectoryHealth;
 use crate::directory::partition_files;
 use crate::directory::partition_name::TopicPartition;
@@ -137,11 +136,8 @@ impl Log {
     /// # Panics
     /// If `offset` is beyond the log's end.
     pub fn advance_log_start(&mut self, offset: Offset) -> bool {
-        assert!(
-            offset <= self.log_end,
-            "start {offset} beyond the end {}",
-            self.log_end
-        );
+        let end = self.log_end;
+        assert!(offset <= end, "start {offset} beyond the end {end}");
         if offset <= self.log_start {
             return false;
         }
@@ -174,10 +170,8 @@ impl Log {
     /// Takes this log and all others of its log directory offline, because the disk is failing. The
     /// next write completes all waiting appends.
     pub(crate) fn go_offline(&self, reason: &str) {
-        let first = self
-            .health
-            .fail(&format!("{}: {reason}", self.topic_partition));
-        if first {
+        let failure = format!("{}: {reason}", self.topic_partition);
+        if self.health.fail(&failure) {
             tracing::error!(
                 partition = %self.topic_partition,
                 directory = %self.directory.display(),
@@ -288,13 +282,8 @@ impl Log {
 
     /// Size of all batches in bytes.
     pub fn size_bytes(&self) -> u64 {
-        let sealed: u64 = self
-            .segments
-            .sealed
-            .iter()
-            .map(|s| u64::from(s.end.0))
-            .sum();
-        sealed + u64::from(self.segments.active.end.0)
+        let sealed = self.segments.sealed.iter().map(|s| u64::from(s.end.0));
+        sealed.sum::<u64>() + u64::from(self.segments.active.end.0)
     }
 
     /// Base offset of the first segment; may be below the log start offset.
@@ -314,10 +303,6 @@ impl Log {
             base <= end,
             "the active segment's base {base} is beyond the end {end}"
         );
-    }
-
-    pub(crate) fn epoch_entries(&self) -> &[EpochStart] {
-        self.epochs.entries()
     }
 }
 

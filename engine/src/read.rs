@@ -20,10 +20,12 @@ use crate::index::mapped::MappedIndex;
 use crate::index::repair;
 use crate::log::Log;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation};
-use crate::read::cursors::{ReadCursor, ReadCursors};
+use crate::read::cursors::ReadCursors;
 use crate::read::log_slice::LogSlice;
 use crate::read::search::{BatchSearchResult, find, find_from};
 use crate::segment::active::SegmentSearchStart;
+use crate::segment::file_name;
+use crate::segment::file_name::SegmentFileKind::OffsetIndex;
 use crate::segment::sealed::SealedSegment;
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, Position};
@@ -138,9 +140,8 @@ impl Log {
             ..from
         };
         if offset >= from.upper_bound {
-            return Ok(LogRead::Ready(LogSlice::empty(
-                self.segments.active.file.clone(),
-            )));
+            let file = self.segments.active.file.clone();
+            return Ok(LogRead::Ready(LogSlice::empty(file)));
         }
         if let Some(slice) = self.read_tail(&from).or_else(|| self.continue_read(&from)) {
             return Ok(LogRead::Ready(slice));
@@ -174,11 +175,8 @@ impl Log {
 
     /// Continues where an earlier read ended, if the upper bound is not in this segment.
     fn continue_read(&self, from: &LogReadRange) -> Option<LogSlice> {
-        let ReadCursor {
-            segment: base,
-            batch: first,
-            ..
-        } = self.read_cursors.find(from.offset)?;
+        let cursor = self.read_cursors.find(from.offset)?;
+        let (base, first) = (cursor.segment, cursor.batch);
         let at = self.segments.floor(from.offset);
         let next_base = self.segments.next_base(at).unwrap_or(self.log_end);
         if from.upper_bound < next_base {
@@ -226,7 +224,7 @@ impl Log {
                 base_offset: active.base_offset,
                 file: active.file.clone(),
                 end: active.end,
-                offset_index: self.path_of_active_index(),
+                offset_index: file_name::path(&self.directory, active.base_offset, OffsetIndex),
                 index_in_file: active.index_in_file.clone(),
                 index_damaged: active.index_damaged.clone(),
                 start,
@@ -235,15 +233,6 @@ impl Log {
             },
             cursors: self.read_cursors.clone(),
         }
-    }
-
-    fn path_of_active_index(&self) -> PathBuf {
-        use crate::segment::file_name::{SegmentFileKind, path};
-        path(
-            &self.directory,
-            self.segments.active.base_offset,
-            SegmentFileKind::OffsetIndex,
-        )
     }
 }
 
@@ -342,17 +331,13 @@ impl PendingLogRead {
         first: &BatchLocation,
     ) -> SegmentReadView {
         let reach = first.position + self.from.bytes_max.min(REACH_MAX);
-        match self.sealed.get(at) {
-            Some(segment) => SegmentReadView {
-                boundary: segment.boundary_before(reach),
-                ..view
-            },
-            None => {
-                let known = self.active.index_in_file.boundary_before(reach);
-                let boundary = view.boundary.max(known);
-                SegmentReadView { boundary, ..view }
-            }
-        }
+        let boundary = match self.sealed.get(at) {
+            Some(segment) => segment.boundary_before(reach),
+            None => view
+                .boundary
+                .max(self.active.index_in_file.boundary_before(reach)),
+        };
+        SegmentReadView { boundary, ..view }
     }
 
     /// The position up to which the segment may be read.
@@ -373,15 +358,11 @@ impl PendingLogRead {
         let index = &self.active.index_in_file;
         if index.loaded_entries().is_none() {
             let (index, path) = (index.clone(), self.active.offset_index.clone());
-            disk::offload(self.disk(), DiskCallKind::Lookup, move || {
-                map_index(&index, &path)
-            })
-            .await?;
+            let map = move || map_index(&index, &path);
+            disk::offload(self.disk(), DiskCallKind::Lookup, map).await?;
         }
         let target = relative_to_search(offset, self.active.base_offset);
-        let known = index
-            .entries()
-            .map(|entries| entries.read(|e| floor(e, target)));
+        let known = index.entries().map(|it| it.read(|e| floor(e, target)));
         // Without the index the walk starts at the beginning of the segment.
         Ok(known.and_then(Result::ok).unwrap_or(IndexFloor::BEGINNING))
     }

@@ -109,19 +109,13 @@ impl Log {
     /// The active segment stays.
     pub fn drop_expired(&mut self, expired: ExpiredRange) -> Option<ExpiredSegments> {
         let before = expired.before.min(self.segments.active.base_offset);
-        let count = (0..self.segments.sealed.len())
-            .take_while(|at| {
-                self.segments
-                    .next_base(*at)
-                    .is_some_and(|next| next <= before)
-            })
-            .count();
+        let ends = (0..).map_while(|at| self.segments.next_base(at));
+        let count = ends.take_while(|end| *end <= before).count();
         if count == 0 {
             return None;
         }
-        let segments: Vec<_> = Arc::make_mut(&mut self.segments.sealed)
-            .drain(..count)
-            .collect();
+        let sealed = Arc::make_mut(&mut self.segments.sealed);
+        let segments: Vec<_> = sealed.drain(..count).collect();
         let is_gone = |base: Offset| segments.iter().any(|s| s.base_offset == base);
         self.flush.unsynced.retain(|s| !is_gone(s.base_offset));
         let snapshots = self.snapshots.offsets.extract_if(.., |at| is_gone(*at));

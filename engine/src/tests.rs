@@ -28,6 +28,7 @@ mod zeroes_ahead;
 use crate::append::{AppendError, AppendOrigin, AppendRequest, LogAppendInfo};
 use crate::config::LogConfig;
 use crate::directory::partition_name::TopicPartition;
+use crate::directory::{HIGH_WATERMARKS, checkpoint};
 use crate::index::entry::{IndexEntry, OffsetIndexEntry, TimeIndexEntry};
 use crate::log::Log;
 use crate::open::load::LogLoadParams;
@@ -37,6 +38,7 @@ use bytes::Bytes;
 use protocol::batch::{BatchBuilder, BatchIter, BatchOptions, NewRecord};
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 use std::cell::RefCell;
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -306,5 +308,12 @@ pub(crate) fn verify_indexes(directory: &Path) {
             last.map(|at| TimeIndexEntry::decode(&times[at..]).timestamp),
             max
         );
+    }
+}
+
+impl crate::directory::LogDirectory {
+    /// Reads the checkpoint as it is now, and reports damage.
+    fn high_watermarks(&self) -> std::io::Result<HashMap<crate::TopicPartition, Offset>> {
+        checkpoint::read_offsets(&self.path().join(HIGH_WATERMARKS))
     }
 }

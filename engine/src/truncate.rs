@@ -101,7 +101,7 @@ impl Log {
         Ok(())
     }
 
-    fn check_idle(&self) -> io::Result<()> {
+    pub(crate) fn check_idle(&self) -> io::Result<()> {
         assert!(
             !self.write_in_flight() && !self.flush_in_flight(),
             "a write or flush of this log is in flight"
@@ -153,9 +153,7 @@ impl Log {
         self.compaction.forget_from(target);
         self.log_start = self.log_start.min(target);
         self.recovery_point = self.recovery_point.min(target);
-        self.flush
-            .unsynced
-            .retain(|segment| segment.base_offset < base);
+        self.flush.unsynced.retain(|s| s.base_offset < base);
         self.epochs.truncate_from_end(target);
         self.store_epochs()?;
         self.reload_producers(now)?;
@@ -171,10 +169,8 @@ impl Log {
         for segment in self.segments.sealed.iter() {
             removed.extend(removal::mark_sealed_deleted(&self.directory, segment)?);
         }
-        removed.extend(removal::mark_deleted(
-            &self.directory,
-            self.segments.active.base_offset,
-        )?);
+        let active_base = self.segments.active.base_offset;
+        removed.extend(removal::mark_deleted(&self.directory, active_base)?);
         self.snapshots.remove_where(&self.directory, |_| true)?;
         self.snapshots.covered = Offset::ZERO;
         let file = roll::create_segment(&self.directory, start)?;
@@ -197,10 +193,8 @@ impl Log {
         if files.is_empty() {
             return Vec::new();
         }
-        vec![DelayedFileRemoval::of_files(
-            files,
-            self.config.file_delete_delay_ms,
-        )]
+        let delay_ms = self.config.file_delete_delay_ms;
+        vec![DelayedFileRemoval::of_files(files, delay_ms)]
     }
 
     /// Truncates a segment's files before the batch that contains `target`.
@@ -209,10 +203,8 @@ impl Log {
         let offsets = disk::read(&path(SegmentFileKind::OffsetIndex))?;
         let times = disk::read(&path(SegmentFileKind::TimeIndex))?;
         let bound = relative_to_search(target, base);
-        let log = disk::open(
-            OpenOptions::new().read(true).write(true),
-            &path(SegmentFileKind::Log),
-        )?;
+        let log = path(SegmentFileKind::Log);
+        let log = disk::open(OpenOptions::new().read(true).write(true), &log)?;
         let mut start = floor(&offsets, bound);
         let batches = SegmentBatchReader {
             file: &log,
@@ -275,7 +267,7 @@ impl Log {
         Ok(())
     }
 
-    fn store_epochs(&mut self) -> io::Result<()> {
+    pub(crate) fn store_epochs(&mut self) -> io::Result<()> {
         let path = self.directory.join(partition_files::EPOCHS);
         checkpoint::write_epochs(&path, self.epochs.entries())?;
         self.epochs_dirty = false;
@@ -292,15 +284,12 @@ fn add_later_timestamps(active: &mut ActiveSegment) -> io::Result<()> {
         SegmentSearchStart::InFile => Position::ZERO,
     };
     let (rule, base) = (&mut active.rule, active.base_offset);
-    find_blocking(
-        &active.file,
-        BatchHeaderWalk::new(start, active.end),
-        |batch| {
-            if relative(batch.last_offset, base).is_some() {
-                rule.add_timestamp(batch.max_timestamp, batch.last_offset);
-            }
-            false
-        },
-    )?;
+    let walk = BatchHeaderWalk::new(start, active.end);
+    find_blocking(&active.file, walk, |batch| {
+        if relative(batch.last_offset, base).is_some() {
+            rule.add_timestamp(batch.max_timestamp, batch.last_offset);
+        }
+        false
+    })?;
     Ok(())
 }

@@ -22,10 +22,9 @@ impl Log {
     /// Copies the batches from the one that contains `from` into a new `-stray` directory beside the log,
     /// durably. Returns its path.
     pub fn copy_end(&self, from: Offset) -> io::Result<PathBuf> {
-        let unique = crate::random::unique();
         let name = self
             .topic_partition
-            .directory_name_as(PartitionDirectoryKind::Stray, unique);
+            .new_directory_name(PartitionDirectoryKind::Stray);
         let copy = self.directory.with_file_name(name);
         disk::make_directory(&copy)?;
         let mut segments = self.segments_from(from);
@@ -81,11 +80,8 @@ impl Log {
         from: Offset,
         directory: &Path,
     ) -> io::Result<()> {
-        let file = disk::open_to_read(&file_name::path(
-            &self.directory,
-            base,
-            SegmentFileKind::Log,
-        ))?;
+        let path = file_name::path(&self.directory, base, SegmentFileKind::Log);
+        let file = disk::open_to_read(&path)?;
         let walk = BatchHeaderWalk::new(Position::ZERO, end);
         let Some(first) = find_blocking(&file, walk, |batch| batch.last_offset >= from)? else {
             return Ok(());

@@ -273,7 +273,6 @@ fn use_directory(path: &Path, trusted: bool) {
         return;
     };
     let _ = directory.survey();
-    let _ = directory.high_watermarks();
     let Ok(loaded) = directory.load_logs(&options) else {
         return;
     };

@@ -9,9 +9,9 @@ use crate::append::check_and_enqueue::{QueuedAppend, QueuedBatch, TimestampCheck
 use crate::append::write::LogWrite;
 use crate::append::write_buffers::WriteBuffers;
 use crate::append::{AppendError, AppendOrigin, LogAppendInfo};
-use crate::config::{LogConfig, MessageTimestampType};
+use crate::config::MessageTimestampType;
 use crate::index::entry::relative;
-use crate::index::indexing_rule::{IndexedBatch, IndexingRule};
+use crate::index::indexing_rule::IndexingRule;
 use crate::index::transactions;
 use crate::index::transactions::PendingTxnIndexEntries;
 use crate::leader_epochs::LeaderEpochCache;
@@ -73,21 +73,16 @@ impl Log {
         let target = ProjectedSegmentEnd::of(self);
         let copied = self.queue.copied_bytes();
         let mut assembly = WriteAssembler {
-            pieces: WriteBuffers::with_free_descriptor(copied.min(self.config.write_bytes_max)),
+            pieces: WriteBuffers::with_capacity(copied.min(self.config.write_bytes_max)),
             log: self,
             in_flight,
             target,
         };
         assembly.take_all();
-        let WriteAssembler {
-            log,
-            mut in_flight,
-            pieces,
-            target,
-        } = assembly;
-        let position = Position(target.end.0 - in_flight.bytes());
-        let write = LogWrite::new(log, &mut in_flight, pieces.finish(), position);
-        log.in_flight = Some(in_flight);
+        let (mut in_flight, pieces) = (assembly.in_flight, assembly.pieces);
+        let position = Position(assembly.target.end.0 - in_flight.bytes());
+        let write = LogWrite::new(self, &mut in_flight, pieces.finish(), position);
+        self.in_flight = Some(in_flight);
         Some(write)
     }
 }
@@ -142,12 +137,7 @@ impl ProjectedSegmentEnd {
         if self.end == Position::ZERO {
             self.age.first_timestamp = Some(batch.max_timestamp);
         }
-        let entries = self.rule.add_batch(&IndexedBatch {
-            position: batch.position,
-            bytes: batch.bytes,
-            last_offset: batch.last_offset,
-            max_timestamp: batch.max_timestamp,
-        });
+        let entries = self.rule.add_batch(&batch.indexed());
         self.offset_entries += usize::from(entries.offset.is_some());
         self.time_entries += usize::from(entries.time.is_some());
         self.end += batch.bytes;
@@ -259,10 +249,9 @@ impl WriteAssembler<'_> {
         let mark = self.log.producers.mark();
         let mut next = first;
         for batch in append.batches() {
-            let offset = if append.origin == AppendOrigin::Leader {
-                batch.header.base_offset
-            } else {
-                next
+            let offset = match append.origin {
+                AppendOrigin::Leader => batch.header.base_offset,
+                _ => next,
             };
             next = offset + i64::from(batch.header.last_offset_delta) + 1;
             if !batch.header.has_producer() {
@@ -312,17 +301,7 @@ impl WriteAssembler<'_> {
                 "record was not part of an ongoing transaction",
             ));
         }
-        let data = ProducerDataBatch {
-            producer: header.producer_id,
-            epoch: header.producer_epoch,
-            first_sequence: header.base_sequence,
-            last_sequence: header.last_sequence(),
-            first_offset: offset,
-            last_offset: offset + i64::from(header.last_offset_delta),
-            max_timestamp,
-            transactional,
-        };
-        producers.stage_data(&data, rules)
+        producers.stage_data(&ProducerDataBatch::of(header, offset, max_timestamp), rules)
     }
 
     /// Assigns offsets and positions to the append's batches.
@@ -335,12 +314,9 @@ impl WriteAssembler<'_> {
         for batch in append.batches() {
             let header = &batch.header;
             let base_offset = if stamps { next } else { header.base_offset };
-            let epoch = if stamps {
-                append.leader_epoch
-            } else {
-                header.leader_epoch
-            };
+            let mut epoch = header.leader_epoch;
             if stamps {
+                epoch = append.leader_epoch;
                 self.cut_stamped(append, batch, base_offset, append_time);
             }
             let stored = StoredBatch {
@@ -430,12 +406,7 @@ impl WriteAssembler<'_> {
 
     /// Whether the append needs a new segment.
     fn must_roll_for(&self, append: &QueuedAppend) -> bool {
-        let LogConfig {
-            segment_bytes_max,
-            segment_age_ms_max,
-            ..
-        } = *self.log.config;
-        let target = &self.target;
+        let (config, target) = (&self.log.config, &self.target);
         let last_offset = self.last_offset(append);
         if relative(last_offset, target.base_offset).is_none() {
             return true;
@@ -443,27 +414,24 @@ impl WriteAssembler<'_> {
         if target.end == Position::ZERO {
             return false;
         }
-        let timestamp = append
+        let timestamps = append
             .batches()
-            .map(|b| self.timestamp_of(b, append.origin))
-            .max();
-        let timestamp = timestamp.expect("an append has a batch");
+            .map(|b| self.timestamp_of(b, append.origin));
+        let timestamp = timestamps.max().expect("an append has a batch");
         let active = &self.log.segments.active;
-        target.end.0 as usize + append.bytes.len() > segment_bytes_max as usize
+        target.end.0 as usize + append.bytes.len() > config.segment_bytes_max as usize
             || target.age.waited_ms(self.in_flight.now, timestamp)
-                > segment_age_ms_max.saturating_sub(target.age.jitter_ms)
+                > config
+                    .segment_age_ms_max
+                    .saturating_sub(target.age.jitter_ms)
             || target.offset_entries >= active.offset_index.entries_max()
             || target.time_entries + 1 >= active.time_index.entries_max()
     }
 
     fn last_offset(&self, append: &QueuedAppend) -> Offset {
         if append.origin == AppendOrigin::Leader {
-            return append
-                .rest
-                .last()
-                .unwrap_or(&append.first)
-                .header
-                .last_offset();
+            let last = append.rest.last().unwrap_or(&append.first);
+            return last.header.last_offset();
         }
         let records = |b: &QueuedBatch| i64::from(b.header.last_offset_delta) + 1;
         self.in_flight.next_offset + append.batches().map(records).sum::<i64>() - 1

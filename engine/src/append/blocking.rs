@@ -1,6 +1,5 @@
 //! An append that is written and synced on the calling thread, for the few records of start-up.
 
-use crate::append::flush::FlushTarget;
 use crate::append::{AppendError, AppendRequest};
 use crate::log::Log;
 use protocol::ids::TimestampMs;
@@ -23,9 +22,6 @@ impl Log {
         for (_, result) in done {
             result?;
         }
-        match self.start_flush(FlushTarget::LogEnd) {
-            Some(flush) => self.finish_flush(flush.run_blocking()),
-            None => Ok(()),
-        }
+        self.flush_blocking()
     }
 }

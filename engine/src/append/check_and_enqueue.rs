@@ -5,6 +5,7 @@
 //! check, it returns a [`UnvalidatedAppend`] for `validate_and_convert`. Checks that depend on the log's state
 //! (offsets, sequence numbers, time) happen in `assign_offsets`.
 
+use crate::append::AppendError::{Corrupt, InvalidRecord};
 use crate::append::record_check::BatchTimestampRange;
 use crate::append::up_conversion::LegacyRecordSet;
 use crate::append::validate_and_convert::UnvalidatedAppend;
@@ -45,7 +46,6 @@ pub(crate) struct QueuedBatch {
     pub(crate) header: BatchHeader,
     /// Position of the batch in the append's bytes.
     pub(crate) start: u32,
-    /// Which timestamps to check.
     pub(crate) times: TimestampCheck,
     /// The end of a transaction, if the batch is a transaction marker.
     pub(crate) end: Option<EndTransactionMarker>,
@@ -74,7 +74,6 @@ pub(crate) struct AppendQueue {
 }
 
 impl QueuedAppend {
-    /// Checks an append.
     pub(crate) fn check(
         append: AppendRequest,
         config: &Arc<LogConfig>,
@@ -82,9 +81,8 @@ impl QueuedAppend {
         if append.origin.is_client()
             && let Some(set) = LegacyRecordSet::check(&append, config)?
         {
-            return Ok(AppendCheckOutcome::Unprepared(
-                UnvalidatedAppend::of_legacy(set, config),
-            ));
+            let preparation = UnvalidatedAppend::of_legacy(set, config);
+            return Ok(AppendCheckOutcome::Unprepared(preparation));
         }
         let queued = Self::check_batches(append, config)?;
         if let Some(preparation) = UnvalidatedAppend::of_batch(&queued, config) {
@@ -95,12 +93,7 @@ impl QueuedAppend {
     }
 
     fn check_batches(append: AppendRequest, config: &LogConfig) -> Result<Self, AppendError> {
-        let AppendRequest {
-            token,
-            batches: bytes,
-            leader_epoch,
-            origin,
-        } = append;
+        let (bytes, origin) = (append.batches, append.origin);
         let mut batches = LogEntry::all(&bytes);
         let mut start = 0;
         let mut next = || {
@@ -115,36 +108,30 @@ impl QueuedAppend {
             });
             Some(checked)
         };
-        let first = next().ok_or(AppendError::InvalidRecord(
-            "the request has no record batch",
-        ))??;
+        let first = next().ok_or(InvalidRecord("the request has no record batch"))??;
         let mut rest = Vec::new();
         let mut last = first.header.last_offset();
         while let Some(batch) = next() {
             let batch = batch?;
             if !matches!(origin, AppendOrigin::Leader | AppendOrigin::Raft) {
-                return Err(AppendError::InvalidRecord(
-                    "the request has more than one record batch",
-                ));
+                return Err(InvalidRecord("the request has more than one record batch"));
             }
             if origin == AppendOrigin::Leader && batch.header.base_offset <= last {
-                return Err(AppendError::InvalidRecord(
-                    "the batches' offsets do not increase",
-                ));
+                return Err(InvalidRecord("the batches' offsets do not increase"));
             }
             last = batch.header.last_offset();
             rest.push(batch);
         }
         drop(batches);
         if origin == AppendOrigin::Leader && relative(last, first.header.base_offset).is_none() {
-            return Err(AppendError::InvalidRecord(
+            return Err(InvalidRecord(
                 "the offsets span more than a segment can hold",
             ));
         }
         Ok(Self {
-            token,
+            token: append.token,
             bytes,
-            leader_epoch,
+            leader_epoch: append.leader_epoch,
             origin,
             first,
             rest,
@@ -230,7 +217,7 @@ fn check_batch(
     let header = batch.header;
     let from_client = origin.is_client();
     if from_client && header.base_offset.0 != 0 {
-        return Err(AppendError::InvalidRecord(
+        return Err(InvalidRecord(
             "a produced batch must have the base offset 0",
         ));
     }
@@ -283,7 +270,7 @@ fn check_message(
 fn require_offsets_in_range(header: &BatchHeader) -> Result<(), AppendError> {
     match (0..=i64::MAX - i64::from(i32::MAX)).contains(&header.base_offset.0) {
         true => Ok(()),
-        false => Err(AppendError::InvalidRecord("the offsets are out of range")),
+        false => Err(InvalidRecord("the offsets are out of range")),
     }
 }
 
@@ -308,7 +295,7 @@ pub(crate) fn require_size(
 fn validate(batch: &BatchView<'_>) -> Result<(), AppendError> {
     batch.validate_relaxed().map_err(|error| match error {
         BatchError::Crc { .. } => to_append_error(error),
-        _ if batch.computed_crc() != batch.header.crc => AppendError::Corrupt("the CRC is wrong"),
+        _ if batch.computed_crc() != batch.header.crc => Corrupt("the CRC is wrong"),
         _ => to_append_error(error),
     })
 }
@@ -316,20 +303,18 @@ fn validate(batch: &BatchView<'_>) -> Result<(), AppendError> {
 /// Translates an error of the batch format.
 pub(crate) fn to_append_error(error: BatchError) -> AppendError {
     match error {
-        BatchError::Truncated { .. } => AppendError::Corrupt("the batch is truncated"),
-        BatchError::InvalidLength(_) => AppendError::Corrupt("the length is invalid"),
+        BatchError::Truncated { .. } => Corrupt("the batch is truncated"),
+        BatchError::InvalidLength(_) => Corrupt("the length is invalid"),
         BatchError::OtherMagic(magic @ (0 | 1)) => AppendError::UnsupportedFormat(magic),
-        BatchError::OtherMagic(_) => AppendError::Corrupt("unknown format"),
-        BatchError::Crc { .. } => AppendError::Corrupt("the CRC is wrong"),
+        BatchError::OtherMagic(_) => Corrupt("unknown format"),
+        BatchError::Crc { .. } => Corrupt("the CRC is wrong"),
         BatchError::Compressed | BatchError::Decompression => {
-            AppendError::Corrupt("the records cannot be decompressed")
+            Corrupt("the records cannot be decompressed")
         }
         BatchError::TooLarge { limit } => AppendError::RecordsTooLarge { bytes_max: limit },
-        BatchError::InvalidCount { .. } => {
-            AppendError::InvalidRecord("the record count is invalid")
-        }
-        BatchError::UnknownCompression(_) => AppendError::InvalidRecord("unknown compression type"),
-        BatchError::InvalidRecord { what, .. } => AppendError::InvalidRecord(what),
-        BatchError::NotFromClient(why) => AppendError::InvalidRecord(why),
+        BatchError::InvalidCount { .. } => InvalidRecord("the record count is invalid"),
+        BatchError::UnknownCompression(_) => InvalidRecord("unknown compression type"),
+        BatchError::InvalidRecord { what, .. } => InvalidRecord(what),
+        BatchError::NotFromClient(why) => InvalidRecord(why),
     }
 }

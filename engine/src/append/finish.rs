@@ -28,20 +28,15 @@ impl Log {
             in_flight.first_offset, self.log_end,
             "only writes move the log end"
         );
-        let CompletedWrite {
-            epochs_stored,
-            rolled,
-            outcome,
-            entries,
-        } = written;
+        let epochs_stored = written.epochs_stored;
         self.flush.new_names |= epochs_stored;
-        if let Some((roll, file)) = rolled {
+        if let Some((roll, file)) = written.rolled {
             self.finish_roll(*roll, file, in_flight.now);
         }
-        if let Some(entries) = entries {
+        if let Some(entries) = written.entries {
             self.finish_entries(&entries);
         }
-        match outcome {
+        match written.outcome {
             Ok(()) => self.accept(&mut in_flight, epochs_stored),
             Err(failure) => self.reject(&mut in_flight, &failure, epochs_stored),
         }
@@ -49,10 +44,9 @@ impl Log {
         if let Some(reason) = self.health.failure() {
             // The directory failed during the write: the data on disk may differ from what was
             // written.
-            reject_all(
-                &mut in_flight.outcomes,
-                &AppendError::Offline(reason.to_string()),
-            );
+            for (_, outcome) in in_flight.outcomes.iter_mut().filter(|(_, it)| it.is_ok()) {
+                *outcome = Err(AppendError::Offline(reason.to_string()));
+            }
         }
         done.append(&mut in_flight.outcomes);
         self.spare = in_flight;
@@ -123,10 +117,7 @@ impl Log {
             // A duplicate of a batch from an earlier write keeps its result.
             let is_earlier_duplicate =
                 |a: &LogAppendInfo| a.duplicate && a.first_offset < in_flight.first_offset;
-            if outcome
-                .as_ref()
-                .is_ok_and(|appended| !is_earlier_duplicate(appended))
-            {
+            if outcome.as_ref().is_ok_and(|it| !is_earlier_duplicate(it)) {
                 *outcome = Err(error.clone());
             }
         }
@@ -169,11 +160,5 @@ impl Log {
         if bytes != active.index_in_file.bytes() {
             active.index_in_file = Arc::new(MappedIndex::new(bytes));
         }
-    }
-}
-
-fn reject_all(outcomes: &mut [CompletedAppend], error: &AppendError) {
-    for (_, outcome) in outcomes.iter_mut().filter(|(_, outcome)| outcome.is_ok()) {
-        *outcome = Err(error.clone());
     }
 }

@@ -13,7 +13,7 @@ use crate::append::write::is_transient;
 use crate::directory::partition_files;
 use crate::disk;
 use crate::log::Log;
-use crate::segment::file_name::SegmentFileKind;
+use crate::segment::file_name::SegmentFileKind::{OffsetIndex, Snapshot, TimeIndex, TxnIndex};
 use crate::segment::sealed::SealedSegment;
 use crate::segment::{file_name, open_files};
 use protocol::ids::Offset;
@@ -135,19 +135,13 @@ impl Log {
     /// Takes back a flush that ran.
     pub fn finish_flush(&mut self, flushed: CompletedFlush) -> Result<(), AppendError> {
         self.flush.in_flight = None;
-        let CompletedFlush {
-            recovery_point,
-            outcome,
-            sealed,
-            names,
-        } = flushed;
-        match outcome {
+        match flushed.outcome {
             Ok(()) => {}
             Err(FlushError::NotBegun(error)) => {
                 tracing::warn!(partition = %self.topic_partition, %error, "flush could not start; it will be retried");
-                let newer = std::mem::replace(&mut self.flush.unsynced, sealed);
+                let newer = std::mem::replace(&mut self.flush.unsynced, flushed.sealed);
                 self.flush.unsynced.extend(newer);
-                self.flush.new_names |= names;
+                self.flush.new_names |= flushed.names;
                 return Err(AppendError::WriteFailed(error.to_string()));
             }
             Err(FlushError::Failed(error)) => {
@@ -160,7 +154,8 @@ impl Log {
             return Err(AppendError::Offline(reason.to_string()));
         }
         // A truncation may have lowered the log end meanwhile.
-        self.recovery_point = self.recovery_point.max(recovery_point.min(self.log_end));
+        let reached = flushed.recovery_point.min(self.log_end);
+        self.recovery_point = self.recovery_point.max(reached);
         self.assert_order();
         Ok(())
     }
@@ -227,20 +222,15 @@ impl LogFlush {
             }
             segment.set_durable();
         }
+        let of_active = |kind| file_name::path(&self.directory, self.active_base, kind);
         if !self.sealed.is_empty() {
-            sync_if_exists(&file_name::path(
-                &self.directory,
-                self.active_base,
-                SegmentFileKind::Snapshot,
-            ))?;
+            sync_if_exists(&of_active(Snapshot))?;
         }
         if self.names {
             for small in [partition_files::METADATA, partition_files::EPOCHS] {
                 sync_if_exists(&self.directory.join(small))?;
             }
-            let txn_index =
-                file_name::path(&self.directory, self.active_base, SegmentFileKind::TxnIndex);
-            sync_if_exists(&txn_index)?;
+            sync_if_exists(&of_active(TxnIndex))?;
         }
         if self.names || !self.sealed.is_empty() {
             sync_if_exists(&self.directory)?;
@@ -259,11 +249,7 @@ pub(crate) fn sync_segment(
     file: impl AsFd,
 ) -> Result<(), FlushError> {
     disk::sync_data(file).map_err(FlushError::Failed)?;
-    for kind in [
-        SegmentFileKind::OffsetIndex,
-        SegmentFileKind::TimeIndex,
-        SegmentFileKind::TxnIndex,
-    ] {
+    for kind in [OffsetIndex, TimeIndex, TxnIndex] {
         sync_if_exists(&file_name::path(directory, base_offset, kind))?;
     }
     Ok(())

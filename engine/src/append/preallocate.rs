@@ -62,10 +62,7 @@ impl SegmentPreallocation {
     /// file system then returns an error: writes succeed without it.
     pub(crate) fn due(&mut self, end: u64, end_max: u64) -> Option<PreallocationRange> {
         let written = end - self.opened_at;
-        if self
-            .flush_bytes
-            .is_some_and(|bytes| bytes <= SMALL_FLUSH_BYTES_MAX)
-        {
+        if matches!(self.flush_bytes, Some(..=SMALL_FLUSH_BYTES_MAX)) {
             let ahead = (written / 4).min(ZEROES_AHEAD_MAX);
             let from = end.max(self.zeroed_to);
             let to = (end + ahead).next_multiple_of(BLOCK_BYTES).min(end_max);

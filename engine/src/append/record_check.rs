@@ -1,9 +1,11 @@
 //! Checks of every record of an append. Kafka always does them; chiplog does them only if
 //! configured or needed: keys on compacted topics, timestamps, content of control records.
 
+use crate::append::AppendError::InvalidRecord;
 use crate::append::check_and_enqueue::to_append_error;
 use crate::append::{AppendError, RecordError};
 use crate::config::{LogConfig, MessageTimestampType};
+use protocol::batch::control::ControlRecordType::{Abort, Commit};
 use protocol::batch::control::{ControlRecordType, EndTransactionMarker};
 use protocol::batch::{self, BatchError, BatchView, RecordIter, RecordView};
 use protocol::ids::{Offset, TimestampMs};
@@ -112,15 +114,11 @@ impl<'a> RecordValidator<'a> {
                 AppendError::InvalidRecords { errors }
             });
         }
-        match self.times {
-            BatchTimestampRange { max, .. } if max == TimestampMs::NONE => {
-                Ok(BatchTimestampRange {
-                    min: TimestampMs::NONE,
-                    max,
-                })
-            }
-            times => Ok(times),
+        let mut times = self.times;
+        if times.max == TimestampMs::NONE {
+            times.min = TimestampMs::NONE;
         }
+        Ok(times)
     }
 }
 
@@ -155,15 +153,8 @@ pub(crate) fn transaction_end(
     let key = record.key.unwrap_or(&[]);
     let marker = EndTransactionMarker::parse(key, record.value);
     let kind = ControlRecordType::from_key(key);
-    if marker.is_none()
-        && matches!(
-            kind,
-            Some(ControlRecordType::Commit | ControlRecordType::Abort)
-        )
-    {
-        return Err(AppendError::InvalidRecord(
-            "a transaction marker is truncated",
-        ));
+    if marker.is_none() && matches!(kind, Some(Commit | Abort)) {
+        return Err(InvalidRecord("a transaction marker is truncated"));
     }
     Ok(marker)
 }

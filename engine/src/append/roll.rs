@@ -12,11 +12,12 @@ use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::active::PendingIndexEntries;
 use crate::index::entry::{IndexEntry, OffsetIndexEntry, TimeIndexEntry};
-use crate::index::repair::{BuiltIndexes, SegmentBatchReader};
+use crate::index::repair::SegmentBatchReader;
 use crate::log::Log;
 use crate::producers::snapshot;
 use crate::segment::active::ActiveSegment;
 use crate::segment::file_name::SegmentFileKind;
+use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
 use crate::segment::open_files::UnflushedSegmentPermit;
 use crate::segment::sealed::SegmentFileSizes;
 use crate::segment::{file_name, open_files};
@@ -130,15 +131,10 @@ impl FinalIndexEntries {
                 done => return done,
             }
         }
-        for (kind, pending) in [
-            (SegmentFileKind::OffsetIndex, &self.offsets),
-            (SegmentFileKind::TimeIndex, &self.times),
-        ] {
+        for (kind, pending) in [(OffsetIndex, &self.offsets), (TimeIndex, &self.times)] {
             let path = file_name::path(directory, self.base_offset, kind);
-            let file = disk::open(
-                OpenOptions::new().write(true).create(true).truncate(false),
-                &path,
-            )?;
+            let mut options = OpenOptions::new();
+            let file = disk::open(options.write(true).create(true).truncate(false), &path)?;
             disk::write_at(&file, &pending.bytes, pending.position)?;
             disk::set_length(&file, pending.position + pending.bytes.len() as u64)?;
         }
@@ -151,15 +147,13 @@ impl FinalIndexEntries {
             base_offset: self.base_offset,
             end: self.lengths.log,
         };
-        let BuiltIndexes { offsets, times } = batches.build(rebuild_from.interval_bytes)?;
-        for (kind, entries) in [
-            (SegmentFileKind::OffsetIndex, &offsets),
-            (SegmentFileKind::TimeIndex, &times),
-        ] {
+        let indexes = batches.build(rebuild_from.interval_bytes)?;
+        for (kind, entries) in indexes.files() {
             let path = file_name::path(directory, self.base_offset, kind);
             atomic_file::replace_derived(&path, entries)?;
         }
-        (self.lengths.offset_index, self.lengths.time_index) = (offsets.len(), times.len());
+        self.lengths.offset_index = indexes.offsets.len();
+        self.lengths.time_index = indexes.times.len();
         self.release_reserved_blocks(directory)
     }
 
@@ -236,25 +230,18 @@ impl SegmentRoll {
 /// Creates a segment's empty files. Removes leftovers of the same name.
 pub(crate) fn create_segment(directory: &Path, base_offset: Offset) -> io::Result<File> {
     remove_segment(directory, base_offset)?;
-    for kind in [SegmentFileKind::OffsetIndex, SegmentFileKind::TimeIndex] {
+    for kind in [OffsetIndex, TimeIndex] {
         let path = file_name::path(directory, base_offset, kind);
         disk::open(OpenOptions::new().write(true).create_new(true), &path)?;
     }
     let path = file_name::path(directory, base_offset, SegmentFileKind::Log);
-    disk::open(
-        OpenOptions::new().read(true).write(true).create_new(true),
-        &path,
-    )
+    let mut options = OpenOptions::new();
+    disk::open(options.read(true).write(true).create_new(true), &path)
 }
 
 /// Removes a segment's files, but not the snapshot at its base.
 fn remove_segment(directory: &Path, base_offset: Offset) -> io::Result<()> {
-    for kind in [
-        SegmentFileKind::Log,
-        SegmentFileKind::OffsetIndex,
-        SegmentFileKind::TimeIndex,
-        SegmentFileKind::TxnIndex,
-    ] {
+    for kind in SegmentFileKind::OF_SEGMENT {
         atomic_file::remove(&file_name::path(directory, base_offset, kind))?;
     }
     Ok(())

@@ -1,6 +1,7 @@
 //! Record sets of formats 0 and 1, as clients older than Kafka 0.11 send them. They are stored as
 //! one batch of format 2, with the compression they came with unless the topic has its own.
 
+use crate::append::AppendError::{Corrupt, InvalidRecord};
 use crate::append::check_and_enqueue::require_size;
 use crate::append::record_check::{BatchTimestampRange, RecordValidator};
 use crate::append::{AppendError, AppendRequest};
@@ -43,9 +44,7 @@ impl LegacyRecordSet {
             };
             require_size(entries.position() - bytes, append.origin, config)?;
             if entry.magic != magic {
-                return Err(AppendError::InvalidRecord(
-                    "the messages have different formats",
-                ));
+                return Err(InvalidRecord("the messages have different formats"));
             }
             match entry.compression().map_err(content_error)? {
                 Compression::None => {}
@@ -55,12 +54,10 @@ impl LegacyRecordSet {
             bytes = entries.position();
         }
         if count == 0 {
-            return Err(AppendError::Corrupt(
-                "the record set has no complete message",
-            ));
+            return Err(Corrupt("the record set has no complete message"));
         }
         if compression != Compression::None && count > 1 {
-            return Err(AppendError::InvalidRecord(
+            return Err(InvalidRecord(
                 "the record set has more than one compressed message",
             ));
         }
@@ -103,7 +100,7 @@ impl LegacyRecordSet {
             .map_err(content_error)?;
         let seen = validator.finish()?;
         if is_negative {
-            return Err(AppendError::InvalidRecord("a timestamp is negative"));
+            return Err(InvalidRecord("a timestamp is negative"));
         }
         Ok((builder.finish_with(encoding).into(), seen))
     }
@@ -111,7 +108,7 @@ impl LegacyRecordSet {
 
 /// Translates an error of a message.
 fn message_error(error: LegacyRecordError) -> AppendError {
-    AppendError::Corrupt(match error {
+    Corrupt(match error {
         LegacyRecordError::Truncated => "the message is truncated",
         LegacyRecordError::Damaged(what) => what,
         LegacyRecordError::OtherMagic(_) => "unknown format",
@@ -125,12 +122,10 @@ fn content_error(error: LegacyRecordError) -> AppendError {
     match error {
         LegacyRecordError::TooLarge { limit } => AppendError::RecordsTooLarge { bytes_max: limit },
         LegacyRecordError::Crc { .. } => message_error(error),
-        LegacyRecordError::Damaged(what) => AppendError::InvalidRecord(what),
-        LegacyRecordError::Truncated => {
-            AppendError::InvalidRecord("the compressed content is truncated")
-        }
+        LegacyRecordError::Damaged(what) => InvalidRecord(what),
+        LegacyRecordError::Truncated => InvalidRecord("the compressed content is truncated"),
         LegacyRecordError::OtherMagic(_) => {
-            AppendError::InvalidRecord("the compressed content has another format")
+            InvalidRecord("the compressed content has another format")
         }
     }
 }

@@ -186,11 +186,9 @@ impl UnvalidatedAppend {
             Ok(Compression::None) => batch.payload(),
             _ => &scratch,
         };
+        let attributes = batch.header.attributes;
         let header = BatchHeader {
-            attributes: batch
-                .header
-                .attributes
-                .with_timestamp_type(batch::TimestampType::CreateTime),
+            attributes: attributes.with_timestamp_type(batch::TimestampType::CreateTime),
             max_timestamp: seen.max,
             ..batch.header
         };

@@ -10,14 +10,14 @@ use crate::append::assign_offsets::InFlightWrite;
 use crate::append::preallocate;
 use crate::append::preallocate::PreallocationRange;
 use crate::append::roll::SegmentRoll;
-use crate::directory::checkpoint;
 use crate::directory::checkpoint::EpochStart;
+use crate::directory::{checkpoint, partition_files};
 use crate::disk;
 use crate::index::active::PendingIndexEntries;
 use crate::index::transactions::PendingTxnIndexEntries;
 use crate::log::Log;
 use crate::segment::file_name;
-use crate::segment::file_name::SegmentFileKind;
+use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
 use bytes::Bytes;
 use protocol::ids::{Offset, Position};
 use ring::DiskCallKind;
@@ -82,31 +82,25 @@ impl LogWrite {
         position: Position,
     ) -> Self {
         let changed = in_flight.epochs.as_ref().map(|epochs| epochs.entries());
-        let stale = log.epochs_dirty.then(|| log.epoch_entries());
+        let stale = log.epochs_dirty.then(|| log.epochs.entries());
         let any = !in_flight.batches.is_empty();
         let active = &log.segments.active;
         let roll = in_flight
             .rolls_to
             .map(|to| Box::new(SegmentRoll::new(log, to)));
-        let entries = if roll.is_some() {
-            None
-        } else {
-            IndexWrites::due(log)
+        let entries = match roll {
+            Some(_) => None,
+            None => IndexWrites::due(log),
         };
         let epochs = changed.or(stale).filter(|_| any).map(<[_]>::to_vec);
         let (directory, file) = (log.directory.clone(), active.file.clone());
         let aborted = in_flight.aborted(log).map(Box::new);
         let bytes: usize = pieces.iter().map(Bytes::len).sum();
-        let (end, end_max) = (
-            u64::from(position.0),
-            u64::from(log.config.segment_bytes_max),
-        );
+        let end = u64::from(position.0) + bytes as u64;
+        let end_max = u64::from(log.config.segment_bytes_max);
         let ahead = match &roll {
             Some(_) => None,
-            None => {
-                let active = &mut log.segments.active;
-                active.reserve.due(end + bytes as u64, end_max)
-            }
+            None => log.segments.active.reserve.due(end, end_max),
         };
         Self {
             directory,
@@ -128,42 +122,30 @@ impl LogWrite {
 
     /// Runs the write.
     pub async fn run(self) -> CompletedWrite {
-        let Self {
-            directory,
-            epochs,
-            roll,
-            mut file,
-            position,
-            pieces,
-            aborted,
-            entries,
-            ahead,
-        } = self;
+        let (directory, mut file) = (self.directory, self.file);
+        let position = u64::from(self.position.0);
         let (mut written, on) = (CompletedWrite::nothing(), file.disk());
-        if let Some(epochs) = epochs {
+        if let Some(epochs) = self.epochs {
             let directory = directory.clone();
-            let stored = disk::offload(on, DiskCallKind::Change, move || {
-                store_epochs(&directory, &epochs)
-            })
-            .await;
+            let store = move || store_epochs(&directory, &epochs);
+            let stored = disk::offload(on, DiskCallKind::Change, store).await;
             if written.set_epochs_stored(stored).is_err() {
                 return written;
             }
         }
-        if let Some(roll) = roll {
+        if let Some(roll) = self.roll {
             match written.set_rolled(roll.run().await) {
                 Some(new) => file = new,
                 None => return written,
             }
         }
-        if !pieces.is_empty() {
-            let position = u64::from(position.0);
-            if let Err(error) = write_pieces(&file, pieces, position).await {
-                written.outcome = Err(cut_back(&file, position, error).await);
-                return written;
-            }
+        if !self.pieces.is_empty()
+            && let Err(error) = disk::write_in_ring(&file, self.pieces, position).await
+        {
+            written.outcome = Err(cut_back(&file, position, error).await);
+            return written;
         }
-        match ahead {
+        match self.ahead {
             Some(PreallocationRange::Blocks(range)) => {
                 ring::spawn(reserve_blocks(file.clone(), range))
             }
@@ -172,19 +154,15 @@ impl LogWrite {
             Some(PreallocationRange::Zeroes(range)) => write_zeroes(&file, range).await,
             None => {}
         }
-        if let Some(aborted) = aborted {
+        if let Some(aborted) = self.aborted {
             let directory = directory.clone();
-            let stored = disk::offload(on, DiskCallKind::Change, move || {
-                aborted.store_blocking(&directory)
-            })
-            .await;
-            if let Err(error) = stored {
-                let position = u64::from(position.0);
+            let store = move || aborted.store_blocking(&directory);
+            if let Err(error) = disk::offload(on, DiskCallKind::Change, store).await {
                 written.outcome = Err(cut_back(&file, position, error).await);
                 return written;
             }
         }
-        if let Some(entries) = entries {
+        if let Some(entries) = self.entries {
             // Not behind changes of other logs, since the next acknowledgement waits for it.
             let store = move || entries.store_blocking(&directory);
             written.set_entries_stored(disk::offload(on, DiskCallKind::Write, store).await);
@@ -194,36 +172,24 @@ impl LogWrite {
 
     /// Runs the write on the calling thread: at start-up, and for rare appends.
     pub(crate) fn run_blocking(self) -> CompletedWrite {
-        let Self {
-            directory,
-            epochs,
-            roll,
-            mut file,
-            position,
-            pieces,
-            aborted,
-            // Written by the next write on the ring, or when the segment is closed.
-            entries: _,
-            ahead: _,
-        } = self;
+        // Index entries are written by the next write on the ring, or when the segment is closed.
+        let (directory, mut file, aborted) = (self.directory, self.file, self.aborted);
         let mut written = CompletedWrite::nothing();
-        if let Some(epochs) = epochs
+        if let Some(epochs) = self.epochs
             && written
                 .set_epochs_stored(store_epochs(&directory, &epochs))
                 .is_err()
         {
             return written;
         }
-        if let Some(roll) = roll {
+        if let Some(roll) = self.roll {
             match written.set_rolled(roll.run_blocking()) {
                 Some(new) => file = new,
                 None => return written,
             }
         }
         let aborted = || aborted.map_or(Ok(()), |aborted| aborted.store_blocking(&directory));
-        if let Err(failure) = write_blocking(&file, &pieces, u64::from(position.0), aborted) {
-            written.outcome = Err(failure);
-        }
+        written.outcome = write_blocking(&file, &self.pieces, self.position.0.into(), aborted);
         written
     }
 }
@@ -293,10 +259,7 @@ impl IndexWrites {
     }
 
     fn store_blocking(self: Box<Self>, directory: &Path) -> io::Result<Box<Self>> {
-        for (kind, pending) in [
-            (SegmentFileKind::OffsetIndex, &self.offsets),
-            (SegmentFileKind::TimeIndex, &self.times),
-        ] {
+        for (kind, pending) in [(OffsetIndex, &self.offsets), (TimeIndex, &self.times)] {
             if !pending.bytes.is_empty() {
                 let path = file_name::path(directory, self.base_offset, kind);
                 let file = disk::open(OpenOptions::new().write(true), &path)?;
@@ -322,10 +285,6 @@ async fn write_zeroes(file: &File, ahead: Range<u64>) {
     if let Err(error) = disk::write_in_ring(file, zeroes, ahead.start).await {
         tracing::debug!(%error, "no zeroes written ahead");
     }
-}
-
-async fn write_pieces(file: &File, pieces: Vec<Bytes>, position: u64) -> io::Result<()> {
-    disk::write_in_ring(file, pieces, position).await
 }
 
 async fn cut_back(file: &File, position: u64, error: io::Error) -> LogWriteFailure {
@@ -383,8 +342,5 @@ pub(crate) fn is_transient(error: &io::Error) -> bool {
 }
 
 fn store_epochs(directory: &Path, epochs: &[EpochStart]) -> io::Result<()> {
-    checkpoint::write_epochs(
-        &directory.join(crate::directory::partition_files::EPOCHS),
-        epochs,
-    )
+    checkpoint::write_epochs(&directory.join(partition_files::EPOCHS), epochs)
 }

@@ -37,7 +37,7 @@ pub(crate) fn copied_bytes(batch_bytes: usize) -> usize {
 
 impl WriteBuffers {
     /// An empty list with capacity for `copied_bytes` copied bytes.
-    pub(crate) fn with_free_descriptor(copied_bytes: usize) -> Self {
+    pub(crate) fn with_capacity(copied_bytes: usize) -> Self {
         Self {
             copies: PooledBuffer::with_capacity(copied_bytes),
             cuts: Vec::new(),
@@ -88,7 +88,7 @@ mod tests {
     fn small_batches_are_copied_together_and_large_ones_are_not() {
         let frame: Bytes = (0..20_000u32).map(|n| n as u8).collect();
         let places = [0..100, 100..300, 300..8_000, 8_000..8_100, 8_100..20_000];
-        let mut pieces = WriteBuffers::with_free_descriptor(0);
+        let mut pieces = WriteBuffers::with_capacity(0);
         for (head, place) in [[1; 17], [2; 17], [3; 17], [4; 17], [5; 17]]
             .iter()
             .zip(places)

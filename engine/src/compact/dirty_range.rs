@@ -61,15 +61,11 @@ impl DirtyRangeCheck {
         };
         let bytes = |from: usize, below: Offset| -> u64 {
             let segments = self.sealed.iter().skip(from);
-            segments
-                .take_while(|s| s.base_offset < below)
-                .map(|s| u64::from(s.end.0))
-                .sum()
+            let segments = segments.take_while(|s| s.base_offset < below);
+            segments.map(|s| u64::from(s.end.0)).sum()
         };
-        let dirty = bytes(
-            self.floor(first_dirty.min(first_uncleanable)),
-            first_uncleanable,
-        );
+        let dirty_from = self.floor(first_dirty.min(first_uncleanable));
+        let dirty = bytes(dirty_from, first_uncleanable);
         let total = bytes(0, first_dirty) + dirty;
         if total == 0 {
             return Ok(None);
@@ -99,7 +95,7 @@ impl DirtyRangeCheck {
         let mut first = self.last_stable.min(self.active_base);
         let lag_ms = self.config.compaction_lag_ms_min;
         if lag_ms > 0 {
-            for segment in &self.sealed[self.floor(first_dirty).min(self.sealed.len())..] {
+            for segment in &self.sealed[self.floor(first_dirty)..] {
                 if segment.checked_timestamp_blocking()?.0 > now.0.saturating_sub(lag_ms) {
                     first = first.min(segment.base_offset);
                     break;
@@ -115,7 +111,7 @@ impl DirtyRangeCheck {
         if latest <= 0 || first_dirty > self.active_base {
             return Ok(false);
         }
-        for segment in &self.sealed[self.floor(first_dirty).min(self.sealed.len())..] {
+        for segment in &self.sealed[self.floor(first_dirty)..] {
             let walk = BatchHeaderWalk::new(Position::ZERO, segment.end);
             let first = find_blocking(segment.file_blocking()?, walk, |_| true)?;
             if first.is_some_and(|batch| (1..latest).contains(&batch.max_timestamp.0)) {

@@ -5,6 +5,7 @@
 //! `delete.retention.ms` after the first compaction that finds it: that compaction writes the
 //! delete horizon into the batch's header (KIP-534).
 
+use super::damaged;
 use super::key_map::KeyOffsetMap;
 use super::transactions::CleanerTransactionTracker;
 use crate::append::record_check::DECOMPRESSED_BYTES_MAX;
@@ -93,12 +94,8 @@ impl CompactionRules {
         if !stay.contains(&false) && !sets_horizon {
             return Ok(RetainedRecords::Whole);
         }
-        let horizon = match sets_horizon {
-            true => Some(TimestampMs(
-                self.now.0.saturating_add(self.delete_retention_ms),
-            )),
-            false => horizon,
-        };
+        let new_horizon = TimestampMs(self.now.0.saturating_add(self.delete_retention_ms));
+        let horizon = horizon.or(sets_horizon.then_some(new_horizon));
         rewritten(header, records, &stay, horizon).map(RetainedRecords::Rewritten)
     }
 
@@ -198,26 +195,16 @@ fn rewritten(
         delete_horizon,
     });
     for (record, _) in records.zip(stay).filter(|(_, stays)| **stays) {
-        let RecordView {
-            offset,
-            timestamp,
-            key,
-            value,
-            headers,
-        } = record.map_err(damaged)?;
-        let headers: Vec<_> = headers.collect();
-        let record = NewRecord {
-            timestamp,
-            key,
-            value,
+        let record = record.map_err(damaged)?;
+        let headers: Vec<_> = record.headers.collect();
+        let kept = NewRecord {
+            timestamp: record.timestamp,
+            key: record.key,
+            value: record.value,
             headers: &headers,
         };
-        builder.append_at(offset, &record);
+        builder.append_at(record.offset, &kept);
     }
     builder.extend_to(header.last_offset());
     Ok(builder.finish())
-}
-
-fn damaged(error: impl std::error::Error + Send + Sync + 'static) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, error)
 }

@@ -6,14 +6,14 @@
 //! the tombstones of a segment whose file was modified less than `delete.retention.ms` before the
 //! last segment that an earlier compaction processed.
 
+use super::damaged;
 use super::filter_records::{CompactionRules, RetainedRecords};
 use super::key_map::{KeyOffsetMap, OffsetMapFull};
 use crate::append::record_check::DECOMPRESSED_BYTES_MAX;
-use protocol::batch::{Compression, TimestampType};
+use protocol::batch::TimestampType;
 use protocol::ids::{Offset, TimestampMs};
 use protocol::legacy_record_set::{
-    LegacyEntry, LegacyEntryIter, LegacyMagic, LegacyRecord, LegacyRecordError,
-    LegacyRecordSetBuilder, read,
+    LegacyEntry, LegacyEntryIter, LegacyMagic, LegacyRecord, LegacyRecordSetBuilder, read,
 };
 use std::io;
 
@@ -93,14 +93,11 @@ impl CompactionRules {
 /// A builder with the format and codec of a compressed message.
 fn builder(wrapper: &LegacyEntry<'_>) -> io::Result<LegacyRecordSetBuilder> {
     let by_log = wrapper.timestamp_type() == TimestampType::LogAppendTime;
-    let (magic, compression): (_, Compression) = match wrapper.magic {
-        0 => (LegacyMagic::V0, wrapper.compression().map_err(damaged)?),
-        _ => (LegacyMagic::V1, wrapper.compression().map_err(damaged)?),
+    let magic = match wrapper.magic {
+        0 => LegacyMagic::V0,
+        _ => LegacyMagic::V1,
     };
+    let compression = wrapper.compression().map_err(damaged)?;
     let append_time = wrapper.timestamp.filter(|_| by_log);
     Ok(LegacyRecordSetBuilder::new(magic, compression, append_time))
-}
-
-fn damaged(error: LegacyRecordError) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, error)
 }

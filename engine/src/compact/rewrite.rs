@@ -4,26 +4,19 @@
 
 use crate::disk;
 use crate::disk::atomic_file;
-use crate::index::entry::{IndexEntry as _, relative};
-use crate::index::indexing_rule::{IndexedBatch, IndexingRule};
+use crate::index::entry::relative;
+use crate::index::repair::IndexBuilder;
 use crate::index::transactions::TxnIndexEntry;
 use crate::read::batch_walk::BatchLocation;
-use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
+use crate::segment::file_name::SegmentFileStage::Cleaned;
+use crate::segment::file_name::{SegmentFileKind, path_at_stage};
 use crate::segment::sealed::SegmentFileSizes;
 use protocol::ids::{Offset, Position};
 use std::fs::{File, OpenOptions};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
-
-/// The kinds of files that a compacted segment has.
-pub(crate) const KINDS: [SegmentFileKind; 4] = [
-    SegmentFileKind::Log,
-    SegmentFileKind::OffsetIndex,
-    SegmentFileKind::TimeIndex,
-    SegmentFileKind::TxnIndex,
-];
 
 /// A segment that is being written.
 #[derive(Debug)]
@@ -34,9 +27,7 @@ pub(crate) struct CleanedSegmentWriter {
     buffer: Vec<u8>,
     buffer_bytes: usize,
     end: Position,
-    rule: IndexingRule,
-    offsets: Vec<u8>,
-    times: Vec<u8>,
+    indexes: IndexBuilder,
 }
 
 /// A compacted segment whose files are complete and durable, but not yet part of the log.
@@ -47,21 +38,6 @@ pub(crate) struct CleanedSegment {
     pub(crate) lengths: SegmentFileSizes,
 }
 
-/// Path of a file of a compacted segment.
-pub(crate) fn path(
-    directory: &Path,
-    base_offset: Offset,
-    kind: SegmentFileKind,
-    stage: SegmentFileStage,
-) -> PathBuf {
-    let name = SegmentFileName {
-        base_offset,
-        kind,
-        stage,
-    };
-    name.within(directory)
-}
-
 impl CleanedSegmentWriter {
     pub(crate) fn begin(
         directory: Arc<Path>,
@@ -70,12 +46,7 @@ impl CleanedSegmentWriter {
         buffer_bytes: usize,
     ) -> io::Result<Self> {
         remove_unfinished(&directory, base_offset);
-        let log = path(
-            &directory,
-            base_offset,
-            SegmentFileKind::Log,
-            SegmentFileStage::Cleaned,
-        );
+        let log = path_at_stage(&directory, base_offset, SegmentFileKind::Log, Cleaned);
         let log = disk::open(OpenOptions::new().write(true).create_new(true), &log)?;
         Ok(Self {
             directory,
@@ -84,9 +55,7 @@ impl CleanedSegmentWriter {
             buffer: Vec::new(),
             buffer_bytes,
             end: Position::ZERO,
-            rule: IndexingRule::new(base_offset, index_interval_bytes),
-            offsets: Vec::new(),
-            times: Vec::new(),
+            indexes: IndexBuilder::new(base_offset, index_interval_bytes),
         })
     }
 
@@ -101,19 +70,10 @@ impl CleanedSegmentWriter {
         // The CRC does not cover base offsets.
         if relative(found.last_offset, self.base_offset).is_none() {
             let offset = found.last_offset;
-            return Err(disk::invalid(
-                &self.log,
-                format!("a batch ends at offset {offset}, out of the segment's range"),
-            ));
+            let why = format!("a batch ends at offset {offset}, out of the segment's range");
+            return Err(disk::invalid(&self.log, why));
         }
-        let entries = self.rule.add_batch(&IndexedBatch {
-            position: self.end,
-            bytes,
-            last_offset: found.last_offset,
-            max_timestamp: found.max_timestamp,
-        });
-        entries.offset.inspect(|e| e.encode(&mut self.offsets));
-        entries.time.inspect(|e| e.encode(&mut self.times));
+        self.indexes.add(&BatchLocation { bytes, ..found });
         self.buffer.extend_from_slice(batch);
         self.end += bytes;
         if self.buffer.len() >= self.buffer_bytes {
@@ -139,25 +99,13 @@ impl CleanedSegmentWriter {
         self.write_out()?;
         disk::set_modified(&self.log, modified)?;
         disk::sync_all(&self.log)?;
-        self.rule
-            .time_entry()
-            .inspect(|e| e.encode(&mut self.times));
+        self.indexes.finish();
         let mut transactions = Vec::new();
         aborted.iter().for_each(|e| e.encode(&mut transactions));
-        for (kind, content) in [
-            (SegmentFileKind::OffsetIndex, &self.offsets),
-            (SegmentFileKind::TimeIndex, &self.times),
-            (SegmentFileKind::TxnIndex, &transactions),
-        ] {
-            if kind == SegmentFileKind::TxnIndex && content.is_empty() {
-                continue;
-            }
-            let path = path(
-                &self.directory,
-                self.base_offset,
-                kind,
-                SegmentFileStage::Cleaned,
-            );
+        let txn_index =
+            (!transactions.is_empty()).then_some((SegmentFileKind::TxnIndex, &transactions[..]));
+        for (kind, content) in self.indexes.files().into_iter().chain(txn_index) {
+            let path = path_at_stage(&self.directory, self.base_offset, kind, Cleaned);
             let file = disk::create(&path)?;
             disk::write_at(&file, content, 0)?;
             disk::sync_all(&file)?;
@@ -165,8 +113,8 @@ impl CleanedSegmentWriter {
         Ok(CleanedSegment {
             lengths: SegmentFileSizes {
                 log: self.end,
-                offset_index: self.offsets.len(),
-                time_index: self.times.len(),
+                offset_index: self.indexes.offsets.len(),
+                time_index: self.indexes.times.len(),
                 txn_index: transactions.len(),
             },
             directory: self.directory,
@@ -177,8 +125,8 @@ impl CleanedSegmentWriter {
 
 /// Removes the files of an unfinished segment.
 pub(crate) fn remove_unfinished(directory: &Path, base_offset: Offset) {
-    for kind in KINDS {
-        let path = path(directory, base_offset, kind, SegmentFileStage::Cleaned);
+    for kind in SegmentFileKind::OF_SEGMENT {
+        let path = path_at_stage(directory, base_offset, kind, Cleaned);
         if let Err(error) = atomic_file::remove(&path) {
             tracing::warn!(path = %path.display(), %error, "cannot remove a file of an unfinished compaction");
         }

@@ -4,6 +4,7 @@
 //! Blocking. First the keys of the dirty part are read, as many as fit into the key map; then every
 //! segment up to that point is rewritten, including the clean ones.
 
+use super::damaged;
 use super::dirty_range::CleanableRange;
 use super::filter_records::{CompactionRules, ProducerLastRecord, RetainedRecords};
 use super::group_segments::groups;
@@ -15,7 +16,7 @@ use super::transactions::{CleanerTransactionTracker, LogAbortedTransactions};
 use crate::append::record_check::DECOMPRESSED_BYTES_MAX;
 use crate::config::LogConfig;
 use crate::disk;
-use crate::index::transactions::{ENTRY_BYTES, TxnIndexEntry};
+use crate::index::transactions::TxnIndexEntry;
 use crate::log::Log;
 use crate::read::batch_walk::BatchLocation;
 use crate::segment::file_name;
@@ -191,12 +192,7 @@ impl Compaction {
     /// Reads the indexes of aborted transactions of the whole log.
     fn read_aborted(&self) -> io::Result<LogAbortedTransactions> {
         let mut aborted = LogAbortedTransactions::default();
-        let mut add = |base, content: &[u8]| {
-            aborted.add(
-                base,
-                content.chunks_exact(ENTRY_BYTES).map(TxnIndexEntry::decode),
-            );
-        };
+        let mut add = |base, content: &[u8]| aborted.add(base, TxnIndexEntry::decode_all(content));
         for segment in self.segments.iter().chain(&self.later) {
             if segment.txn_index_bytes > 0 {
                 let content =
@@ -217,27 +213,17 @@ impl Compaction {
     fn read_keys(&mut self, aborted: &LogAbortedTransactions) -> io::Result<KeyOffsetMap> {
         let mut keys = KeyOffsetMap::new(self.limits.key_map_bytes, self.limits.load_factor);
         let mut transactions = CleanerTransactionTracker::default();
-        let CleanableRange {
-            first_dirty,
-            first_uncleanable,
-            ..
-        } = self.cleanable;
+        let (first_dirty, end) = (self.cleanable.first_dirty, self.cleanable.first_uncleanable);
         let first = self
             .segments
             .partition_point(|s| s.base_offset <= first_dirty);
         let dirty = self.segments.get(first.saturating_sub(1)..).unwrap_or(&[]);
         if let Some(segment) = dirty.first() {
-            transactions.expect(aborted.within(
-                segment.base_offset,
-                first_dirty,
-                first_uncleanable,
-            ));
+            transactions.expect(aborted.within(segment.base_offset, first_dirty, end));
         }
         let mut scratch = std::mem::take(&mut self.scratch);
         for (at, segment) in dirty.iter().enumerate() {
-            let next = dirty
-                .get(at + 1)
-                .map_or(first_uncleanable, |s| s.base_offset);
+            let next = dirty.get(at + 1).map_or(end, |s| s.base_offset);
             let from = segment.floor_position_blocking(first_dirty)?;
             let whole = self.each_batch(segment, from, |found| match found {
                 ScannedLogEntry::Batch(batch) => read_batch_keys(
@@ -286,23 +272,17 @@ impl Compaction {
         )?;
         let mut stay_aborted = Vec::new();
         let mut scratch = std::mem::take(&mut self.scratch);
-        let SegmentRewriteState {
-            rules,
-            aborted,
-            transactions,
-            old_horizon,
-            ..
-        } = work;
+        let (rules, transactions) = (&work.rules, &mut work.transactions);
         for (at, segment) in group.iter().enumerate() {
             let base = segment.base_offset;
             let below = match group.get(at + 1) {
                 Some(next) => next.base_offset,
                 None => self.end_of(segment),
             };
-            transactions.expect(aborted.within(base, base, below));
+            transactions.expect(work.aborted.within(base, base, below));
             let mut kept_bytes = 0;
             let changed = segment.open_blocking(SegmentFileKind::Log, modified)?;
-            let tombstones = match changed > *old_horizon {
+            let tombstones = match changed > work.old_horizon {
                 true => LegacyTombstones::Keep,
                 false => LegacyTombstones::Remove,
             };
@@ -325,9 +305,7 @@ impl Compaction {
                 out.append(bytes)?;
                 Ok(true)
             })?;
-            self.limits
-                .throttle
-                .take(kept_bytes, &self.limits.stop_signal)?;
+            self.throttle(kept_bytes)?;
             self.cleaned.read_bytes += u64::from(segment.end.0);
         }
         self.scratch = scratch;
@@ -348,6 +326,11 @@ impl Compaction {
         };
         let changed = self.segments[last_seen].open_blocking(SegmentFileKind::Log, modified)?;
         Ok(TimestampMs(changed.0 - self.config.delete_retention_ms))
+    }
+
+    /// Waits as long as the rate requires for `bytes`.
+    fn throttle(&self, bytes: usize) -> io::Result<()> {
+        self.limits.throttle.take(bytes, &self.limits.stop_signal)
     }
 
     /// Base offset of the next segment.
@@ -371,13 +354,8 @@ impl Compaction {
         let file = segment.file_blocking()?;
         let mut scan = SegmentScan::new(file, from, segment.end).with_block_bytes(block_bytes);
         let mut unthrottled_bytes = 0;
-        loop {
-            let next = scan
-                .next_of_any_format()
-                .map_err(|stopped| unreadable(segment, stopped))?;
-            let Some(found) = next else {
-                break;
-            };
+        let unreadable = |stopped| unreadable(segment, stopped);
+        while let Some(found) = scan.next_of_any_format().map_err(unreadable)? {
             unthrottled_bytes += match &found {
                 ScannedLogEntry::Batch(batch) => batch.bytes.len(),
                 ScannedLogEntry::Legacy(message) => message.len(),
@@ -386,15 +364,11 @@ impl Compaction {
                 return Ok(false);
             }
             if unthrottled_bytes >= block_bytes {
-                self.limits
-                    .throttle
-                    .take(unthrottled_bytes, &self.limits.stop_signal)?;
+                self.throttle(unthrottled_bytes)?;
                 unthrottled_bytes = 0;
             }
         }
-        self.limits
-            .throttle
-            .take(unthrottled_bytes, &self.limits.stop_signal)?;
+        self.throttle(unthrottled_bytes)?;
         self.limits.stop_signal.check()?;
         Ok(true)
     }
@@ -408,7 +382,6 @@ fn read_batch_keys(
     keys: &mut KeyOffsetMap,
     scratch: &mut Vec<u8>,
 ) -> io::Result<bool> {
-    let damaged = |error| io::Error::new(io::ErrorKind::InvalidData, error);
     if batch.header.attributes.is_control() {
         transactions.on_control(batch)?;
     } else if !transactions.on_data(batch) {
@@ -450,8 +423,8 @@ fn unreadable(segment: &SealedSegment, stopped: SegmentScanError) -> io::Error {
         SegmentScanError::Io(error) => error,
         SegmentScanError::Damaged(position, error) => {
             let path = segment.path(SegmentFileKind::Log);
-            let text = format!("{} at position {position}: {error}", path.display());
-            io::Error::new(io::ErrorKind::InvalidData, text)
+            let path = path.display();
+            damaged(format!("{path} at position {position}: {error}"))
         }
     }
 }

@@ -5,11 +5,11 @@
 //! crash, the next start discards the new segment if one of its files is still `.cleaned`, and
 //! completes the swap otherwise (`leftover_files`).
 
-use super::rewrite::{CleanedSegment, KINDS, path, remove_unfinished};
+use super::rewrite::{CleanedSegment, remove_unfinished};
 use super::run::CleanedSegmentGroup;
 use crate::disk;
 use crate::log::Log;
-use crate::segment::file_name::{SegmentFileKind, SegmentFileStage};
+use crate::segment::file_name::{SegmentFileKind, SegmentFileStage, path_at_stage};
 use crate::segment::removal;
 use crate::segment::removal::DelayedFileRemoval;
 use crate::segment::sealed::SealedSegment;
@@ -65,15 +65,11 @@ impl Log {
 
     /// Installs the new segment in place of the old ones.
     pub fn finish_swap(&mut self, swapped: CompletedSegmentSwap) {
-        let CompletedSegmentSwap {
-            old,
-            new,
-            snapshots,
-        } = swapped;
+        let old = swapped.old;
         let sealed = Arc::make_mut(&mut self.segments.sealed);
         let first = sealed.iter().position(|s| Arc::ptr_eq(s, &old[0]));
         let first = first.expect("a swap excludes other changes of the segments");
-        let replaced = sealed.splice(first..first + old.len(), [new]);
+        let replaced = sealed.splice(first..first + old.len(), [swapped.new]);
         assert!(
             replaced.zip(&old).all(|(a, b)| Arc::ptr_eq(&a, b)),
             "the replaced segments are neighbours"
@@ -81,7 +77,7 @@ impl Log {
         self.flush
             .unsynced
             .retain(|s| !old.iter().any(|removed| Arc::ptr_eq(s, removed)));
-        for at in snapshots {
+        for at in swapped.snapshots {
             self.snapshots.offsets.remove(&at);
         }
         // Positions within the old segments are no longer valid.
@@ -101,14 +97,10 @@ impl SegmentSwap {
         self,
         before: &mut dyn FnMut() -> io::Result<()>,
     ) -> io::Result<(CompletedSegmentSwap, DelayedFileRemoval)> {
-        let CleanedSegment {
-            directory,
-            base_offset,
-            ..
-        } = &self.new;
+        let directory = &self.new.directory;
         // Opened before any file is renamed, since no descriptor may be left.
         let opened = disk::open_to_read(directory)
-            .inspect_err(|_| remove_unfinished(directory, *base_offset))?;
+            .inspect_err(|_| remove_unfinished(directory, self.new.base_offset))?;
         self.rename_all(&opened, before).map_err(|error| {
             let text = format!("segments are replaced in part: {error}");
             io::Error::other(text)
@@ -145,10 +137,8 @@ impl SegmentSwap {
             new: Arc::new(new),
             snapshots: self.snapshots,
         };
-        Ok((
-            swapped,
-            DelayedFileRemoval::of_files(renamed, self.delete_delay_ms),
-        ))
+        let removal = DelayedFileRemoval::of_files(renamed, self.delete_delay_ms);
+        Ok((swapped, removal))
     }
 
     fn rename(
@@ -157,16 +147,12 @@ impl SegmentSwap {
         to: SegmentFileStage,
         before: &mut dyn FnMut() -> io::Result<()>,
     ) -> io::Result<()> {
-        let CleanedSegment {
-            directory,
-            base_offset,
-            lengths,
-        } = &self.new;
-        let has_aborted = lengths.txn_index > 0;
-        for kind in KINDS {
+        let new = &self.new;
+        let has_aborted = new.lengths.txn_index > 0;
+        for kind in SegmentFileKind::OF_SEGMENT {
             if kind != SegmentFileKind::TxnIndex || has_aborted {
                 before()?;
-                let of = |stage| path(directory, *base_offset, kind, stage);
+                let of = |stage| path_at_stage(&new.directory, new.base_offset, kind, stage);
                 disk::rename(&of(from), &of(to))?;
             }
         }

@@ -3,6 +3,7 @@
 //!
 //! Pure. A producer has at most one transaction at a time.
 
+use super::damaged;
 use crate::index::transactions::TxnIndexEntry;
 use protocol::batch::BatchView;
 use protocol::batch::control::ControlRecordType;
@@ -107,28 +108,23 @@ impl CleanerTransactionTracker {
             is_removable: true,
             ..stays
         };
-        let damaged = |error| io::Error::new(io::ErrorKind::InvalidData, error);
         let Some(record) = batch.records().map_err(damaged)?.next() else {
             return Ok(removable);
         };
         let record = record.map_err(damaged)?;
         let producer = batch.header.producer_id;
-        Ok(
-            match ControlRecordType::from_key(record.key.unwrap_or(&[])) {
-                Some(ControlRecordType::Abort) => match self.aborted.remove(&producer) {
-                    Some(ongoing) if ongoing.seen => MarkerRetention {
-                        aborted: Some(ongoing.entry),
-                        ..stays
-                    },
-                    _ => removable,
+        let kind = ControlRecordType::from_key(record.key.unwrap_or(&[]));
+        Ok(match kind {
+            Some(ControlRecordType::Abort) => match self.aborted.remove(&producer) {
+                Some(ongoing) if ongoing.seen => MarkerRetention {
+                    aborted: Some(ongoing.entry),
+                    ..stays
                 },
-                Some(ControlRecordType::Commit) => match self.committed.remove(&producer) {
-                    true => stays,
-                    false => removable,
-                },
-                _ => stays,
+                _ => removable,
             },
-        )
+            Some(ControlRecordType::Commit) if !self.committed.remove(&producer) => removable,
+            _ => stays,
+        })
     }
 
     fn begin_up_to(&mut self, offset: Offset) {

@@ -6,6 +6,7 @@
 use crate::directory::partition_name::TopicPartition;
 use crate::disk;
 use crate::disk::atomic_file;
+use crate::disk::error::invalid_file;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex};
 use std::collections::HashMap;
 use std::fmt::Write;
@@ -26,10 +27,8 @@ pub(crate) fn read_offsets(path: &Path) -> io::Result<HashMap<TopicPartition, Of
     read_entries(path, |words| match words {
         [topic, partition, offset] => {
             let partition = PartitionIndex(partition.parse().ok()?);
-            Some((
-                TopicPartition::new(topic, partition),
-                Offset(offset.parse().ok()?),
-            ))
+            let offset = Offset(offset.parse().ok()?);
+            Some((TopicPartition::new(topic, partition), offset))
         }
         _ => None,
     })
@@ -82,12 +81,8 @@ fn is_empty_file(path: &Path) -> io::Result<bool> {
 /// batches.
 pub(crate) fn write_epochs(path: &Path, epochs: &[EpochStart]) -> io::Result<()> {
     let mut text = head(epochs.len());
-    for EpochStart {
-        epoch,
-        start_offset,
-    } in epochs
-    {
-        writeln!(text, "{epoch} {start_offset}").expect("writing to a string succeeds");
+    for entry in epochs {
+        text += &format!("{} {}\n", entry.epoch, entry.start_offset);
     }
     atomic_file::replace_derived(path, text.as_bytes())
 }
@@ -101,12 +96,7 @@ fn read_entries<T>(path: &Path, parse: impl Fn(&[&str]) -> Option<T>) -> io::Res
         return Ok(Vec::new());
     };
     let mut lines = text.trim_end().lines().map(str::trim_end);
-    let bad = |what: &str| {
-        io::Error::new(
-            io::ErrorKind::InvalidData,
-            format!("{}: {what}", path.display()),
-        )
-    };
+    let bad = |what: &str| invalid_file(path, what);
     match lines.next() {
         None => return Ok(Vec::new()),
         Some(VERSION) => {}
@@ -123,11 +113,9 @@ fn read_entries<T>(path: &Path, parse: impl Fn(&[&str]) -> Option<T>) -> io::Res
         let words: Vec<&str> = line.split_whitespace().collect();
         entries.push(parse(&words).ok_or_else(|| bad(&format!("malformed line {line:?}")))?);
     }
-    if entries.len() != count {
-        return Err(bad(&format!(
-            "expected {count} entries, found {}",
-            entries.len()
-        )));
+    let found = entries.len();
+    if found != count {
+        return Err(bad(&format!("expected {count} entries, found {found}")));
     }
     Ok(entries)
 }

@@ -47,9 +47,8 @@ impl DirectoryLock {
         let mut locked = locked();
         match id_of(&path) {
             Ok(id) if locked.contains_key(&id) => {
-                return Err(DirectoryLockError::Held(
-                    i32::try_from(std::process::id()).ok(),
-                ));
+                let own = i32::try_from(std::process::id()).ok();
+                return Err(DirectoryLockError::Held(own));
             }
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(DirectoryLockError::Io(error));

@@ -4,6 +4,7 @@
 //! `cluster.id` and `directory.id`. Unknown keys are preserved.
 
 use crate::disk::atomic_file;
+use crate::disk::error::invalid_file;
 use protocol::ids::{BrokerId, Uuid};
 use std::collections::BTreeMap;
 use std::io;
@@ -59,12 +60,8 @@ impl MetaProperties {
         let Some(bytes) = atomic_file::read_bytes(&path)? else {
             return Ok(None);
         };
-        Self::parse(&bytes).map(Some).map_err(|what| {
-            io::Error::new(
-                io::ErrorKind::InvalidData,
-                format!("{}: {what}", path.display()),
-            )
-        })
+        let parsed = Self::parse(&bytes).map_err(|what| invalid_file(&path, what))?;
+        Ok(Some(parsed))
     }
 
     /// Writes a directory's file.
@@ -76,10 +73,7 @@ impl MetaProperties {
         let mut values = properties::parse(bytes)?;
         // Without both keys it is not a file written by Kafka: a file system crash emptied or
         // truncated it.
-        if !["version", "broker.id"]
-            .iter()
-            .any(|key| values.contains_key(*key))
-        {
+        if !values.contains_key("version") && !values.contains_key("broker.id") {
             return Err("it is empty or truncated: it has no version".to_owned());
         }
         let mut take = |key| values.remove(key).map(|value| value.trim().to_owned());
@@ -90,11 +84,7 @@ impl MetaProperties {
         };
         let node_id = match take(version.id_key()) {
             None => None,
-            Some(id) => Some(
-                id.parse()
-                    .map(BrokerId)
-                    .map_err(|_| format!("bad node id {id:?}"))?,
-            ),
+            Some(id) => Some(id.parse().map_err(|_| format!("bad node id {id:?}"))?),
         };
         let directory_id = match take("directory.id") {
             None => None,
@@ -109,7 +99,7 @@ impl MetaProperties {
         }
         Ok(Self {
             version,
-            node_id,
+            node_id: node_id.map(BrokerId),
             cluster_id,
             directory_id,
             others: values,
@@ -127,19 +117,16 @@ impl MetaProperties {
             ("cluster.id", self.cluster_id.clone()),
         ];
         let known = known
-            .into_iter()
-            .filter_map(|(key, value)| Some((key, value?)));
-        let others = self
-            .others
             .iter()
-            .map(|(key, value)| (key.as_str(), value.clone()));
+            .filter_map(|(key, value)| Some((*key, value.as_ref()?)));
+        let others = self.others.iter().map(|(key, value)| (key.as_str(), value));
         let mut text = String::from("#\n");
         for (key, value) in known.chain(others) {
-            text.push_str(&format!(
+            text += &format!(
                 "{}={}\n",
                 properties::escape(key),
-                properties::escape(&value)
-            ));
+                properties::escape(value)
+            );
         }
         text
     }

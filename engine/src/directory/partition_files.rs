@@ -1,6 +1,7 @@
 //! The files of a partition's directory that do not belong to a segment.
 
 use crate::disk::atomic_file;
+use crate::disk::error::invalid_file;
 use protocol::ids::Uuid;
 use std::io;
 use std::path::Path;
@@ -21,25 +22,12 @@ pub(crate) fn read_topic_id(directory: &Path) -> io::Result<Option<Uuid>> {
         tracing::warn!(file = %path.display(), "ignoring a file truncated by a crash");
         return Ok(None);
     }
-    let bad = |what: &str| {
-        io::Error::new(
-            io::ErrorKind::InvalidData,
-            format!("{}: {what}", path.display()),
-        )
-    };
-    let value = |line: Option<&str>, key: &str| -> Option<String> {
-        Some(
-            line?
-                .strip_prefix(key)?
-                .strip_prefix(':')?
-                .trim()
-                .to_owned(),
-        )
-    };
+    let bad = |what: &str| invalid_file(&path, what);
     let mut lines = text.lines();
-    let version = value(lines.next(), "version").and_then(|version| version.parse::<u32>().ok());
+    let mut value = |key| Some(lines.next()?.strip_prefix(key)?.trim());
+    let version = value("version:").and_then(|version| version.parse::<u32>().ok());
     version.ok_or_else(|| bad("the first line is not a version"))?;
-    let id = value(lines.next(), "topic_id").and_then(|id| id.parse::<Uuid>().ok());
+    let id = value("topic_id:").and_then(|id| id.parse::<Uuid>().ok());
     match id {
         Some(id) if !id.is_zero() => Ok(Some(id)),
         _ => Err(bad("the second line is not a topic id")),

@@ -3,6 +3,7 @@
 //!
 //! Pure: uses no files.
 
+use PartitionDirectoryKind::{Deleted, Future, Stray};
 use protocol::ids::PartitionIndex;
 use std::fmt;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ const NAME_BYTES_MAX: usize = 255;
 /// One partition of one topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
-    /// Name of the topic's name.
+    /// Name of the topic.
     pub topic: Arc<str>,
     /// Index of the partition.
     pub partition: PartitionIndex,
@@ -57,11 +58,7 @@ impl TopicPartition {
     /// `a-b-7` is partition 7 of topic `a-b`.
     #[must_use]
     pub fn from_directory_name(name: &str) -> Option<(Self, PartitionDirectoryKind)> {
-        let marked = [
-            PartitionDirectoryKind::Deleted,
-            PartitionDirectoryKind::Future,
-            PartitionDirectoryKind::Stray,
-        ];
+        let marked = [Deleted, Future, Stray];
         let kind = marked.into_iter().find(|s| name.ends_with(s.suffix()));
         let (name, kind) = match kind {
             Some(kind) => (name.rsplit_once('.')?.0, kind),
@@ -73,13 +70,12 @@ impl TopicPartition {
             return None;
         }
         let partition = PartitionIndex(partition.parse().ok()?);
-        Some((
-            Self {
-                topic: topic.into(),
-                partition,
-            },
-            kind,
-        ))
+        Some((Self::new(topic, partition), kind))
+    }
+
+    /// A new, random name for the directory as one of this kind.
+    pub(crate) fn new_directory_name(&self, kind: PartitionDirectoryKind) -> String {
+        self.directory_name_as(kind, crate::random::unique())
     }
 
     /// The directory's name when it is no longer the current log. Long topic names are truncated.

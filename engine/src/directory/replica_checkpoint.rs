@@ -57,17 +57,13 @@ impl LogDirectory {
     /// Replaces the file, or removes it if the checkpoint is empty; both durably.
     pub fn write_replica_checkpoint(&self, checkpoint: &ReplicaCheckpoint) -> io::Result<()> {
         let mut text = String::new();
-        let ReplicaCheckpoint {
-            incomplete,
-            adding,
-            closed,
-        } = checkpoint;
+        let (incomplete, adding) = (&checkpoint.incomplete, &checkpoint.adding);
         for (name, list) in [("incomplete", incomplete), ("adding", adding)] {
             for TopicPartition { topic, partition } in list {
                 writeln!(text, "{name} {topic} {partition}").expect("writing to a string succeeds");
             }
         }
-        for (TopicPartition { topic, partition }, end) in closed {
+        for (TopicPartition { topic, partition }, end) in &checkpoint.closed {
             writeln!(text, "closed {topic} {partition} {end}")
                 .expect("writing to a string succeeds");
         }

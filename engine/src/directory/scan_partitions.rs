@@ -4,13 +4,11 @@
 //! Blocking. Reads small files only.
 
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
-use crate::directory::{LogDirectory, checkpoint, partition_files};
+use crate::directory::{CLEANED, LogDirectory, METADATA_TOPIC, checkpoint, partition_files};
 use crate::disk;
 use protocol::ids::{LeaderEpoch, Uuid};
+use std::fs::DirEntry;
 use std::io;
-
-/// The cleaner's checkpoint, which lists the compacted partitions.
-const CLEANED: &str = "cleaner-offset-checkpoint";
 
 /// A partition found in a log directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,14 +28,7 @@ impl LogDirectory {
     pub fn partitions(&self) -> io::Result<Vec<TopicPartition>> {
         let mut found = Vec::new();
         for entry in disk::list(self.path())? {
-            let name = entry.file_name();
-            let parsed = name.to_str().and_then(TopicPartition::from_directory_name);
-            if let Some((partition, PartitionDirectoryKind::Current)) = parsed
-                && &*partition.topic != crate::directory::METADATA_TOPIC
-                && disk::is_directory(&entry.path())?
-            {
-                found.push(partition);
-            }
+            found.extend(partition_of(&entry, PartitionDirectoryKind::Current)?);
         }
         found.sort();
         Ok(found)
@@ -48,16 +39,9 @@ impl LogDirectory {
         let cleaned = checkpoint::read_offsets(&self.path().join(CLEANED)).unwrap_or_default();
         let mut found = Vec::new();
         for entry in disk::list(self.path())? {
-            let name = entry.file_name();
-            let parsed = name.to_str().and_then(TopicPartition::from_directory_name);
-            let Some((partition, PartitionDirectoryKind::Current)) = parsed else {
+            let Some(partition) = partition_of(&entry, PartitionDirectoryKind::Current)? else {
                 continue;
             };
-            if &*partition.topic == crate::directory::METADATA_TOPIC
-                || !disk::is_directory(&entry.path())?
-            {
-                continue;
-            }
             let epochs = checkpoint::read_epochs(&entry.path().join(partition_files::EPOCHS));
             let latest = epochs.unwrap_or_default().last().map(|entry| entry.epoch);
             found.push(PartitionOnDisk {
@@ -69,6 +53,20 @@ impl LogDirectory {
         }
         found.sort_by(|a, b| a.partition.cmp(&b.partition));
         Ok(found)
+    }
+}
+
+/// The partition of an entry that is a directory of this kind, unless it is the metadata log.
+pub(crate) fn partition_of(
+    entry: &DirEntry,
+    wanted: PartitionDirectoryKind,
+) -> io::Result<Option<TopicPartition>> {
+    let name = entry.file_name();
+    match name.to_str().and_then(TopicPartition::from_directory_name) {
+        Some((partition, kind)) if kind == wanted && &*partition.topic != METADATA_TOPIC => {
+            Ok(disk::is_directory(&entry.path())?.then_some(partition))
+        }
+        _ => Ok(None),
     }
 }
 

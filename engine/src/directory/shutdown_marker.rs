@@ -7,13 +7,12 @@ use std::path::Path;
 
 /// Whether the marker of a clean shutdown exists, and the broker epoch in it. A damaged marker
 /// counts, without the epoch.
-pub(super) fn read(path: &Path) -> io::Result<(bool, Option<BrokerEpoch>)> {
+pub(crate) fn read(path: &Path) -> io::Result<(bool, Option<BrokerEpoch>)> {
     let text = match atomic_file::read(path) {
         Err(error) if error.kind() == io::ErrorKind::InvalidData => String::from("?"),
-        read => match read? {
-            Some(text) => text,
-            None => return Ok((false, None)),
-        },
+        Err(error) => return Err(error),
+        Ok(Some(text)) => text,
+        Ok(None) => return Ok((false, None)),
     };
     let epoch = broker_epoch_in(&text);
     if epoch.is_none() && !text.is_empty() {

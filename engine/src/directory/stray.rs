@@ -5,7 +5,8 @@
 //! never removed: only an operator can decide that their records are not needed.
 
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
-use crate::directory::{LogDirectory, METADATA_TOPIC, partition_files};
+use crate::directory::scan_partitions::partition_of;
+use crate::directory::{LogDirectory, partition_files};
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
 use protocol::ids::Uuid;
@@ -22,14 +23,9 @@ impl LogDirectory {
         is_stray: &dyn Fn(&TopicPartition, Option<Uuid>) -> bool,
     ) -> io::Result<()> {
         for entry in disk::list(self.path())? {
-            let name = entry.file_name();
-            let parsed = name.to_str().and_then(TopicPartition::from_directory_name);
-            let Some((partition, PartitionDirectoryKind::Current)) = parsed else {
+            let Some(partition) = partition_of(&entry, PartitionDirectoryKind::Current)? else {
                 continue;
             };
-            if &*partition.topic == METADATA_TOPIC || !disk::is_directory(&entry.path())? {
-                continue;
-            }
             let Ok(topic_id) = partition_files::read_topic_id(&entry.path()) else {
                 continue; // Reported when the log is opened.
             };
@@ -45,20 +41,14 @@ impl LogDirectory {
 
     /// Renames an existing directory with the name of a partition's log.
     pub fn rename_stray(&self, partition: &TopicPartition) -> io::Result<()> {
-        let name =
-            partition.directory_name_as(PartitionDirectoryKind::Stray, crate::random::unique());
-        let (from, to) = (
-            self.path().join(partition.to_string()),
-            self.path().join(name),
-        );
+        let name = partition.new_directory_name(PartitionDirectoryKind::Stray);
+        let (from, to) = (self.directory_of(partition), self.path().join(name));
         match disk::target_of_link(&from) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             found => drop(found?),
         }
-        let names: Vec<_> = disk::list(self.path())?
-            .iter()
-            .map(DirEntry::file_name)
-            .collect();
+        let entries = disk::list(self.path())?;
+        let names: Vec<_> = entries.iter().map(DirEntry::file_name).collect();
         if let Some(other) = same_but_for_case(&names, &partition.to_string()) {
             let what = format!(
                 "the file system ignores case and returns {other}, the log of another topic"

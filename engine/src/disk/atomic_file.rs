@@ -4,6 +4,7 @@
 //! Blocking system calls: for start-up and `ring::offload`.
 
 use crate::disk;
+use crate::disk::error::invalid_file;
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -60,10 +61,7 @@ pub(crate) fn read(path: &Path) -> io::Result<Option<String>> {
     };
     match String::from_utf8(content) {
         Ok(text) => Ok(Some(text.trim_start_matches('\u{feff}').to_owned())),
-        Err(_) => {
-            let text = format!("{}: not valid UTF-8", path.display());
-            Err(io::Error::new(io::ErrorKind::InvalidData, text))
-        }
+        Err(_) => Err(invalid_file(path, "not valid UTF-8")),
     }
 }
 

@@ -72,6 +72,12 @@ pub(crate) fn path_of(file: impl AsFd) -> PathBuf {
     std::fs::read_link(link).unwrap_or_else(|_| "an open file".into())
 }
 
+/// The error for a file whose content is not as expected.
+pub(crate) fn invalid_file(path: &Path, what: impl std::fmt::Display) -> io::Error {
+    let text = format!("{}: {what}", path.display());
+    io::Error::new(io::ErrorKind::InvalidData, text)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -49,9 +49,8 @@ pub(crate) struct ActiveIndex<E> {
 impl<E: IndexEntry> ActiveIndex<E> {
     /// An index without entries, and an empty file.
     pub(crate) fn new(index_bytes_max: u32) -> Self {
-        let entries_max = index_bytes_max as usize / E::BYTES;
         Self {
-            entries_max,
+            entries_max: index_bytes_max as usize / E::BYTES,
             stored: 0,
             tail_from: 0,
             tail: Vec::new(),
@@ -69,23 +68,18 @@ impl<E: IndexEntry> ActiveIndex<E> {
             .chunks_exact(E::BYTES)
             .map(E::decode)
             .collect();
-        let entries_max = index_bytes_max as usize / E::BYTES;
         Some(Self {
-            entries_max,
+            entries_max: index_bytes_max as usize / E::BYTES,
             stored,
             tail_from,
             tail,
         })
     }
 
-    /// Adds an entry.
     pub(crate) fn push(&mut self, entry: E) {
-        let follows = self.tail.last().is_none_or(|last| entry.may_follow(last));
-        assert!(
-            follows,
-            "index entry {entry:?} cannot follow {:?}",
-            self.tail.last()
-        );
+        let last = self.tail.last();
+        let follows = last.is_none_or(|last| entry.may_follow(last));
+        assert!(follows, "index entry {entry:?} cannot follow {last:?}");
         self.tail.push(entry);
     }
 
@@ -127,17 +121,14 @@ impl<E: IndexEntry> ActiveIndex<E> {
         self.tail_from += evicted;
     }
 
-    /// Number of entries.
     pub(crate) fn len(&self) -> usize {
         self.tail_from + self.tail.len()
     }
 
-    /// Maximum number of entries.
     pub(crate) fn entries_max(&self) -> usize {
         self.entries_max
     }
 
-    /// Changes the limit.
     pub(crate) fn set_bytes_max(&mut self, index_bytes_max: u32) {
         self.entries_max = index_bytes_max as usize / E::BYTES;
     }

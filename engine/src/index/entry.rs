@@ -106,10 +106,8 @@ pub(crate) fn relative(offset: Offset, base: Offset) -> Option<u32> {
 /// The relative offset clamped to the range of the index, for searches: 0 for an offset before the
 /// base.
 pub(crate) fn relative_to_search(offset: Offset, base: Offset) -> u32 {
-    offset
-        .0
-        .saturating_sub(base.0)
-        .clamp(0, RELATIVE_OFFSET_MAX) as u32
+    let distance = offset.0.saturating_sub(base.0);
+    distance.clamp(0, RELATIVE_OFFSET_MAX) as u32
 }
 
 /// Size of the part at the end of an index where a search begins. Most look-ups end there, so that

@@ -16,6 +16,7 @@ use crate::index::indexing_rule::{IndexedBatch, IndexingRule};
 use crate::index::mapped::MappedIndexEntries;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
 use crate::segment::file_name::SegmentFileKind;
+use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::{Offset, Position, TimestampMs};
 use std::io;
@@ -25,10 +26,43 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The content of both indexes of a segment.
-#[derive(Debug)]
-pub(crate) struct BuiltIndexes {
+#[derive(Clone, Debug)]
+pub(crate) struct IndexBuilder {
+    pub(crate) rule: IndexingRule,
     pub(crate) offsets: Vec<u8>,
     pub(crate) times: Vec<u8>,
+}
+
+impl IndexBuilder {
+    pub(crate) fn new(base_offset: Offset, interval_bytes: u32) -> Self {
+        Self {
+            rule: IndexingRule::new(base_offset, interval_bytes),
+            offsets: Vec::new(),
+            times: Vec::new(),
+        }
+    }
+
+    /// The batch's offsets must be in the segment's range.
+    pub(crate) fn add(&mut self, batch: &BatchLocation) {
+        let entries = self.rule.add_batch(&IndexedBatch {
+            position: batch.position,
+            bytes: batch.bytes,
+            last_offset: batch.last_offset,
+            max_timestamp: batch.max_timestamp,
+        });
+        entries.offset.inspect(|e| e.encode(&mut self.offsets));
+        entries.time.inspect(|e| e.encode(&mut self.times));
+    }
+
+    /// Adds the final time entry of a closed segment.
+    pub(crate) fn finish(&mut self) {
+        let last = self.rule.time_entry();
+        last.inspect(|e| e.encode(&mut self.times));
+    }
+
+    pub(crate) fn files(&self) -> [(SegmentFileKind, &[u8]); 2] {
+        [(OffsetIndex, &self.offsets), (TimeIndex, &self.times)]
+    }
 }
 
 /// A segment's batches, which index entries are compared with.
@@ -91,22 +125,14 @@ impl<F: AsFd> SegmentBatchReader<F> {
     }
 
     /// Builds the content of both indexes from the batch headers.
-    pub(crate) fn build(&self, index_interval_bytes: u32) -> io::Result<BuiltIndexes> {
-        let (mut offsets, mut times) = (Vec::new(), Vec::new());
-        let mut rule = IndexingRule::new(self.base_offset, index_interval_bytes);
+    pub(crate) fn build(&self, index_interval_bytes: u32) -> io::Result<IndexBuilder> {
+        let mut indexes = IndexBuilder::new(self.base_offset, index_interval_bytes);
         let walk = BatchHeaderWalk::new(Position::ZERO, self.end);
         let misplaced = find_blocking(&self.file, walk, |batch| {
             if relative(batch.last_offset, self.base_offset).is_none() {
                 return true;
             }
-            let entries = rule.add_batch(&IndexedBatch {
-                position: batch.position,
-                bytes: batch.bytes,
-                last_offset: batch.last_offset,
-                max_timestamp: batch.max_timestamp,
-            });
-            entries.offset.inspect(|e| e.encode(&mut offsets));
-            entries.time.inspect(|e| e.encode(&mut times));
+            indexes.add(batch);
             false
         })?;
         if let Some(batch) = misplaced {
@@ -115,14 +141,13 @@ impl<F: AsFd> SegmentBatchReader<F> {
                 format!("the batch at position {position} has an offset outside of the segment");
             return Err(disk::invalid(&self.file, what));
         }
-        rule.time_entry().inspect(|e| e.encode(&mut times));
-        if !is_valid::<OffsetIndexEntry>(&offsets) || !is_valid::<TimeIndexEntry>(&times) {
-            return Err(disk::invalid(
-                &self.file,
-                "the batches' offsets do not increase",
-            ));
+        indexes.finish();
+        let IndexBuilder { offsets, times, .. } = &indexes;
+        if !is_valid::<OffsetIndexEntry>(offsets) || !is_valid::<TimeIndexEntry>(times) {
+            let what = "the batches' offsets do not increase";
+            return Err(disk::invalid(&self.file, what));
         }
-        Ok(BuiltIndexes { offsets, times })
+        Ok(indexes)
     }
 }
 
@@ -164,7 +189,7 @@ impl SealedSegment {
             wrong.position,
             self.base_offset + i64::from(up_to)
         );
-        match self.repair_blocking(SegmentFileKind::OffsetIndex, &what)? {
+        match self.repair_blocking(OffsetIndex, &what)? {
             true => self.floor_blocking(offset),
             false => Ok(IndexFloor::BEGINNING),
         }
@@ -205,7 +230,7 @@ impl SealedSegment {
             return Ok(Some(entry));
         }
         let what = format!("the batch with offset {offset} has another timestamp");
-        match self.repair_blocking(SegmentFileKind::TimeIndex, &what)? {
+        match self.repair_blocking(TimeIndex, &what)? {
             true => chosen(),
             false => Ok(None),
         }
@@ -233,16 +258,12 @@ impl SealedSegment {
     pub(crate) fn rebuild_indexes_blocking(
         self: &Arc<Self>,
     ) -> io::Result<(MappedIndexEntries, MappedIndexEntries)> {
-        let BuiltIndexes { offsets, times } =
-            self.batches_blocking()?.build(self.index_interval())?;
-        for (kind, entries) in [
-            (SegmentFileKind::OffsetIndex, &offsets),
-            (SegmentFileKind::TimeIndex, &times),
-        ] {
+        let indexes = self.batches_blocking()?.build(self.index_interval_bytes)?;
+        for (kind, entries) in indexes.files() {
             self.file_state
                 .replace(|| crate::disk::atomic_file::replace_derived(&self.path(kind), entries))?;
         }
-        Ok(self.set_rebuilt_indexes(offsets, times))
+        Ok(self.set_rebuilt_indexes(indexes.offsets, indexes.times))
     }
 
     fn batches_blocking(self: &Arc<Self>) -> io::Result<SegmentBatchReader<ring::file::File>> {

@@ -10,7 +10,7 @@ use crate::disk;
 use crate::log::Log;
 use crate::producers::table::{CompletedTransaction, ProducerStateTable};
 use crate::segment::file_name;
-use crate::segment::file_name::SegmentFileKind;
+use crate::segment::file_name::SegmentFileKind::TxnIndex;
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::{Offset, ProducerId};
 use std::fs::OpenOptions;
@@ -63,21 +63,11 @@ impl Log {
     /// The aborted transactions with records in the range `from..upper_bound`.
     pub fn aborted_transactions(&self, from: Offset, upper_bound: Offset) -> TxnIndexLookup {
         let first = self.segments.floor(from);
-        let sealed = self
-            .segments
-            .sealed
-            .iter()
-            .skip(first)
-            .filter(|s| s.txn_index_bytes > 0);
-        let sealed = sealed.cloned().collect();
+        let sealed = self.segments.sealed.iter().skip(first);
+        let sealed = sealed.filter(|s| s.txn_index_bytes > 0).cloned().collect();
         let active = &self.segments.active;
-        let active = (active.txn_index_bytes > 0).then(|| {
-            file_name::path(
-                &self.directory,
-                active.base_offset,
-                SegmentFileKind::TxnIndex,
-            )
-        });
+        let active = (active.txn_index_bytes > 0)
+            .then(|| file_name::path(&self.directory, active.base_offset, TxnIndex));
         TxnIndexLookup {
             disk: self.disk(),
             sealed,
@@ -108,31 +98,20 @@ impl TxnIndexLookup {
         if self.is_empty() {
             return Ok(Vec::new());
         }
-        disk::offload(self.disk, ring::DiskCallKind::Read, move || {
-            self.run_blocking()
-        })
-        .await
+        let on = self.disk;
+        disk::offload(on, ring::DiskCallKind::Read, move || self.run_blocking()).await
     }
 
     fn run_blocking(&self) -> io::Result<Vec<AbortedTransaction>> {
         let mut found = Vec::new();
         let sealed = self.sealed.iter();
-        let sealed =
-            sealed.map(|s| s.open_blocking(SegmentFileKind::TxnIndex, |path| disk::read(path)));
+        let sealed = sealed.map(|s| s.open_blocking(TxnIndex, |path| disk::read(path)));
         for content in sealed.chain(self.active.iter().map(|path| disk::read(path))) {
-            for entry in content?
-                .chunks_exact(ENTRY_BYTES)
-                .map(TxnIndexEntry::decode)
-            {
-                let TxnIndexEntry {
-                    aborted,
-                    last_offset,
-                    last_stable_offset,
-                } = entry;
-                if last_offset >= self.from && aborted.first_offset < self.upper_bound {
-                    found.push(aborted);
+            for entry in TxnIndexEntry::decode_all(&content?) {
+                if entry.last_offset >= self.from && entry.aborted.first_offset < self.upper_bound {
+                    found.push(entry.aborted);
                 }
-                if last_stable_offset >= self.upper_bound {
+                if entry.last_stable_offset >= self.upper_bound {
                     return Ok(found);
                 }
             }
@@ -142,6 +121,11 @@ impl TxnIndexLookup {
 }
 
 impl TxnIndexEntry {
+    /// The complete entries of a file.
+    pub(crate) fn decode_all(content: &[u8]) -> impl Iterator<Item = Self> {
+        content.chunks_exact(ENTRY_BYTES).map(Self::decode)
+    }
+
     pub(crate) fn decode(bytes: &[u8]) -> Self {
         let i64_at = |at: usize| i64::from_be_bytes(bytes[at..at + 8].try_into().expect("8 bytes"));
         Self {
@@ -196,7 +180,7 @@ pub(crate) fn encode_staged(producers: &ProducerStateTable) -> Vec<u8> {
 impl PendingTxnIndexEntries {
     /// Writes the entries. On failure, truncates the file to its old length.
     pub(crate) fn store_blocking(&self, directory: &Path) -> io::Result<()> {
-        let path = file_name::path(directory, self.base_offset, SegmentFileKind::TxnIndex);
+        let path = file_name::path(directory, self.base_offset, TxnIndex);
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(false);
         let file = disk::open(&options, &path)?;
@@ -234,11 +218,8 @@ pub(crate) fn truncate(path: &Path, target: Offset) -> io::Result<usize> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
         content => content?,
     };
-    let entries = content.chunks_exact(ENTRY_BYTES).map(TxnIndexEntry::decode);
-    let kept = entries
-        .take_while(|entry| entry.last_offset < target)
-        .count()
-        * ENTRY_BYTES;
+    let entries = TxnIndexEntry::decode_all(&content);
+    let kept = entries.take_while(|it| it.last_offset < target).count() * ENTRY_BYTES;
     if kept < content.len() {
         let file = disk::open(OpenOptions::new().write(true), path)?;
         disk::set_length(&file, kept as u64)?;

@@ -41,13 +41,11 @@ pub(crate) fn check(log_directory: &Path) -> io::Result<MetadataLogIntegrity> {
         if let Some((id, ".checkpoint")) = SnapshotId::parse(name) {
             snapshot = snapshot.max(Some(id.offset));
         }
-        if let Some(SegmentFileName {
-            base_offset,
-            kind: SegmentFileKind::Log,
-            stage: SegmentFileStage::Current,
-        }) = SegmentFileName::parse(name)
+        if let Some(file) = SegmentFileName::parse(name)
+            && file.kind == SegmentFileKind::Log
+            && file.stage == SegmentFileStage::Current
         {
-            segments.push((base_offset, entry.path()));
+            segments.push((file.base_offset, entry.path()));
         }
     }
     segments.sort();
@@ -61,11 +59,8 @@ pub(crate) fn check(log_directory: &Path) -> io::Result<MetadataLogIntegrity> {
         };
         let next = segments.get(n + 1).map(|(base, _)| *base);
         if next.is_some_and(|next| next != found.end || !found.ends_with_zeroes) {
-            let damage = format!(
-                "{} is damaged at byte {}, and other segments follow",
-                path.display(),
-                found.bytes
-            );
+            let (path, at) = (path.display(), found.bytes);
+            let damage = format!("{path} is damaged at byte {at}, and other segments follow");
             return Ok(MetadataLogIntegrity::Damaged(damage));
         }
         if found.bytes > 0 {

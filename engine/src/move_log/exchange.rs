@@ -57,11 +57,8 @@ impl Log {
     pub fn start_exchange(&self, copy: &Log) -> FutureLogSwap {
         for log in [self, copy] {
             let idle = !log.write_in_flight() && !log.flush_in_flight();
-            assert!(
-                idle,
-                "a write or flush of {} is in flight",
-                log.directory.display()
-            );
+            let directory = log.directory.display();
+            assert!(idle, "a write or flush of {directory} is in flight");
         }
         assert_eq!(self.log_end, copy.log_end, "the copy is complete");
         assert!(
@@ -70,7 +67,7 @@ impl Log {
         );
         let name = self
             .topic_partition
-            .directory_name_as(PartitionDirectoryKind::Deleted, crate::random::unique());
+            .new_directory_name(PartitionDirectoryKind::Deleted);
         FutureLogSwap {
             log: self.directory.clone(),
             copy: copy.directory.clone(),

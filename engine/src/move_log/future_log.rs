@@ -11,9 +11,10 @@ use crate::append::record_check::DECOMPRESSED_BYTES_MAX;
 use crate::append::{AppendError, AppendOrigin, AppendRequest};
 use crate::config::LogConfig;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
+use crate::directory::scan_partitions::partition_of;
 use crate::directory::{
-    CHECKPOINTS, CLEANED, HIGH_WATERMARKS, LOG_STARTS, LogDirectory, METADATA_TOPIC,
-    PartitionCheckpoint, RECOVERY_POINTS, checkpoint, partition_files,
+    CHECKPOINTS, CLEANED, HIGH_WATERMARKS, LOG_STARTS, LogDirectory, PartitionCheckpoint,
+    RECOVERY_POINTS, checkpoint, partition_files,
 };
 use crate::disk;
 use crate::disk::atomic_file::sync_directory;
@@ -82,14 +83,10 @@ impl LogDirectory {
     pub fn future_logs(&self) -> io::Result<Vec<FutureLog>> {
         let mut found = Vec::new();
         for entry in disk::list(self.path())? {
-            let (name, path) = (entry.file_name(), entry.path());
-            let parsed = name.to_str().and_then(TopicPartition::from_directory_name);
-            let Some((partition, PartitionDirectoryKind::Future)) = parsed else {
+            let Some(partition) = partition_of(&entry, PartitionDirectoryKind::Future)? else {
                 continue;
             };
-            if &*partition.topic == METADATA_TOPIC || !disk::is_directory(&path)? {
-                continue;
-            }
+            let path = entry.path();
             let topic_id = partition_files::read_topic_id(&path)?;
             found.push(FutureLog {
                 partition,
@@ -118,17 +115,16 @@ impl LogDirectory {
     /// written concurrently.
     pub fn create_future(
         &self,
-        topic_partition: &TopicPartition,
+        partition: &TopicPartition,
         topic_id: Uuid,
         config: Arc<LogConfig>,
         now: TimestampMs,
     ) -> Result<Log, LogOpenError> {
-        let name = topic_partition
-            .directory_name_as(PartitionDirectoryKind::Future, crate::random::unique());
+        let name = partition.new_directory_name(PartitionDirectoryKind::Future);
         let path = self.path().join(name);
-        self.remove_checkpoint_entries(topic_partition)
+        self.remove_checkpoint_entries(partition)
             .map_err(LogOpenError::at(self.path()))?;
-        self.create_log_at(path, topic_partition, topic_id, config, now)
+        self.create_log_at(path, partition, topic_id, config, now)
     }
 
     /// Removes a partition's old checkpoint entries, which are not valid for its copy.
@@ -195,9 +191,7 @@ impl LogDirectory {
     pub fn rename_future(&self, found: &FutureLog, kind: PartitionDirectoryKind) -> io::Result<()> {
         let name = match kind {
             PartitionDirectoryKind::Current => found.partition.to_string(),
-            other => found
-                .partition
-                .directory_name_as(other, crate::random::unique()),
+            other => found.partition.new_directory_name(other),
         };
         let to = self.path().join(name);
         disk::rename(&found.path, &to)?;
@@ -260,15 +254,13 @@ impl Log {
             // The log start offset is within a batch.
             self.restart_copy_at(first, now)?;
         }
-        self.append_now(
-            AppendRequest {
-                token: 0,
-                batches: Bytes::from(bytes),
-                leader_epoch: LeaderEpoch::NONE,
-                origin: AppendOrigin::Leader,
-            },
-            now,
-        )?;
+        let append = AppendRequest {
+            token: 0,
+            batches: Bytes::from(bytes),
+            leader_epoch: LeaderEpoch::NONE,
+            origin: AppendOrigin::Leader,
+        };
+        self.append_now(append, now)?;
         self.advance_log_start(log_start.min(self.log_end));
         if let Some(to) = self.flush_due() {
             self.flush_to_blocking(to)?;

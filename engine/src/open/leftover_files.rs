@@ -10,6 +10,7 @@ use crate::disk;
 use crate::disk::atomic_file;
 use crate::disk::atomic_file::sync_directory;
 use crate::read::batch_walk::{BatchHeaderWalk, find_blocking};
+use crate::segment::file_name::SegmentFileStage::{Cleaned, Swap};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
 use protocol::ids::{Offset, Position};
 use std::io;
@@ -18,24 +19,13 @@ use std::path::Path;
 /// Cleans up a directory and returns the remaining segment files.
 pub(crate) fn clean_up(directory: &Path) -> io::Result<Vec<SegmentFileName>> {
     let files = list(directory)?;
-    let staged = |stage| {
-        files
-            .iter()
-            .copied()
-            .filter(move |f: &SegmentFileName| f.stage == stage)
-    };
-    let cleaned_from = staged(SegmentFileStage::Cleaned)
-        .map(|f| f.base_offset)
-        .min();
-    let (incomplete, swaps): (Vec<_>, Vec<_>) = staged(SegmentFileStage::Swap)
-        .partition(|f| cleaned_from.is_some_and(|from| f.base_offset >= from));
+    let staged = |stage| files.iter().copied().filter(move |f| f.stage == stage);
+    let cleaned_from = staged(Cleaned).map(|f| f.base_offset).min();
+    let (incomplete, swaps): (Vec<_>, Vec<_>) =
+        staged(Swap).partition(|f| cleaned_from.is_some_and(|from| f.base_offset >= from));
     let is_deleted = |f: &SegmentFileName| matches!(f.stage, SegmentFileStage::Deleted(_));
-    let deleted = files
-        .iter()
-        .copied()
-        .filter(is_deleted)
-        .chain(incomplete)
-        .chain(staged(SegmentFileStage::Cleaned));
+    let marked = files.iter().copied().filter(is_deleted);
+    let deleted = marked.chain(incomplete).chain(staged(Cleaned));
     let mut changed = !swaps.is_empty();
     for file in deleted {
         tracing::info!(file = %file.within(directory).display(), "removing a file of an interrupted deletion or compaction");

@@ -24,9 +24,11 @@ use crate::open::error::LogOpenError;
 use crate::open::leftover_files;
 use crate::open::repair::RecoveryExtent;
 use crate::producers::load::ProducerStateReplay;
+use crate::producers::table::ProducerStateTable;
 use crate::read::recent_batches::RecentBatchCache;
 use crate::segment::active::{ActiveSegment, SegmentAge, SegmentSearchStart};
 use crate::segment::file_name;
+use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex, TxnIndex};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
 use crate::segment::last_batch::{first_timestamp, last_batch};
 use crate::segment::removal::DelayedFileRemoval;
@@ -140,13 +142,9 @@ impl LogLoader {
     ) -> Result<(), LogOpenError> {
         self.segments.split_off(&first);
         self.snapshots.retain(|at| *at < first);
-        for SegmentFileName {
-            base_offset,
-            kind,
-            stage,
-        } in files
-        {
-            if stage != SegmentFileStage::Current || base_offset < first {
+        for file in files {
+            let (base_offset, kind) = (file.base_offset, file.kind);
+            if file.stage != SegmentFileStage::Current || base_offset < first {
                 continue;
             }
             if kind == SegmentFileKind::Snapshot {
@@ -154,25 +152,20 @@ impl LogLoader {
                 continue;
             }
             let path = self.path(base_offset, kind);
-            let bytes = disk::metadata(&path)
-                .map_err(LogOpenError::at(&path))?
-                .len();
+            let found = disk::metadata(&path).map_err(LogOpenError::at(&path))?;
+            let bytes = found.len();
             let segment = self.segments.entry(base_offset).or_default();
             match kind {
                 SegmentFileKind::Log => segment.log = Some(bytes),
-                SegmentFileKind::OffsetIndex => segment.offset_index = Some(bytes),
-                SegmentFileKind::TimeIndex => segment.time_index = Some(bytes),
-                SegmentFileKind::TxnIndex => segment.txn_index = bytes,
+                OffsetIndex => segment.offset_index = Some(bytes),
+                TimeIndex => segment.time_index = Some(bytes),
+                TxnIndex => segment.txn_index = bytes,
                 SegmentFileKind::Snapshot => unreachable!("snapshots are not part of a segment"),
             }
         }
         let orphans = self.segments.extract_if(.., |_, s| s.log.is_none());
         for (base_offset, _) in orphans.collect::<Vec<_>>() {
-            for kind in [
-                SegmentFileKind::OffsetIndex,
-                SegmentFileKind::TimeIndex,
-                SegmentFileKind::TxnIndex,
-            ] {
+            for kind in [OffsetIndex, TimeIndex, TxnIndex] {
                 let path = self.path(base_offset, kind);
                 atomic_file::remove(&path).map_err(LogOpenError::at(&path))?;
             }
@@ -182,10 +175,7 @@ impl LogLoader {
 
     fn finish(mut self) -> Result<Log, LogOpenError> {
         let (mut active, log_end) = self.open_end()?;
-        let (&first_base, _) = self
-            .segments
-            .first_key_value()
-            .expect("the log has a segment");
+        let first_base = *self.segments.keys().next().expect("the log has a segment");
         let log_start = self.from.log_start.max(first_base);
         self.epochs.truncate_from_end(log_end);
         self.epochs.truncate_from_start(self.from.log_start);
@@ -278,17 +268,14 @@ impl LogLoader {
         &self,
         active: &ActiveSegment,
         (log_start, log_end): (Offset, Offset),
-    ) -> std::io::Result<(
-        ProducerSnapshots,
-        crate::producers::table::ProducerStateTable,
-    )> {
+    ) -> io::Result<(ProducerSnapshots, ProducerStateTable)> {
         let length =
             |on_disk: &SegmentOnDisk| u32::try_from(on_disk.log.unwrap_or(0)).unwrap_or(u32::MAX);
-        let mut segments: Vec<_> = self
+        let ends = self
             .segments
             .iter()
-            .map(|(base, s)| (*base, Position(length(s))))
-            .collect();
+            .map(|(base, s)| (*base, Position(length(s))));
+        let mut segments: Vec<_> = ends.collect();
         *segments.last_mut().expect("the log has a segment") = (active.base_offset, active.end);
         let bases: Vec<Offset> = segments.iter().map(|(base, _)| *base).collect();
         let found = self.snapshots.iter().copied();
@@ -313,23 +300,15 @@ impl LogLoader {
             let base = self.from.log_start;
             let file = roll::create_segment(&self.directory, base)
                 .map_err(LogOpenError::at(&self.path(base, SegmentFileKind::Log)))?;
-            self.segments.insert(
-                base,
-                SegmentOnDisk {
-                    log: Some(0),
-                    ..SegmentOnDisk::default()
-                },
-            );
+            self.segments.entry(base).or_default().log = Some(0);
             self.created_files = true;
             let file = File::from_std(file);
-            return Ok((
-                ActiveSegment::new(base, file, self.from.now, &self.from.config),
-                base,
-            ));
+            let active = ActiveSegment::new(base, file, self.from.now, &self.from.config);
+            return Ok((active, base));
         };
         let path = self.path(base, SegmentFileKind::Log);
         if let Some(opened) = open_active(&self.directory, base, &self.from.config, self.from.now)?
-            && last_time_entry_matches(&opened.0, &self.path(base, SegmentFileKind::OffsetIndex))
+            && last_time_entry_matches(&opened.0, &self.path(base, OffsetIndex))
                 .map_err(LogOpenError::at(&path))?
         {
             return Ok(opened);
@@ -337,7 +316,7 @@ impl LogLoader {
         tracing::warn!(segment = %path.display(), "the last segment is damaged; recovering it");
         self.recover_from(base, RecoveryExtent::OneSegment, Offset::ZERO)?;
         open_active(&self.directory, base, &self.from.config, self.from.now)?.ok_or_else(|| {
-            LogOpenError::at(&path)(std::io::Error::other("still damaged after recovery"))
+            LogOpenError::at(&path)(io::Error::other("still damaged after recovery"))
         })
     }
 
@@ -346,7 +325,7 @@ impl LogLoader {
         let sealed = self.segments.iter().take(count).map(|(base, on_disk)| {
             let log = on_disk.log.unwrap_or(0);
             let log = u32::try_from(log).map_err(|_| {
-                let error = std::io::Error::other("a segment exceeds 4 GiB");
+                let error = io::Error::other("a segment exceeds 4 GiB");
                 LogOpenError::at(&self.path(*base, SegmentFileKind::Log))(error)
             })?;
             let lengths = SegmentFileSizes {
@@ -356,12 +335,8 @@ impl LogLoader {
                 txn_index: on_disk.txn_index as usize,
             };
             let interval = self.from.config.index_interval_bytes;
-            Ok(Arc::new(SealedSegment::new(
-                self.directory.clone(),
-                *base,
-                lengths,
-                interval,
-            )))
+            let segment = SealedSegment::new(self.directory.clone(), *base, lengths, interval);
+            Ok(Arc::new(segment))
         });
         sealed.collect()
     }
@@ -404,8 +379,8 @@ pub(crate) fn open_active(
         disk::read(&path).map_err(LogOpenError::at(&path))
     };
     let bytes_max = config.index_bytes_max;
-    let offsets = read_index(SegmentFileKind::OffsetIndex)?;
-    let times = read_index(SegmentFileKind::TimeIndex)?;
+    let offsets = read_index(OffsetIndex)?;
+    let times = read_index(TimeIndex)?;
     let indexes =
         ActiveIndex::from_file(&offsets, bytes_max).zip(ActiveIndex::from_file(&times, bytes_max));
     let Some((offset_index, time_index)) = indexes else {
@@ -423,7 +398,7 @@ pub(crate) fn open_active(
     else {
         return Ok(None);
     };
-    let txn_index = file_name::path(directory, base, SegmentFileKind::TxnIndex);
+    let txn_index = file_name::path(directory, base, TxnIndex);
     // Treating an unreadable index as empty would expose aborted records.
     let txn_index_bytes = match disk::metadata(&txn_index) {
         Ok(found) => found.len() as usize,

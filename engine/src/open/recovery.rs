@@ -12,7 +12,7 @@ use crate::disk::atomic_file;
 use crate::index::entry::{
     IndexEntry, OffsetIndexEntry, TimeIndexEntry, count_while, is_valid, relative,
 };
-use crate::index::indexing_rule::{IndexedBatch, IndexingRule};
+use crate::index::repair::IndexBuilder;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::open::error::LogOpenError;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
@@ -42,9 +42,7 @@ pub(crate) struct RecoveredSegment {
 #[derive(Clone)]
 struct RecoveryIndexBuilder {
     base_offset: Offset,
-    rule: IndexingRule,
-    offsets: Vec<u8>,
-    times: Vec<u8>,
+    built: IndexBuilder,
     next_offset: Offset,
     has_markers: bool,
 }
@@ -88,16 +86,12 @@ pub(crate) fn recover_segment(
             Err(why) => break Some((position, why)),
         };
         if !indexes.take(&batch) {
-            break Some((
-                position,
-                "the offsets do not follow the previous batch".to_owned(),
-            ));
+            let why = "the offsets do not follow the previous batch";
+            break Some((position, why.to_owned()));
         }
         add_epoch(epochs, &batch);
     };
-    let sound = damage
-        .as_ref()
-        .map_or(scan.position(), |(position, _)| *position);
+    let sound = damage.as_ref().map_or(scan.position(), |(at, _)| *at);
     let cut_bytes = length - u64::from(sound.0);
     let mut cut_zeroes = false;
     if let Some((position, why)) = damage {
@@ -168,10 +162,8 @@ fn resume_at_entry(
 ) -> Option<(RecoveryIndexBuilder, Position)> {
     let base = indexes.base_offset;
     let read = |kind| disk::read(&file_name::path(directory, base, kind)).ok();
-    let (mut offsets, mut times) = (
-        read(SegmentFileKind::OffsetIndex)?,
-        read(SegmentFileKind::TimeIndex)?,
-    );
+    let mut offsets = read(SegmentFileKind::OffsetIndex)?;
+    let mut times = read(SegmentFileKind::TimeIndex)?;
     if !is_valid::<OffsetIndexEntry>(&offsets) || !is_valid::<TimeIndexEntry>(&times) {
         return None;
     }
@@ -194,9 +186,16 @@ fn resume_at_entry(
         count_while::<TimeIndexEntry>(&times, |t| t.relative_offset <= entry.relative_offset);
     times.truncate(kept * TimeIndexEntry::BYTES);
     let newest = times.chunks_exact(TimeIndexEntry::BYTES).next_back();
-    indexes.rule = indexes.rule.resume(newest.map(TimeIndexEntry::decode));
+    let rule = indexes
+        .built
+        .rule
+        .resume(newest.map(TimeIndexEntry::decode));
     indexes.next_offset = first_offset(&batch);
-    (indexes.offsets, indexes.times) = (offsets, times);
+    indexes.built = IndexBuilder {
+        rule,
+        offsets,
+        times,
+    };
     Some((indexes, entry.position))
 }
 
@@ -230,9 +229,7 @@ impl RecoveryIndexBuilder {
     fn new(base_offset: Offset, index_interval_bytes: u32) -> Self {
         Self {
             base_offset,
-            rule: IndexingRule::new(base_offset, index_interval_bytes),
-            offsets: Vec::new(),
-            times: Vec::new(),
+            built: IndexBuilder::new(base_offset, index_interval_bytes),
             next_offset: base_offset,
             has_markers: false,
         }
@@ -248,26 +245,14 @@ impl RecoveryIndexBuilder {
         self.next_offset = last_offset.next();
         let marker = |h: BatchHeader| h.attributes.is_control() && h.has_producer();
         self.has_markers |= batch.header.is_some_and(marker);
-        let entries = self.rule.add_batch(&IndexedBatch {
-            position: batch.position,
-            bytes: batch.bytes,
-            last_offset,
-            max_timestamp: batch.max_timestamp,
-        });
-        entries.offset.inspect(|e| e.encode(&mut self.offsets));
-        entries.time.inspect(|e| e.encode(&mut self.times));
+        self.built.add(batch);
         true
     }
 
     /// Writes changed indexes to new files, since readers may have mapped the old ones.
     fn store(&mut self, directory: &Path) -> Result<(), LogOpenError> {
-        self.rule
-            .time_entry()
-            .inspect(|e| e.encode(&mut self.times));
-        for (kind, entries) in [
-            (SegmentFileKind::OffsetIndex, &self.offsets),
-            (SegmentFileKind::TimeIndex, &self.times),
-        ] {
+        self.built.finish();
+        for (kind, entries) in self.built.files() {
             let path = file_name::path(directory, self.base_offset, kind);
             let existing = disk::read(&path);
             if existing.as_ref().is_ok_and(|existing| existing == entries) {
@@ -299,10 +284,7 @@ fn add_epoch(epochs: &mut LeaderEpochCache, batch: &BatchLocation) {
     let Some(header) = batch.header else {
         return epochs.remove_through(batch.last_offset);
     };
-    if epochs
-        .latest()
-        .is_none_or(|latest| header.leader_epoch > latest)
-    {
+    if Some(header.leader_epoch) > epochs.latest() {
         epochs.assign(header.leader_epoch, header.base_offset);
     }
 }

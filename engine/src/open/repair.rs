@@ -15,7 +15,7 @@ use crate::index::entry::{IndexEntry, OffsetIndexEntry, TimeIndexEntry};
 use crate::index::transactions;
 use crate::open::error::LogOpenError;
 use crate::open::load::{LogLoader, SegmentOnDisk};
-use crate::open::recovery;
+use crate::open::recovery::recover_segment;
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::removal;
 use protocol::ids::Offset;
@@ -74,15 +74,10 @@ impl LogLoader {
     /// Recovers the segments from the one before the recovery point on.
     pub(crate) fn recover(&mut self) -> Result<(), LogOpenError> {
         let point = self.from.recovery_point;
-        let Some(&first) = self
-            .segments
-            // A segment that ends at the recovery point may have been flushed while it was active,
-            // without its indexes.
-            .range(..point)
-            .next_back()
-            .or_else(|| self.segments.first_key_value())
-            .map(|(base, _)| base)
-        else {
+        // A segment that ends at the recovery point may have been flushed while it was active,
+        // without its indexes.
+        let before = self.segments.range(..point).next_back();
+        let Some((&first, _)) = before.or_else(|| self.segments.first_key_value()) else {
             return Ok(());
         };
         self.recovered_from = Some(self.recovered_from.map_or(first, |from| from.min(first)));
@@ -97,23 +92,15 @@ impl LogLoader {
         extent: RecoveryExtent,
         durable_to: Offset,
     ) -> Result<(), LogOpenError> {
-        let bases: Vec<Offset> = self
-            .segments
-            .range(first..)
-            .map(|(base, _)| *base)
-            .collect();
+        let segments = self.segments.range(first..);
+        let bases: Vec<Offset> = segments.map(|(base, _)| *base).collect();
         for (at, base) in bases.iter().enumerate() {
             if at > 0 && extent == RecoveryExtent::OneSegment {
                 break;
             }
             let interval = self.from.config.index_interval_bytes;
-            let found = recovery::recover_segment(
-                &self.directory,
-                *base,
-                durable_to,
-                interval,
-                &mut self.epochs,
-            )?;
+            let (directory, epochs) = (&self.directory, &mut self.epochs);
+            let found = recover_segment(directory, *base, durable_to, interval, epochs)?;
             self.recovered_from = Some(self.recovered_from.map_or(*base, |from| from.min(*base)));
             let had_aborted = self.segments.get(base).is_some_and(|s| s.txn_index > 0);
             self.recovered_markers |= found.has_markers || had_aborted;

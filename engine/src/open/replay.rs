@@ -48,11 +48,8 @@ fn replay_stretch(
     let mut scan = SegmentScan::new(file, first.position, end);
     loop {
         match scan.next() {
-            Ok(Some((_, batch))) => {
-                if each(&batch).is_break() {
-                    return Ok(ControlFlow::Break(()));
-                }
-            }
+            Ok(Some((_, batch))) if each(&batch).is_break() => return Ok(ControlFlow::Break(())),
+            Ok(Some(_)) => {}
             Ok(None) => return Ok(ControlFlow::Continue(())),
             Err(SegmentScanError::Io(error)) => return Err(error),
             Err(SegmentScanError::Damaged(position, why)) => {

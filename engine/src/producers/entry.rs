@@ -5,7 +5,7 @@
 //! requests; an unknown producer may start at any sequence number.
 
 use crate::append::AppendError;
-use protocol::batch::sequence_after;
+use protocol::batch::{BatchHeader, sequence_after};
 use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
 
 /// Number of batches stored for each producer.
@@ -54,6 +54,26 @@ pub(crate) struct ProducerDataBatch {
     pub(crate) last_offset: Offset,
     pub(crate) max_timestamp: TimestampMs,
     pub(crate) transactional: bool,
+}
+
+impl ProducerDataBatch {
+    /// The batch with this header, at the offset and with the timestamp that the log stores.
+    pub(crate) fn of(
+        header: &BatchHeader,
+        first_offset: Offset,
+        max_timestamp: TimestampMs,
+    ) -> Self {
+        Self {
+            producer: header.producer_id,
+            epoch: header.producer_epoch,
+            first_sequence: header.base_sequence,
+            last_sequence: header.last_sequence(),
+            first_offset,
+            last_offset: first_offset + i64::from(header.last_offset_delta),
+            max_timestamp,
+            transactional: header.attributes.is_transactional(),
+        }
+    }
 }
 
 /// The end of a transaction.

@@ -14,6 +14,7 @@ use crate::producers::table::{ProducerStateTable, is_expired};
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind;
+use crate::segment::file_name::SegmentFileKind::Snapshot;
 use protocol::batch::control::TransactionResult;
 use protocol::batch::{BatchHeader, BatchView};
 use protocol::ids::{Offset, Position, TimestampMs};
@@ -48,17 +49,10 @@ impl ProducerSnapshots {
             covered: Offset::ZERO,
         };
         let newest_base = bases.last().copied().unwrap_or(Offset::ZERO);
-        let strays: Vec<Offset> = snapshots
-            .offsets
-            .iter()
-            .copied()
-            .filter(|o| bases.binary_search(o).is_err())
-            .collect();
-        for stray in &strays {
-            if *stray < newest_base || Some(stray) != strays.last() {
-                snapshots.remove(directory, *stray)?;
-            }
-        }
+        let is_stray = |at: &Offset| bases.binary_search(at).is_err();
+        let newest_stray = snapshots.offsets.iter().copied().rfind(is_stray);
+        let is_kept = |at: Offset| at >= newest_base && Some(at) == newest_stray;
+        snapshots.remove_where(directory, |at| is_stray(&at) && !is_kept(at))?;
         Ok(snapshots)
     }
 
@@ -68,15 +62,11 @@ impl ProducerSnapshots {
         directory: &Path,
         unwanted: impl Fn(Offset) -> bool,
     ) -> io::Result<()> {
-        let deleted: Vec<Offset> = self
-            .offsets
-            .iter()
-            .copied()
-            .filter(|o| unwanted(*o))
-            .collect();
-        deleted
-            .into_iter()
-            .try_for_each(|offset| self.remove(directory, offset))
+        let offsets = self.offsets.iter().copied();
+        for offset in offsets.filter(|at| unwanted(*at)).collect::<Vec<_>>() {
+            self.remove(directory, offset)?;
+        }
+        Ok(())
     }
 
     /// Writes a snapshot, unless it would equal the last one.
@@ -90,7 +80,7 @@ impl ProducerSnapshots {
             return Ok(());
         }
         let content = snapshot::encode(producers.iter());
-        let path = file_name::path(directory, at, SegmentFileKind::Snapshot);
+        let path = file_name::path(directory, at, Snapshot);
         atomic_file::replace_derived(&path, &content)?;
         self.offsets.insert(at);
         self.covered = at;
@@ -99,11 +89,7 @@ impl ProducerSnapshots {
 
     fn remove(&mut self, directory: &Path, offset: Offset) -> io::Result<()> {
         self.offsets.remove(&offset);
-        atomic_file::remove(&file_name::path(
-            directory,
-            offset,
-            SegmentFileKind::Snapshot,
-        ))
+        atomic_file::remove(&file_name::path(directory, offset, Snapshot))
     }
 }
 
@@ -142,7 +128,7 @@ impl ProducerStateReplay<'_> {
         producers: &mut ProducerStateTable,
     ) -> io::Result<Offset> {
         while let Some(&newest) = snapshots.offsets.last() {
-            let path = file_name::path(self.directory, newest, SegmentFileKind::Snapshot);
+            let path = file_name::path(self.directory, newest, Snapshot);
             match snapshot::decode(&disk::read(&path)?) {
                 Ok(entries) => {
                     for (producer, entry) in entries {
@@ -190,10 +176,7 @@ impl ProducerStateReplay<'_> {
             let file =
                 disk::open_to_read(&file_name::path(self.directory, base, SegmentFileKind::Log))?;
             let aborted = replay_segment(&file, end, from, producers)?;
-            if self
-                .rebuild_from
-                .is_some_and(|rebuild_from| base >= rebuild_from)
-            {
+            if self.rebuild_from.is_some_and(|first| base >= first) {
                 self.replace_txn_index(base, &aborted)?;
             }
         }
@@ -252,16 +235,7 @@ fn replay_segment(
 }
 
 fn replay_data(header: &BatchHeader, producers: &mut ProducerStateTable) {
-    let data = ProducerDataBatch {
-        producer: header.producer_id,
-        epoch: header.producer_epoch,
-        first_sequence: header.base_sequence,
-        last_sequence: header.last_sequence(),
-        first_offset: header.base_offset,
-        last_offset: header.last_offset(),
-        max_timestamp: header.max_timestamp,
-        transactional: header.attributes.is_transactional(),
-    };
+    let data = ProducerDataBatch::of(header, header.base_offset, header.max_timestamp);
     producers.mark();
     producers
         .stage_data(&data, ProducerValidation::Replica)

@@ -26,7 +26,6 @@ pub(crate) enum ProducerSnapshotError {
     Length,
 }
 
-/// Encodes a file's content.
 pub(crate) fn encode<'a>(
     producers: impl ExactSizeIterator<Item = (ProducerId, &'a ProducerStateEntry)>,
 ) -> Vec<u8> {
@@ -53,7 +52,6 @@ pub(crate) fn encode<'a>(
     out
 }
 
-/// Decodes a file's content.
 pub(crate) fn decode(
     content: &[u8],
 ) -> Result<Vec<(ProducerId, ProducerStateEntry)>, ProducerSnapshotError> {
@@ -72,10 +70,8 @@ pub(crate) fn decode(
     if i64::from(count) * ENTRY_BYTES as i64 != entries.len() as i64 {
         return Err(ProducerSnapshotError::Length);
     }
-    Ok(entries
-        .chunks_exact(ENTRY_BYTES)
-        .map(decode_entry)
-        .collect())
+    let entries = entries.chunks_exact(ENTRY_BYTES);
+    Ok(entries.map(decode_entry).collect())
 }
 
 fn decode_entry(bytes: &[u8]) -> (ProducerId, ProducerStateEntry) {

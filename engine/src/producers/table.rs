@@ -83,7 +83,6 @@ impl ProducerStateTable {
         }
     }
 
-    /// Stages a batch of data.
     pub(crate) fn stage_data(
         &mut self,
         batch: &ProducerDataBatch,
@@ -154,10 +153,7 @@ impl ProducerStateTable {
     /// The last stable offset after a transaction ended, for the index of aborted transactions: the
     /// first offset of the oldest transaction that another producer has open.
     pub(crate) fn last_stable_after(&self, ended: &CompletedTransaction) -> Offset {
-        let open = self
-            .ongoing
-            .iter()
-            .map(|(first, producer)| (*first, *producer));
+        let open = self.ongoing.iter().map(|(first, id)| (*first, *id));
         open.chain(self.staged.started.iter().copied())
             .filter(|(first, producer)| {
                 let completed = |c: &CompletedTransaction| {
@@ -228,18 +224,10 @@ impl ProducerStateTable {
     /// The first offset of a transaction that is open, or whose marker is at or above the high
     /// watermark.
     pub(crate) fn first_unstable(&self, high_watermark: Offset) -> Option<Offset> {
-        let ended = self
-            .unreplicated
-            .iter()
-            .find(|(_, last)| **last >= high_watermark);
-        let open = self.ongoing.first_key_value();
-        match (
-            open.map(|(first, _)| *first),
-            ended.map(|(first, _)| *first),
-        ) {
-            (Some(a), Some(b)) => Some(a.min(b)),
-            (a, b) => a.or(b),
-        }
+        let mut completed = self.unreplicated.iter();
+        let ended = completed.find(|(_, last)| **last >= high_watermark);
+        let open = self.ongoing.keys().next().into_iter();
+        open.chain(ended.map(|(first, _)| first)).min().copied()
     }
 
     /// Removes producers without recent writes or an open transaction.
@@ -262,9 +250,7 @@ impl ProducerStateTable {
     }
 
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (ProducerId, &ProducerStateEntry)> {
-        self.producers
-            .iter()
-            .map(|(producer, entry)| (*producer, entry))
+        self.producers.iter().map(|(id, entry)| (*id, entry))
     }
 
     fn entry(&self, producer: ProducerId) -> ProducerStateEntry {

@@ -58,16 +58,15 @@ impl BatchLocation {
             })?;
             Ok(i64::from_be_bytes(bytes.try_into().expect("eight bytes")))
         };
-        let timestamp = if magic == 1 {
-            i64_at(TIMESTAMP_AT)?
-        } else {
-            TimestampMs::NONE.0
+        let max_timestamp = match magic {
+            1 => TimestampMs(i64_at(TIMESTAMP_AT)?),
+            _ => TimestampMs::NONE,
         };
         Ok(Self {
             position,
             bytes: length as u32 + LOG_OVERHEAD as u32,
             last_offset: Offset(i64_at(0)?),
-            max_timestamp: TimestampMs(timestamp),
+            max_timestamp,
             leader_epoch: LeaderEpoch::NONE,
             header: None,
         })
@@ -145,10 +144,8 @@ impl BatchHeaderWalk {
                 return Err(damaged(self.next, &"the offset is out of range"));
             }
             if batch.bytes > self.end - self.next {
-                return Err(damaged(
-                    self.next,
-                    &"the batch extends beyond the end of the segment",
-                ));
+                let what = "the batch extends beyond the end of the segment";
+                return Err(damaged(self.next, &what));
             }
             if wanted(&batch) {
                 return Ok(HeaderWalkStep::Batch(batch));

@@ -33,11 +33,7 @@ impl ReadCursors {
     /// The cursor at `offset`.
     pub(crate) fn find(&self, offset: Offset) -> Option<ReadCursor> {
         let cursors = self.cursors.lock().expect("lock poisoned");
-        cursors
-            .iter()
-            .rev()
-            .find(|end| end.offset == offset)
-            .copied()
+        cursors.iter().rfind(|end| end.offset == offset).copied()
     }
 
     /// Stores the end of a read at `position`, where a batch begins, if its header can be read

@@ -17,6 +17,7 @@ use crate::segment::{file_name, sealed};
 use protocol::batch::BatchView;
 use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
 use protocol::legacy_record_set::{self, LegacyRecordError};
+use ring::DiskCallKind;
 use ring::file::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -140,10 +141,7 @@ impl OffsetLookup {
             Self::Ready(found) => Ok(found),
             Self::Search(search) => {
                 let on = search.active.file.disk();
-                disk::offload(on, ring::DiskCallKind::Lookup, move || {
-                    search.run_blocking()
-                })
-                .await
+                disk::offload(on, DiskCallKind::Lookup, move || search.run_blocking()).await
             }
         }
     }
@@ -214,17 +212,10 @@ impl TimestampSearch {
         segment: &Arc<SealedSegment>,
         target: TimestampMs,
     ) -> io::Result<Option<TimestampAndOffset>> {
-        let from = segment
-            .floor_time_blocking(target)?
-            .unwrap_or(segment.base_offset);
-        let start = segment.floor_position_blocking(from.max(self.log_start))?;
-        let file = segment.file_blocking()?;
-        scan_since(
-            &file,
-            BatchHeaderWalk::new(start, segment.end),
-            self.log_start,
-            target,
-        )
+        let indexed = segment.floor_time_blocking(target)?;
+        let from = indexed.unwrap_or(segment.base_offset).max(self.log_start);
+        let walk = BatchHeaderWalk::new(segment.floor_position_blocking(from)?, segment.end);
+        scan_since(&segment.file_blocking()?, walk, self.log_start, target)
     }
 
     fn of_max_timestamp(&self) -> io::Result<Option<TimestampAndOffset>> {
@@ -261,7 +252,7 @@ impl ActiveSegmentLookupView {
         if self.batches().confirms_time(&entry, start)? {
             return Ok(offset);
         }
-        self.mark_damaged(&self.times.path);
+        repair::mark_damaged(&self.index_damaged, &self.times.path);
         Ok(self.base_offset)
     }
 
@@ -271,7 +262,7 @@ impl ActiveSegmentLookupView {
         if self.batches().confirms(&floor)? {
             return Ok(floor.position);
         }
-        self.mark_damaged(&self.offsets.path);
+        repair::mark_damaged(&self.index_damaged, &self.offsets.path);
         Ok(Position::ZERO)
     }
 
@@ -281,11 +272,6 @@ impl ActiveSegmentLookupView {
             base_offset: self.base_offset,
             end: self.end,
         }
-    }
-
-    /// Marks an index as damaged; the search starts at the beginning of the segment.
-    fn mark_damaged(&self, index: &Path) {
-        repair::mark_damaged(&self.index_damaged, index);
     }
 }
 

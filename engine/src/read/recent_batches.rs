@@ -33,14 +33,11 @@ impl RecentBatch {
 impl RecentBatchCache {
     /// Adds a batch written at the end.
     pub(crate) fn push(&mut self, batch: RecentBatch) {
-        let consecutive = self.batches.back().is_none_or(|last| {
+        let last = self.batches.back();
+        let consecutive = last.is_none_or(|last| {
             last.end() == batch.position && last.last_offset < batch.base_offset
         });
-        assert!(
-            consecutive,
-            "{batch:?} does not follow {:?}",
-            self.batches.back()
-        );
+        assert!(consecutive, "{batch:?} does not follow {last:?}");
         if self.batches.len() == BATCHES_MAX {
             self.batches.pop_front();
         }

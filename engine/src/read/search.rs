@@ -14,7 +14,7 @@ use std::io;
 
 /// The result of a search that started at an index entry.
 pub(super) enum BatchSearchResult {
-    /// The batch , if it exists.
+    /// The batch, if it exists.
     Batch(Option<BatchLocation>),
     /// The index entry does not match its batch.
     IndexMismatch,

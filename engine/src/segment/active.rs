@@ -65,14 +65,24 @@ pub(crate) enum SegmentSearchStart {
     InFile,
 }
 
+impl StoredBatch {
+    pub(crate) fn indexed(&self) -> IndexedBatch {
+        IndexedBatch {
+            position: self.position,
+            bytes: self.bytes,
+            last_offset: self.last_offset,
+            max_timestamp: self.max_timestamp,
+        }
+    }
+}
+
 impl SegmentAge {
     /// The age of a new segment.
     pub(crate) fn new(created: TimestampMs, config: &LogConfig) -> Self {
-        let jitter_ms = jitter_ms(config);
         Self {
             first_timestamp: None,
             created,
-            jitter_ms,
+            jitter_ms: jitter_ms(config),
         }
     }
 
@@ -120,12 +130,7 @@ impl ActiveSegment {
             self.age.first_timestamp = Some(batch.max_timestamp);
         }
         self.end += batch.bytes;
-        let entries = self.rule.add_batch(&IndexedBatch {
-            position: batch.position,
-            bytes: batch.bytes,
-            last_offset: batch.last_offset,
-            max_timestamp: batch.max_timestamp,
-        });
+        let entries = self.rule.add_batch(&batch.indexed());
         if let Some(entry) = entries.offset {
             self.offset_index.push(entry);
         }
@@ -165,10 +170,8 @@ impl ActiveSegment {
 
 /// A random part of `segment.jitter.ms`.
 fn jitter_ms(config: &LogConfig) -> i64 {
-    let span = config.segment_jitter_ms_max.min(config.segment_age_ms_max);
-    if span <= 0 {
-        0
-    } else {
-        (crate::random::u64() % span as u64) as i64
+    match config.segment_jitter_ms_max.min(config.segment_age_ms_max) {
+        ..=0 => 0,
+        span => (crate::random::u64() % span as u64) as i64,
     }
 }

@@ -35,6 +35,14 @@ pub(crate) enum SegmentFileStage {
 }
 
 impl SegmentFileKind {
+    /// The files that are created, renamed and removed together.
+    pub(crate) const OF_SEGMENT: [Self; 4] = [
+        Self::Log,
+        Self::OffsetIndex,
+        Self::TimeIndex,
+        Self::TxnIndex,
+    ];
+
     pub(crate) const ALL: [Self; 5] = [
         Self::Log,
         Self::OffsetIndex,
@@ -102,17 +110,12 @@ impl SegmentFileName {
 
     /// The file's path in a partition's directory.
     pub(crate) fn within(self, directory: &Path) -> PathBuf {
-        let Self {
-            base_offset,
-            kind,
-            stage,
-        } = self;
-        let number = match stage {
+        let number = match self.stage {
             SegmentFileStage::Deleted(number @ 1..) => format!(".{number}"),
             _ => String::new(),
         };
-        let (kind, stage) = (kind.suffix(), stage.suffix());
-        directory.join(format!("{:020}{kind}{number}{stage}", base_offset.0))
+        let (kind, stage) = (self.kind.suffix(), self.stage.suffix());
+        directory.join(format!("{:020}{kind}{number}{stage}", self.base_offset.0))
     }
 }
 
@@ -129,12 +132,21 @@ fn numbered(name: &str) -> (&str, SegmentFileStage) {
 
 /// The path of a segment's file in use.
 pub(crate) fn path(directory: &Path, base_offset: Offset, kind: SegmentFileKind) -> PathBuf {
-    SegmentFileName {
+    path_at_stage(directory, base_offset, kind, SegmentFileStage::Current)
+}
+
+pub(crate) fn path_at_stage(
+    directory: &Path,
+    base_offset: Offset,
+    kind: SegmentFileKind,
+    stage: SegmentFileStage,
+) -> PathBuf {
+    let name = SegmentFileName {
         base_offset,
         kind,
-        stage: SegmentFileStage::Current,
-    }
-    .within(directory)
+        stage,
+    };
+    name.within(directory)
 }
 
 #[cfg(test)]

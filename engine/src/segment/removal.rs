@@ -8,7 +8,8 @@
 use crate::directory::partition_files;
 use crate::disk;
 use crate::disk::atomic_file;
-use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
+use crate::segment::file_name::SegmentFileStage::{Current, Deleted};
+use crate::segment::file_name::{SegmentFileKind, SegmentFileName, path_at_stage};
 use crate::segment::sealed::SealedSegment;
 use protocol::ids::Offset;
 use ring::{Disk, DiskCallKind};
@@ -26,12 +27,7 @@ pub struct DelayedFileRemoval {
 }
 
 /// The files of a segment.
-const SEGMENT_FILES: [SegmentFileKind; 4] = [
-    SegmentFileKind::Log,
-    SegmentFileKind::OffsetIndex,
-    SegmentFileKind::TimeIndex,
-    SegmentFileKind::TxnIndex,
-];
+const SEGMENT_FILES: [SegmentFileKind; 4] = SegmentFileKind::OF_SEGMENT;
 
 #[derive(Debug)]
 enum RemovalTarget {
@@ -62,10 +58,8 @@ impl DelayedFileRemoval {
     /// what is left.
     pub async fn run(self) {
         ring::timer::sleep(self.delay).await;
-        disk::offload(self.disk, DiskCallKind::LowPriority, move || {
-            self.run_blocking()
-        })
-        .await;
+        let on = self.disk;
+        disk::offload(on, DiskCallKind::LowPriority, move || self.run_blocking()).await;
     }
 
     /// Like [`DelayedFileRemoval::run`], on the given threads.
@@ -159,12 +153,12 @@ fn free_number(
     kinds: &[SegmentFileKind],
 ) -> io::Result<u32> {
     let waits = |number, kind| {
-        let deleted = SegmentFileName {
+        disk::exists(&path_at_stage(
+            directory,
             base_offset,
             kind,
-            stage: SegmentFileStage::Deleted(number),
-        };
-        disk::exists(&deleted.within(directory))
+            Deleted(number),
+        ))
     };
     let mut number = 0;
     'taken: loop {
@@ -186,13 +180,9 @@ fn rename_all(
 ) -> io::Result<Vec<PathBuf>> {
     let mut renamed = Vec::new();
     for kind in kinds {
-        let name = |stage| SegmentFileName {
-            base_offset,
-            kind: *kind,
-            stage,
-        };
-        let deleted = name(SegmentFileStage::Deleted(number)).within(directory);
-        match disk::rename(&name(SegmentFileStage::Current).within(directory), &deleted) {
+        let path = |stage| path_at_stage(directory, base_offset, *kind, stage);
+        let deleted = path(Deleted(number));
+        match disk::rename(&path(Current), &deleted) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Err(_) => {}
             Ok(()) => renamed.push(deleted),

@@ -73,23 +73,14 @@ impl<F: AsFd> SegmentScan<F> {
         }
         let damaged = |error| SegmentScanError::Damaged(at, error);
         let left = (self.end - at) as usize;
-        self.have(at, left.min(BATCH_OVERHEAD))
-            .map_err(SegmentScanError::Io)?;
+        self.have(at, left.min(BATCH_OVERHEAD))?;
         let header = BatchHeader::parse(self.at(at)).map_err(damaged)?;
-        if header.size() > left {
-            return Err(damaged(BatchError::Truncated {
-                needed: header.size(),
-                available: left,
-            }));
-        }
-        self.have(at, header.size()).map_err(SegmentScanError::Io)?;
+        self.have(at, header.size())?;
         let batch = BatchView::first_of(self.at(at)).map_err(damaged)?;
         batch.validate_relaxed().map_err(damaged)?;
         self.next = at + batch.bytes.len() as u32;
-        Ok(Some((
-            at,
-            BatchView::first_of(self.at(at)).map_err(damaged)?,
-        )))
+        let batch = BatchView::first_of(self.at(at)).map_err(damaged)?;
+        Ok(Some((at, batch)))
     }
 
     /// The next batch or message of format 0 or 1; `None` at the end.
@@ -99,28 +90,19 @@ impl<F: AsFd> SegmentScan<F> {
         let at = self.next;
         if at < self.end {
             let left = (self.end - at) as usize;
-            self.have(at, left.min(BATCH_OVERHEAD))
-                .map_err(SegmentScanError::Io)?;
+            self.have(at, left.min(BATCH_OVERHEAD))?;
             if let Some(0 | 1) = legacy_record_set::magic_of(self.at(at)) {
-                return self
-                    .next_legacy(at, left)
-                    .map(|old| Some(ScannedLogEntry::Legacy(old)));
+                return Ok(Some(ScannedLogEntry::Legacy(self.next_legacy(at)?)));
             }
         }
         Ok(self.next()?.map(|(_, batch)| ScannedLogEntry::Batch(batch)))
     }
 
-    fn next_legacy(&mut self, at: Position, left: usize) -> Result<&[u8], SegmentScanError> {
+    fn next_legacy(&mut self, at: Position) -> Result<&[u8], SegmentScanError> {
         let damaged = |error| SegmentScanError::Damaged(at, error);
         let found = BatchLocation::parse(self.at(at), at).map_err(damaged)?;
         let bytes = found.bytes as usize;
-        if bytes > left {
-            return Err(damaged(BatchError::Truncated {
-                needed: bytes,
-                available: left,
-            }));
-        }
-        self.have(at, bytes).map_err(SegmentScanError::Io)?;
+        self.have(at, bytes)?;
         self.next = at + found.bytes;
         Ok(&self.at(at)[..bytes])
     }
@@ -134,8 +116,13 @@ impl<F: AsFd> SegmentScan<F> {
         &self.block[(at - self.block_at) as usize..]
     }
 
-    /// Ensures that the block contains `bytes` bytes from `at` on.
-    fn have(&mut self, at: Position, bytes: usize) -> io::Result<()> {
+    /// Ensures that the block contains `bytes` bytes from `at` on. It is damage if fewer are left.
+    fn have(&mut self, at: Position, bytes: usize) -> Result<(), SegmentScanError> {
+        let (needed, available) = (bytes, (self.end - at) as usize);
+        if needed > available {
+            let truncated = BatchError::Truncated { needed, available };
+            return Err(SegmentScanError::Damaged(at, truncated));
+        }
         let ahead = (at - self.block_at) as usize;
         if ahead + bytes <= self.block.len() {
             return Ok(());
@@ -143,12 +130,10 @@ impl<F: AsFd> SegmentScan<F> {
         self.block.drain(..ahead.min(self.block.len()));
         self.block_at = at;
         let had = self.block.len();
-        let wanted = bytes.max(self.block_bytes).min((self.end - at) as usize);
-        self.block.resize(wanted.max(bytes), 0);
-        disk::read_exact_at(
-            &self.file,
-            &mut self.block[had..],
-            u64::from(at.0) + had as u64,
-        )
+        self.block
+            .resize(self.block_bytes.clamp(needed, available), 0);
+        let position = u64::from(at.0) + had as u64;
+        disk::read_exact_at(&self.file, &mut self.block[had..], position)
+            .map_err(SegmentScanError::Io)
     }
 }

@@ -10,7 +10,8 @@ use crate::index::entry::{
     IndexEntry, IndexFloor, OffsetIndexEntry, TimeIndexEntry, floor, relative_to_search,
 };
 use crate::index::mapped::{MappedIndex, MappedIndexEntries};
-use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
+use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
+use crate::segment::file_name::{SegmentFileKind, SegmentFileStage};
 use crate::segment::file_state::SegmentFileState;
 use crate::segment::open_files::{OpenSegmentCache, UnflushedSegmentPermit};
 use crate::segment::{file_name, open_files};
@@ -21,6 +22,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::UNIX_EPOCH;
 
 /// A segment that is no longer written.
 #[derive(Debug)]
@@ -34,7 +36,7 @@ pub(crate) struct SealedSegment {
     directory: Arc<Path>,
     /// The new path of its directory once the log has moved to another log directory.
     renamed_directory: Mutex<Option<Arc<Path>>>,
-    index_interval_bytes: u32,
+    pub(crate) index_interval_bytes: u32,
     file: Mutex<Option<File>>,
     /// Its file or indexes were used since the last check by `open_files`.
     used: AtomicBool,
@@ -148,12 +150,8 @@ impl SealedSegment {
         if let Some(directory) = &*self.renamed_directory.lock().expect("lock poisoned") {
             return file_name::path(directory, self.base_offset, kind);
         }
-        let deleted = SegmentFileName {
-            base_offset: self.base_offset,
-            kind,
-            stage: SegmentFileStage::Deleted(number),
-        };
-        deleted.within(&self.directory)
+        let stage = SegmentFileStage::Deleted(number);
+        file_name::path_at_stage(&self.directory, self.base_offset, kind, stage)
     }
 
     /// Opens one of its files with `open`, also after its deletion.
@@ -276,10 +274,8 @@ impl SealedSegment {
         let (offsets, times) = self.indexes_blocking()?;
         inspect(&offsets, &times).or_else(|_| {
             let (offsets, times) = self.indexes_blocking()?;
-            inspect(&offsets, &times).map_err(DiskError::at(
-                "read the indexes of",
-                &self.path(SegmentFileKind::Log),
-            ))
+            let path = self.path(SegmentFileKind::Log);
+            inspect(&offsets, &times).map_err(DiskError::at("read the indexes of", &path))
         })
     }
 
@@ -295,8 +291,7 @@ impl SealedSegment {
         if let Some(known) = checked.or(self.largest_timestamp.get()) {
             return Ok(*known);
         }
-        let file =
-            self.open_blocking(SegmentFileKind::TimeIndex, |path| disk::open_to_read(path))?;
+        let file = self.open_blocking(TimeIndex, |path| disk::open_to_read(path))?;
         let length = disk::length(&file)?;
         let mut timestamp = TimestampMs::NONE;
         if let Some(last) = length.checked_sub(TimeIndexEntry::BYTES as u64) {
@@ -333,13 +328,9 @@ impl SealedSegment {
         }
         // Registers the segment as open, which also limits the maps.
         self.file_blocking()?;
-        let offsets = missing_is_damaged(self.map_index_blocking::<OffsetIndexEntry>(
-            &self.offset_index,
-            SegmentFileKind::OffsetIndex,
-        ))?;
-        let times = missing_is_damaged(
-            self.map_index_blocking::<TimeIndexEntry>(&self.time_index, SegmentFileKind::TimeIndex),
-        )?;
+        let offsets =
+            self.map_index_blocking::<OffsetIndexEntry>(&self.offset_index, OffsetIndex)?;
+        let times = self.map_index_blocking::<TimeIndexEntry>(&self.time_index, TimeIndex)?;
         if let Some(both) = offsets.zip(times) {
             return Ok(both);
         }
@@ -358,10 +349,6 @@ impl SealedSegment {
         (self.offset_index.set_rebuilt(offsets), times)
     }
 
-    pub(crate) fn index_interval(&self) -> u32 {
-        self.index_interval_bytes
-    }
-
     /// Whether its batches are damaged as well, so that its indexes cannot be rebuilt.
     pub(crate) fn is_beyond_repair(&self) -> bool {
         self.beyond_repair.load(Ordering::Relaxed)
@@ -371,6 +358,7 @@ impl SealedSegment {
         self.beyond_repair.store(true, Ordering::Relaxed);
     }
 
+    /// `None` if the index is damaged or missing.
     fn map_index_blocking<E: IndexEntry>(
         &self,
         index: &MappedIndex,
@@ -379,26 +367,18 @@ impl SealedSegment {
         if let Some(entries) = index.entries() {
             return Ok(Some(entries));
         }
-        index.map_file::<E>(&self.open_with_free_descriptor(kind, open_files::of_process())?)
-    }
-}
-
-fn missing_is_damaged(
-    mapped: io::Result<Option<MappedIndexEntries>>,
-) -> io::Result<Option<MappedIndexEntries>> {
-    match mapped {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        other => other,
+        let file = self.open_with_free_descriptor(kind, open_files::of_process());
+        match file.and_then(|file| index.map_file::<E>(&file)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            mapped => mapped,
+        }
     }
 }
 
 /// The modification time of a file.
 pub(crate) fn modified(path: &Path) -> io::Result<TimestampMs> {
     let modified = disk::metadata(path)?.modified()?;
-    let since = modified
-        .duration_since(std::time::UNIX_EPOCH)
-        .unwrap_or_default();
-    Ok(TimestampMs(
-        i64::try_from(since.as_millis()).unwrap_or(i64::MAX),
-    ))
+    let since = modified.duration_since(UNIX_EPOCH).unwrap_or_default();
+    let ms = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);
+    Ok(TimestampMs(ms))
 }

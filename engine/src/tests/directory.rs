@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
+use crate::directory::{CLEAN_SHUTDOWN, shutdown_marker};
 use crate::directory::{LogDirectory, LogDirectoryError, LogLoadOptions};
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
@@ -67,10 +68,8 @@ fn logs_survive_clean_and_unclean_shutdowns() {
     for clean in [false, true, false] {
         let directory = LogDirectory::open(root.path()).unwrap();
         assert_eq!(directory.was_clean(), clean);
-        assert_eq!(
-            directory.last_broker_epoch(),
-            clean.then_some(BrokerEpoch(42))
-        );
+        let (_, epoch) = shutdown_marker::read(&directory.path().join(CLEAN_SHUTDOWN)).unwrap();
+        assert_eq!(epoch, clean.then_some(BrokerEpoch(42)));
         let loaded = directory.load_logs(&options()).unwrap();
         assert!(loaded.failed.is_empty());
         assert_eq!(loaded.logs.len(), 7);

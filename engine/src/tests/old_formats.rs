@@ -102,7 +102,7 @@ fn a_follower_stores_all_formats_unchanged() {
         let dir = TestLog::new(config);
         let log = mixed_log(&dir);
         assert_each_offset_is_found(&log, &all);
-        let (end, epochs) = (log.log_end_offset(), log.epoch_entries().to_vec());
+        let (end, epochs) = (log.log_end_offset(), log.epochs.entries().to_vec());
         assert_eq!(
             (end, log.latest_epoch()),
             (Offset(262), Some(LeaderEpoch(2)))
@@ -114,7 +114,7 @@ fn a_follower_stores_all_formats_unchanged() {
         let recovery_point = end;
         for left in [Shutdown::Closed, Shutdown::Crashed { recovery_point }] {
             let log = dir.open(left);
-            assert_eq!(log.epoch_entries(), epochs);
+            assert_eq!(log.epochs.entries(), epochs);
             assert_each_offset_is_found(&log, &all);
         }
     }

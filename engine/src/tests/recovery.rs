@@ -316,7 +316,7 @@ fn advancing_the_log_start_truncates_epochs() {
         (log.log_start_offset(), log.recovery_point()),
         (Offset(31), Offset(31))
     );
-    assert_eq!(log.epoch_entries()[0].start_offset, Offset(31));
+    assert_eq!(log.epochs.entries()[0].start_offset, Offset(31));
     let closed = log.close().unwrap();
     assert_eq!(
         (closed.log_start_offset, closed.first_segment_offset),

@@ -26,7 +26,8 @@ fn truncation_works_at_every_offset() {
         let expected: Vec<_> = (0..whole).map(|at| (at * 3, at * 3 + 2)).collect();
         assert_eq!(offsets(&log), expected);
         assert!(
-            log.epoch_entries()
+            log.epochs
+                .entries()
                 .iter()
                 .all(|e| e.start_offset < Offset(target))
         );
