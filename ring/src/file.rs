@@ -69,11 +69,6 @@ impl File {
         self
     }
 
-    /// How this file is written.
-    pub fn write_path(&self) -> FileWritePath {
-        self.write_path
-    }
-
     /// Reads once into the spare capacity of `buffer`, and returns the number of appended bytes: 0
     /// at the end of the file.
     pub async fn read_at(

@@ -217,12 +217,6 @@ impl TcpStream {
         unsafe { libc::shutdown(self.descriptor().raw(), libc::SHUT_RDWR) };
     }
 
-    /// Closes the sending direction: the peer sees the end after all sent data.
-    pub fn shutdown_send(&self) {
-        // SAFETY: as in `shutdown`.
-        unsafe { libc::shutdown(self.descriptor().raw(), libc::SHUT_WR) };
-    }
-
     /// Sends small segments at once (`TCP_NODELAY`).
     pub fn set_nodelay(&self) -> io::Result<()> {
         set_option(self.descriptor(), libc::IPPROTO_TCP, libc::TCP_NODELAY, 1)

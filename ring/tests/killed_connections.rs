@@ -12,7 +12,8 @@ use ring::net::{self, OutgoingChunk, TcpListener, TcpStream};
 use ring::{Runtime, RuntimeOptions, spawn, timer, yield_now};
 use std::fs::OpenOptions;
 use std::future::{Future, poll_fn};
-use std::net::SocketAddr;
+use std::net::{Shutdown, SocketAddr};
+use std::os::fd::AsFd;
 use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
@@ -110,7 +111,9 @@ async fn client(address: SocketAddr) {
                 break;
             }
         }
-        sending.shutdown_send();
+        let socket = std::net::TcpStream::from(sending.as_fd().try_clone_to_owned().unwrap());
+        // Fails if the server has already closed the connection.
+        let _ = socket.shutdown(Shutdown::Write);
         sent.send(());
     });
     let expected = (0..MESSAGES).flat_map(|number| [message(number), message(number)].concat());
