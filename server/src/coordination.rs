@@ -55,10 +55,8 @@ pub trait ShardCoordinator:
     /// The machine of one partition, before the partition is replayed.
     fn new(shard: &Shard, partition: &Partition) -> Self;
 
-    /// The drivers on a shard.
     fn drivers(shard: &Shard) -> &CoordinatorDrivers<Self>;
 
-    /// How the machine's records are appended.
     fn append_settings(shard: &Shard) -> CoordinatorAppendSettings;
 
     /// Carries out an action of the machine other than an append.
@@ -70,7 +68,6 @@ pub trait ShardCoordinator:
 pub struct CoordinatorAppendSettings {
     /// The time allowed for replication to all in-sync replicas.
     pub timeout: Duration,
-    /// The compression of batches.
     pub compression: Compression,
 }
 
@@ -88,11 +85,10 @@ impl<C: ShardCoordinator> Default for CoordinatorDrivers<C> {
 }
 
 impl<C: ShardCoordinator> CoordinatorDrivers<C> {
-    /// Returns the driver of a partition.
     pub fn of(&self, key: &PartitionKey) -> Option<Rc<CoordinatorDriver<C>>> {
         let drivers = self.by_partition.borrow();
         let driver = drivers.get(&key.partition)?;
-        (driver.partition().key == *key).then(|| driver.clone())
+        (driver.partition.key == *key).then(|| driver.clone())
     }
 
     fn all(&self) -> Vec<Rc<CoordinatorDriver<C>>> {
@@ -184,10 +180,8 @@ pub async fn call_coordinator_as<C: ShardCoordinator>(
     origin: AppendOrigin,
 ) -> CoordinatorResult<C> {
     let parts = vec![(key, request)];
-    let pending = shard.send_request(
-        shard.owner(&key),
-        CoordinatorShardRequest::<C> { parts, origin },
-    );
+    let request = CoordinatorShardRequest::<C> { parts, origin };
+    let pending = shard.send_request(shard.owner(&key), request);
     pending.await.pop().expect("one answer for each part")
 }
 

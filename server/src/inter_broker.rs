@@ -11,6 +11,8 @@ pub(crate) mod replica_fetcher;
 
 use std::rc::Rc;
 
+use controller_client::{alter_partition, isr_updates};
+
 use crate::node::metadata_mode::MetadataMode;
 use crate::shard::Shard;
 
@@ -19,13 +21,7 @@ pub fn start(shard: &Rc<Shard>) {
     if let MetadataMode::Standalone = shard.node.metadata_mode {
         return;
     }
-    ring::spawn(controller_client::isr_updates::report_forever(
-        shard.clone(),
-    ));
-    ring::spawn(controller_client::isr_updates::check_lag_forever(
-        shard.clone(),
-    ));
-    ring::spawn(controller_client::alter_partition::send_forever(
-        shard.clone(),
-    ));
+    ring::spawn(isr_updates::report_forever(shard.clone()));
+    ring::spawn(isr_updates::check_lag_forever(shard.clone()));
+    ring::spawn(alter_partition::send_forever(shard.clone()));
 }

@@ -18,19 +18,16 @@ pub enum KeyStoreFormat {
     Pem,
 }
 
-/// The content of a store.
 #[derive(Debug, Default)]
 pub struct KeyStore {
     /// The certificates whose holders, and those to whom they gave certificates, are trusted.
     pub trusted: Vec<CertificateDer<'static>>,
-    /// The private keys.
     pub identities: Vec<PrivateKeyEntry>,
 }
 
 /// A private key with its certificate, which is followed by those of its issuers.
 #[derive(Debug)]
 pub struct PrivateKeyEntry {
-    /// The certificates.
     pub chain: Vec<CertificateDer<'static>>,
     /// The private key, decrypted.
     pub key: PrivateKeyDer<'static>,
@@ -54,9 +51,7 @@ impl KeyStore {
         format: KeyStoreFormat,
         password: Option<&str>,
     ) -> Result<KeyStore, KeyStoreError> {
-        let other = |is: &str, solution: &str| {
-            Err(KeyStoreError::Content(format!("it is {is}: {solution}")))
-        };
+        let other = |is: &str, solution: &str| Err(content(format!("it is {is}: {solution}")));
         let has_pem = bytes.windows(11).any(|bytes| bytes == b"-----BEGIN ");
         match (bytes, format) {
             ([], _) => other("empty", "copy it again"),
@@ -76,8 +71,8 @@ impl KeyStore {
     }
 }
 
-fn content<T>(fault: impl ToString) -> Result<T, KeyStoreError> {
-    Err(KeyStoreError::Content(fault.to_string()))
+fn content(fault: impl ToString) -> KeyStoreError {
+    KeyStoreError::Content(fault.to_string())
 }
 
 #[cfg(test)]

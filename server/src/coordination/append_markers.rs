@@ -14,9 +14,10 @@ use protocol::error::ErrorCode;
 use protocol::ids::PartitionIndex;
 
 use crate::clock;
-use crate::coordination::groups;
+use crate::coordination::ShardCoordinators;
+use crate::coordination::driver::on_replicated;
+use crate::partition::PartitionKey;
 use crate::partition::result_collector::ResultCollector;
-use crate::partition::{Acks, AppendOutcome, DelayedProduce, PartitionKey};
 use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
@@ -25,9 +26,7 @@ use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 #[derive(Clone, Copy, Debug)]
 pub struct TxnMarker {
     pub producer: TxnBatchProducer,
-    /// Whether the transaction was committed or aborted.
     pub result: TransactionResult,
-    /// The epoch of the transaction coordinator.
     pub coordinator_epoch: i32,
 }
 
@@ -70,31 +69,19 @@ impl ShardRequest for AppendTxnMarkers {
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ErrorCode>>) {
         let gather = ResultCollector::new(self.markers.len(), |errors| done.put(errors));
         for (slot, (marker, key)) in self.markers.into_iter().enumerate() {
-            let ready = shard.hosted(&key).and_then(|partition| {
-                partition.require_in_sync()?;
-                Ok(partition)
-            });
-            match ready {
+            let hosted = shard.hosted(&key);
+            match hosted.and_then(|it| it.require_in_sync().map(|()| it)) {
                 Err(error) => gather.put(slot, error),
                 Ok(partition) => {
                     let (home, gather) = (shard.clone(), gather.clone());
-                    let written = move |outcomes: Vec<AppendOutcome>| {
-                        let outcome = &outcomes[0];
-                        if outcome.error == ErrorCode::None {
-                            let TxnMarker {
-                                producer, result, ..
-                            } = marker;
-                            let at = outcome.base_offset;
-                            groups::marker_appended(&home, &key, producer, result, at);
+                    let wait = on_replicated(self.deadline, move |appended| {
+                        if let Ok(at) = appended
+                            && let Some(driver) = ShardCoordinators::of(&home).groups.of(&key)
+                        {
+                            driver.marker_appended(marker.producer, marker.result, at);
                         }
-                        gather.put(slot, outcome.error);
-                    };
-                    let wait = DelayedProduce {
-                        acks: Acks::All,
-                        deadline: self.deadline,
-                        gather: ResultCollector::new(1, written),
-                        slot: 0,
-                    };
+                        gather.put(slot, appended.err().unwrap_or(ErrorCode::None));
+                    });
                     partition.append(marker.batch(), AppendOrigin::Coordinator, wait);
                 }
             }

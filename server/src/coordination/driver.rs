@@ -22,7 +22,7 @@ use engine::append::AppendOrigin;
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
-use ring::event::{LocalNotify as Signal, first_of};
+use ring::event::{LocalNotify, first_of};
 
 use super::encode_batch::batch_of;
 use super::{CoordinatorResult, ShardCoordinator, load};
@@ -36,7 +36,7 @@ use crate::shard::Shard;
 pub struct CoordinatorDriver<C: ShardCoordinator> {
     /// The shard that owns the partition.
     pub shard: Rc<Shard>,
-    partition: Rc<Partition>,
+    pub partition: Rc<Partition>,
     state: RefCell<CoordinatorDriverState<C>>,
     events: RefCell<VecDeque<CoordinatorEvent<C>>>,
     /// Whether an event is being handled. New events are queued.
@@ -45,7 +45,7 @@ pub struct CoordinatorDriver<C: ShardCoordinator> {
     /// appended, also when it leads again: then another driver has replayed the log.
     leads: Cell<bool>,
     /// Notified when the next deadline changes.
-    deadline_moved: Signal,
+    deadline_moved: LocalNotify,
     /// The start of the machine's clock.
     began: Instant,
 }
@@ -107,16 +107,11 @@ impl<C: ShardCoordinator> CoordinatorDriver<C> {
             events: RefCell::new(VecDeque::new()),
             busy: Cell::new(false),
             leads: Cell::new(true),
-            deadline_moved: Signal::new(),
+            deadline_moved: LocalNotify::new(),
             began: ring::timer::now(),
         });
         ring::spawn(driver.clone().run());
         driver
-    }
-
-    /// The driver's partition.
-    pub fn partition(&self) -> &Rc<Partition> {
-        &self.partition
     }
 
     /// Sends a request to the machine. The response goes into `slot` of `gather`. Records that the
@@ -129,24 +124,20 @@ impl<C: ShardCoordinator> CoordinatorDriver<C> {
         slot: usize,
     ) {
         let mut state = self.state.borrow_mut();
-        let rejected = match state.stage {
-            CoordinatorLifecycle::Serving => None,
-            CoordinatorLifecycle::Loading => Some(ErrorCode::CoordinatorLoadInProgress),
-            CoordinatorLifecycle::Failed => Some(ErrorCode::CoordinatorNotAvailable),
-            CoordinatorLifecycle::Ending | CoordinatorLifecycle::Ended => {
-                Some(ErrorCode::NotCoordinator)
+        let error = match state.stage {
+            CoordinatorLifecycle::Serving => {
+                let token = CoordinatorRequestId(state.next_token);
+                state.next_token += 1;
+                state.waiting.insert(token, (gather, slot));
+                drop(state);
+                return self.handle(CoordinatorEvent::Request(token, request, origin));
             }
+            CoordinatorLifecycle::Loading => ErrorCode::CoordinatorLoadInProgress,
+            CoordinatorLifecycle::Failed => ErrorCode::CoordinatorNotAvailable,
+            CoordinatorLifecycle::Ending | CoordinatorLifecycle::Ended => ErrorCode::NotCoordinator,
         };
-        if let Some(error) = rejected {
-            drop(state);
-            gather.put(slot, Err(error));
-            return;
-        }
-        let token = CoordinatorRequestId(state.next_token);
-        state.next_token += 1;
-        state.waiting.insert(token, (gather, slot));
         drop(state);
-        self.handle(CoordinatorEvent::Request(token, request, origin));
+        gather.put(slot, Err(error));
     }
 
     /// Reports a transaction marker that was appended to the partition. While the partition is
@@ -322,10 +313,9 @@ impl<C: ShardCoordinator> CoordinatorDriver<C> {
                 CoordinatorLifecycle::Ending | CoordinatorLifecycle::Ended => {}
             },
         }
-        let appends = out
-            .iter()
-            .filter(|action| matches!(action, CoordinatorAction::Append(_)));
-        state.appends_under_way += appends.count();
+        let is_append =
+            |action: &&CoordinatorAction<C>| matches!(action, CoordinatorAction::Append(_));
+        state.appends_under_way += out.iter().filter(is_append).count();
         if state.stage == CoordinatorLifecycle::Ending && state.appends_under_way == 0 {
             state.machine.on_unload(out);
             state.stage = CoordinatorLifecycle::Ended;
@@ -361,12 +351,10 @@ impl<C: ShardCoordinator> CoordinatorDriver<C> {
                 let (gather, slot) = waiting.expect("a request is answered once");
                 gather.put(slot, Ok(response));
             }
-            CoordinatorAction::Append(append) => {
-                let origin = append
-                    .producer
-                    .map_or(AppendOrigin::Coordinator, |_| origin);
-                self.append(&append, origin);
-            }
+            CoordinatorAction::Append(append) => match append.producer {
+                Some(_) => self.append(&append, origin),
+                None => self.append(&append, AppendOrigin::Coordinator),
+            },
             CoordinatorAction::Effect(effect) => C::carry_out(self, effect),
         }
     }
@@ -384,19 +372,26 @@ impl<C: ShardCoordinator> CoordinatorDriver<C> {
         let settings = C::append_settings(&self.shard);
         let batch = batch_of(append, clock::now_ms(), settings.compression);
         let driver = self.clone();
-        let wait = DelayedProduce {
-            acks: Acks::All,
-            deadline: ring::timer::now() + settings.timeout,
-            gather: ResultCollector::new(1, move |outcomes: Vec<AppendOutcome>| {
-                let outcome = &outcomes[0];
-                let result = match outcome.error {
-                    ErrorCode::None => Ok(outcome.base_offset),
-                    error => Err(error),
-                };
-                driver.handle(CoordinatorEvent::Appended(write, result));
-            }),
-            slot: 0,
-        };
+        let wait = on_replicated(ring::timer::now() + settings.timeout, move |result| {
+            driver.handle(CoordinatorEvent::Appended(write, result));
+        });
         self.partition.append(batch, origin, wait);
+    }
+}
+
+/// Waits for all in-sync replicas to have one batch, and then calls `done` with its offset.
+pub(super) fn on_replicated(
+    deadline: Instant,
+    done: impl FnOnce(Result<Offset, ErrorCode>) + 'static,
+) -> DelayedProduce {
+    let done = move |outcomes: Vec<AppendOutcome>| match outcomes[0].error {
+        ErrorCode::None => done(Ok(outcomes[0].base_offset)),
+        error => done(Err(error)),
+    };
+    DelayedProduce {
+        acks: Acks::All,
+        deadline,
+        gather: ResultCollector::new(1, done),
+        slot: 0,
     }
 }

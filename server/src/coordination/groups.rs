@@ -7,12 +7,9 @@ pub use coordinator::group::GroupCoordinator;
 use coordinator::group::GroupCoordinatorSettings;
 use coordinator::group::log_events::GroupLogEvent;
 use coordinator::group::request::{GroupRequest, GroupResponse};
-use coordinator::state_machine::TxnBatchProducer;
 use coordinator::transaction::TxnTopicPartition;
 use engine::append::AppendOrigin;
-use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
-use protocol::ids::Offset;
 
 use super::internal_topic::partition_of;
 use super::{
@@ -83,9 +80,8 @@ pub async fn send_in_transaction(
         return Err(rejection);
     }
     let key = partition_of(shard, CONSUMER_OFFSETS, group)?;
-    let origin = verified_origin(shard, key, transaction)
-        .await
-        .map_err(committer_error)?;
+    let origin = verified_origin(shard, key, transaction).await;
+    let origin = origin.map_err(committer_error)?;
     call_coordinator_as::<GroupCoordinator>(shard, key, request, origin).await
 }
 
@@ -107,10 +103,9 @@ async fn verified_origin(
         };
         let (id, partitions) = (&transaction.transactional_id, [offsets].into());
         let rejections = transactions::verify(shard, id, producer, partitions).await;
-        let rejection = rejections.map(|rejections| rejections.into_iter().next());
-        match rejection {
-            Ok(None) => {}
-            Ok(Some((_, error))) | Err(error) => return Err(transaction.client_error(error)),
+        let rejections = rejections.map_err(|error| transaction.client_error(error))?;
+        if let Some((_, error)) = rejections.first() {
+            return Err(transaction.client_error(*error));
         }
     }
     Ok(AppendOrigin::GuardedCoordinator(guard))
@@ -151,18 +146,5 @@ pub fn topics_deleted(shard: &Shard, topics: &[String]) {
         let ignored = ResultCollector::new(1, |_| {});
         let request = GroupRequest::TopicsDeleted(topics.to_vec());
         driver.call_coordinator(request, AppendOrigin::Coordinator, ignored, 0);
-    }
-}
-
-/// Reports a transaction marker that was appended to a partition of this shard.
-pub fn marker_appended(
-    shard: &Shard,
-    key: &PartitionKey,
-    producer: TxnBatchProducer,
-    result: TransactionResult,
-    at: Offset,
-) {
-    if let Some(driver) = ShardCoordinators::of(shard).groups.of(key) {
-        driver.marker_appended(producer, result, at);
     }
 }

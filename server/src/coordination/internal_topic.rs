@@ -66,15 +66,13 @@ pub async fn ensure(shard: &Rc<Shard>, topic: &str) -> Result<(), ErrorCode> {
     let change = ChangeMetadata::new_topics(&shard.node, vec![new], ExecutionMode::Commit);
     let created = shard.send_request(METADATA_SHARD, change).await;
     let rejection = match created {
-        Err(rejection) => rejection,
-        Ok(results) => match results.into_iter().find_map(|(_, result)| result.err()) {
-            Some(rejection) => rejection,
-            None => return Ok(()),
-        },
+        Err(rejection) => Some(rejection),
+        Ok(results) => results.into_iter().find_map(|(_, result)| result.err()),
     };
-    if rejection.code == ErrorCode::TopicAlreadyExists {
-        return Ok(()); // It was created concurrently.
-    }
+    // The topic may have been created concurrently.
+    let Some(rejection) = rejection.filter(|it| it.code != ErrorCode::TopicAlreadyExists) else {
+        return Ok(());
+    };
     let affected = match topic {
         CONSUMER_OFFSETS => "no group has a coordinator (see offsets.topic.replication.factor)",
         _ => "no transaction can begin (see transaction.state.log.replication.factor)",

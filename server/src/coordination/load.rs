@@ -25,15 +25,17 @@ const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 /// Why a partition cannot be replayed.
 #[derive(Debug, thiserror::Error)]
 pub enum CoordinatorLoadError {
-    /// The log is offline.
     #[error("the log is not available: {0}")]
     NoLog(&'static str),
     /// The log's files cannot be read.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// A batch is damaged.
     #[error("the batch at offset {0} is damaged: {1}")]
     Batch(Offset, String),
+}
+
+fn damaged(offset: Offset, reason: impl ToString) -> CoordinatorLoadError {
+    CoordinatorLoadError::Batch(offset, reason.to_string())
 }
 
 /// Replays the log into the driver's machine, unless the driver ends before. Returns the number of
@@ -80,7 +82,7 @@ impl<C: ShardCoordinator> CoordinatorLoader<'_, C> {
         if self.driver.has_ended() {
             return Ok(None);
         }
-        let log = self.driver.partition().log();
+        let log = self.driver.partition.log();
         let log = log.map_err(|error| CoordinatorLoadError::NoLog(error.name()))?;
         self.next = self.next.max(log.log_start_offset());
         self.planned_to = log.log_end_offset();
@@ -93,9 +95,8 @@ impl<C: ShardCoordinator> CoordinatorLoader<'_, C> {
             bytes_max: CHUNK_BYTES,
             min_one_batch: true,
         };
-        let read = log.read(from);
-        let read = read.map_err(|error| CoordinatorLoadError::NoLog(error.code().name()))?;
-        Ok(Some(read))
+        let read = log.read(from).map(Some);
+        read.map_err(|error| CoordinatorLoadError::NoLog(error.code().name()))
     }
 
     /// Replays the complete batches of a chunk.
@@ -113,25 +114,19 @@ impl<C: ShardCoordinator> CoordinatorLoader<'_, C> {
                     None => break,
                 },
                 Err(BatchError::Truncated { .. }) => break,
-                Err(error) => {
-                    return Err(CoordinatorLoadError::Batch(self.next, error.to_string()));
-                }
+                Err(error) => return Err(damaged(self.next, error)),
             };
             rest = &rest[taken..];
         }
         match self.next > begin {
             true => Ok(()),
-            false => Err(CoordinatorLoadError::Batch(
-                begin,
-                "it is incomplete".to_owned(),
-            )),
+            false => Err(damaged(begin, "it is incomplete")),
         }
     }
 
     fn replay_batch(&mut self, batch: &BatchView<'_>) -> Result<(), CoordinatorLoadError> {
         let header = &batch.header;
-        let damaged =
-            |error: BatchError| CoordinatorLoadError::Batch(header.base_offset, error.to_string());
+        let damaged = |error: BatchError| damaged(header.base_offset, error);
         batch.validate_relaxed().map_err(damaged)?;
         let producer = TxnBatchProducer {
             id: header.producer_id,
@@ -151,9 +146,7 @@ impl<C: ShardCoordinator> CoordinatorLoader<'_, C> {
             } else if let Some(marker) =
                 EndTransactionMarker::parse(record.key.unwrap_or_default(), record.value)
             {
-                let replay = |machine: &mut C| {
-                    machine.replay_marker(producer, marker.result, record.offset);
-                };
+                let replay = |it: &mut C| it.replay_marker(producer, marker.result, record.offset);
                 self.driver.with_machine(replay);
             }
         }
@@ -181,7 +174,7 @@ impl<C: ShardCoordinator> CoordinatorLoader<'_, C> {
             last = last.max(record.offset);
         };
         legacy_record_set::read(&bytes[..size], DECOMPRESSED_BYTES_MAX, &mut each)
-            .map_err(|error| CoordinatorLoadError::Batch(self.next, error.to_string()))?;
+            .map_err(|error| damaged(self.next, error))?;
         self.next = last.next();
         Ok(Some(size))
     }
@@ -198,7 +191,7 @@ impl<C: ShardCoordinator> CoordinatorLoader<'_, C> {
         let replay = |machine: &mut C| machine.replay(origin, offset, key, value);
         if let Err(error) = self.driver.with_machine(replay) {
             tracing::warn!(
-                partition = %TopicPartition::new(C::TOPIC, self.driver.partition().key.partition),
+                partition = %TopicPartition::new(C::TOPIC, self.driver.partition.key.partition),
                 offset = offset.0,
                 %error,
                 "skipping an unknown record of a coordinator"

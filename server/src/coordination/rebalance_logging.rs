@@ -2,9 +2,7 @@
 
 use std::mem::discriminant;
 
-use coordinator::group::log_events::{
-    GroupLogEvent, RebalanceCause, RebalanceCauseKind, RebalanceEvent,
-};
+use coordinator::group::log_events::{GroupLogEvent, RebalanceCauseKind, RebalanceEvent};
 
 use crate::logging::rate_limit::LogRateLimit;
 use crate::logging::text::QuotedText;
@@ -12,7 +10,6 @@ use crate::logging::text::QuotedText;
 /// A group that cannot become stable rebalances as fast as its members rejoin.
 static LINES: LogRateLimit = LogRateLimit::new(1000, 10);
 
-/// Logs what happened to a group.
 pub fn log(report: &GroupLogEvent) {
     let (what, cause) = match &report.event {
         RebalanceEvent::Rebalance(cause) => ("a group begins to rebalance", Some(cause)),
@@ -30,20 +27,13 @@ pub fn log(report: &GroupLogEvent) {
     };
     let (group, generation) = (QuotedText(&report.group), report.generation);
     match (cause, &report.event) {
-        (
-            Some(RebalanceCause {
-                kind,
-                member,
-                client_reason,
-            }),
-            _,
-        ) => tracing::info!(
+        (Some(cause), _) => tracing::info!(
             %group,
             generation,
-            member = %QuotedText(member),
-            client_reason = client_reason.as_deref().map(|it| tracing::field::display(QuotedText(it))),
+            member = %QuotedText(&cause.member),
+            client_reason = cause.client_reason.as_deref().map(|it| tracing::field::display(QuotedText(it))),
             "{what}, because {}{more}",
-            reason(*kind)
+            reason(cause.kind)
         ),
         (None, RebalanceEvent::Stable { members }) => {
             tracing::info!(%group, generation, members, "{what}{more}")

@@ -17,6 +17,7 @@ use protocol::messages::add_partitions_to_txn::{
 use super::ShardCoordinators;
 use super::broker_connections::CoordinatorRequestError;
 use crate::config::request_versions::ADD_PARTITIONS_TO_TXN;
+use crate::inter_broker::broker_connection::error_of;
 use crate::shard::Shard;
 
 /// Returns the partitions that are not part of the transaction, with their errors, or an error if
@@ -56,9 +57,8 @@ pub async fn send_request(
             (partition, error_of(it.partition_error_code))
         })
     });
-    Ok(rejections
-        .filter(|(_, error)| *error != ErrorCode::None)
-        .collect())
+    let rejections = rejections.filter(|(_, error)| *error != ErrorCode::None);
+    Ok(rejections.collect())
 }
 
 fn request<'a>(
@@ -86,8 +86,4 @@ fn request<'a>(
         }],
         ..Default::default()
     }
-}
-
-fn error_of(code: i16) -> ErrorCode {
-    ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError)
 }

@@ -38,38 +38,26 @@ pub async fn write_markers(
         }
     }
     let own = by_leader.remove(&shard.node.broker_id).unwrap_or_default();
-    let pending = by_leader.into_iter().map(|(leader, partitions)| {
+    let mut pending = Vec::with_capacity(by_leader.len());
+    for (leader, partitions) in by_leader {
         let (sender, received) = ring::event::oneshot();
         let shard = shard.clone();
         ring::spawn(async move {
             sender.send(send_request(&shard, leader, marker, partitions).await);
         });
-        received
-    });
-    let pending: Vec<_> = pending.collect();
-    results.extend(write_locally(shard, marker, own).await);
+        pending.push(received);
+    }
+    let targets = own.iter().map(|it| (marker, &*it.topic, it.partition));
+    let errors = append_markers::write(shard, targets).await;
+    results.extend(own.into_iter().zip(errors));
     for received in pending {
-        results.extend(
-            received
-                .await
-                .expect("each broker's task sends its results"),
-        );
+        let received = received.await;
+        results.extend(received.expect("each broker's task sends its results"));
     }
     for (partition, error) in &results {
         log(marker, partition, *error);
     }
     results
-}
-
-async fn write_locally(
-    shard: &Rc<Shard>,
-    marker: TxnMarker,
-    partitions: Vec<TxnTopicPartition>,
-) -> Vec<(TxnTopicPartition, ErrorCode)> {
-    let targets = partitions.iter();
-    let targets = targets.map(|target| (marker, &*target.topic, target.partition));
-    let errors = append_markers::write(shard, targets).await;
-    partitions.into_iter().zip(errors).collect()
 }
 
 /// Sends WriteTxnMarkers to another broker for the partitions that it leads.
@@ -84,13 +72,12 @@ async fn send_request(
     let api = (ApiKey::WriteTxnMarkers, WRITE_TXN_MARKERS);
     let encode = |encoder: &mut _, version| request.encode(encoder, version);
     let received = peers.send_request(shard, leader, api, encode).await;
-    let response = received.as_ref().map_err(|_| ()).and_then(|received| {
-        let response = received.decode(WriteTxnMarkersResponse::decode);
-        response.map_err(|_| ())
-    });
+    let response = received
+        .as_ref()
+        .map(|it| it.decode(WriteTxnMarkersResponse::decode));
     let error_of = |partition: &TxnTopicPartition| {
         // Without a response, there may be another leader soon.
-        let Ok(response) = &response else {
+        let Ok(Ok(response)) = &response else {
             return ErrorCode::NotLeaderOrFollower;
         };
         match error_in(response, partition) {

@@ -32,7 +32,6 @@ const NO_SEQUENCE: i32 = -1;
 
 /// The transaction of a produce request.
 pub struct ProduceTransaction {
-    /// The transactional id in the request.
     pub transactional_id: Arc<str>,
     /// The producer in the batches.
     pub producer: TxnBatchProducer,
@@ -150,7 +149,8 @@ async fn rejections(
     if names.is_empty() {
         return attempts.iter().map(|_| None).collect();
     }
-    let verified = verify(shard, transaction, names).await;
+    let (id, producer) = (&transaction.transactional_id, transaction.producer);
+    let verified = transactions::verify(shard, id, producer, names).await;
     let rejection = |attempt: &TxnAppendAttempt| {
         let name = name(attempt)?;
         match &verified {
@@ -164,44 +164,33 @@ async fn rejections(
     attempts.iter().map(rejection).collect()
 }
 
-async fn verify(
-    shard: &Rc<Shard>,
-    transaction: &ProduceTransaction,
-    partitions: BTreeSet<TxnTopicPartition>,
-) -> Result<Vec<(TxnTopicPartition, ErrorCode)>, ErrorCode> {
-    let (id, producer) = (&transaction.transactional_id, transaction.producer);
-    transactions::verify(shard, id, producer, partitions).await
-}
-
 /// The outcome for a producer whose transaction the coordinator did not confirm. Transient errors
 /// are returned as one that all clients retry.
 fn rejected(transaction: &ProduceTransaction, error: ErrorCode) -> AppendOutcome {
     let (error, message) = match transaction.client_error(error) {
         ErrorCode::InvalidTxnState => (
             ErrorCode::InvalidTxnState,
-            Some("Partition was not added to the transaction".to_owned()),
+            "Partition was not added to the transaction".to_owned(),
         ),
         ErrorCode::ConcurrentTransactions
         | ErrorCode::CoordinatorLoadInProgress
         | ErrorCode::CoordinatorNotAvailable
         | ErrorCode::NotCoordinator => (
             ErrorCode::NotEnoughReplicas,
-            Some(format!(
+            format!(
                 "Unable to verify the partition has been added to the transaction. Underlying \
                  error: {}",
                 error.name()
-            )),
+            ),
         ),
-        error => (error, None),
+        error => return AppendOutcome::rejected(error),
     };
-    let details = message.map(|message| {
-        Box::new(AppendErrorDetails {
-            message: Some(message),
-            ..AppendErrorDetails::default()
-        })
-    });
+    let details = AppendErrorDetails {
+        message: Some(message),
+        ..AppendErrorDetails::default()
+    };
     AppendOutcome {
-        details,
+        details: Some(Box::new(details)),
         ..AppendOutcome::rejected(error)
     }
 }

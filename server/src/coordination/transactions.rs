@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use controller::topic_name::TRANSACTION_STATE;
 use coordinator::state_machine::TxnBatchProducer;
@@ -31,10 +30,9 @@ impl ShardCoordinator for Transactions {
     fn new(shard: &Shard, partition: &Partition) -> Self {
         let settings = &shard.config.transactions;
         let millis = |duration: std::time::Duration| duration.as_millis() as i64;
-        let batch_bytes_max = match partition.log() {
-            Ok(log) => log.config().batch_bytes_max as usize,
-            Err(_) => 0, // Nothing can be written.
-        };
+        // Without a log nothing can be written.
+        let log = partition.log();
+        let batch_bytes_max = log.map_or(0, |log| log.config().batch_bytes_max as usize);
         Transactions::new(TxnCoordinatorSettings {
             coordinator_epoch: partition.leader_epoch(),
             timeout_ms_max: timeout_ms_max(shard),
@@ -120,9 +118,8 @@ pub async fn verify(
         return remote_verification::send_request(shard, coordinator, (id, producer), &partitions)
             .await;
     }
-    let transactional_id: Arc<str> = id.into();
     let request = TxnRequest::VerifyPartitions {
-        transactional_id,
+        transactional_id: id.into(),
         producer,
         partitions,
     };

@@ -7,12 +7,16 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::io;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use controller::image::AdvertisedEndpoint;
 use protocol::api::ApiKey;
+use protocol::error::ErrorCode;
+use protocol::ids::BrokerId;
+use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
 use ring::event::{FirstFinished, LocalNotify, OneshotReceiver, OneshotSender, first_of, oneshot};
@@ -21,25 +25,26 @@ use ring::net::{OutgoingChunk, TcpStream};
 use crate::request::SIZE_PREFIX_BYTES;
 use crate::request::frame::{FrameError, FrameReader};
 
+/// How long a broker may take to accept a connection.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// A version that every broker since Kafka 0.10 supports.
+const API_VERSIONS_VERSION: i16 = 0;
+
 /// Why a request to another broker failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BrokerConnectionError {
     /// The address cannot be resolved or connected to.
     #[error("cannot connect: {0}")]
     Connect(#[source] io::Error),
-    /// The connection was not established within this time.
     #[error("cannot connect within {0:?}")]
     ConnectTimeout(Duration),
-    /// No response arrived within this time.
     #[error("no answer within {0:?}")]
     ResponseTimeout(Duration),
     /// The connection ended before the response.
     #[error("the connection was closed")]
     Closed,
-    /// The response cannot be decoded.
     #[error("the answer is not valid: {0}")]
     InvalidResponse(#[from] DecodeError),
-    /// The request cannot be encoded.
     #[error("the request cannot be encoded: {0}")]
     InvalidRequest(#[from] EncodeError),
 }
@@ -113,7 +118,6 @@ impl PendingResponse {
 }
 
 impl ResponseFrame {
-    /// Decodes the response.
     pub fn decode<'a, T>(
         &'a self,
         decode: impl FnOnce(&mut Decoder<'a>, i16) -> Result<T, DecodeError>,
@@ -126,7 +130,7 @@ impl ResponseFrame {
 }
 
 impl BrokerConnection {
-    /// Connects to a broker. `client_id` names this node in its requests.
+    /// `client_id` names this node in its requests.
     pub async fn open(
         endpoint: &AdvertisedEndpoint,
         client_id: String,
@@ -157,9 +161,41 @@ impl BrokerConnection {
         version: i16,
         encode: impl FnOnce(&mut Encoder, i16) -> Result<(), EncodeError>,
     ) -> Result<PendingResponse, BrokerConnectionError> {
+        let shared = &self.shared;
+        if shared.is_closed.get() {
+            return Err(BrokerConnectionError::Closed);
+        }
+        let correlation_id = shared.next_correlation_id.get();
+        let mut encoder = Encoder::new();
+        encoder.i32(0); // The size, set at the end.
+        let header = RequestHeader {
+            request_api_key: api.code(),
+            request_api_version: version,
+            correlation_id,
+            client_id: Some(shared.client_id.as_str().into()),
+        };
+        header.encode(&mut encoder, api.spec().request_header_version(version))?;
+        encode(&mut encoder, version)?;
+        let size = i32::try_from(encoder.len() - SIZE_PREFIX_BYTES);
+        encoder.patch_i32(0, size.map_err(|_| EncodeError::TooLong)?);
+        shared
+            .next_correlation_id
+            .set(correlation_id.wrapping_add(1));
+        let (frame, response) = oneshot();
+        let in_flight = InFlightRequest {
+            correlation_id,
+            frame,
+        };
+        shared.in_flight.borrow_mut().push_back(in_flight);
+        let request = Bytes::from(encoder.finish().bytes);
+        shared
+            .unsent
+            .borrow_mut()
+            .push(OutgoingChunk::Bytes(request));
+        shared.queued.notify();
         Ok(PendingResponse {
-            frame: self.shared.send(api, version, encode)?,
-            connection: self.shared.clone(),
+            frame: response,
+            connection: shared.clone(),
             api,
             version,
         })
@@ -170,7 +206,6 @@ impl BrokerConnection {
         self.shared.is_receiving.get()
     }
 
-    /// Whether the connection has ended.
     pub fn is_closed(&self) -> bool {
         self.shared.is_closed.get()
     }
@@ -180,6 +215,42 @@ impl Drop for BrokerConnection {
     fn drop(&mut self) {
         self.shared.stream.shutdown();
     }
+}
+
+/// A connection with the API versions that the other broker supports.
+pub struct VersionedConnection {
+    pub connection: BrokerConnection,
+    versions: ApiVersionsResponse<'static>,
+}
+
+impl VersionedConnection {
+    /// Connects to a broker, and requests its API versions. `me` is the client id.
+    pub async fn open(
+        endpoint: &AdvertisedEndpoint,
+        me: BrokerId,
+    ) -> Result<Self, BrokerConnectionError> {
+        let connection = BrokerConnection::open(endpoint, me.to_string(), CONNECT_TIMEOUT).await?;
+        let request = ApiVersionsRequest::default();
+        let encode = |encoder: &mut _, version| request.encode(encoder, version);
+        let pending = connection.send_request(ApiKey::ApiVersions, API_VERSIONS_VERSION, encode)?;
+        let received = pending.response(CONNECT_TIMEOUT).await?;
+        let versions = received.decode(ApiVersionsResponse::decode)?.into_owned();
+        Ok(Self {
+            connection,
+            versions,
+        })
+    }
+
+    pub fn versions_of(&self, api: ApiKey) -> Option<RangeInclusive<i16>> {
+        let mut supported = self.versions.api_keys.iter();
+        let supported = supported.find(|it| it.api_key == api.code())?;
+        Some(supported.min_version..=supported.max_version)
+    }
+}
+
+/// The error code in a response. That of a newer release is UNKNOWN_SERVER_ERROR.
+pub fn error_of(code: i16) -> ErrorCode {
+    ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError)
 }
 
 /// Tries the addresses of the host one after the other.
@@ -201,41 +272,6 @@ async fn connect(endpoint: &AdvertisedEndpoint, timeout: Duration) -> io::Result
 }
 
 impl BrokerConnectionState {
-    fn send(
-        &self,
-        api: ApiKey,
-        version: i16,
-        encode: impl FnOnce(&mut Encoder, i16) -> Result<(), EncodeError>,
-    ) -> Result<OneshotReceiver<Bytes>, BrokerConnectionError> {
-        if self.is_closed.get() {
-            return Err(BrokerConnectionError::Closed);
-        }
-        let correlation_id = self.next_correlation_id.get();
-        let mut encoder = Encoder::new();
-        encoder.i32(0); // The size, set at the end.
-        let header = RequestHeader {
-            request_api_key: api.code(),
-            request_api_version: version,
-            correlation_id,
-            client_id: Some(self.client_id.as_str().into()),
-        };
-        header.encode(&mut encoder, api.spec().request_header_version(version))?;
-        encode(&mut encoder, version)?;
-        let size = i32::try_from(encoder.len() - SIZE_PREFIX_BYTES);
-        encoder.patch_i32(0, size.map_err(|_| EncodeError::TooLong)?);
-        self.next_correlation_id.set(correlation_id.wrapping_add(1));
-        let (frame, response) = oneshot();
-        let in_flight = InFlightRequest {
-            correlation_id,
-            frame,
-        };
-        self.in_flight.borrow_mut().push_back(in_flight);
-        let request = Bytes::from(encoder.finish().bytes);
-        self.unsent.borrow_mut().push(OutgoingChunk::Bytes(request));
-        self.queued.notify();
-        Ok(response)
-    }
-
     async fn run(self: Rc<Self>) {
         let (FirstFinished::A(ended) | FirstFinished::B(ended)) =
             first_of(self.receive(), self.send_queued()).await;
@@ -267,13 +303,9 @@ impl BrokerConnectionState {
     fn on_response(&self, frame: Bytes) -> Result<(), DisconnectReason> {
         let found = frame.first_chunk().copied().map(i32::from_be_bytes);
         let first = self.in_flight.borrow_mut().pop_front();
-        match first {
-            Some(first) if Some(first.correlation_id) == found => {
-                first.frame.send(frame);
-                Ok(())
-            }
-            _ => Err(DisconnectReason::Unexpected),
-        }
+        let first = first.filter(|first| Some(first.correlation_id) == found);
+        first.ok_or(DisconnectReason::Unexpected)?.frame.send(frame);
+        Ok(())
     }
 
     async fn send_queued(&self) -> Result<(), DisconnectReason> {

@@ -6,25 +6,21 @@ pub(crate) mod isr_updates;
 
 use std::time::Duration;
 
+use controller::image::AdvertisedEndpoint;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
-use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use protocol::wire::{EncodeError, Encoder};
 use ring::event::{FirstFinished, first_of};
 
 use crate::inter_broker::broker_connection::{
-    BrokerConnection, BrokerConnectionError, ResponseFrame,
+    BrokerConnectionError, ResponseFrame, VersionedConnection,
 };
 use crate::inter_broker::endpoint::endpoint_of;
 use crate::shard::Shard;
 
-/// How long the controller may take to accept a connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a waiting request checks whether there is another controller.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// A version that every broker since Kafka 0.10 supports.
-const API_VERSIONS_VERSION: i16 = 0;
 
 /// Why a request to the controller failed.
 #[derive(Debug, thiserror::Error)]
@@ -35,47 +31,25 @@ pub enum ControllerRequestError {
     /// Another broker became the controller during the request.
     #[error("the controller was replaced")]
     Replaced,
-    /// It cannot be reached.
     #[error(transparent)]
     Connection(#[from] BrokerConnectionError),
-    /// The controller's release does not support the request.
     #[error("the controller does not support {0:?}")]
     Unsupported(ApiKey),
-    /// The controller rejected the request.
     #[error("the controller refused the request: {}", .0.name())]
     Rejected(ErrorCode),
 }
 
-/// A connection to the controller.
 pub struct ControllerClient {
     id: BrokerId,
-    connection: BrokerConnection,
-    versions: ApiVersionsResponse<'static>,
+    peer: VersionedConnection,
 }
 
 impl ControllerClient {
     /// Connects to the controller that this node knows, and requests its API versions.
     pub async fn connect(shard: &Shard) -> Result<ControllerClient, ControllerRequestError> {
-        let id = shard
-            .node
-            .controller()
-            .ok_or(ControllerRequestError::Unknown)?;
-        let endpoint = endpoint_of(shard, id).ok_or(ControllerRequestError::Unknown)?;
-        let client_id = shard.node.broker_id.to_string();
-        let connection = BrokerConnection::open(&endpoint, client_id, CONNECT_TIMEOUT).await?;
-        let request = ApiVersionsRequest::default();
-        let pending = connection.send_request(
-            ApiKey::ApiVersions,
-            API_VERSIONS_VERSION,
-            |encoder, version| request.encode(encoder, version),
-        )?;
-        let received = pending.response(CONNECT_TIMEOUT).await?;
-        let versions = received.decode(ApiVersionsResponse::decode)?.into_owned();
-        Ok(ControllerClient {
-            id,
-            connection,
-            versions,
-        })
+        let (id, endpoint) = find_controller(shard)?;
+        let peer = VersionedConnection::open(&endpoint, shard.node.broker_id).await?;
+        Ok(ControllerClient { id, peer })
     }
 
     /// Sends a request in the newest version up to `version_max` that the controller supports, and waits for
@@ -87,9 +61,9 @@ impl ControllerClient {
         version_max: i16,
         encode: impl FnOnce(&mut Encoder, i16) -> Result<(), EncodeError>,
     ) -> Result<ResponseFrame, ControllerRequestError> {
-        let pending = self
-            .connection
-            .send_request(api, self.version(api, version_max)?, encode)?;
+        let version = self.version(api, version_max);
+        let version = version.ok_or(ControllerRequestError::Unsupported(api))?;
+        let pending = self.peer.connection.send_request(api, version, encode)?;
         let timeout = shard.config.replication.controller_socket_timeout;
         match first_of(pending.response(timeout), self.replaced(shard)).await {
             FirstFinished::A(received) => Ok(received?),
@@ -99,21 +73,13 @@ impl ControllerClient {
 
     /// Whether requests can still be sent to it.
     pub fn is_current(&self, shard: &Shard) -> bool {
-        !self.connection.is_closed() && shard.node.controller() == Some(self.id)
+        !self.peer.connection.is_closed() && shard.node.controller() == Some(self.id)
     }
 
-    fn version(&self, api: ApiKey, version_max: i16) -> Result<i16, ControllerRequestError> {
-        let theirs = self
-            .versions
-            .api_keys
-            .iter()
-            .find(|it| it.api_key == api.code());
-        let theirs = theirs.ok_or(ControllerRequestError::Unsupported(api))?;
-        let version = theirs.max_version.min(version_max);
-        match version >= theirs.min_version.max(api.spec().version_min) {
-            true => Ok(version),
-            false => Err(ControllerRequestError::Unsupported(api)),
-        }
+    fn version(&self, api: ApiKey, version_max: i16) -> Option<i16> {
+        let theirs = self.peer.versions_of(api)?;
+        let version = version_max.min(*theirs.end());
+        (version >= api.spec().version_min.max(*theirs.start())).then_some(version)
     }
 
     async fn replaced(&self, shard: &Shard) {
@@ -121,4 +87,12 @@ impl ControllerClient {
             ring::timer::sleep(CHECK_INTERVAL).await;
         }
     }
+}
+
+fn find_controller(
+    shard: &Shard,
+) -> Result<(BrokerId, AdvertisedEndpoint), ControllerRequestError> {
+    let id = shard.node.controller();
+    let found = id.and_then(|id| Some((id, endpoint_of(shard, id)?)));
+    found.ok_or(ControllerRequestError::Unknown)
 }

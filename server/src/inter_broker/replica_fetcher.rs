@@ -58,9 +58,8 @@ impl PartitionObserver for ReplicaFetcherStarter {
     }
 
     fn following_ended(&self, shard: &Shard, partition: &Partition) {
-        shard
-            .service::<ReplicaFetcherManager>()
-            .stop(&partition.key);
+        let fetchers = shard.service::<ReplicaFetcherManager>();
+        fetchers.stop(&partition.key);
     }
 }
 

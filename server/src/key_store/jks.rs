@@ -23,13 +23,12 @@ const TRUSTED_CERTIFICATE: u32 = 2;
 pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyStore, KeyStoreError> {
     let password = password
         .map(|text| -> Vec<u8> { text.encode_utf16().flat_map(u16::to_be_bytes).collect() });
-    let Some((entries, digest)) = bytes.split_last_chunk::<DIGEST_BYTES>() else {
-        return cut_off();
-    };
+    let parts = bytes.split_last_chunk::<DIGEST_BYTES>();
+    let (entries, digest) = parts.ok_or_else(cut_off)?;
     if let Some(password) = &password
         && digest_of(&[password, WHITENER, entries]) != *digest
     {
-        return content("the password is wrong, or the file is damaged");
+        return Err(content("the password is wrong, or the file is damaged"));
     }
     let mut rest = JksReader(entries);
     let (_magic, version) = (rest.number()?, rest.number()?);
@@ -46,21 +45,22 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyStore, Key
                     chain.push(rest.certificate(version)?);
                 }
                 if let Some(password) = &password {
-                    let key = decrypted(encrypted, password)?;
-                    store.identities.push(PrivateKeyEntry {
-                        chain,
-                        key: key.into(),
-                    });
+                    let key = decrypted(encrypted, password)?.into();
+                    store.identities.push(PrivateKeyEntry { chain, key });
                 }
             }
             TRUSTED_CERTIFICATE => store.trusted.push(rest.certificate(version)?),
-            other => return content(format!("it is damaged: it has an entry of type {other}")),
+            other => {
+                return Err(content(format!(
+                    "it is damaged: it has an entry of type {other}"
+                )));
+            }
         }
     }
     Ok(store)
 }
 
-fn cut_off<T>() -> Result<T, KeyStoreError> {
+fn cut_off() -> KeyStoreError {
     content("it is damaged: its end is missing")
 }
 
@@ -81,24 +81,21 @@ fn decrypted(
             <&OctetStringRef>::decode(reader)
         })
     });
-    let Ok(parts) = parts else {
-        return content("it is damaged: a private key cannot be read");
-    };
-    let Some((salt, rest)) = parts.as_bytes().split_first_chunk::<DIGEST_BYTES>() else {
-        return cut_off();
-    };
-    let Some((encrypted, digest)) = rest.split_last_chunk::<DIGEST_BYTES>() else {
-        return cut_off();
-    };
+    let parts = parts.map_err(|_| content("it is damaged: a private key cannot be read"))?;
+    let (salt, rest) = parts.as_bytes().split_first_chunk().ok_or_else(cut_off)?;
+    let parts = rest.split_last_chunk::<DIGEST_BYTES>();
+    let (encrypted, digest) = parts.ok_or_else(cut_off)?;
     let mut key = Vec::with_capacity(encrypted.len());
-    let mut stream = *salt;
+    let mut stream: [u8; DIGEST_BYTES] = *salt;
     for block in encrypted.chunks(DIGEST_BYTES) {
         stream = digest_of(&[password, &stream]);
         key.extend(block.iter().zip(stream).map(|(byte, with)| byte ^ with));
     }
     match digest_of(&[password, &key]) == *digest {
         true => Ok(key.into()),
-        false => content("the password of its private key differs from that of the file"),
+        false => Err(content(
+            "the password of its private key differs from that of the file",
+        )),
     }
 }
 
@@ -107,11 +104,7 @@ struct JksReader<'b>(&'b [u8]);
 
 impl<'b> JksReader<'b> {
     fn take(&mut self, bytes: usize) -> Result<&'b [u8], KeyStoreError> {
-        let Some((taken, rest)) = self.0.split_at_checked(bytes) else {
-            return cut_off();
-        };
-        self.0 = rest;
-        Ok(taken)
+        self.0.split_off(..bytes).ok_or_else(cut_off)
     }
 
     fn number(&mut self) -> Result<u32, KeyStoreError> {

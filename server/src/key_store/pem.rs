@@ -16,10 +16,7 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyStore, Key
     let mut certificates: Vec<CertificateDer<'static>> = Vec::new();
     let mut key: Option<PrivateKeyDer<'static>> = None;
     for section in <(SectionKind, Vec<u8>)>::pem_slice_iter(text.as_bytes()) {
-        let (kind, der) = match section {
-            Ok(section) => section,
-            Err(error) => return content(format!("it is damaged: {error}")),
-        };
+        let (kind, der) = section.map_err(|error| content(format!("it is damaged: {error}")))?;
         match kind {
             SectionKind::Certificate => certificates.push(der.into()),
             SectionKind::PrivateKey => key = Some(decrypted(der, password)?.into()),
@@ -27,7 +24,7 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyStore, Key
         }
     }
     if certificates.is_empty() {
-        return content("it has no certificate");
+        return Err(content("it has no certificate"));
     }
     let identity = key.map(|key| PrivateKeyEntry {
         chain: certificates.clone(),

@@ -12,7 +12,6 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use controller::MetadataImage;
 use controller::zk_broker::wire_topic_id;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
@@ -27,6 +26,7 @@ use ring::event::LocalNotify;
 use super::{ControllerClient, ControllerRequestError, isr_updates};
 use crate::config::request_versions::ALTER_PARTITION_MAX;
 use crate::inter_broker::backoff::RetryBackoff;
+use crate::inter_broker::broker_connection::error_of;
 use crate::partition::PartitionKey;
 use crate::shard::trusted_keys::TrustedKeyMap;
 use crate::shard::{Shard, ShardId};
@@ -73,13 +73,11 @@ impl AlterPartitionManager {
 
     /// Takes the changes of a shard's partitions. They replace earlier ones of the same partitions.
     pub fn add(&self, owner: ShardId, changes: Vec<(PartitionKey, IsrChange)>) {
-        let changes = changes.into_iter();
-        let changes = changes.map(|(key, change)| {
-            let is_unnotified = change.needs_notification;
+        let changes = changes.into_iter().map(|(key, change)| {
             let pending = PendingIsrChange {
+                is_unnotified: change.needs_notification,
                 change,
                 owner,
-                is_unnotified,
             };
             (key, pending)
         });
@@ -136,25 +134,18 @@ async fn send(
     } else {
         BY_ID_SINCE - 1
     };
-    let result = controller.send_request(
-        shard,
-        ApiKey::AlterPartition,
-        version_max,
-        |encoder, version| request(shard, &sent, version).encode(encoder, version),
-    );
+    let encode = |encoder: &mut _, version| request(shard, &sent, version).encode(encoder, version);
+    let result = controller.send_request(shard, ApiKey::AlterPartition, version_max, encode);
     let result = result.await?;
     let response = result.decode(AlterPartitionResponse::decode)?;
-    match ErrorCode::from_code(response.error_code) {
-        Some(ErrorCode::None) => {}
-        error => {
-            let error = error.unwrap_or(ErrorCode::UnknownServerError);
-            return Err(ControllerRequestError::Rejected(error));
-        }
+    let error = error_of(response.error_code);
+    if error != ErrorCode::None {
+        return Err(ControllerRequestError::Rejected(error));
     }
-    let (image, mut result_count) = (shard.image(), 0);
+    let (image, mut has_results) = (shard.image(), false);
     for topic in &response.topics {
         let topic_id = match topic.topic_id.is_zero() {
-            true => id_of(&image, &topic.topic_name),
+            true => image.topic(&topic.topic_name).map(|known| known.id),
             false => Some(topic.topic_id),
         };
         for partition in &topic.partitions {
@@ -164,17 +155,13 @@ async fn send(
             });
             if let Some((key, sent)) = key.and_then(|key| Some((key, sent.get(&key)?))) {
                 pass_on(shard, changes, key, sent, result_of(partition));
-                result_count += 1;
+                has_results = true;
             }
         }
     }
     // What is missing in the response is sent again.
-    match result_count {
-        0 => Err(ControllerRequestError::Rejected(
-            ErrorCode::UnknownServerError,
-        )),
-        _ => Ok(()),
-    }
+    let no_results = ControllerRequestError::Rejected(ErrorCode::UnknownServerError);
+    has_results.then_some(()).ok_or(no_results)
 }
 
 /// Writes the notifications that must precede changes. After a failure the changes are sent all the same,
@@ -282,16 +269,12 @@ fn partition_data(
 }
 
 fn result_of(partition: &ResponsePartitionData) -> Result<CommittedIsr, ErrorCode> {
-    match ErrorCode::from_code(partition.error_code) {
-        Some(ErrorCode::None) => Ok(CommittedIsr {
+    match error_of(partition.error_code) {
+        ErrorCode::None => Ok(CommittedIsr {
             leader_epoch: LeaderEpoch(partition.leader_epoch),
             partition_epoch: PartitionEpoch(partition.partition_epoch),
             isr: partition.isr.iter().copied().map(BrokerId).collect(),
         }),
-        error => Err(error.unwrap_or(ErrorCode::UnknownServerError)),
+        error => Err(error),
     }
-}
-
-fn id_of(image: &MetadataImage, topic: &str) -> Option<Uuid> {
-    Some(image.topic(topic)?.id)
 }

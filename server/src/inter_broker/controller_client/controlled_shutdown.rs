@@ -7,10 +7,9 @@ use protocol::messages::controlled_shutdown::{
     ControlledShutdownRequest, ControlledShutdownResponse,
 };
 
-use super::{CHECK_INTERVAL, CONNECT_TIMEOUT, ControllerRequestError};
+use super::{CHECK_INTERVAL, ControllerRequestError, find_controller};
 use crate::config::request_versions::CONTROLLED_SHUTDOWN;
-use crate::inter_broker::broker_connection::BrokerConnection;
-use crate::inter_broker::endpoint::endpoint_of;
+use crate::inter_broker::broker_connection::{BrokerConnection, CONNECT_TIMEOUT, error_of};
 use crate::shard::Shard;
 
 /// Returns when the controller has moved the leaderships, or after the last attempt.
@@ -57,37 +56,27 @@ pub async fn hand_over(shard: &Shard) {
 }
 
 fn is_last(shard: &Shard) -> bool {
-    shard
-        .image()
-        .brokers()
-        .all(|broker| broker.id == shard.node.broker_id)
+    let me = shard.node.broker_id;
+    shard.image().brokers().all(|broker| broker.id == me)
 }
 
 /// Returns the number of partitions that this node still leads.
 async fn send_request(shard: &Shard) -> Result<usize, ControllerRequestError> {
-    let id = shard
-        .node
-        .controller()
-        .ok_or(ControllerRequestError::Unknown)?;
-    let endpoint = endpoint_of(shard, id).ok_or(ControllerRequestError::Unknown)?;
+    let (_, endpoint) = find_controller(shard)?;
     let client_id = shard.node.broker_id.to_string();
     let connection = BrokerConnection::open(&endpoint, client_id, CONNECT_TIMEOUT).await?;
     let request = ControlledShutdownRequest {
         broker_id: shard.node.broker_id.0,
         broker_epoch: shard.node.broker_epoch(&shard.image()).0,
     };
-    let requested = connection.send_request(
-        ApiKey::ControlledShutdown,
-        CONTROLLED_SHUTDOWN,
-        |encoder, version| request.encode(encoder, version),
-    )?;
+    let encode = |encoder: &mut _, version| request.encode(encoder, version);
+    let requested =
+        connection.send_request(ApiKey::ControlledShutdown, CONTROLLED_SHUTDOWN, encode)?;
     let received = requested.response(shard.config.replication.controller_socket_timeout);
     let received = received.await?;
     let response = received.decode(ControlledShutdownResponse::decode)?;
-    match ErrorCode::from_code(response.error_code) {
-        Some(ErrorCode::None) => Ok(response.remaining_partitions.len()),
-        error => Err(ControllerRequestError::Rejected(
-            error.unwrap_or(ErrorCode::UnknownServerError),
-        )),
+    match error_of(response.error_code) {
+        ErrorCode::None => Ok(response.remaining_partitions.len()),
+        error => Err(ControllerRequestError::Rejected(error)),
     }
 }

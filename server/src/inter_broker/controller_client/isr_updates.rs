@@ -55,9 +55,8 @@ pub fn on_response(
     change: IsrChange,
     result: Result<CommittedIsr, ErrorCode>,
 ) {
-    shard
-        .service::<ProposedIsrChanges>()
-        .on_response(&key, &change);
+    let changes = shard.service::<ProposedIsrChanges>();
+    changes.on_response(&key, &change);
     let Some(partition) = shard.partition(&key) else {
         return;
     };

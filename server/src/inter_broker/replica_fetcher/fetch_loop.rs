@@ -5,7 +5,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use controller::zk_broker::wire_topic_id;
 use protocol::error::ErrorCode;
@@ -16,14 +16,14 @@ use ring::event::{FirstFinished, LocalNotify, first_of};
 use super::fetch_state::{FollowerPartition, PartitionFetchState};
 use super::topic_names::FetchedTopicNames;
 use crate::inter_broker::backoff::RetryBackoff;
-use crate::inter_broker::broker_connection::{BrokerConnection, BrokerConnectionError};
+use crate::inter_broker::broker_connection::{
+    BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT,
+};
 use crate::inter_broker::endpoint::endpoint_of;
 use crate::partition::{Partition, PartitionKey};
 use crate::shard::Shard;
 use crate::shard::trusted_keys::{TrustedKeyHashBuilder, TrustedKeyMap};
 
-/// How long a broker may take to accept a connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a fetch waits for writes. Most take less, and then all partitions are fetched together.
 const WRITE_WAIT_MAX: Duration = Duration::from_millis(2);
 /// How long a new partition waits for the response to a fetch without it. An idle leader responds late, and
@@ -52,8 +52,8 @@ pub(super) struct ReplicaFetcher {
     has_new_partitions: Cell<bool>,
     /// Notified when a partition is added.
     added: LocalNotify,
-    /// There was a partition whose topic the cluster knows by name only.
-    has_topics_without_id: Cell<bool>,
+    /// There was a partition whose topic has no id, because the controller was older than topic ids.
+    pub(super) has_topics_without_id: Cell<bool>,
 }
 
 /// Why nothing can be fetched from a leader.
@@ -110,11 +110,6 @@ impl ReplicaFetcher {
         self.ready.notify();
     }
 
-    /// Whether the cluster has no ids for some of the topics, because its controller was older than those.
-    pub(super) fn has_topics_without_id(&self) -> bool {
-        self.has_topics_without_id.get()
-    }
-
     pub(super) fn remove(&self, key: &PartitionKey) {
         if self.replicas.borrow_mut().remove(key).is_some()
             && self.topics.borrow_mut().remove(key.topic_id)
@@ -168,19 +163,12 @@ impl ReplicaFetcher {
                 continue;
             }
             if self.session.borrow().is_empty() {
-                let pause = self
-                    .next_pause_end()
-                    .saturating_duration_since(ring::timer::now());
-                let _ = ring::timer::timeout(pause, self.ready.wait()).await;
+                let _ = ring::timer::timeout(self.shortest_pause_left(), self.ready.wait()).await;
                 continue;
             }
             self.has_new_partitions.set(false);
-            match first_of(
-                self.fetch(shard, &connection),
-                self.new_partition_timeout(&connection),
-            )
-            .await
-            {
+            let fetched = self.fetch(shard, &connection);
+            match first_of(fetched, self.new_partition_timeout(&connection)).await {
                 FirstFinished::A(Err(ReplicaFetchError::Connection(
                     BrokerConnectionError::Closed,
                 ))) if !has_responded => {
@@ -206,11 +194,8 @@ impl ReplicaFetcher {
 
     /// How long the leader may wait for new records.
     pub(super) fn wait_max(&self, configured: Duration) -> Duration {
-        let pause = self
-            .next_pause_end()
-            .saturating_duration_since(ring::timer::now());
         match self.busy.get() {
-            0 => configured.min(pause),
+            0 => configured.min(self.shortest_pause_left()),
             _ => configured.min(WAIT_DURING_WRITES_MAX),
         }
     }
@@ -239,23 +224,19 @@ impl ReplicaFetcher {
 
     fn end_pauses(&self) {
         let now = ring::timer::now();
-        let is_over = |r: &mut Rc<FollowerPartition>| !matches!(r.activity.get(), PartitionFetchState::Paused(end) if end > now);
+        let is_over = |it: &mut Rc<FollowerPartition>| it.pause_end().is_none_or(|end| end <= now);
         let over: Vec<_> = self.paused.borrow_mut().extract_if(.., is_over).collect();
         for replica in over {
             self.begin(&replica, PartitionFetchState::Fetching);
         }
     }
 
-    fn next_pause_end(&self) -> Instant {
-        let paused = self.paused.borrow();
-        let ends = paused
-            .iter()
-            .filter_map(|replica| match replica.activity.get() {
-                PartitionFetchState::Paused(end) => Some(end),
-                _ => None,
-            });
-        ends.min()
-            .unwrap_or_else(|| ring::timer::now() + ring::timer::LONGEST)
+    fn shortest_pause_left(&self) -> Duration {
+        let (paused, now) = (self.paused.borrow(), ring::timer::now());
+        let end = paused.iter().filter_map(|it| it.pause_end()).min();
+        end.map_or(ring::timer::LONGEST, |end| {
+            end.saturating_duration_since(now)
+        })
     }
 
     /// The log of a replica is written or truncated until [`ReplicaFetcher::end_work`].
@@ -277,21 +258,20 @@ impl ReplicaFetcher {
             // It follows another leader, or none.
             Err(ErrorCode::NotLeaderOrFollower) => PartitionFetchState::Stopped,
             Err(error) => {
-                let is_offline = replica.partition.is_offline();
+                let (next, consequence) = match replica.partition.is_offline() {
+                    true => (
+                        PartitionFetchState::Stopped,
+                        "the partition is not copied any more, because its log directory failed",
+                    ),
+                    false => (PartitionFetchState::paused_for(pause), "retrying"),
+                };
                 tracing::error!(
                     partition = %replica.partition.name(),
                     leader = self.leader.0,
                     error = error.name(),
-                    "could not append records from the leader; {}",
-                    match is_offline {
-                        true => "the partition is not copied any more, because its log directory failed",
-                        false => "retrying",
-                    }
+                    "could not append records from the leader; {consequence}"
                 );
-                match is_offline {
-                    true => PartitionFetchState::Stopped,
-                    false => PartitionFetchState::Paused(ring::timer::now() + pause),
-                }
+                next
             }
         };
         self.begin(replica, next);
@@ -302,10 +282,8 @@ impl ReplicaFetcher {
     pub(super) fn begin(&self, replica: &Rc<FollowerPartition>, activity: PartitionFetchState) {
         let key = replica.partition.key;
         let replicas = self.replicas.borrow();
-        if !replicas
-            .get(&key)
-            .is_some_and(|known| Rc::ptr_eq(known, replica))
-        {
+        let known = replicas.get(&key);
+        if !known.is_some_and(|known| Rc::ptr_eq(known, replica)) {
             return;
         }
         let activity = replica.permitted(activity);

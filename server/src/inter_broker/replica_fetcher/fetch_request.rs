@@ -14,7 +14,7 @@ use replication::fetch_session::FetchSessionRequest;
 
 use super::fetch_loop::{ReplicaFetchError, ReplicaFetcher};
 use super::fetch_state::PartitionFetchState;
-use crate::inter_broker::broker_connection::BrokerConnection;
+use crate::inter_broker::broker_connection::{BrokerConnection, error_of};
 use crate::partition::PartitionKey;
 use crate::shard::Shard;
 
@@ -33,36 +33,29 @@ impl ReplicaFetcher {
         let version = self.version(shard);
         let request = self.request(shard, version);
         let timeout = shard.config.replication.socket_timeout;
-        let requested = connection.send_request(ApiKey::Fetch, version, |encoder, version| {
-            request.encode(encoder, version)
-        })?;
+        let encode = |encoder: &mut _, version| request.encode(encoder, version);
+        let requested = connection.send_request(ApiKey::Fetch, version, encode)?;
         let received = requested.response(timeout).await?;
         let response = received.decode(FetchResponse::decode)?;
-        match ErrorCode::from_code(response.error_code) {
-            Some(ErrorCode::None) => {}
-            error @ Some(
-                ErrorCode::FetchSessionIdNotFound
-                | ErrorCode::InvalidFetchSessionEpoch
-                | ErrorCode::FetchSessionTopicIdError,
-            ) => {
-                self.session.borrow_mut().on_failure(error);
-                return Ok(());
+        match error_of(response.error_code) {
+            ErrorCode::None => {
+                self.session.borrow_mut().on_response(response.session_id);
+                self.take(shard, &received, response);
             }
-            error => {
-                return Err(ReplicaFetchError::Rejected(
-                    error.unwrap_or(ErrorCode::UnknownServerError),
-                ));
+            error @ (ErrorCode::FetchSessionIdNotFound
+            | ErrorCode::InvalidFetchSessionEpoch
+            | ErrorCode::FetchSessionTopicIdError) => {
+                self.session.borrow_mut().on_failure(Some(error))
             }
+            error => return Err(ReplicaFetchError::Rejected(error)),
         }
-        self.session.borrow_mut().on_response(response.session_id);
-        self.take(shard, &received, response);
         Ok(())
     }
 
     /// Topics without ids can only be named.
     fn version(&self, shard: &Shard) -> i16 {
         let version = shard.config.replication.request_versions.fetch;
-        match self.has_topics_without_id() {
+        match self.has_topics_without_id.get() {
             true => version.min(BY_ID_SINCE - 1),
             false => version,
         }
@@ -103,28 +96,24 @@ impl ReplicaFetcher {
                 _ => Cow::Borrowed(""),
             }
         };
+        let topic = |(topic_id, partitions)| FetchTopic {
+            topic: name_of(topic_id),
+            topic_id,
+            partitions,
+        };
+        let forgotten_topic = |(topic_id, partitions)| ForgottenTopic {
+            topic: name_of(topic_id),
+            topic_id,
+            partitions,
+        };
         let mut request = FetchRequest {
             max_wait_ms: wait.as_millis() as i32,
             min_bytes: settings.fetch_bytes_min,
             max_bytes: settings.fetch_response_bytes_max,
             session_id: session.id,
             session_epoch: session.epoch,
-            topics: topics
-                .into_iter()
-                .map(|(topic_id, partitions)| FetchTopic {
-                    topic: name_of(topic_id),
-                    topic_id,
-                    partitions,
-                })
-                .collect(),
-            forgotten_topics_data: forgotten
-                .into_iter()
-                .map(|(topic_id, partitions)| ForgottenTopic {
-                    topic: name_of(topic_id),
-                    topic_id,
-                    partitions,
-                })
-                .collect(),
+            topics: topics.into_iter().map(topic).collect(),
+            forgotten_topics_data: forgotten.into_iter().map(forgotten_topic).collect(),
             ..Default::default()
         };
         let me = shard.node.broker_id.0;

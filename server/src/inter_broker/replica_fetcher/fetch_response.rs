@@ -13,7 +13,7 @@ use replication::{EpochEnd, FollowerAction, LeaderFetchResult};
 
 use super::fetch_loop::ReplicaFetcher;
 use super::fetch_state::{FollowerPartition, PartitionFetchState};
-use crate::inter_broker::broker_connection::ResponseFrame;
+use crate::inter_broker::broker_connection::{ResponseFrame, error_of};
 use crate::partition::PartitionKey;
 use crate::partition::append_as_follower::FetchedPartitionData;
 use crate::partition::truncate_log::TruncationTarget;
@@ -58,15 +58,15 @@ impl ReplicaFetcher {
         else {
             return; // Its epoch began after the request.
         };
-        let received = match ErrorCode::from_code(data.error_code) {
-            Some(ErrorCode::None) if data.diverging_epoch.end_offset >= 0 => {
+        let received = match error_of(data.error_code) {
+            ErrorCode::None if data.diverging_epoch.end_offset >= 0 => {
                 LeaderFetchResult::Diverging(EpochEnd {
                     epoch: LeaderEpoch(data.diverging_epoch.epoch),
                     end: Offset(data.diverging_epoch.end_offset),
                 })
             }
-            Some(ErrorCode::None) => LeaderFetchResult::Records,
-            error => LeaderFetchResult::Rejected(error.unwrap_or(ErrorCode::UnknownServerError)),
+            ErrorCode::None => LeaderFetchResult::Records,
+            error => LeaderFetchResult::Rejected(error),
         };
         if let LeaderFetchResult::Rejected(error) = received {
             tracing::debug!(
@@ -120,18 +120,12 @@ impl ReplicaFetcher {
                     && shard.is_stalled_for_memory(&replica.partition)
                 {
                     // The write would keep the memory of the whole response.
-                    return self.begin(
-                        replica,
-                        PartitionFetchState::Paused(ring::timer::now() + pause),
-                    );
+                    return self.begin(replica, PartitionFetchState::paused_for(pause));
                 }
                 self.begin_work(replica);
                 let (this, written) = (self.clone(), replica.clone());
-                replica
-                    .partition
-                    .append_fetched(fetched, epoch_max, move |result| {
-                        this.end_work(&written, result, pause);
-                    });
+                let done = move |result| this.end_work(&written, result, pause);
+                replica.partition.append_fetched(fetched, epoch_max, done);
             }
             FollowerAction::Truncate(end) => {
                 self.truncate(replica, TruncationTarget::To(end), pause)
@@ -143,10 +137,7 @@ impl ReplicaFetcher {
             FollowerAction::Fetch => self.begin(replica, PartitionFetchState::Fetching),
             FollowerAction::Pause => {
                 let pause = replica.retry.borrow_mut().on_failure(pause);
-                self.begin(
-                    replica,
-                    PartitionFetchState::Paused(ring::timer::now() + pause),
-                );
+                self.begin(replica, PartitionFetchState::paused_for(pause));
             }
             FollowerAction::AwaitEpoch => self.begin(replica, PartitionFetchState::Stopped),
         }

@@ -2,7 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use replication::FetchPosition;
 
@@ -35,8 +35,13 @@ pub enum PartitionFetchState {
     Stopped,
 }
 
+impl PartitionFetchState {
+    pub fn paused_for(pause: Duration) -> PartitionFetchState {
+        PartitionFetchState::Paused(ring::timer::now() + pause)
+    }
+}
+
 impl FollowerPartition {
-    /// A replica that is fetched.
     pub fn new(partition: Rc<Partition>) -> Rc<FollowerPartition> {
         Rc::new(FollowerPartition {
             partition,
@@ -44,6 +49,13 @@ impl FollowerPartition {
             activity: Cell::new(PartitionFetchState::Fetching),
             retry: RefCell::default(),
         })
+    }
+
+    pub fn pause_end(&self) -> Option<Instant> {
+        match self.activity.get() {
+            PartitionFetchState::Paused(end) => Some(end),
+            _ => None,
+        }
     }
 
     /// The activity that begins in place of `wanted`. A log without leader epochs is not fetched before it

@@ -16,7 +16,7 @@ use replication::LeaderFetchResult;
 use super::fetch_loop::{ReplicaFetchError, ReplicaFetcher};
 use super::fetch_state::FollowerPartition;
 use crate::inter_broker::broker_connection::{
-    BrokerConnection, BrokerConnectionError, PendingResponse, ResponseFrame,
+    BrokerConnection, BrokerConnectionError, PendingResponse, ResponseFrame, error_of,
 };
 use crate::shard::Shard;
 
@@ -25,7 +25,6 @@ use crate::shard::Shard;
 enum LogBoundary {
     /// The end of the log, for followers.
     End = -1,
-    /// The log start offset.
     Start = -2,
 }
 
@@ -98,21 +97,18 @@ fn send_request(
             ..Default::default()
         });
     }
-    let topics = topics
-        .into_iter()
-        .map(|(name, partitions)| ListOffsetsTopic {
-            name: Cow::Borrowed(name),
-            partitions,
-        });
+    let topic = |(name, partitions)| ListOffsetsTopic {
+        name: Cow::Borrowed(name),
+        partitions,
+    };
     let request = ListOffsetsRequest {
         replica_id: shard.node.broker_id.0,
-        topics: topics.collect(),
+        topics: topics.into_iter().map(topic).collect(),
         ..Default::default()
     };
     let version = shard.config.replication.request_versions.list_offsets;
-    connection.send_request(ApiKey::ListOffsets, version, |encoder, version| {
-        request.encode(encoder, version)
-    })
+    let encode = |encoder: &mut _, version| request.encode(encoder, version);
+    connection.send_request(ApiKey::ListOffsets, version, encode)
 }
 
 fn offsets(received: &ResponseFrame) -> Result<OffsetsByPartition, BrokerConnectionError> {
@@ -120,9 +116,9 @@ fn offsets(received: &ResponseFrame) -> Result<OffsetsByPartition, BrokerConnect
     let mut offsets = OffsetsByPartition::new();
     for topic in &response.topics {
         for partition in &topic.partitions {
-            let offset = match ErrorCode::from_code(partition.error_code) {
-                Some(ErrorCode::None) => Ok(Offset(partition.offset)),
-                error => Err(error.unwrap_or(ErrorCode::UnknownServerError)),
+            let offset = match error_of(partition.error_code) {
+                ErrorCode::None => Ok(Offset(partition.offset)),
+                error => Err(error),
             };
             let name = (topic.name.to_string(), partition.partition_index);
             offsets.insert(name, offset);

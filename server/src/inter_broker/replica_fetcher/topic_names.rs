@@ -50,7 +50,6 @@ impl FetchedTopicNames {
         self.topics.get(&id).map(|topic| &topic.name)
     }
 
-    /// The id of the topic with this name.
     pub fn id_of(&self, name: &str) -> Option<Uuid> {
         self.ids.get(name).copied()
     }
