@@ -37,6 +37,9 @@ use std::time::Duration;
 
 use crate::shard::Shard;
 
+/// The pause of a background task after an error.
+const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
+
 /// The state of a broker in ZooKeeper mode, on the metadata shard.
 pub struct ZkBrokerState {
     session: Arc<zookeeper::session::ZkSession>,

@@ -178,20 +178,15 @@ impl BrokerConnection {
         encode(&mut encoder, version)?;
         let size = i32::try_from(encoder.len() - SIZE_PREFIX_BYTES);
         encoder.patch_i32(0, size.map_err(|_| EncodeError::TooLong)?);
-        shared
-            .next_correlation_id
-            .set(correlation_id.wrapping_add(1));
+        shared.next_correlation_id.update(|id| id.wrapping_add(1));
         let (frame, response) = oneshot();
         let in_flight = InFlightRequest {
             correlation_id,
             frame,
         };
         shared.in_flight.borrow_mut().push_back(in_flight);
-        let request = Bytes::from(encoder.finish().bytes);
-        shared
-            .unsent
-            .borrow_mut()
-            .push(OutgoingChunk::Bytes(request));
+        let request = OutgoingChunk::Bytes(encoder.finish().bytes.into());
+        shared.unsent.borrow_mut().push(request);
         shared.queued.notify();
         Ok(PendingResponse {
             frame: response,

@@ -11,7 +11,7 @@ use controller::MetadataImage;
 use controller::zk_broker::{ControllerFence, LastSeenZkState, ZkStateMismatch};
 use controller::zookeeper::{
     ActiveController, ControllerEpoch, MetadataChangeCount, ZkBrokerRegistration, Znode,
-    ZnodeContent, broker_record,
+    broker_record,
 };
 use protocol::ids::{BrokerEpoch, BrokerId};
 use ring::event::{FirstFinished, first_of};
@@ -30,17 +30,17 @@ use super::store::ZooKeeperStore;
 use super::stored_change_count::{self, StoredChangeCount};
 use super::zookeeper::control_thread::ControlThread;
 use super::zookeeper::session::{ZkConnectError, ZkSession};
-use super::zookeeper::{ZkSessionId, ZooKeeper, ZooKeeperError, retry_until_response};
+use super::zookeeper::{
+    ZkResult, ZkSessionId, ZooKeeper, ZooKeeperError, read_valid, retry_until_response,
+};
 use crate::config::{ServerConfig, ZooKeeperSettings};
 use crate::node::Node;
 
 /// Why the node cannot join the cluster.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum JoinClusterError {
-    /// ZooKeeper cannot be reached.
     #[error(transparent)]
     Connect(#[from] ZkConnectError),
-    /// The metadata cannot be read.
     #[error("the cluster's metadata cannot be read: {0}")]
     Metadata(#[from] ZooKeeperError),
     /// ZooKeeper is not the one that the log directories have seen.
@@ -52,13 +52,10 @@ pub enum JoinClusterError {
          for the others. Nothing was changed"
     )]
     Recovering(Vec<i32>),
-    /// ZooKeeper cannot be recovered.
     #[error(transparent)]
     Recovery(#[from] ZkRecoveryError),
-    /// The node cannot be registered.
     #[error(transparent)]
     Registration(#[from] RegistrationError),
-    /// The control thread cannot run.
     #[error("could not start the thread for ZooKeeper: {0}")]
     Thread(String),
     /// The process received a signal to stop.
@@ -79,17 +76,13 @@ pub struct ZkBrokerStartup {
 
 /// A broker that has registered in ZooKeeper: what the metadata shard needs to keep it registered.
 pub struct RegisteredZkBroker {
-    /// The session with ZooKeeper.
     pub session: Arc<ZkSession>,
     /// The session in which the node is registered.
     pub registered_in: ZkSessionId,
-    /// What is registered.
     pub registration: ZkBrokerRegistration,
-    /// The newest metadata.
     pub live: Arc<LiveImage>,
     /// The checks of later connections to ZooKeeper.
     pub verifier: Arc<ZkConnectionVerifier>,
-    /// The settings of the session.
     pub settings: ZooKeeperSettings,
     /// The thread that takes part in the controller's election.
     pub controller: Option<ControllerThreadHandle>,
@@ -130,18 +123,13 @@ impl ZkBrokerStartup {
     pub fn verify(&mut self, last_seen: Option<LastSeenZkState>) -> Result<(), JoinClusterError> {
         self.last_seen.clone_from(&last_seen);
         self.with_session(async move |session| {
-            if let Some(reported) =
-                retry_until_response(async || rebuild_from_logs::reported(session).await).await?
-            {
-                return Err(JoinClusterError::Recovering(
-                    reported.iter().map(|id| id.0).collect(),
-                ));
+            let reported = async || rebuild_from_logs::reported(session).await;
+            if let Some(reported) = retry_until_response(reported).await? {
+                let brokers = reported.iter().map(|id| id.0).collect();
+                return Err(JoinClusterError::Recovering(brokers));
             }
             match last_seen {
-                Some(seen) => Ok(retry_until_response(async || {
-                    connection_verifier::check(session, &seen).await
-                })
-                .await??),
+                Some(seen) => check_last_seen(session, &seen).await,
                 None => Ok(()),
             }
         })
@@ -168,7 +156,6 @@ impl ZkBrokerStartup {
         Ok(cluster_id)
     }
 
-    /// Runs a step with the session.
     pub fn with_session<T: Send + 'static>(
         &self,
         step: impl AsyncFnOnce(&ZkSession) -> Result<T, JoinClusterError> + Send + 'static,
@@ -183,10 +170,8 @@ impl ZkBrokerStartup {
             (Some(id), _) => return Ok(id),
             (None, reserved_max) => reserved_max.expect("the configuration was checked"),
         };
-        let session = self.session.clone();
-        let id = run(&self.control, async move || {
-            let generate = async || identity::generate_broker_id(&*session, reserved_max).await;
-            Ok(retry_until_response(generate).await?)
+        let id = self.with_zookeeper(async move |zookeeper| {
+            identity::generate_broker_id(zookeeper, reserved_max).await
         })?;
         tracing::info!(
             broker = id.0,
@@ -200,30 +185,16 @@ impl ZkBrokerStartup {
         &self,
         broker: BrokerId,
     ) -> Result<Option<MetadataChangeCount>, JoinClusterError> {
-        self.with_session(async move |session| {
-            Ok(
-                retry_until_response(async || stored_change_count::read(session, broker).await)
-                    .await?,
-            )
-        })
+        self.with_zookeeper(async move |it| stored_change_count::read(it, broker).await)
     }
 
-    /// Reads the metadata of the cluster.
     pub fn read_metadata(&self) -> Result<Arc<LiveImage>, JoinClusterError> {
-        let (session, cluster_id) = (self.session.clone(), self.known_cluster_id());
-        let requests_max = self.settings.requests_max;
-        let image = run(&self.control, async move || {
-            let read = async || {
-                let live = LiveImage::new(MetadataImage::new(cluster_id.clone()));
-                let reader = ZkMetadataReader {
-                    zookeeper: &*session,
-                    requests_max,
-                    live: &live,
-                };
-                reader.read_all().await?;
-                Ok(live.newest())
-            };
-            Ok(retry_until_response(read).await?)
+        let (cluster_id, requests_max) = (self.known_cluster_id(), self.settings.requests_max);
+        let image = self.with_zookeeper(async move |zookeeper| {
+            let live = LiveImage::new(MetadataImage::new(cluster_id.clone()));
+            let reader = ZkMetadataReader::new(zookeeper, requests_max, &live);
+            reader.read_all().await?;
+            Ok(live.newest())
         })?;
         // From here on, new topics are those that the controller sends.
         Ok(Arc::new(LiveImage::new(MetadataImage::clone(&image))))
@@ -237,10 +208,8 @@ impl ZkBrokerStartup {
     ) -> Result<Arc<ZkConnectionVerifier>, JoinClusterError> {
         let (cluster_id, last_seen) = (self.known_cluster_id(), self.last_seen.clone());
         self.with_session(async move |session| {
-            let count = retry_until_response(async || {
-                connection_verifier::read_count(session, broker).await
-            })
-            .await?;
+            let read = async || connection_verifier::read_count(session, broker).await;
+            let count = retry_until_response(read).await?;
             let seen = LastSeenZkState {
                 cluster_id,
                 broker,
@@ -249,26 +218,23 @@ impl ZkBrokerStartup {
             let verifier = Arc::new(ZkConnectionVerifier::new(seen.clone(), live));
             session.set_guard(verifier.clone());
             let seen = last_seen.unwrap_or(seen);
-            retry_until_response(async || connection_verifier::check(session, &seen).await)
-                .await??;
+            check_last_seen(session, &seen).await?;
             Ok(verifier)
         })
     }
 
     fn known_cluster_id(&self) -> String {
-        self.cluster_id
-            .clone()
-            .expect("the znodes are created first")
+        let cluster_id = self.cluster_id.clone();
+        cluster_id.expect("the znodes are created first")
     }
 
     /// Runs a step of the start that needs ZooKeeper, and repeats it until ZooKeeper responds.
     pub(super) fn with_zookeeper<T: Send + 'static>(
         &self,
-        step: impl AsyncFn(&dyn ZooKeeper) -> Result<T, ZooKeeperError> + Send + 'static,
+        step: impl AsyncFn(&dyn ZooKeeper) -> ZkResult<T> + Send + 'static,
     ) -> Result<T, JoinClusterError> {
-        let session = self.session.clone();
-        run(&self.control, async move || {
-            Ok(retry_until_response(async || step(&*session).await).await?)
+        self.with_session(async move |session| {
+            Ok(retry_until_response(async || step(session).await).await?)
         })
     }
 
@@ -278,13 +244,11 @@ impl ZkBrokerStartup {
         id: BrokerId,
         mut registration: ZkBrokerRegistration,
     ) -> Result<(), JoinClusterError> {
-        let (listener, registration_timeout) = (
-            self.settings.inter_broker_listener.clone(),
-            registration_timeout(&self.settings),
-        );
+        let listener = self.settings.inter_broker_listener.clone();
+        let timeout = registration_timeout(&self.settings);
         self.with_session(async move |session| {
             registration::fit(session, id, &listener, &mut registration).await?;
-            Ok(registration::wait_until_free(session, id, registration_timeout).await?)
+            Ok(registration::wait_until_free(session, id, timeout).await?)
         })
     }
 
@@ -298,29 +262,21 @@ impl ZkBrokerStartup {
     ) -> Result<(RegisteredZkBroker, BrokerEpoch, Option<BrokerId>), JoinClusterError> {
         let id = config.node_id;
         let verifier = self.guard(id, live.clone())?;
-        let session = self.session.clone();
-        let registration_timeout = registration_timeout(&self.settings);
+        let timeout = registration_timeout(&self.settings);
         let listener = self.settings.inter_broker_listener.clone();
-        let (registration, epoch, registered_in, (controller, controller_epoch)) =
-            run(&self.control, async move || {
+        let (registration, epoch, registered_in, (controller, controller_epoch)) = self
+            .with_session(async move |session| {
                 // All of it is repeated, since the session may have expired with the registration.
                 let register = async || {
-                    let fitted = registration::fit(&*session, id, &listener, &mut registration);
+                    let fitted = registration::fit(session, id, &listener, &mut registration);
                     let epoch = match fitted.await {
                         Ok(()) => {
-                            registration::register(
-                                &*session,
-                                id,
-                                &registration,
-                                None,
-                                registration_timeout,
-                            )
-                            .await
+                            registration::register(session, id, &registration, None, timeout).await
                         }
                         Err(RegistrationError::ZooKeeper(error)) => return Err(error),
                         Err(rejected) => Err(rejected),
                     };
-                    Ok((epoch, session.session(), read_controller(&session).await?))
+                    Ok((epoch, session.session(), read_controller(session).await?))
                 };
                 let (epoch, registered_in, controller) = retry_until_response(register).await?;
                 Ok((registration, epoch?, registered_in, controller))
@@ -394,14 +350,18 @@ impl RegisteredZkBroker {
     }
 }
 
-/// The controller, if there is one, and the epoch of the last election.
-async fn read_controller(
+async fn check_last_seen(
     session: &ZkSession,
-) -> Result<(Option<BrokerId>, ControllerEpoch), ZooKeeperError> {
-    let active = session.read(&Znode::Controller).await?;
-    let active = active.and_then(|it| ActiveController::parse(&it.data).ok());
-    let epoch = session.read(&Znode::ControllerEpoch).await?;
-    let epoch = epoch.and_then(|it| ControllerEpoch::parse(&it.data).ok());
+    seen: &LastSeenZkState,
+) -> Result<(), JoinClusterError> {
+    let check = async || connection_verifier::check(session, seen).await;
+    Ok(retry_until_response(check).await??)
+}
+
+/// The controller, if there is one, and the epoch of the last election.
+async fn read_controller(session: &ZkSession) -> ZkResult<(Option<BrokerId>, ControllerEpoch)> {
+    let active = read_valid::<ActiveController>(session, &Znode::Controller).await?;
+    let epoch = read_valid(session, &Znode::ControllerEpoch).await?;
     Ok((active.map(|it| it.broker), epoch.unwrap_or_default()))
 }
 

@@ -13,8 +13,8 @@ use ring::event::{LocalNotify, first_of};
 
 use super::live_image::LiveImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::zookeeper::{ZkRejectionReason, ZkWriteOp, ZooKeeper, ZooKeeperError};
-use super::{ZkBrokerState, identity};
+use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper};
+use super::{PAUSE_AFTER_ERROR, ZkBrokerState, identity};
 use crate::logging::repeated;
 use crate::shard::Shard;
 
@@ -23,8 +23,6 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The counts that may follow each other without a pause. One act of an operator causes several changes, and a backup
 /// that is taken right after it must have the count of the last one.
 const BURST: u32 = 20;
-/// The pause after an error.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Counts until the node stops. The broker must be registered: another process may have its id until then.
 pub async fn count_forever(shard: Rc<Shard>, broker: Rc<ZkBrokerState>, live: Arc<LiveImage>) {
@@ -60,7 +58,7 @@ pub async fn count_forever(shard: Rc<Shard>, broker: Rc<ZkBrokerState>, live: Ar
                          notice if ZooKeeper were restored from a backup"
                     );
                 }
-                ring::timer::sleep(RETRY_AFTER).await;
+                ring::timer::sleep(PAUSE_AFTER_ERROR).await;
             }
         }
     }
@@ -78,21 +76,14 @@ pub async fn follow_producer_ids(reader: ZkMetadataReader<'_>) {
         let watched = reader.zookeeper.watch(&Znode::ProducerIds).await;
         match (watched, reader.read_producer_ids().await) {
             (Ok((_, changed)), Ok(())) => changed.await,
-            _ => ring::timer::sleep(RETRY_AFTER).await,
+            _ => ring::timer::sleep(PAUSE_AFTER_ERROR).await,
         }
     }
 }
 
-async fn raise(
-    zookeeper: &dyn ZooKeeper,
-    seen: &LastSeenZkState,
-) -> Result<MetadataChangeCount, ZooKeeperError> {
+async fn raise(zookeeper: &dyn ZooKeeper, seen: &LastSeenZkState) -> ZkResult<MetadataChangeCount> {
     let (znode, count) = (Znode::ChangeCount(seen.broker), seen.count.next());
-    let replace = ZkWriteOp::Replace {
-        znode: znode.clone(),
-        data: count.to_bytes(),
-        version: None,
-    };
+    let replace = ZkWriteOp::overwrite(znode.clone(), count.to_bytes());
     let written = match zookeeper.write(vec![replace]).await {
         // After the znodes of the whole cluster were deleted, the count must not suggest that they are complete.
         Err(error)

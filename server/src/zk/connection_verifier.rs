@@ -5,27 +5,21 @@
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
 
 use controller::MetadataImage;
 use controller::zk_broker::{LastSeenZkState, ZkStateMismatch};
-use controller::zookeeper::{
-    MetadataChangeCount, ProducerIdBlock, TopicAssignment, Znode, ZnodeContent,
-};
+use controller::zookeeper::{MetadataChangeCount, ProducerIdBlock, TopicAssignment, Znode};
 use protocol::ids::BrokerId;
 
-use super::identity;
 use super::live_image::LiveImage;
 use super::zookeeper::session::ZkSession;
-use super::zookeeper::{ZkConnectionGuard, ZooKeeper, ZooKeeperError};
+use super::zookeeper::{ZkConnectionGuard, ZkResult, ZooKeeper, ZooKeeperError, read_valid};
+use super::{PAUSE_AFTER_ERROR, identity};
 use crate::logging::repeated;
 
 /// What an operator can do about a [`ZkStateMismatch`].
 pub const ADVICE: &str = "Check zookeeper.connect with its path, and that ZooKeeper has its data directory. If ZooKeeper \
     is lost or was restored from a backup, stop all brokers and run `chiplog recover-zookeeper` for each";
-
-/// The pause after an error.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Checks that each connection leads to this broker's cluster, and not to an older state of it.
 pub struct ZkConnectionVerifier {
@@ -89,7 +83,7 @@ impl ZkConnectionGuard for ZkConnectionVerifier {
     fn admits<'a>(
         &'a self,
         zookeeper: &'a dyn ZooKeeper,
-    ) -> Pin<Box<dyn Future<Output = Result<bool, ZooKeeperError>> + 'a>> {
+    ) -> Pin<Box<dyn Future<Output = ZkResult<bool>> + 'a>> {
         Box::pin(async move {
             let problem = match self.check(zookeeper).await {
                 Err(error @ ZooKeeperError::Unknown(_)) => return Err(error),
@@ -117,13 +111,13 @@ pub async fn watch_cluster_id(session: Arc<ZkSession>) {
         session.check_again().await;
         match watched {
             Ok((_, changed)) => changed.await,
-            Err(_) => ring::timer::sleep(RETRY_AFTER).await,
+            Err(_) => ring::timer::sleep(PAUSE_AFTER_ERROR).await,
         }
     }
 }
 
 /// The result of a check, if ZooKeeper could be read.
-type ZkVerificationResult = Result<Result<(), ZkStateMismatch>, ZooKeeperError>;
+type ZkVerificationResult = ZkResult<Result<(), ZkStateMismatch>>;
 
 /// Checks that ZooKeeper has the cluster and the count that a broker has seen.
 pub async fn check(zookeeper: &dyn ZooKeeper, seen: &LastSeenZkState) -> ZkVerificationResult {
@@ -136,7 +130,7 @@ pub async fn check(zookeeper: &dyn ZooKeeper, seen: &LastSeenZkState) -> ZkVerif
 pub async fn read_count(
     zookeeper: &dyn ZooKeeper,
     broker: BrokerId,
-) -> Result<MetadataChangeCount, ZooKeeperError> {
+) -> ZkResult<MetadataChangeCount> {
     let count = read_valid(zookeeper, &Znode::ChangeCount(broker)).await?;
     Ok(count.unwrap_or_default())
 }
@@ -153,11 +147,8 @@ async fn check_uncounted(
         let block = read_valid::<ProducerIdBlock>(zookeeper, &Znode::ProducerIds).await?;
         let found = block.map_or(0, |block| block.ids.end);
         if found < next_id {
-            return Ok(Err(ZkStateMismatch::older(
-                "the next producer id",
-                next_id,
-                found,
-            )));
+            let mismatch = ZkStateMismatch::older("the next producer id", next_id, found);
+            return Ok(Err(mismatch));
         }
     }
     for changed in newest.differences(counted).topics {
@@ -166,9 +157,8 @@ async fn check_uncounted(
         };
         let name = topic.name.to_string();
         let partitions = topic.partitions.differences(&before.partitions);
-        let partitions = partitions
-            .iter()
-            .filter_map(|it| Some((*it.key, it.after?)));
+        let partitions = partitions.iter();
+        let partitions = partitions.filter_map(|it| Some((*it.key, it.after?)));
         let reads = partitions.map(|(index, partition)| {
             let znode = Znode::PartitionState(name.clone(), index);
             (index, partition.partition_epoch, zookeeper.read(&znode))
@@ -178,36 +168,22 @@ async fn check_uncounted(
                 continue;
             };
             let znode = Znode::Topic(name.clone());
-            let stored = read_valid::<TopicAssignment>(zookeeper, &znode);
-            if stored
-                .await?
-                .is_some_and(|it| it.topic_id == Some(topic.id))
-            {
+            let stored = read_valid::<TopicAssignment>(zookeeper, &znode).await?;
+            if stored.is_some_and(|it| it.topic_id == Some(topic.id)) {
                 let what = format!("the partition epoch of {name}-{index}");
-                return Ok(Err(ZkStateMismatch::older(
-                    what,
-                    own.0.into(),
-                    state.version.into(),
-                )));
+                let mismatch = ZkStateMismatch::older(what, own.0.into(), state.version.into());
+                return Ok(Err(mismatch));
             }
         }
     }
     Ok(Ok(()))
 }
 
-async fn read_valid<C: ZnodeContent>(
-    zookeeper: &dyn ZooKeeper,
-    znode: &Znode,
-) -> Result<Option<C>, ZooKeeperError> {
-    let stored = zookeeper.read(znode).await?;
-    Ok(stored.and_then(|stored| C::parse(&stored.data).ok()))
-}
-
 #[cfg(test)]
 mod tests {
     use controller::MetadataRecord;
     use controller::record::{PartitionRecord, ProducerIdsRecord, TopicRecord};
-    use controller::zookeeper::{ClusterId, ReplicaAssignment};
+    use controller::zookeeper::{ClusterId, ReplicaAssignment, ZnodeContent};
     use protocol::ids::{PartitionIndex, Uuid};
 
     use super::super::zookeeper::ZkWriteOp;

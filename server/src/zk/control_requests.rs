@@ -57,15 +57,12 @@ pub struct ControlQueue {
 /// Assigns roles to partitions (LeaderAndIsr). Returns an error code for each partition, in the
 /// order of the request, or with one for the whole request.
 pub struct LeaderAndIsrShardRequest {
-    /// The epochs of the request.
     pub epochs: ControlRequestEpochs,
-    /// The partitions by topic.
     pub topics: Arc<[AssignedTopic]>,
 }
 
 /// Stops replicas, and deletes them if requested (StopReplica). The response is as for [`LeaderAndIsrShardRequest`].
 pub struct StopReplicaShardRequest {
-    /// The epochs of the request.
     pub epochs: ControlRequestEpochs,
     pub partitions: Arc<[StoppedPartition]>,
 }
@@ -188,20 +185,16 @@ impl ControlQueue {
     ) -> Result<(), ErrorCode> {
         let image = self.image.clone();
         // After a start or an election the request has every partition of the cluster.
-        match ring::compute(move || image.change(decide)).await {
-            Ok(()) => {
-                publish(shard).await;
-                Ok(())
-            }
-            Err(error) => {
-                tracing::error!(
-                    %error,
-                    "the controller's metadata does not apply to the node's image, which is not \
-                     changed: restart the node, and report this defect"
-                );
-                Err(ErrorCode::UnknownServerError)
-            }
+        if let Err(error) = ring::compute(move || image.change(decide)).await {
+            tracing::error!(
+                %error,
+                "the controller's metadata does not apply to the node's image, which is not \
+                 changed: restart the node, and report this defect"
+            );
+            return Err(ErrorCode::UnknownServerError);
         }
+        publish(shard).await;
+        Ok(())
     }
 }
 

@@ -102,11 +102,8 @@ async fn serve(
         let epoch = fence.epoch.0;
         tracing::info!(epoch, "this broker was elected as the controller");
         member.begin_term();
-        let ended = first_of(
-            candidate.deposed(),
-            event_loop::run(config, fence, &mut requests),
-        )
-        .await;
+        let serving = event_loop::run(config, fence, &mut requests);
+        let ended = first_of(candidate.deposed(), serving).await;
         member.end_term();
         match ended {
             FirstFinished::A(()) => {

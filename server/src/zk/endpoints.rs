@@ -8,7 +8,7 @@ use controller::zookeeper::{ZkBrokerRegistration, Znode, ZnodeContent, read};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
 use super::ZkBrokerState;
-use super::zookeeper::{ZkWriteOp, ZooKeeper, ZooKeeperError};
+use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeper};
 use crate::logging::repeated;
 use crate::shard::Shard;
 
@@ -23,7 +23,6 @@ pub struct ChangedEndpoints {
 }
 
 impl ChangedEndpoints {
-    /// Endpoints that are not registered yet.
     pub fn new(endpoints: Vec<AdvertisedEndpoint>) -> ChangedEndpoints {
         ChangedEndpoints {
             endpoints,
@@ -66,7 +65,7 @@ async fn replace(
     zookeeper: &dyn ZooKeeper,
     id: BrokerId,
     endpoints: &[AdvertisedEndpoint],
-) -> Result<Option<BrokerEpoch>, ZooKeeperError> {
+) -> ZkResult<Option<BrokerEpoch>> {
     let znode = Znode::Broker(id);
     let stored = zookeeper.read(&znode).await?;
     let Some(stored) = stored.filter(|it| it.owner == Some(zookeeper.session())) else {

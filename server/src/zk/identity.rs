@@ -3,30 +3,34 @@
 use controller::zookeeper::{ClusterId, Znode, ZnodeContent, read};
 use protocol::ids::BrokerId;
 
-use super::zookeeper::{ZkRejectionReason, ZkWriteOp, ZnodeCreateMode, ZooKeeper, ZooKeeperError};
+use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper};
 use crate::entropy::random_uuid;
 
 /// Creates the znodes that each broker expects. Those that contain JSON are left to Kafka: it reads an
 /// empty one only if that has no data at all, which this client cannot write.
-pub async fn create_znodes(zookeeper: &dyn ZooKeeper) -> Result<(), ZooKeeperError> {
+pub async fn create_znodes(zookeeper: &dyn ZooKeeper) -> ZkResult<()> {
     for znode in Znode::persistent().filter(|znode| *znode != Znode::ProducerIds) {
-        zookeeper.create_parents(&znode).await?;
-        let create = ZkWriteOp::Create {
-            znode,
-            data: Vec::new(),
-            lifetime: ZnodeCreateMode::Persistent,
-        };
-        match zookeeper.write(vec![create]).await {
-            Ok(_) => {}
-            Err(error) if error.rejected() == Some(&ZkRejectionReason::Exists) => {}
-            Err(error) => return Err(error),
-        }
+        create_if_missing(zookeeper, znode, Vec::new()).await?;
     }
     Ok(())
 }
 
+/// Creates a znode with its parents. Returns false if it exists.
+async fn create_if_missing(
+    zookeeper: &dyn ZooKeeper,
+    znode: Znode,
+    data: Vec<u8>,
+) -> ZkResult<bool> {
+    zookeeper.create_parents(&znode).await?;
+    let create = ZkWriteOp::put(znode, data, None);
+    match zookeeper.write(vec![create]).await {
+        Err(error) if error.rejected() == Some(&ZkRejectionReason::Exists) => Ok(false),
+        written => written.map(|_| true),
+    }
+}
+
 /// Returns the id of the cluster, if ZooKeeper has one.
-pub async fn read_cluster_id(zookeeper: &dyn ZooKeeper) -> Result<Option<String>, ZooKeeperError> {
+pub async fn read_cluster_id(zookeeper: &dyn ZooKeeper) -> ZkResult<Option<String>> {
     let znode = Znode::ClusterId;
     match zookeeper.read(&znode).await? {
         Some(stored) => Ok(Some(read::<ClusterId>(&znode, &stored.data)?.0)),
@@ -35,23 +39,14 @@ pub async fn read_cluster_id(zookeeper: &dyn ZooKeeper) -> Result<Option<String>
 }
 
 /// Returns the id of the cluster. The first broker of a cluster creates it.
-pub async fn cluster_id(zookeeper: &dyn ZooKeeper) -> Result<String, ZooKeeperError> {
-    let znode = Znode::ClusterId;
+pub async fn cluster_id(zookeeper: &dyn ZooKeeper) -> ZkResult<String> {
     loop {
         if let Some(id) = read_cluster_id(zookeeper).await? {
             return Ok(id);
         }
-        zookeeper.create_parents(&znode).await?;
         let id = ClusterId(random_uuid().to_string());
-        let create = ZkWriteOp::Create {
-            znode: znode.clone(),
-            data: id.to_bytes(),
-            lifetime: ZnodeCreateMode::Persistent,
-        };
-        match zookeeper.write(vec![create]).await {
-            Ok(_) => return Ok(id.0),
-            Err(error) if error.rejected() == Some(&ZkRejectionReason::Exists) => {}
-            Err(error) => return Err(error),
+        if create_if_missing(zookeeper, Znode::ClusterId, id.to_bytes()).await? {
+            return Ok(id.0);
         }
     }
 }
@@ -60,12 +55,8 @@ pub async fn cluster_id(zookeeper: &dyn ZooKeeper) -> Result<String, ZooKeeperEr
 pub async fn generate_broker_id(
     zookeeper: &dyn ZooKeeper,
     reserved_max: i32,
-) -> Result<BrokerId, ZooKeeperError> {
-    let next = ZkWriteOp::Replace {
-        znode: Znode::BrokerSequence,
-        data: Vec::new(),
-        version: None,
-    };
+) -> ZkResult<BrokerId> {
+    let next = ZkWriteOp::overwrite(Znode::BrokerSequence, Vec::new());
     let replaced = zookeeper.write(vec![next]).await?;
     Ok(BrokerId(reserved_max + replaced[0].version))
 }

@@ -6,28 +6,27 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use controller::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use controller::zookeeper::{TopicAssignment, Znode, ZnodeContent};
 use ring::event::first_of;
 
+use super::PAUSE_AFTER_ERROR;
 use super::live_image::LiveImage;
-use super::zookeeper::{VersionedZnode, ZkRejectionReason, ZkWriteOp, ZooKeeper, ZooKeeperError};
+use super::zookeeper::{
+    VersionedZnode, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper, ZooKeeperError,
+};
 use crate::metadata::publish::publish;
 use crate::shard::Shard;
 
 const TOPICS: [&str; 2] = [CONSUMER_OFFSETS, TRANSACTION_STATE];
-/// The pause after an error.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Reads the numbers at the start, before any request is served. It writes nothing.
-pub async fn read(zookeeper: &dyn ZooKeeper, live: &LiveImage) -> Result<(), ZooKeeperError> {
+pub async fn read(zookeeper: &dyn ZooKeeper, live: &LiveImage) -> ZkResult<()> {
     for name in TOPICS {
         let topic = zookeeper.read(&Znode::Topic(name.into())).await?;
-        let kept = zookeeper
-            .read(&Znode::HashedPartitions(name.into()))
-            .await?;
+        let znode = Znode::HashedPartitions(name.into());
+        let kept = zookeeper.read(&znode).await?;
         if let Some(found) = InternalTopicZnodes::new(topic.as_ref(), kept.as_ref()) {
             live.set_hashed_partitions(name, found.kept.unwrap_or(found.partitions));
         }
@@ -46,10 +45,10 @@ pub fn follow(shard: &Rc<Shard>, zookeeper: Arc<dyn ZooKeeper>, live: &Arc<LiveI
                 publish(&shard).await;
                 match looked {
                     Ok(changed) => changed.await,
-                    Err(ZooKeeperError::Unknown(_)) => ring::timer::sleep(RETRY_AFTER).await,
+                    Err(ZooKeeperError::Unknown(_)) => ring::timer::sleep(PAUSE_AFTER_ERROR).await,
                     Err(error) => {
                         tracing::warn!(topic = name, %error, "could not keep the number of partitions of an internal topic; retrying");
-                        ring::timer::sleep(RETRY_AFTER).await;
+                        ring::timer::sleep(PAUSE_AFTER_ERROR).await;
                     }
                 }
             }
@@ -66,10 +65,7 @@ struct InternalTopicZnodes {
 
 impl InternalTopicZnodes {
     /// A number that is older than the topic belongs to a deleted one.
-    fn new(
-        topic: Option<&VersionedZnode>,
-        kept: Option<&VersionedZnode>,
-    ) -> Option<InternalTopicZnodes> {
+    fn new(topic: Option<&VersionedZnode>, kept: Option<&VersionedZnode>) -> Option<Self> {
         let topic = topic?;
         let partitions = TopicAssignment::parse(&topic.data).ok()?.partitions.len();
         let kept = kept.filter(|kept| kept.written_by > topic.created_by);
@@ -93,11 +89,7 @@ struct InternalTopicWatcher {
 }
 
 impl InternalTopicWatcher {
-    fn new(
-        name: &'static str,
-        zookeeper: Arc<dyn ZooKeeper>,
-        live: Arc<LiveImage>,
-    ) -> InternalTopicWatcher {
+    fn new(name: &'static str, zookeeper: Arc<dyn ZooKeeper>, live: Arc<LiveImage>) -> Self {
         InternalTopicWatcher {
             name,
             zookeeper,
@@ -108,12 +100,10 @@ impl InternalTopicWatcher {
     }
 
     /// Brings the image and ZooKeeper up to date. Returns a future that ends when that is needed again.
-    async fn look(&mut self) -> Result<impl Future<Output = ()> + use<>, ZooKeeperError> {
+    async fn look(&mut self) -> ZkResult<impl Future<Output = ()> + use<>> {
         let znode = Znode::HashedPartitions(self.name.into());
-        let (topic, topic_changed) = self
-            .zookeeper
-            .watch(&Znode::Topic(self.name.into()))
-            .await?;
+        let topic = Znode::Topic(self.name.into());
+        let (topic, topic_changed) = self.zookeeper.watch(&topic).await?;
         let (kept, kept_changed) = self.zookeeper.watch(&znode).await?;
         let changed = async move {
             first_of(topic_changed, kept_changed).await;

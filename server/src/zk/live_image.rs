@@ -19,6 +19,7 @@ pub struct LiveImage {
     state: Mutex<LiveImageState>,
 }
 
+#[derive(Default)]
 struct LiveImageState {
     newest: Arc<MetadataImage>,
     /// The epochs of all registered brokers, which the controller's requests do not have.
@@ -37,15 +38,11 @@ impl LiveImage {
         LiveImage {
             state: Mutex::new(LiveImageState {
                 newest: Arc::new(image),
-                broker_epochs: BTreeMap::new(),
-                new_topics: Vec::new(),
-                waiting: None,
-                waiting_for_change: None,
+                ..LiveImageState::default()
             }),
         }
     }
 
-    /// The newest image.
     pub fn newest(&self) -> Arc<MetadataImage> {
         self.lock().newest.clone()
     }

@@ -13,7 +13,7 @@ use protocol::ids::{BrokerId, Uuid};
 use super::broker_startup::{JoinClusterError, ZkBrokerStartup};
 use super::live_image::LiveImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::zookeeper::{ZkWriteOp, ZooKeeper, ZooKeeperError};
+use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeper};
 
 /// The logs whose topic has another id in the image, unless one of its logs has that id.
 pub fn with_other_id(
@@ -22,9 +22,8 @@ pub fn with_other_id(
 ) -> Vec<(TopicPartition, Uuid)> {
     let ids: HashSet<Uuid> = logs.iter().map(|(_, id)| *id).collect();
     logs.retain(|(partition, _)| {
-        image
-            .topic(&partition.topic)
-            .is_some_and(|topic| !ids.contains(&topic.id))
+        let topic = image.topic(&partition.topic);
+        topic.is_some_and(|topic| !ids.contains(&topic.id))
     });
     logs
 }
@@ -39,16 +38,12 @@ impl ZkBrokerStartup {
     ) -> Result<(), JoinClusterError> {
         let live = live.clone();
         self.with_zookeeper(async move |zookeeper| {
-            let reader = ZkMetadataReader {
-                zookeeper,
-                requests_max: 1,
-                live: &live,
-            };
+            let reader = ZkMetadataReader::new(zookeeper, 1, &live);
             for (partition, id) in &logs {
                 if live.newest().topic_by_id(*id).is_none() {
                     restore_id(zookeeper, me, partition, *id).await?;
                     let name = partition.topic.to_string();
-                    reader.read_valid_topics([name].into_iter()).await?;
+                    reader.read_valid_topics([name]).await?;
                 }
             }
             Ok(())
@@ -62,7 +57,7 @@ async fn restore_id(
     me: BrokerId,
     partition: &TopicPartition,
     id: Uuid,
-) -> Result<(), ZooKeeperError> {
+) -> ZkResult<()> {
     let name = partition.topic.to_string();
     let state = Znode::PartitionState(name.clone(), partition.partition);
     let znode = Znode::Topic(name);

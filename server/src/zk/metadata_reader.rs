@@ -21,31 +21,40 @@ use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
 
 use super::live_image::LiveImage;
 use super::unreadable_settings;
-use super::zookeeper::{VersionedZnode, ZooKeeper, ZooKeeperError, read_all};
+use super::zookeeper::{VersionedZnode, ZkResult, ZooKeeper, ZooKeeperError, read_all};
 use crate::logging::repeated;
 
 /// Reads the metadata of a ZooKeeper cluster.
 pub struct ZkMetadataReader<'a> {
-    /// Where it is read.
     pub zookeeper: &'a dyn ZooKeeper,
-    /// The number of requests that may be unanswered.
+    /// The number of requests that may wait for a response.
     pub requests_max: usize,
-    /// What is brought up to date.
     pub live: &'a LiveImage,
 }
 
-impl ZkMetadataReader<'_> {
+impl<'a> ZkMetadataReader<'a> {
+    pub fn new(zookeeper: &'a dyn ZooKeeper, requests_max: usize, live: &'a LiveImage) -> Self {
+        ZkMetadataReader {
+            zookeeper,
+            requests_max,
+            live,
+        }
+    }
+
+    /// Passes those of the znodes that exist to `take`.
+    pub async fn read_each(
+        &self,
+        znodes: Vec<Znode>,
+        take: impl FnMut(&Znode, VersionedZnode),
+    ) -> ZkResult<()> {
+        read_all(self.zookeeper, self.requests_max, znodes, take).await
+    }
+
     /// Reads everything. The live image must be empty.
-    pub async fn read_all(&self) -> Result<(), ZooKeeperError> {
-        self.read_children(&Znode::Brokers, |znode, stored| {
-            let Znode::Broker(id) = znode else {
-                return Ok(Vec::new());
-            };
-            let registration = read::<ZkBrokerRegistration>(znode, &stored.data)?;
-            let epoch = BrokerEpoch(stored.created_by);
-            Ok(vec![broker_record(*id, epoch, registration)])
-        })
-        .await?;
+    pub async fn read_all(&self) -> ZkResult<()> {
+        let brokers = self.zookeeper.children(&Znode::Brokers).await?;
+        let take = |znode: &Znode, stored| self.take_broker(znode, &stored);
+        self.read_each(brokers, take).await?;
         let topics = self.zookeeper.children(&Znode::Topics).await?;
         let names = topics.into_iter().filter_map(|znode| match znode {
             Znode::Topic(name) => Some(name),
@@ -59,14 +68,11 @@ impl ZkMetadataReader<'_> {
 
     /// Reads topics. Partitions that the image has are not changed: the controller may have sent newer
     /// assignments. If one is not valid, that is the error after all others were read.
-    pub async fn read_topics(
-        &self,
-        names: impl Iterator<Item = String>,
-    ) -> Result<(), ZooKeeperError> {
-        let znodes = names.map(Znode::Topic).collect();
+    pub async fn read_topics(&self, names: impl IntoIterator<Item = String>) -> ZkResult<()> {
+        let znodes = names.into_iter().map(Znode::Topic).collect();
         let mut found = Vec::new();
         let take = |znode: &Znode, stored| found.push((znode.clone(), stored));
-        read_all(self.zookeeper, self.requests_max, znodes, take).await?;
+        self.read_each(znodes, take).await?;
         // Of two znodes with one id the later one is the copy.
         found.sort_by_key(|(_, stored): &(Znode, VersionedZnode)| stored.created_by);
         let mut result = Ok(());
@@ -86,14 +92,20 @@ impl ZkMetadataReader<'_> {
     }
 
     /// Like [`ZkMetadataReader::read_topics`], without an error for those that are not valid.
-    pub async fn read_valid_topics(
-        &self,
-        names: impl Iterator<Item = String>,
-    ) -> Result<(), ZooKeeperError> {
+    pub async fn read_valid_topics(&self, names: impl IntoIterator<Item = String>) -> ZkResult<()> {
         match self.read_topics(names).await {
             Err(ZooKeeperError::Invalid(_)) => Ok(()),
             result => result,
         }
+    }
+
+    fn take_broker(&self, znode: &Znode, stored: &VersionedZnode) {
+        let Znode::Broker(id) = znode else { return };
+        self.change(|_| {
+            let registration = read::<ZkBrokerRegistration>(znode, &stored.data)?;
+            let epoch = BrokerEpoch(stored.created_by);
+            Ok(vec![broker_record(*id, epoch, registration)])
+        });
     }
 
     fn take_topic(&self, znode: &Znode, stored: &VersionedZnode) -> Result<(), InvalidZnode> {
@@ -124,7 +136,7 @@ impl ZkMetadataReader<'_> {
     }
 
     /// Reads the newest block of producer ids.
-    pub async fn read_producer_ids(&self) -> Result<(), ZooKeeperError> {
+    pub async fn read_producer_ids(&self) -> ZkResult<()> {
         let znode = Znode::ProducerIds;
         if let Some(stored) = self.zookeeper.read(&znode).await? {
             self.change(|image| {
@@ -136,59 +148,45 @@ impl ZkMetadataReader<'_> {
         Ok(())
     }
 
-    /// Reads the settings of all entities.
-    pub async fn read_all_settings(&self) -> Result<(), ZooKeeperError> {
+    pub async fn read_all_settings(&self) -> ZkResult<()> {
         let mut entities = Vec::new();
         for group in ConfigEntityGroup::TOP {
             entities.extend(self.entities(group).await?);
         }
-        let users: Vec<_> = entities
-            .iter()
-            .filter_map(|entity| match entity {
-                ConfigEntity::User(user) => Some(ConfigEntityGroup::ClientsOf(user.clone())),
-                _ => None,
-            })
-            .collect();
-        for clients in users {
+        let users = entities.iter().filter_map(|entity| match entity {
+            ConfigEntity::User(user) => Some(ConfigEntityGroup::ClientsOf(user.clone())),
+            _ => None,
+        });
+        for clients in users.collect::<Vec<_>>() {
             entities.extend(self.entities(clients).await?);
         }
         let found: HashSet<_> = entities.iter().cloned().collect();
-        for known in entities_with_settings(&self.live.newest()) {
-            if !found.contains(&known) {
-                entities.push(known);
-            }
-        }
+        let known = entities_with_settings(&self.live.newest());
+        entities.extend(known.into_iter().filter(|known| !found.contains(known)));
         self.read_settings(entities).await
     }
 
     /// Reads the settings of these entities. One without a znode has none.
-    pub async fn read_settings(&self, entities: Vec<ConfigEntity>) -> Result<(), ZooKeeperError> {
+    pub async fn read_settings(&self, entities: Vec<ConfigEntity>) -> ZkResult<()> {
         let mut deleted: HashSet<_> = entities.iter().cloned().collect();
         let znodes = entities.into_iter().map(Znode::Config).collect();
-        read_all(
-            self.zookeeper,
-            self.requests_max,
-            znodes,
-            |znode, stored| {
-                let Znode::Config(entity) = znode else {
-                    return;
+        self.read_each(znodes, |znode, stored| {
+            let Znode::Config(entity) = znode else { return };
+            deleted.remove(entity);
+            self.change(|image| {
+                let settings = match entity {
+                    ConfigEntity::Topic(_) | ConfigEntity::Broker(_) => {
+                        settings_of_logs(image, entity, &stored.data)
+                    }
+                    _ => read::<EntitySettings>(znode, &stored.data)?,
                 };
-                deleted.remove(entity);
-                self.change(|image| {
-                    let settings = match entity {
-                        ConfigEntity::Topic(_) | ConfigEntity::Broker(_) => {
-                            settings_of_logs(image, entity, &stored.data)
-                        }
-                        _ => read::<EntitySettings>(znode, &stored.data)?,
-                    };
-                    let records = setting_records(image, entity, &settings);
-                    records.map_err(|problem| InvalidZnode {
-                        znode: znode.clone(),
-                        problem,
-                    })
-                });
-            },
-        )
+                let records = setting_records(image, entity, &settings);
+                records.map_err(|problem| InvalidZnode {
+                    znode: znode.clone(),
+                    problem,
+                })
+            });
+        })
         .await?;
         for entity in deleted {
             let none = EntitySettings::default();
@@ -201,10 +199,7 @@ impl ZkMetadataReader<'_> {
 
     /// Removes topics that were deleted while the controller did not know this broker. `before` is an
     /// earlier image.
-    pub async fn forget_deleted_topics(
-        &self,
-        before: &MetadataImage,
-    ) -> Result<(), ZooKeeperError> {
+    pub async fn forget_deleted_topics(&self, before: &MetadataImage) -> ZkResult<()> {
         let known: Vec<Uuid> = before.topics().map(|topic| topic.id).collect();
         let existing = self.zookeeper.children(&Znode::Topics).await?;
         let existing: HashSet<Znode> = existing.into_iter().collect();
@@ -220,29 +215,14 @@ impl ZkMetadataReader<'_> {
         Ok(())
     }
 
-    async fn entities(
-        &self,
-        group: ConfigEntityGroup,
-    ) -> Result<Vec<ConfigEntity>, ZooKeeperError> {
-        let children = self
-            .zookeeper
-            .children(&Znode::ConfigEntities(group))
-            .await?;
+    async fn entities(&self, group: ConfigEntityGroup) -> ZkResult<Vec<ConfigEntity>> {
+        let parent = Znode::ConfigEntities(group);
+        let children = self.zookeeper.children(&parent).await?;
         let entities = children.into_iter().filter_map(|znode| match znode {
             Znode::Config(entity) => Some(entity),
             _ => None,
         });
         Ok(entities.collect())
-    }
-
-    async fn read_children(
-        &self,
-        parent: &Znode,
-        records: impl Fn(&Znode, &VersionedZnode) -> Result<Vec<MetadataRecord>, InvalidZnode>,
-    ) -> Result<(), ZooKeeperError> {
-        let children = self.zookeeper.children(parent).await?;
-        let take = |znode: &Znode, stored| self.change(|_| records(znode, &stored));
-        read_all(self.zookeeper, self.requests_max, children, take).await
     }
 
     fn change(
@@ -374,7 +354,7 @@ mod tests {
             reader.read_all().await.unwrap();
             assert_eq!(live.newest().topics().len(), 2);
             for (name, expected) in [("damaged", "a JSON object"), ("A", "id of the topic a")] {
-                let rejected = reader.read_topics([name.to_owned()].into_iter()).await;
+                let rejected = reader.read_topics([name.to_owned()]).await;
                 let rejected = rejected.unwrap_err().to_string();
                 assert!(rejected.contains(expected), "{rejected}");
             }

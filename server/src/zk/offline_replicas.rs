@@ -21,13 +21,8 @@ pub async fn report_forever(shard: Rc<Shard>, zookeeper: Arc<dyn ZooKeeper>) {
     let mut reported = 0;
     while !shard.is_stopping() {
         ring::timer::sleep(INTERVAL).await;
-        report(
-            shard.node.broker_id,
-            &shard.node.offline,
-            &*zookeeper,
-            &mut reported,
-        )
-        .await;
+        let node = &shard.node;
+        report(node.broker_id, &node.offline, &*zookeeper, &mut reported).await;
     }
 }
 

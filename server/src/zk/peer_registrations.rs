@@ -8,7 +8,7 @@ use protocol::ids::{BrokerEpoch, BrokerId};
 
 use super::metadata_reader::ZkMetadataReader;
 use super::registration::{fitting_rack, replace};
-use super::zookeeper::{ZooKeeperError, read_all};
+use super::zookeeper::{VersionedZnode, ZkResult};
 
 /// Reads the registrations in `znodes`, and corrects the own one if its rack does not fit; it then reports
 /// `logs`. Returns the newest epoch of this broker, if it is registered.
@@ -18,25 +18,18 @@ pub async fn take(
     rack: Option<&str>,
     logs: LogConditions,
     znodes: Vec<Znode>,
-) -> Result<Option<BrokerEpoch>, ZooKeeperError> {
+) -> ZkResult<Option<BrokerEpoch>> {
     let mut registered = BTreeMap::new();
     let mut epochs = BTreeMap::new();
-    read_all(
-        reader.zookeeper,
-        reader.requests_max,
-        znodes,
-        |znode, stored| {
-            let Znode::Broker(id) = znode else {
-                return;
-            };
-            epochs.insert(*id, BrokerEpoch(stored.created_by));
-            // One that cannot be read is the problem of its broker.
-            if let Ok(registration) = read::<ZkBrokerRegistration>(znode, &stored.data) {
-                registered.insert(*id, registration);
-            }
-        },
-    )
-    .await?;
+    let take = |znode: &Znode, stored: VersionedZnode| {
+        let Znode::Broker(id) = znode else { return };
+        epochs.insert(*id, BrokerEpoch(stored.created_by));
+        // One that cannot be read is the problem of its broker.
+        if let Ok(registration) = read::<ZkBrokerRegistration>(znode, &stored.data) {
+            registered.insert(*id, registration);
+        }
+    };
+    reader.read_each(znodes, take).await?;
     if let Some(own) = registered.remove(&me) {
         let theirs = registered.values().map(|it| it.rack.as_deref());
         match fitting_rack(rack, own.rack.as_deref(), theirs) {

@@ -15,7 +15,10 @@ use protocol::ids::BrokerId;
 
 use super::connection_verifier::read_count;
 use super::identity;
-use super::zookeeper::{ZkRejectionReason, ZkWriteOp, ZooKeeper, ZooKeeperError, read_all};
+use super::zookeeper::{
+    VersionedZnode, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper, ZooKeeperError, read_all,
+    read_valid,
+};
 use crate::clock;
 
 /// The znodes in one write, each with a path of up to 300 bytes, and the concurrent reads.
@@ -65,9 +68,8 @@ pub async fn check_unused(
         && found != cluster_id
     {
         let own = cluster_id.to_owned();
-        return Err(ZkRecoveryError::OtherCluster(
-            ZkStateMismatch::OtherCluster { own, found },
-        ));
+        let mismatch = ZkStateMismatch::OtherCluster { own, found };
+        return Err(ZkRecoveryError::OtherCluster(mismatch));
     }
     let registered = zookeeper.children(&Znode::Brokers).await?;
     let registered: Vec<_> = registered.iter().map(Znode::to_string).collect();
@@ -82,7 +84,7 @@ pub async fn skip_broker_ids(
     zookeeper: &dyn ZooKeeper,
     brokers: &[BrokerId],
     reserved_max: i32,
-) -> Result<(), ZooKeeperError> {
+) -> ZkResult<()> {
     let generated = brokers.iter().map(|id| id.0.saturating_sub(reserved_max));
     let count = generated.filter(|count| *count <= GENERATED_IDS_MAX).max();
     let sequence = zookeeper.read(&Znode::BrokerSequence).await?;
@@ -128,10 +130,8 @@ pub async fn report(
     }
     write_counters(zookeeper, &counts).await?;
     // One write, or an interruption could leave a part of the reports.
-    let removal = parts
-        .into_iter()
-        .chain([Znode::Recovery])
-        .map(ZkWriteOp::Delete);
+    let znodes = parts.into_iter().chain([Znode::Recovery]);
+    let removal = znodes.map(ZkWriteOp::Delete);
     zookeeper.write(removal.collect()).await?;
     Ok(RecoveryProgress::Complete { notes })
 }
@@ -141,7 +141,7 @@ async fn write_report(
     zookeeper: &dyn ZooKeeper,
     me: BrokerId,
     own: &RecoveryLogReport,
-) -> Result<(), ZooKeeperError> {
+) -> ZkResult<()> {
     zookeeper.create_parents(&Znode::LogReport(me, 0)).await?;
     zookeeper.create_parents(&Znode::ClusterId).await?;
     let cluster_id = ClusterId(own.cluster_id.clone());
@@ -172,17 +172,15 @@ async fn write_topic(
     name: &str,
     logs: &[(BrokerId, ReportedLog)],
     notes: &mut Vec<String>,
-) -> Result<(), ZooKeeperError> {
+) -> ZkResult<()> {
     let stored = read_topic(zookeeper, name).await?;
     let topic = recover_topic(name, stored.as_ref(), logs);
     let mut znodes = Vec::new();
     if let Some(settings) = &topic.settings {
         let entity = ConfigEntity::Topic(name.to_owned());
         znodes.push((Znode::Config(entity), settings.to_bytes()));
-        let listed = settings
-            .0
-            .iter()
-            .map(|(key, value)| format!("{key}={value}"));
+        let listed = settings.0.iter();
+        let listed = listed.map(|(key, value)| format!("{key}={value}"));
         notes.push(format!(
             "{name} was not in ZooKeeper, and its settings are not known. It has {}",
             listed.collect::<Vec<_>>().join(", ")
@@ -192,10 +190,8 @@ async fn write_topic(
     znodes.push((Znode::Partitions(name.to_owned()), Vec::new()));
     for (index, state) in &topic.states {
         znodes.push((Znode::Partition(name.to_owned(), *index), Vec::new()));
-        znodes.push((
-            Znode::PartitionState(name.to_owned(), *index),
-            state.to_bytes(),
-        ));
+        let znode = Znode::PartitionState(name.to_owned(), *index);
+        znodes.push((znode, state.to_bytes()));
     }
     put_all(zookeeper, znodes).await?;
     let deletion = ZkWriteOp::Delete(Znode::DeletedTopic(name.to_owned()));
@@ -214,27 +210,22 @@ async fn write_topic(
 async fn read_topic(
     zookeeper: &dyn ZooKeeper,
     name: &str,
-) -> Result<Option<TopicBeforeRecovery>, ZooKeeperError> {
-    let stored = zookeeper.read(&Znode::Topic(name.to_owned())).await?;
-    let Some(assignment) = stored.and_then(|it| TopicAssignment::parse(&it.data).ok()) else {
+) -> ZkResult<Option<TopicBeforeRecovery>> {
+    let znode = Znode::Topic(name.to_owned());
+    let Some(assignment) = read_valid::<TopicAssignment>(zookeeper, &znode).await? else {
         return Ok(None);
     };
     let states = assignment.partitions.iter();
     let states = states.map(|(index, _)| Znode::PartitionState(name.to_owned(), *index));
     let mut leader_epochs = BTreeMap::new();
-    read_all(
-        zookeeper,
-        ZNODES_AT_ONCE,
-        states.collect(),
-        |znode, stored| {
-            if let (Znode::PartitionState(_, index), Ok(state)) =
-                (znode, PartitionState::parse(&stored.data))
-            {
-                leader_epochs.insert(*index, state.leader_epoch);
-            }
-        },
-    )
-    .await?;
+    let take = |znode: &Znode, stored: VersionedZnode| {
+        if let (Znode::PartitionState(_, index), Ok(state)) =
+            (znode, PartitionState::parse(&stored.data))
+        {
+            leader_epochs.insert(*index, state.leader_epoch);
+        }
+    };
+    read_all(zookeeper, ZNODES_AT_ONCE, states.collect(), take).await?;
     Ok(Some(TopicBeforeRecovery {
         assignment,
         leader_epochs,
@@ -245,9 +236,8 @@ async fn read_topic(
 async fn write_counters(
     zookeeper: &dyn ZooKeeper,
     counts: &BTreeMap<BrokerId, MetadataChangeCount>,
-) -> Result<(), ZooKeeperError> {
-    let stored = zookeeper.read(&Znode::ProducerIds).await?;
-    let stored = stored.and_then(|it| ProducerIdBlock::parse(&it.data).ok());
+) -> ZkResult<()> {
+    let stored = read_valid::<ProducerIdBlock>(zookeeper, &Znode::ProducerIds).await?;
     let block = recover_producer_ids(stored.as_ref(), clock::now_ms());
     let mut znodes = vec![
         (Znode::ProducerIds, block.to_bytes()),
@@ -261,10 +251,7 @@ async fn write_counters(
 }
 
 /// Creates or replaces znodes, in their order.
-async fn put_all(
-    zookeeper: &dyn ZooKeeper,
-    znodes: Vec<(Znode, Vec<u8>)>,
-) -> Result<(), ZooKeeperError> {
+async fn put_all(zookeeper: &dyn ZooKeeper, znodes: Vec<(Znode, Vec<u8>)>) -> ZkResult<()> {
     for together in znodes.chunks(ZNODES_AT_ONCE) {
         let reads = together.iter().map(|(znode, _)| zookeeper.read(znode));
         let mut steps = Vec::new();
@@ -278,9 +265,7 @@ async fn put_all(
 }
 
 /// The brokers that have reported their logs, if a recovery has begun.
-pub async fn reported(
-    zookeeper: &dyn ZooKeeper,
-) -> Result<Option<BTreeSet<BrokerId>>, ZooKeeperError> {
+pub async fn reported(zookeeper: &dyn ZooKeeper) -> ZkResult<Option<BTreeSet<BrokerId>>> {
     if zookeeper.read(&Znode::Recovery).await?.is_none() {
         return Ok(None);
     }

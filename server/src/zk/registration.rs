@@ -7,16 +7,13 @@
 use std::time::Duration;
 
 use controller::image::AdvertisedEndpoint;
-use controller::zookeeper::{ZkBrokerRegistration, Znode, ZnodeContent, read};
+use controller::zookeeper::{ZkBrokerRegistration, Znode, ZnodeContent};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
 use super::zookeeper::{
-    VersionedZnode, ZkRejectionReason, ZkSessionId, ZkWriteOp, ZnodeCreateMode, ZooKeeper,
-    ZooKeeperError, read_all,
+    RETRY_AFTER, VersionedZnode, ZkRejectionReason, ZkResult, ZkSessionId, ZkWriteOp,
+    ZnodeCreateMode, ZooKeeper, ZooKeeperError, read_all,
 };
-
-/// The pause before a request without a response is repeated.
-const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// Why the node is not registered.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -31,28 +28,19 @@ pub enum RegistrationError {
         id: BrokerId,
         /// Its advertised listeners.
         addresses: String,
-        /// How long the node waited.
         waited: Duration,
     },
     /// Clients could not distinguish the brokers.
     #[error(
         "broker {other} is registered with the address {address} too: check advertised.listeners"
     )]
-    SameAddress {
-        /// The other broker.
-        other: BrokerId,
-        address: String,
-    },
+    SameAddress { other: BrokerId, address: String },
     /// Kafka's controller fails while a broker has no listener with the name that it connects to.
     #[error(
         "broker {other} has no listener {listener}, which is this broker's inter.broker.listener.name: \
          all brokers of a cluster must have the same"
     )]
-    OtherListener {
-        /// The other broker.
-        other: BrokerId,
-        listener: String,
-    },
+    OtherListener { other: BrokerId, listener: String },
     /// Kafka's controller may connect to a listener that only this broker does not have.
     #[error(
         "all other brokers of the cluster have a listener {listener}, and this one has none of that name. \
@@ -65,7 +53,6 @@ pub enum RegistrationError {
          topics while only some have one: set broker.rack"
     )]
     NoRack,
-    /// ZooKeeper rejects it or does not respond.
     #[error("the broker cannot be registered in ZooKeeper: {0}")]
     ZooKeeper(#[from] ZooKeeperError),
 }
@@ -84,15 +71,13 @@ pub async fn fit(
     znodes.retain(|znode| *znode != Znode::Broker(id));
     read_all(zookeeper, 1, znodes, |znode, stored| {
         // One that cannot be read is the problem of its broker.
-        if let (Znode::Broker(id), Ok(other)) =
-            (znode, read::<ZkBrokerRegistration>(znode, &stored.data))
-        {
+        if let (Znode::Broker(id), Ok(other)) = (znode, ZkBrokerRegistration::parse(&stored.data)) {
             others.push((*id, other));
         }
     })
     .await?;
     for (other, theirs) in &others {
-        if !theirs.endpoints.iter().any(|it| it.name == listener) {
+        if !has_listener(theirs, listener) {
             return Err(RegistrationError::OtherListener {
                 other: *other,
                 listener: listener.to_owned(),
@@ -109,13 +94,9 @@ pub async fn fit(
             });
         }
     }
-    if let Some(listener) = common_listeners(&others).find(|common| {
-        let mut own = registration.endpoints.iter();
-        own.all(|endpoint| endpoint.name != *common)
-    }) {
-        return Err(RegistrationError::MissingListener {
-            listener: listener.to_owned(),
-        });
+    if let Some(missing) = common_listeners(&others).find(|it| !has_listener(registration, it)) {
+        let listener = missing.to_owned();
+        return Err(RegistrationError::MissingListener { listener });
     }
     let configured = registration.rack.clone();
     let theirs = others.iter().map(|(_, it)| it.rack.as_deref());
@@ -153,7 +134,7 @@ pub async fn replace(
     zookeeper: &dyn ZooKeeper,
     id: BrokerId,
     registration: &ZkBrokerRegistration,
-) -> Result<BrokerEpoch, ZooKeeperError> {
+) -> ZkResult<BrokerEpoch> {
     let mut steps = vec![ZkWriteOp::Delete(Znode::Broker(id))];
     steps.extend(creation(id, registration));
     let replaced = zookeeper.write(steps).await?;
@@ -163,28 +144,24 @@ pub async fn replace(
 /// Creating a znode does not always return the transaction, but replacing it does.
 fn creation(id: BrokerId, registration: &ZkBrokerRegistration) -> [ZkWriteOp; 2] {
     let znode = Znode::Broker(id);
-    [
-        ZkWriteOp::Create {
-            znode: znode.clone(),
-            data: Vec::new(),
-            lifetime: ZnodeCreateMode::Ephemeral,
-        },
-        ZkWriteOp::Replace {
-            znode,
-            data: registration.to_bytes(),
-            version: Some(0),
-        },
-    ]
+    let create = ZkWriteOp::Create {
+        znode: znode.clone(),
+        data: Vec::new(),
+        lifetime: ZnodeCreateMode::Ephemeral,
+    };
+    let replace = ZkWriteOp::put(znode, registration.to_bytes(), Some(0));
+    [create, replace]
+}
+
+fn has_listener(broker: &ZkBrokerRegistration, name: &str) -> bool {
+    broker.endpoints.iter().any(|it| it.name == name)
 }
 
 /// The names of the listeners that all of these brokers have.
 fn common_listeners(brokers: &[(BrokerId, ZkBrokerRegistration)]) -> impl Iterator<Item = &str> {
-    let has = |broker: &ZkBrokerRegistration, name: &str| {
-        broker.endpoints.iter().any(|it| it.name == name)
-    };
     let first = brokers.first().into_iter();
     let names = first.flat_map(|(_, broker)| broker.endpoints.iter().map(|it| &*it.name));
-    names.filter(move |name| brokers.iter().all(|(_, broker)| has(broker, name)))
+    names.filter(move |name| brokers.iter().all(|(_, it)| has_listener(it, name)))
 }
 
 /// Registers the node, and returns its epoch. `former` is the session with which this process was
@@ -221,9 +198,8 @@ pub async fn register(
         if found.owner.is_some() && found.owner == former {
             // It is this process's own, whose session has expired. Whatever the outcome, it is read
             // again.
-            let _ = zookeeper
-                .write(vec![ZkWriteOp::Delete(znode.clone())])
-                .await;
+            let delete = ZkWriteOp::Delete(znode.clone());
+            let _ = zookeeper.write(vec![delete]).await;
             continue;
         }
         let waited = began.elapsed();

@@ -16,28 +16,25 @@ use controller::zookeeper::{
 use protocol::ids::TimestampMs;
 use ring::event::{FirstFinished, first_of};
 
-use super::ZkBrokerState;
 use super::broker_startup::{RegisteredZkBroker, registration_timeout};
 use super::change_count::{count_forever, follow_producer_ids};
 use super::connection_verifier::watch_cluster_id;
 use super::control_requests::ControlQueue;
+use super::controller::report_no_controller;
 use super::live_image::LiveImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::offline_replicas;
-use super::peer_registrations;
 use super::registration::{RegistrationError, register, replace};
 use super::zookeeper::session::ZkSession;
 use super::zookeeper::{
-    ZkSessionId, ZkWriteOp, ZnodeChangeFuture, ZooKeeper, ZooKeeperError, read_all,
+    VersionedZnode, ZkResult, ZkSessionId, ZkWriteOp, ZnodeChangeFuture, ZooKeeper,
 };
+use super::{PAUSE_AFTER_ERROR, ZkBrokerState, offline_replicas, peer_registrations};
 use crate::clock;
 use crate::config::ZooKeeperSettings;
 use crate::metadata::publish::publish;
-use crate::node::metadata_mode::{MetadataMode, ZkBroker};
+use crate::node::metadata_mode::ZkBroker;
 use crate::shard::Shard;
 
-/// The pause after an error.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The controller sends new topics and deletions only to the brokers that it knows. One that has just
 /// registered looks once more after this time for topics that were deleted.
 const KNOWN_WITHIN: Duration = Duration::from_secs(30);
@@ -59,9 +56,7 @@ pub async fn watch_cluster(shard: Rc<Shard>, joined: RegisteredZkBroker) {
     let mut registered_in = joined.registered_in;
     let of_reports = joined.session.clone();
     ring::spawn(offline_replicas::report_forever(shard.clone(), of_reports));
-    ring::spawn(super::controller::report_no_controller::warn_forever(
-        joined.session.clone(),
-    ));
+    ring::spawn(report_no_controller::warn_forever(joined.session.clone()));
     super::internal_partition_count::follow(&shard, joined.session.clone(), &joined.live);
     let watcher = Rc::new(ZkClusterWatcher {
         session: joined.session,
@@ -70,11 +65,8 @@ pub async fn watch_cluster(shard: Rc<Shard>, joined: RegisteredZkBroker) {
         broker: broker.clone(),
         settings: joined.settings,
     });
-    ring::spawn(count_forever(
-        shard.clone(),
-        broker.clone(),
-        watcher.live.clone(),
-    ));
+    let live = watcher.live.clone();
+    ring::spawn(count_forever(shard.clone(), broker.clone(), live));
     ring::spawn(watcher.clone().replace_revoked(shard.clone()));
     ring::spawn(watch_cluster_id(watcher.session.clone()));
     let of_ids = watcher.clone();
@@ -88,7 +80,7 @@ pub async fn watch_cluster(shard: Rc<Shard>, joined: RegisteredZkBroker) {
                 Ok(()) => registered_in = session,
                 Err(error) => {
                     tracing::error!(%error, "could not register this broker again; retrying");
-                    ring::timer::sleep(RETRY_AFTER).await;
+                    ring::timer::sleep(PAUSE_AFTER_ERROR).await;
                     continue;
                 }
             }
@@ -96,7 +88,7 @@ pub async fn watch_cluster(shard: Rc<Shard>, joined: RegisteredZkBroker) {
         // Its end is an error: the connection was lost, or there is a new session.
         if let Err(error) = watcher.follow(&shard, registered_in, &before).await {
             tracing::debug!(%error, "reading the cluster's metadata again");
-            ring::timer::sleep(RETRY_AFTER).await;
+            ring::timer::sleep(PAUSE_AFTER_ERROR).await;
         }
         before = watcher.live.newest();
     }
@@ -108,23 +100,14 @@ impl ZkClusterWatcher {
         shard: &Shard,
         former: ZkSessionId,
     ) -> Result<(), RegistrationError> {
-        let MetadataMode::ZooKeeper(member) = &shard.node.metadata_mode else {
-            unreachable!("only members stay in a cluster");
-        };
+        let member = member_of(shard);
         if self.broker.stored_count.is_resumed_copy().await? {
             member.on_logs_assessed(LogConditions::all(LogCondition::Incomplete));
         }
         let registration = renewed(member, self.registration.clone());
         let id = shard.node.broker_id;
-        let registration_timeout = registration_timeout(&self.settings);
-        let epoch = register(
-            &*self.session,
-            id,
-            &registration,
-            Some(former),
-            registration_timeout,
-        )
-        .await?;
+        let timeout = registration_timeout(&self.settings);
+        let epoch = register(&*self.session, id, &registration, Some(former), timeout).await?;
         member.registered(epoch);
         tracing::info!(epoch = epoch.0, "registered in ZooKeeper again");
         Ok(())
@@ -132,10 +115,7 @@ impl ZkClusterWatcher {
 
     /// Replaces a registration for which requests were rejected, so that the controller sends everything again.
     async fn replace_revoked(self: Rc<Self>, shard: Rc<Shard>) {
-        let member = shard
-            .node
-            .zk_broker()
-            .expect("only members stay in a cluster");
+        let member = member_of(&shard);
         let id = shard.node.broker_id;
         loop {
             ControlQueue::revoked(&shard).await;
@@ -152,7 +132,7 @@ impl ZkClusterWatcher {
                     member.registered(epoch);
                     tracing::info!(epoch = epoch.0, "registered in ZooKeeper again");
                 } else {
-                    ring::timer::sleep(RETRY_AFTER).await;
+                    ring::timer::sleep(PAUSE_AFTER_ERROR).await;
                 }
             }
         }
@@ -164,7 +144,7 @@ impl ZkClusterWatcher {
         shard: &Rc<Shard>,
         session: ZkSessionId,
         before: &MetadataImage,
-    ) -> Result<(), ZooKeeperError> {
+    ) -> ZkResult<()> {
         let mut registrations = self.take_registrations(shard).await?;
         let notifications = Znode::Notifications(NotificationKind::ConfigChanges);
         let (found, mut changed) = self.session.watch_children(&notifications).await?;
@@ -206,17 +186,13 @@ impl ZkClusterWatcher {
     }
 
     /// Takes the registrations of all brokers. Returns a future that ends when brokers come or go.
-    async fn take_registrations(&self, shard: &Shard) -> Result<ZnodeChangeFuture, ZooKeeperError> {
+    async fn take_registrations(&self, shard: &Shard) -> ZkResult<ZnodeChangeFuture> {
         let (found, changed) = self.session.watch_children(&Znode::Brokers).await?;
         let (me, rack) = (shard.node.broker_id, shard.config.rack.as_deref());
-        let logs = shard
-            .node
-            .zk_broker()
-            .map(|member| member.unreported_logs());
-        let reader = self.reader();
-        let own =
-            peer_registrations::take(&reader, me, rack, logs.unwrap_or_default(), found).await?;
-        if let (Some(member), Some(epoch)) = (shard.node.zk_broker(), own)
+        let member = member_of(shard);
+        let logs = member.unreported_logs();
+        let own = peer_registrations::take(&self.reader(), me, rack, logs, found).await?;
+        if let Some(epoch) = own
             && epoch > member.epoch()
         {
             member.registered(epoch);
@@ -226,32 +202,26 @@ impl ZkClusterWatcher {
     }
 
     /// Reads the settings that notifications after `seen` name, and deletes old notifications.
-    async fn take(&self, found: &[Znode], seen: Option<i32>) -> Result<(), ZooKeeperError> {
+    async fn take(&self, found: &[Znode], seen: Option<i32>) -> ZkResult<()> {
         let mut entities: Vec<ConfigEntity> = Vec::new();
         let mut old = Vec::new();
         let now = clock::now_ms();
-        let requests_max = self.settings.requests_max;
-        read_all(
-            &*self.session,
-            requests_max,
-            found.to_vec(),
-            |znode, stored| {
-                if is_old(stored.created_at, now) {
-                    old.push(ZkWriteOp::Delete(znode.clone()));
+        let take = |znode: &Znode, stored: VersionedZnode| {
+            if is_old(stored.created_at, now) {
+                old.push(ZkWriteOp::Delete(znode.clone()));
+            }
+            if number(znode) <= seen {
+                return;
+            }
+            match read::<ConfigChangeNotification>(znode, &stored.data) {
+                Ok(ConfigChangeNotification(entity)) if !entities.contains(&entity) => {
+                    entities.push(entity)
                 }
-                if number(znode) <= seen {
-                    return;
-                }
-                match read::<ConfigChangeNotification>(znode, &stored.data) {
-                    Ok(ConfigChangeNotification(entity)) if !entities.contains(&entity) => {
-                        entities.push(entity)
-                    }
-                    Ok(_) => {}
-                    Err(error) => tracing::error!(%error, "ignoring a change of settings"),
-                }
-            },
-        )
-        .await?;
+                Ok(_) => {}
+                Err(error) => tracing::error!(%error, "ignoring a change of settings"),
+            }
+        };
+        self.reader().read_each(found.to_vec(), take).await?;
         for step in old {
             // Another broker may have deleted it.
             let _ = self.session.write(vec![step]).await;
@@ -260,12 +230,13 @@ impl ZkClusterWatcher {
     }
 
     fn reader(&self) -> ZkMetadataReader<'_> {
-        ZkMetadataReader {
-            zookeeper: &*self.session,
-            requests_max: self.settings.requests_max,
-            live: &self.live,
-        }
+        ZkMetadataReader::new(&*self.session, self.settings.requests_max, &self.live)
     }
+}
+
+fn member_of(shard: &Shard) -> &ZkBroker {
+    let member = shard.node.zk_broker();
+    member.expect("only members stay in a cluster")
 }
 
 /// What a later registration of this process has in place of `registration`.

@@ -12,7 +12,7 @@ use engine::TopicPartition;
 use protocol::ids::{BrokerId, LeaderEpoch};
 
 use super::broker_startup::{JoinClusterError, ZkBrokerStartup};
-use super::zookeeper::{ZkRejectionReason, ZkWriteOp, ZooKeeper, ZooKeeperError};
+use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper};
 
 /// Whether a log keeps the records that it received on a standalone node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ async fn decide(
     me: BrokerId,
     partition: &TopicPartition,
     latest: LeaderEpoch,
-) -> Result<StandaloneRecordsDecision, ZooKeeperError> {
+) -> ZkResult<StandaloneRecordsDecision> {
     let znode = Znode::PartitionState(partition.topic.to_string(), partition.partition);
     loop {
         let Some(stored) = zookeeper.read(&znode).await? else {

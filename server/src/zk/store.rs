@@ -18,16 +18,12 @@ use protocol::ids::{LeaderEpoch, Offset, PartitionIndex};
 
 use super::live_image::LiveImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::zookeeper::{
-    ZkRejectionReason, ZkWriteOp, ZooKeeper, ZooKeeperError, retry_until_response,
-};
+use super::zookeeper::{RETRY_AFTER, ZkWriteOp, ZooKeeper, ZooKeeperError, retry_until_response};
 use crate::metadata::store::{MetadataStore, MetadataStoreFuture, MetadataWriteOutcome};
-use plan::ZnodeWritePlanner;
+use plan::plan_writes;
 
 /// How long a client waits for ZooKeeper. If it has been unavailable for longer, changes are rejected at once.
 const WITHIN: Duration = Duration::from_secs(15);
-/// The pause before a request without a response is repeated.
-const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// The number of entities whose settings are read in one step.
 const REFRESHED_TOGETHER_MAX: usize = 500;
 
@@ -51,11 +47,7 @@ impl ZooKeeperStore {
     }
 
     fn reader(&self) -> ZkMetadataReader<'_> {
-        ZkMetadataReader {
-            zookeeper: &*self.zookeeper,
-            requests_max: self.requests_max,
-            live: &self.live,
-        }
+        ZkMetadataReader::new(&*self.zookeeper, self.requests_max, &self.live)
     }
 
     /// Retries a request without a response for as long as a client waits.
@@ -91,10 +83,7 @@ impl ZooKeeperStore {
         writes: &ZkMetadataWrites,
     ) -> Result<MetadataWriteOutcome, ApiError> {
         let reader = self.reader();
-        let plan = match ZnodeWritePlanner::new(&reader, image, writes)
-            .plan()
-            .await?
-        {
+        let plan = match plan_writes(&reader, image, writes).await? {
             Ok(plan) => plan,
             Err(outdated) => {
                 reader.read_settings(outdated).await?;
@@ -106,12 +95,7 @@ impl ZooKeeperStore {
             match self.zookeeper.write(steps.clone()).await {
                 Ok(_) => continue,
                 Err(ZooKeeperError::Unknown(_)) if self.is_written(&steps).await => continue,
-                Err(error)
-                    if matches!(
-                        error.rejected(),
-                        Some(ZkRejectionReason::Other(_) | ZkRejectionReason::Forbidden(_))
-                    ) =>
-                {
+                Err(error) if error.rejected().is_some() && !error.is_conflict() => {
                     result = Err(error.into());
                 }
                 // If it was carried out after all, the next decision changes nothing.
@@ -166,12 +150,25 @@ impl ZooKeeperStore {
         if let Ok(Some(found)) = self.zookeeper.read(&znode).await
             && EntitySettings::parse(&found.data).is_ok_and(|settings| settings.0.is_empty())
         {
-            let steps = vec![
-                ZkWriteOp::Check(znode.clone(), found.version),
-                ZkWriteOp::Delete(znode),
-            ];
+            let check = ZkWriteOp::Check(znode.clone(), found.version);
+            let steps = vec![check, ZkWriteOp::Delete(znode)];
             let _ = self.zookeeper.write(steps).await;
         }
+    }
+
+    /// Applies what concerns only this node and is not in ZooKeeper: the log directories of replicas.
+    fn apply_own(&self, records: &[MetadataRecord]) {
+        let changed = self.live.change(|image| {
+            let is_known = |record: &&MetadataRecord| match record {
+                MetadataRecord::PartitionChange(record) => image
+                    .topic_by_id(record.topic_id)
+                    .and_then(|topic| topic.partition(PartitionIndex(record.partition_id)))
+                    .is_some(),
+                _ => false,
+            };
+            records.iter().filter(is_known).cloned().collect()
+        });
+        changed.expect("the partitions are known");
     }
 }
 
@@ -190,11 +187,9 @@ impl MetadataStore for ZooKeeperStore {
             }
             let image = self.live.newest();
             let writes = ZkMetadataWrites::of(&image, records)?;
+            let write = async || self.write_all(&image, &writes).await;
             if writes != ZkMetadataWrites::default()
-                && self
-                    .with_retries(async || self.write_all(&image, &writes).await)
-                    .await?
-                    == MetadataWriteOutcome::Outdated
+                && self.with_retries(write).await? == MetadataWriteOutcome::Outdated
             {
                 return Ok(MetadataWriteOutcome::Outdated);
             }
@@ -231,23 +226,6 @@ impl MetadataStore for ZooKeeperStore {
     fn close(&self) -> Option<Log> {
         self.closed.set(true);
         None
-    }
-}
-
-impl ZooKeeperStore {
-    /// Applies what concerns only this node and is not in ZooKeeper: the log directories of replicas.
-    fn apply_own(&self, records: &[MetadataRecord]) {
-        let changed = self.live.change(|image| {
-            let is_known = |record: &&MetadataRecord| match record {
-                MetadataRecord::PartitionChange(record) => image
-                    .topic_by_id(record.topic_id)
-                    .and_then(|topic| topic.partition(PartitionIndex(record.partition_id)))
-                    .is_some(),
-                _ => false,
-            };
-            records.iter().filter(is_known).cloned().collect()
-        });
-        changed.expect("the partitions are known");
     }
 }
 

@@ -19,15 +19,15 @@ use controller::zk_broker::{LastSeenZkState, is_older_copy};
 use controller::zookeeper::{MetadataChangeCount, Znode, ZnodeContent};
 use protocol::ids::BrokerId;
 use ring::event::LocalNotify;
+use ring::timer::{sleep, timeout};
 
+use super::PAUSE_AFTER_ERROR;
 use super::connection_verifier::ZkConnectionVerifier;
-use super::zookeeper::{ZkWriteOp, ZooKeeper, ZooKeeperError};
+use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeper, read_valid};
 use crate::logging::repeated;
 
 /// How long a shutdown waits for its count.
 const SHUTDOWN_WAIT_MAX: Duration = Duration::from_secs(5);
-/// The pause after an error.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Tracks the change count of each log directory, and stores in ZooKeeper the count that all have reached.
 pub struct StoredChangeCount {
@@ -45,17 +45,13 @@ pub struct StoredChangeCount {
 pub async fn read(
     zookeeper: &dyn ZooKeeper,
     broker: BrokerId,
-) -> Result<Option<MetadataChangeCount>, ZooKeeperError> {
-    let found = zookeeper.read(&Znode::StoredCount(broker)).await?;
-    Ok(found.and_then(|found| MetadataChangeCount::parse(&found.data).ok()))
+) -> ZkResult<Option<MetadataChangeCount>> {
+    read_valid(zookeeper, &Znode::StoredCount(broker)).await
 }
 
 impl StoredChangeCount {
     /// For the broker whose change count `verifier` has.
-    pub fn new(
-        zookeeper: Arc<dyn ZooKeeper>,
-        verifier: Arc<ZkConnectionVerifier>,
-    ) -> StoredChangeCount {
+    pub fn new(zookeeper: Arc<dyn ZooKeeper>, verifier: Arc<ZkConnectionVerifier>) -> Self {
         StoredChangeCount {
             zookeeper,
             verifier,
@@ -99,7 +95,7 @@ impl StoredChangeCount {
                 }
                 Ok(false) | Err(_) => {}
             }
-            ring::timer::sleep(RETRY_AFTER).await;
+            sleep(PAUSE_AFTER_ERROR).await;
         }
     }
 
@@ -113,11 +109,7 @@ impl StoredChangeCount {
             }
         };
         let is_connected = self.zookeeper.away_for().is_zero();
-        if !is_connected
-            || ring::timer::timeout(SHUTDOWN_WAIT_MAX, published)
-                .await
-                .is_err()
-        {
+        if !is_connected || timeout(SHUTDOWN_WAIT_MAX, published).await.is_err() {
             tracing::warn!(
                 "could not record the shutdown in ZooKeeper; a recent copy of the log directories would be taken for \
                  a crash"
@@ -127,7 +119,7 @@ impl StoredChangeCount {
 
     /// Whether a later process of this broker has run, or a later state of this one: a snapshot of a virtual machine
     /// was resumed. Must be called before the broker registers again.
-    pub async fn is_resumed_copy(&self) -> Result<bool, ZooKeeperError> {
+    pub async fn is_resumed_copy(&self) -> ZkResult<bool> {
         let own = self.verifier.last_seen();
         let stored = read(&*self.zookeeper, own.broker).await?;
         let is_older =
@@ -166,7 +158,7 @@ impl StoredChangeCount {
     }
 
     /// Returns false, and writes nothing, while this process is not registered: it may be a resumed copy.
-    async fn publish(&self, count: MetadataChangeCount) -> Result<bool, ZooKeeperError> {
+    async fn publish(&self, count: MetadataChangeCount) -> ZkResult<bool> {
         let broker = self.verifier.last_seen().broker;
         let znode = Znode::StoredCount(broker);
         let registration = self.zookeeper.read(&Znode::Broker(broker));

@@ -25,16 +25,18 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-use controller::zookeeper::{InvalidZnode, NotificationKind, Znode};
+use controller::zookeeper::{InvalidZnode, NotificationKind, Znode, ZnodeContent};
 use protocol::ids::TimestampMs;
 
 /// The largest size of a write. ZooKeeper closes the connection on requests of 1 MiB.
 pub const WRITE_BYTES_MAX: usize = 1_000_000;
 /// The pause before an operation without a response is repeated.
-const RETRY_AFTER: Duration = Duration::from_millis(200);
+pub const RETRY_AFTER: Duration = Duration::from_millis(200);
+
+pub type ZkResult<T> = Result<T, ZooKeeperError>;
 
 /// A pending response from ZooKeeper. The request is sent when the future is created.
-pub type ZkResponseFuture<T> = Pin<Box<dyn Future<Output = Result<T, ZooKeeperError>> + Send>>;
+pub type ZkResponseFuture<T> = Pin<Box<dyn Future<Output = ZkResult<T>> + Send>>;
 
 /// Ends when a znode has changed after it was read, or when this can no longer be observed.
 pub type ZnodeChangeFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -63,7 +65,6 @@ pub enum ZkRejectionReason {
     /// The znode or its parent does not exist.
     #[error("the znode does not exist")]
     Missing,
-    /// The znode exists.
     #[error("the znode exists")]
     Exists,
     /// The znode has another version.
@@ -75,7 +76,6 @@ pub enum ZkRejectionReason {
          brokers"
     )]
     Forbidden(String),
-    /// Another reason.
     #[error("{0}")]
     Other(String),
 }
@@ -94,7 +94,6 @@ pub struct VersionedZnode {
     pub created_by: i64,
     /// The transaction that wrote its content.
     pub written_by: i64,
-    /// The time of its creation.
     pub created_at: TimestampMs,
     /// The session with which it ends, if it is ephemeral.
     pub owner: Option<ZkSessionId>,
@@ -107,13 +106,10 @@ pub enum ZkWriteOp {
     Create {
         znode: Znode,
         data: Vec<u8>,
-        /// When it ends.
         lifetime: ZnodeCreateMode,
     },
-    /// Replaces the content of a znode.
     Replace {
         znode: Znode,
-        /// The new content.
         data: Vec<u8>,
         /// The version that is replaced; `None` is any.
         version: Option<i32>,
@@ -140,6 +136,15 @@ impl ZkWriteOp {
                 data,
                 lifetime: ZnodeCreateMode::Persistent,
             },
+        }
+    }
+
+    /// Replaces any version of a znode.
+    pub fn overwrite(znode: Znode, data: Vec<u8>) -> ZkWriteOp {
+        ZkWriteOp::Replace {
+            znode,
+            data,
+            version: None,
         }
     }
 
@@ -177,10 +182,9 @@ pub enum ZnodeCreateMode {
 }
 
 /// The operations of ZooKeeper that the node needs. While ZooKeeper is unavailable they wait until the
-/// connection is back or has been lost for the session's time-out: callers that somebody waits for set a time
+/// connection is back or has been lost for the session's time-out: callers with a waiting client set a time
 /// limit. Reads are repeated on the next connection of the same session, writes are not.
 pub trait ZooKeeper: Send + Sync {
-    /// The current session.
     fn session(&self) -> ZkSessionId;
 
     /// How long there has been no connection; zero if there is one.
@@ -213,7 +217,7 @@ pub trait ZkConnectionGuard: Send + Sync {
     fn admits<'a>(
         &'a self,
         zookeeper: &'a dyn ZooKeeper,
-    ) -> Pin<Box<dyn Future<Output = Result<bool, ZooKeeperError>> + 'a>>;
+    ) -> Pin<Box<dyn Future<Output = ZkResult<bool>> + 'a>>;
 }
 
 impl ZooKeeperError {
@@ -224,12 +228,18 @@ impl ZooKeeperError {
             Self::Unknown(_) | Self::Invalid(_) => None,
         }
     }
+
+    /// Whether the write was rejected because the znode was created, replaced or deleted since it was read.
+    pub fn is_conflict(&self) -> bool {
+        use ZkRejectionReason::{Changed, Exists, Missing};
+        matches!(self.rejected(), Some(Exists | Changed | Missing))
+    }
 }
 
 /// Repeats `operation` for as long as ZooKeeper does not respond to it. It may be carried out more than once.
 pub async fn retry_until_response<T>(
-    mut operation: impl AsyncFnMut() -> Result<T, ZooKeeperError>,
-) -> Result<T, ZooKeeperError> {
+    mut operation: impl AsyncFnMut() -> ZkResult<T>,
+) -> ZkResult<T> {
     loop {
         match operation().await {
             Err(ZooKeeperError::Unknown(_)) => ring::timer::sleep(RETRY_AFTER).await,
@@ -238,13 +248,22 @@ pub async fn retry_until_response<T>(
     }
 }
 
+/// Reads the content of a znode; `None` if it does not exist or cannot be parsed.
+pub async fn read_valid<C: ZnodeContent>(
+    zookeeper: &dyn ZooKeeper,
+    znode: &Znode,
+) -> ZkResult<Option<C>> {
+    let stored = zookeeper.read(znode).await?;
+    Ok(stored.and_then(|stored| C::parse(&stored.data).ok()))
+}
+
 /// Reads znodes, `at_once` of them at the same time, and passes those that exist to `take`.
 pub async fn read_all(
     zookeeper: &dyn ZooKeeper,
     at_once: usize,
     znodes: Vec<Znode>,
     mut take: impl FnMut(&Znode, VersionedZnode),
-) -> Result<(), ZooKeeperError> {
+) -> ZkResult<()> {
     let existing = |znode: Znode, found| {
         if let Some(stored) = found {
             take(&znode, stored);
@@ -259,7 +278,7 @@ pub async fn request_all<T>(
     znodes: Vec<Znode>,
     send_request: impl Fn(&Znode) -> ZkResponseFuture<T>,
     mut take: impl FnMut(Znode, T),
-) -> Result<(), ZooKeeperError> {
+) -> ZkResult<()> {
     let mut pending = VecDeque::new();
     let mut left = znodes.into_iter();
     loop {

@@ -160,8 +160,11 @@ async fn send(
         }
     }
     // What is missing in the response is sent again.
-    let no_results = ControllerRequestError::Rejected(ErrorCode::UnknownServerError);
-    has_results.then_some(()).ok_or(no_results)
+    if !has_results {
+        let error = ErrorCode::UnknownServerError;
+        return Err(ControllerRequestError::Rejected(error));
+    }
+    Ok(())
 }
 
 /// Writes the notifications that must precede changes. After a failure the changes are sent all the same,

@@ -14,6 +14,7 @@ use engine::TopicPartition;
 use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 use replication::control_request::{LeaderAndIsrEffect, RoleAssignment};
+use ring::timer::timeout;
 
 use super::{ControlQueue, replica};
 use crate::directories::disk_stalls::STALL;
@@ -24,7 +25,7 @@ use crate::partition::{Partition, PartitionKey};
 use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::partition_lifecycle::MissingLogReason;
+use crate::shard::partition_lifecycle::MissingLogReason::{self, Missing, NewReplica};
 
 impl ControlQueue {
     /// Returns an error code for each partition.
@@ -47,11 +48,9 @@ impl ControlQueue {
                     partition: assigned.index,
                 };
                 keys.push((&topic.name, key));
+                let role = AssignedPartitionRef { at_topic, at, key };
                 match seen.insert(key) {
-                    true => scatter.add(
-                        shard.owner(&key),
-                        AssignedPartitionRef { at_topic, at, key },
-                    ),
+                    true => scatter.add(shard.owner(&key), role),
                     // The same epoch again.
                     false => scatter.add_result(ErrorCode::StaleControllerEpoch),
                 }
@@ -156,8 +155,7 @@ impl ShardRequest for ApplyPartitionRoles {
                     Ok(LeaderAndIsrEffect::Role) => match shard.partition(&role.key) {
                         Some(partition) if is_stale(&shard, &partition, &assigned.state) => {
                             delete_stale(&shard, &partition).await;
-                            self.create(&shard, role, MissingLogReason::NewReplica)
-                                .await
+                            self.create(&shard, role, NewReplica).await
                         }
                         Some(partition) => {
                             // Each may wait for a write. Together they wait as long as one.
@@ -169,11 +167,8 @@ impl ShardRequest for ApplyPartitionRoles {
                             });
                             continue;
                         }
-                        None if assigned.is_new => {
-                            self.create(&shard, role, MissingLogReason::NewReplica)
-                                .await
-                        }
-                        None => self.create(&shard, role, MissingLogReason::Missing).await,
+                        None if assigned.is_new => self.create(&shard, role, NewReplica).await,
+                        None => self.create(&shard, role, Missing).await,
                     },
                 };
                 gather.put(slot, result.err().unwrap_or(ErrorCode::None));
@@ -199,10 +194,8 @@ impl ApplyPartitionRoles {
         let state = &topic.partitions[role.at].state;
         let settings = node.topic_settings(&self.image, &topic.name);
         let absence = absence(wire_topic_id(key.topic_id));
-        match shard
-            .prepare_log(&topic.name, key, &settings, absence)
-            .await
-        {
+        let prepared = shard.prepare_log(&topic.name, key, &settings, absence);
+        match prepared.await {
             Ok(opening) => {
                 let name = opening.log.topic_partition();
                 node.directories.on_new_log(name, node.broker_id, state);
@@ -235,10 +228,7 @@ async fn take_role_or_go_offline(
     let was_leading = partition.leader().is_ok();
     let mut taking = pin!(take_role(shard, partition, state));
     loop {
-        if ring::timer::timeout(CHECK_INTERVAL, &mut taking)
-            .await
-            .is_ok()
-        {
+        if timeout(CHECK_INTERVAL, &mut taking).await.is_ok() {
             return respond(ErrorCode::None);
         }
         if partition.hanging_for(ring::timer::now()) >= STALL {
@@ -294,11 +284,8 @@ fn is_behind_log(partition: &Partition, state: &image::PartitionImage) -> bool {
 }
 
 fn is_stale(shard: &Shard, partition: &Partition, state: &image::PartitionImage) -> bool {
-    let node = &shard.node;
-    !is_behind_log(partition, state)
-        && node
-            .directories
-            .on_role(&partition.name(), node.broker_id, state)
+    let (directories, me) = (&shard.node.directories, shard.node.broker_id);
+    !is_behind_log(partition, state) && directories.on_role(&partition.name(), me, state)
 }
 
 async fn delete_stale(shard: &Rc<Shard>, partition: &Partition) {

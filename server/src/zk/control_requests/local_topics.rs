@@ -21,6 +21,15 @@ struct HostedTopic {
     partitions: HashSet<PartitionIndex>,
 }
 
+impl HostedTopic {
+    fn key(&self, partition: PartitionIndex) -> PartitionKey {
+        PartitionKey {
+            topic_id: self.id,
+            partition,
+        }
+    }
+}
+
 /// Requests the list of a shard's partitions.
 struct ListPartitionsShardRequest;
 
@@ -42,9 +51,8 @@ impl HostedTopics {
             return;
         }
         let shards = (0..shard.count()).map(ShardId);
-        let pending: Vec<_> = shards
-            .map(|to| shard.send_request(to, ListPartitionsShardRequest))
-            .collect();
+        let list = |to| shard.send_request(to, ListPartitionsShardRequest);
+        let pending: Vec<_> = shards.map(list).collect();
         *self.0.borrow_mut() = Some(HashMap::new());
         for partitions in pending {
             for (name, key) in partitions.await {
@@ -68,25 +76,17 @@ impl HostedTopics {
     pub fn find(&self, topic: &str, partition: PartitionIndex) -> Option<PartitionKey> {
         self.with(|topics| {
             let topic = topics.get(topic)?;
-            let topic_id = topic.id;
-            let key = PartitionKey {
-                topic_id,
-                partition,
-            };
+            let key = topic.key(partition);
             topic.partitions.contains(&partition).then_some(key)
         })
     }
 
     /// The partitions of a topic that the node has.
     pub fn partitions(&self, topic: &str) -> Vec<PartitionKey> {
-        let indexes: Vec<_> = self.with(|topics| {
-            let topic = topics.get(topic);
-            topic.map_or(Vec::new(), |topic| {
-                topic.partitions.iter().copied().collect()
-            })
-        });
-        let keys = indexes.into_iter();
-        keys.filter_map(|index| self.find(topic, index)).collect()
+        self.with(|topics| match topics.get(topic) {
+            Some(topic) => topic.partitions.iter().map(|it| topic.key(*it)).collect(),
+            None => Vec::new(),
+        })
     }
 
     /// The node has this partition.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use controller::MetadataImage;
 use controller::zk_broker::AssignedTopic;
 use controller::zookeeper::ConfigEntity;
+use ring::timer::timeout;
 
 use super::ControlQueue;
 use crate::zk::metadata_reader::ZkMetadataReader;
@@ -21,24 +22,14 @@ impl ControlQueue {
             let known = image.topic(&topic.name);
             known.is_none_or(|known| topic.id.is_some_and(|id| id != known.id))
         });
-        let new: Vec<_> = new
-            .map(|topic| ConfigEntity::Topic(topic.name.to_string()))
-            .collect();
+        let new = new.map(|topic| ConfigEntity::Topic(topic.name.to_string()));
+        let new: Vec<_> = new.collect();
         if new.is_empty() {
             return;
         }
-        let reader = ZkMetadataReader {
-            zookeeper: &*self.zookeeper,
-            requests_max: self.requests_max,
-            live: &self.image,
-        };
-        let is_away = self.zookeeper.away_for() > Duration::ZERO;
-        let is_read = !is_away
-            && matches!(
-                ring::timer::timeout(WITHIN, reader.read_settings(new)).await,
-                Ok(Ok(()))
-            );
-        if !is_read {
+        let reader = ZkMetadataReader::new(&*self.zookeeper, self.requests_max, &self.image);
+        let is_away = !self.zookeeper.away_for().is_zero();
+        if is_away || timeout(WITHIN, reader.read_settings(new)).await != Ok(Ok(())) {
             tracing::warn!(
                 topics = topics.len(),
                 "ZooKeeper does not answer: new topics have the default settings until it does"

@@ -21,15 +21,14 @@ impl ControlQueue {
     pub(super) async fn set_aside(&self, shard: &Rc<Shard>, topic: &Arc<str>) -> bool {
         let partitions = self.topics.partitions(topic);
         for key in &partitions {
-            let shard_request = IsUnassignedShardRequest { key: *key };
+            let shard_request = IsUnassignedShardRequest(*key);
             if !shard.send_request(shard.owner(key), shard_request).await {
                 return false;
             }
         }
         for key in partitions {
-            shard
-                .send_request(shard.owner(&key), MarkLogStray { key })
-                .await;
+            let shard_request = MarkLogStray(key);
+            shard.send_request(shard.owner(&key), shard_request).await;
             self.topics.remove(topic, key.partition);
         }
         true
@@ -37,23 +36,19 @@ impl ControlQueue {
 }
 
 /// Checks on a shard whether a partition can be used and has had no role since the node started.
-struct IsUnassignedShardRequest {
-    key: PartitionKey,
-}
+struct IsUnassignedShardRequest(PartitionKey);
 
 impl ShardRequest for IsUnassignedShardRequest {
     type Response = bool;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<bool>) {
-        let log = replica(shard, &self.key).log;
+        let log = replica(shard, &self.0).log;
         done.put(log == ReplicaLogState::Online(LeaderEpoch::NONE));
     }
 }
 
 /// Requests a shard to close the log of a partition and to rename it.
-struct MarkLogStray {
-    key: PartitionKey,
-}
+struct MarkLogStray(PartitionKey);
 
 impl ShardRequest for MarkLogStray {
     type Response = ();
@@ -62,7 +57,7 @@ impl ShardRequest for MarkLogStray {
         let shard = shard.clone();
         ring::spawn(async move {
             let _lock = shard.log_creation.lock().await;
-            set_aside(&shard, &self.key).await;
+            set_aside(&shard, &self.0).await;
             done.put(());
         });
     }

@@ -23,9 +23,8 @@ impl ControlQueue {
         topic_id: Uuid,
     ) {
         for before in self.topics.partitions(topic) {
-            let released =
-                shard.send_request(shard.owner(&before), ReleaseLogShardRequest { key: before });
-            let released = released.await;
+            let release = ReleaseLogShardRequest(before);
+            let released = shard.send_request(shard.owner(&before), release).await;
             self.topics.remove(topic, before.partition);
             let key = PartitionKey { topic_id, ..before };
             if let Some((log, high_watermark)) = released {
@@ -44,9 +43,7 @@ impl ControlQueue {
 }
 
 /// Requests from a shard the log of a partition, and its high watermark.
-struct ReleaseLogShardRequest {
-    key: PartitionKey,
-}
+struct ReleaseLogShardRequest(PartitionKey);
 
 impl ShardRequest for ReleaseLogShardRequest {
     type Response = Option<(Log, Offset)>;
@@ -55,8 +52,8 @@ impl ShardRequest for ReleaseLogShardRequest {
         let shard = shard.clone();
         ring::spawn(async move {
             let _lock = shard.log_creation.lock().await;
-            shard.node.offline.remove(&self.key);
-            done.put(shard.close_partition(&self.key).await);
+            shard.node.offline.remove(&self.0);
+            done.put(shard.close_partition(&self.0).await);
         });
     }
 }

@@ -42,9 +42,8 @@ pub async fn elect(
         election_type,
         partitions: requested.map(|topics| named(topics).into_iter().collect()),
     };
-    let ControllerAction::ElectLeadersResponse(_, results) =
-        decide(shard, event).await.map_err(ApiError::silent)?
-    else {
+    let response = decide(shard, event).await.map_err(ApiError::silent)?;
+    let ControllerAction::ElectLeadersResponse(_, results) = response else {
         unreachable!("a request is answered by the action of its kind");
     };
     let mut messages = ErrorMessageBudget::default();
@@ -74,20 +73,17 @@ pub async fn reassign(
     let mut targets = BTreeMap::new();
     for (topic, partitions) in topics {
         let topic = topic.into();
-        targets.extend(
-            partitions
-                .into_iter()
-                .map(|(index, replicas)| (partition(&topic, index), replicas)),
-        );
+        for (index, replicas) in partitions {
+            targets.insert(partition(&topic, index), replicas);
+        }
     }
     let names: Vec<_> = targets.keys().cloned().collect();
     let event = |request| ControllerEvent::Reassign {
         request,
         partitions: targets.into_iter().collect(),
     };
-    let ControllerAction::ReassignResponse(_, results) =
-        decide(shard, event).await.map_err(ApiError::silent)?
-    else {
+    let response = decide(shard, event).await.map_err(ApiError::silent)?;
+    let ControllerAction::ReassignResponse(_, results) = response else {
         unreachable!("a request is answered by the action of its kind");
     };
     let mut messages = ErrorMessageBudget::default();
@@ -103,11 +99,7 @@ pub async fn reassignments(
     inspect(shard, |term| {
         let requested = requested.map(named);
         let all = term.reassignments();
-        let found = all.filter(|(name, _)| {
-            requested
-                .as_ref()
-                .is_none_or(|requested| requested.contains(name))
-        });
+        let found = all.filter(|(name, _)| requested.as_ref().is_none_or(|it| it.contains(name)));
         by_topic(found.map(|(name, replicas)| (name.clone(), replicas.clone())))
     })
     .await
@@ -130,29 +122,26 @@ pub async fn busy_topics(
     if shard.node.zk_broker().is_none() {
         return DeletingOrReassigningTopics::default();
     }
-    let names: Vec<_> = names.map(str::to_owned).collect();
-    let busy = inspect(shard, |term| DeletingOrReassigningTopics {
-        deleted: names
-            .into_iter()
-            .filter(|name| term.is_deleting(name))
-            .collect(),
-        reassigned: term
-            .reassignments()
-            .map(|(name, _)| name.topic.clone())
-            .collect(),
+    let mut deleted: BTreeSet<_> = names.map(str::to_owned).collect();
+    let busy = inspect(shard, move |term| {
+        deleted.retain(|name| term.is_deleting(name));
+        let reassigned = term.reassignments().map(|(name, _)| name.topic.clone());
+        DeletingOrReassigningTopics {
+            deleted,
+            reassigned: reassigned.collect(),
+        }
     });
     // The change that follows has the same error.
     busy.await.unwrap_or_default()
 }
 
 fn named(topics: Vec<(String, Vec<i32>)>) -> BTreeSet<ZkTopicPartition> {
-    let partitions = topics.into_iter().flat_map(|(topic, indexes)| {
+    let mut partitions = BTreeSet::new();
+    for (topic, indexes) in topics {
         let topic = topic.into();
-        indexes
-            .into_iter()
-            .map(move |index| partition(&topic, index))
-    });
-    partitions.collect()
+        partitions.extend(indexes.into_iter().map(|index| partition(&topic, index)));
+    }
+    partitions
 }
 
 fn partition(topic: &Arc<str>, index: i32) -> ZkTopicPartition {
@@ -169,8 +158,7 @@ fn by_topic<T>(
     for (ZkTopicPartition { topic, index }, value) in partitions {
         topics.entry(topic).or_default().push((index.0, value));
     }
-    topics
-        .into_iter()
-        .map(|(topic, values)| (topic.to_string(), values))
-        .collect()
+    let topics = topics.into_iter();
+    let topics = topics.map(|(topic, values)| (topic.to_string(), values));
+    topics.collect()
 }

@@ -11,7 +11,6 @@ use std::time::Duration;
 use controller::zk_control::{BrokerControlRequests, ControllerEvent, LiveBroker, LogEndQuery};
 use controller::zookeeper::ControllerEpoch;
 use protocol::api::ApiKey;
-use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId};
 use protocol::messages::leader_and_isr::LeaderAndIsrResponse;
 use protocol::messages::list_offsets::ListOffsetsResponse;
@@ -21,13 +20,13 @@ use protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
 use ring::event::{OneshotSender, oneshot};
 
 use super::broker_messages::{ControlRequestBuilder, list_log_ends, log_ends};
-use super::epoch_fence::ControllerLoopError;
+use super::epoch_fence::{ControllerLoopError, ControllerLoopResult};
 use super::input::{ControllerInput, ControllerInputQueue};
 use super::queue::SingleReaderQueue;
 use super::scoped_task::ScopedTask;
 use crate::config::ServerConfig;
 use crate::inter_broker::backoff::RetryBackoff;
-use crate::inter_broker::broker_connection::{BrokerConnection, BrokerConnectionError};
+use crate::inter_broker::broker_connection::{BrokerConnection, BrokerConnectionError, error_of};
 
 /// The length of a broker's queue at which the term ends.
 const QUEUED_MAX: usize = 100_000;
@@ -66,7 +65,7 @@ impl ControllerChannelManager {
         config: Arc<ServerConfig>,
         epoch: ControllerEpoch,
         inbox: ControllerInputQueue,
-    ) -> ControllerChannelManager {
+    ) -> Self {
         ControllerChannelManager {
             config,
             epoch,
@@ -99,10 +98,8 @@ impl ControllerChannelManager {
             epoch = broker.epoch.0,
             "a broker is in the cluster"
         );
-        let (broker, queue) = (
-            Rc::new(RefCell::new(broker.clone())),
-            SingleReaderQueue::new(),
-        );
+        let broker = Rc::new(RefCell::new(broker.clone()));
+        let queue = SingleReaderQueue::new();
         let mut sender = RequestSendTask {
             config: self.config.clone(),
             epoch: self.epoch,
@@ -128,26 +125,22 @@ impl ControllerChannelManager {
     }
 
     /// Sends requests after all earlier ones for their broker.
-    pub fn send(&self, requests: BrokerControlRequests) -> Result<(), ControllerLoopError> {
-        self.enqueue(
-            (requests.broker, requests.broker_epoch),
-            BrokerQueueItem::Requests(requests),
-        )
+    pub fn send(&self, requests: BrokerControlRequests) -> ControllerLoopResult<()> {
+        let broker = (requests.broker, requests.broker_epoch);
+        self.enqueue(broker, BrokerQueueItem::Requests(requests))
     }
 
     /// Requests log end offsets from a broker, after all earlier requests for it.
-    pub fn request_log_ends(&self, query: LogEndQuery) -> Result<(), ControllerLoopError> {
-        self.enqueue(
-            (query.broker, query.broker_epoch),
-            BrokerQueueItem::LogEnds(query),
-        )
+    pub fn request_log_ends(&self, query: LogEndQuery) -> ControllerLoopResult<()> {
+        let broker = (query.broker, query.broker_epoch);
+        self.enqueue(broker, BrokerQueueItem::LogEnds(query))
     }
 
     fn enqueue(
         &self,
         broker: (BrokerId, BrokerEpoch),
         queued: BrokerQueueItem,
-    ) -> Result<(), ControllerLoopError> {
+    ) -> ControllerLoopResult<()> {
         if let Some(channel) = self.by_broker.get(&broker) {
             if channel.queue.len() >= QUEUED_MAX {
                 return Err(ControllerLoopError::Backlog(broker.0));
@@ -175,7 +168,7 @@ impl ControllerChannelManager {
                         reached.await;
                     }
                 };
-                // The requests are repeated whether somebody waits or not.
+                // The requests are repeated also after this wait has ended.
                 let _ = ring::timer::timeout(within, all).await;
             }
         }
@@ -211,13 +204,11 @@ impl RequestSendTask {
                 },
             );
             if let Some(results) = pending.await {
-                self.inbox.push(ControllerInput::Event(
-                    ControllerEvent::LeaderAndIsrResponse {
-                        broker,
-                        broker_epoch,
-                        results,
-                    },
-                ));
+                self.report(ControllerEvent::LeaderAndIsrResponse {
+                    broker,
+                    broker_epoch,
+                    results,
+                });
             }
         }
         if let Some(request) = messages.update_metadata() {
@@ -225,10 +216,8 @@ impl RequestSendTask {
                 (ApiKey::UpdateMetadata, versions.update_metadata),
                 |encoder, version| request.encode(encoder, version),
                 |decoder, version| {
-                    Ok((
-                        UpdateMetadataResponse::decode(decoder, version)?.error_code,
-                        (),
-                    ))
+                    let response = UpdateMetadataResponse::decode(decoder, version)?;
+                    Ok((response.error_code, ()))
                 },
             );
             pending.await;
@@ -243,38 +232,33 @@ impl RequestSendTask {
                 },
             );
             if let Some(results) = pending.await {
-                self.inbox
-                    .push(ControllerInput::Event(ControllerEvent::ReplicasDeleted {
-                        broker,
-                        broker_epoch,
-                        results,
-                    }));
+                self.report(ControllerEvent::ReplicasDeleted {
+                    broker,
+                    broker_epoch,
+                    results,
+                });
             }
         }
     }
 
     async fn request_log_ends(&mut self, query: LogEndQuery) {
         let request = list_log_ends(&query);
+        let version = self.config.replication.request_versions.list_offsets;
         let pending = self.send_request(
-            (
-                ApiKey::ListOffsets,
-                self.config.replication.request_versions.list_offsets,
-            ),
+            (ApiKey::ListOffsets, version),
             |encoder, version| request.encode(encoder, version),
             |decoder, version| {
-                Ok((
-                    0,
-                    log_ends(&query, &ListOffsetsResponse::decode(decoder, version)?),
-                ))
+                let response = ListOffsetsResponse::decode(decoder, version)?;
+                Ok((0, log_ends(&query, &response)))
             },
         );
-        let ends = pending
-            .await
-            .expect("ListOffsets has no error for the whole request");
-        self.inbox
-            .push(ControllerInput::Event(ControllerEvent::LogEnds(
-                query, ends,
-            )));
+        let ends = pending.await;
+        let ends = ends.expect("ListOffsets has no error for the whole request");
+        self.report(ControllerEvent::LogEnds(query, ends));
+    }
+
+    fn report(&self, event: ControllerEvent) {
+        self.inbox.push(ControllerInput::Event(event));
     }
 
     /// Repeats a request until it gets a response. `decode` returns the error of the whole request and the
@@ -297,11 +281,10 @@ impl RequestSendTask {
             match attempt.await {
                 Ok((0, results)) => return Some(results),
                 Ok((code, _)) => {
-                    let error = ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError);
                     tracing::warn!(
                         broker,
                         ?api,
-                        error = error.name(),
+                        error = error_of(code).name(),
                         "a broker refused the controller's request"
                     );
                     return None;
@@ -324,17 +307,13 @@ impl RequestSendTask {
         }
         let listener = &self.config.controller.listener;
         let registration = self.broker.borrow().registration.clone();
-        let Some(endpoint) = registration
-            .endpoints
-            .iter()
-            .find(|it| it.name == *listener)
-        else {
+        let mut endpoints = registration.endpoints.iter();
+        let Some(endpoint) = endpoints.find(|it| it.name == *listener) else {
             let text = format!("the broker has no listener {listener}");
             return Err(BrokerConnectionError::Connect(io::Error::other(text)));
         };
-        let opened =
-            BrokerConnection::open(endpoint, self.config.node_id.to_string(), CONNECT_TIMEOUT)
-                .await?;
+        let client_id = self.config.node_id.to_string();
+        let opened = BrokerConnection::open(endpoint, client_id, CONNECT_TIMEOUT).await?;
         Ok(self.connection.insert(opened))
     }
 }

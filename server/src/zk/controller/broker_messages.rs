@@ -25,6 +25,7 @@ use protocol::messages::update_metadata::{
 };
 
 use crate::config::ServerConfig;
+use crate::inter_broker::broker_connection::error_of;
 
 /// The leader of a partition whose topic is being deleted.
 const DELETED: i32 = -2;
@@ -35,11 +36,8 @@ const LATEST: i64 = -1;
 
 /// The messages for one broker.
 pub struct ControlRequestBuilder<'a> {
-    /// The controller's configuration.
     pub config: &'a ServerConfig,
-    /// The controller's epoch.
     pub epoch: ControllerEpoch,
-    /// Their content.
     pub requests: &'a BrokerControlRequests,
 }
 
@@ -52,14 +50,12 @@ impl<'a> ControlRequestBuilder<'a> {
             let topic = (&*role.partition.partition.topic, role.partition.topic_id);
             topics.entry(topic).or_default().push(self.role(role));
         }
-        let topics =
-            topics
-                .into_iter()
-                .map(|((name, id), partition_states)| LeaderAndIsrTopicState {
-                    topic_name: name.into(),
-                    topic_id: id.unwrap_or(Uuid::ZERO),
-                    partition_states,
-                });
+        let topics = topics.into_iter();
+        let topics = topics.map(|((name, id), partition_states)| LeaderAndIsrTopicState {
+            topic_name: name.into(),
+            topic_id: id.unwrap_or(Uuid::ZERO),
+            partition_states,
+        });
         (!roles.is_empty()).then(|| LeaderAndIsrRequest {
             controller_id: self.config.node_id.0,
             controller_epoch: self.epoch.0,
@@ -98,26 +94,20 @@ impl<'a> ControlRequestBuilder<'a> {
 
     fn live_leaders(&self) -> Vec<LeaderAndIsrLiveLeader<'a>> {
         let roles = self.requests.roles.iter();
-        let ids: BTreeSet<_> = roles
-            .filter_map(|role| role.partition.stored.state.leader)
-            .collect();
+        let ids = roles.filter_map(|role| role.partition.stored.state.leader);
+        let ids: BTreeSet<_> = ids.collect();
         let listener = &self.config.replication.inter_broker_listener;
-        let brokers = self
-            .requests
-            .metadata
-            .iter()
-            .flat_map(|metadata| &metadata.brokers);
-        let leaders = brokers
-            .filter(|broker| ids.contains(&broker.id))
-            .filter_map(|broker| {
-                let mut endpoints = broker.registration.endpoints.iter();
-                let endpoint = endpoints.find(|endpoint| endpoint.name == *listener)?;
-                Some(LeaderAndIsrLiveLeader {
-                    broker_id: broker.id.0,
-                    host_name: endpoint.host.as_str().into(),
-                    port: endpoint.port.into(),
-                })
-            });
+        let brokers = self.requests.metadata.iter().flat_map(|it| &it.brokers);
+        let leaders = brokers.filter(|broker| ids.contains(&broker.id));
+        let leaders = leaders.filter_map(|broker| {
+            let mut endpoints = broker.registration.endpoints.iter();
+            let endpoint = endpoints.find(|endpoint| endpoint.name == *listener)?;
+            Some(LeaderAndIsrLiveLeader {
+                broker_id: broker.id.0,
+                host_name: endpoint.host.as_str().into(),
+                port: endpoint.port.into(),
+            })
+        });
         leaders.collect()
     }
 
@@ -130,10 +120,8 @@ impl<'a> ControlRequestBuilder<'a> {
         let names: HashMap<Uuid, &str> = infos
             .filter_map(|it| Some((it.topic_id?, &*it.partition.topic)))
             .collect();
-        let named = response
-            .partition_errors
-            .iter()
-            .map(|it| (&*it.topic_name, it));
+        let named = response.partition_errors.iter();
+        let named = named.map(|it| (&*it.topic_name, it));
         let by_id = response.topics.iter().filter_map(|topic| {
             let name = *names.get(&topic.topic_id)?;
             Some(topic.partition_errors.iter().map(move |it| (name, it)))
@@ -158,24 +146,20 @@ impl<'a> ControlRequestBuilder<'a> {
         }
         for deleted in deleted {
             let topic = (&*deleted.partition.topic, deleted.topic_id);
-            topics
-                .entry(topic)
-                .or_default()
-                .push(UpdateMetadataPartitionState {
-                    partition_index: deleted.partition.index.0,
-                    controller_epoch: self.epoch.0,
-                    leader: DELETED,
-                    ..Default::default()
-                });
+            let states = topics.entry(topic).or_default();
+            states.push(UpdateMetadataPartitionState {
+                partition_index: deleted.partition.index.0,
+                controller_epoch: self.epoch.0,
+                leader: DELETED,
+                ..Default::default()
+            });
         }
-        let topics =
-            topics
-                .into_iter()
-                .map(|((name, id), partition_states)| UpdateMetadataTopicState {
-                    topic_name: name.into(),
-                    topic_id: id.unwrap_or(Uuid::ZERO),
-                    partition_states,
-                });
+        let topics = topics.into_iter();
+        let topics = topics.map(|((name, id), partition_states)| UpdateMetadataTopicState {
+            topic_name: name.into(),
+            topic_id: id.unwrap_or(Uuid::ZERO),
+            partition_states,
+        });
         Some(UpdateMetadataRequest {
             controller_id: self.config.node_id.0,
             controller_epoch: self.epoch.0,
@@ -232,20 +216,18 @@ impl<'a> ControlRequestBuilder<'a> {
 
 /// The request for the ends of a broker's logs.
 pub fn list_log_ends(query: &LogEndQuery) -> ListOffsetsRequest<'_> {
-    let topics = query
-        .partitions
-        .chunk_by(|a, b| a.0.topic == b.0.topic)
-        .map(|of_topic| {
-            let partitions = of_topic.iter().map(|(partition, _)| ListOffsetsPartition {
-                partition_index: partition.index.0,
-                timestamp: LATEST,
-                ..Default::default()
-            });
-            ListOffsetsTopic {
-                name: (*of_topic[0].0.topic).into(),
-                partitions: partitions.collect(),
-            }
+    let topics = query.partitions.chunk_by(|a, b| a.0.topic == b.0.topic);
+    let topics = topics.map(|of_topic| {
+        let partitions = of_topic.iter().map(|(partition, _)| ListOffsetsPartition {
+            partition_index: partition.index.0,
+            timestamp: LATEST,
+            ..Default::default()
         });
+        ListOffsetsTopic {
+            name: (*of_topic[0].0.topic).into(),
+            partitions: partitions.collect(),
+        }
+    });
     ListOffsetsRequest {
         replica_id: ANY_REPLICA,
         topics: topics.collect(),
@@ -261,23 +243,19 @@ pub fn log_ends(
 ) -> Vec<Option<ReplicaLogEnd>> {
     let mut ends = HashMap::new();
     for topic in &response.topics {
-        let found = topic
-            .partitions
-            .iter()
-            .filter(|it| it.error_code == ErrorCode::None.code());
+        let found = topic.partitions.iter();
+        let found = found.filter(|it| it.error_code == ErrorCode::None.code());
         ends.extend(found.map(|it| ((&*topic.name, it.partition_index), it)));
     }
-    let requested = query.partitions.iter();
-    requested
-        .map(|(it, current)| {
-            let found = ends.get(&(&*it.topic, it.index.0))?;
-            let is_of_record = (0..current.0).contains(&found.leader_epoch);
-            Some(ReplicaLogEnd {
-                offset: Offset(found.offset),
-                epoch: is_of_record.then_some(LeaderEpoch(found.leader_epoch)),
-            })
+    let found = query.partitions.iter().map(|(it, current)| {
+        let found = ends.get(&(&*it.topic, it.index.0))?;
+        let is_of_record = (0..current.0).contains(&found.leader_epoch);
+        Some(ReplicaLogEnd {
+            offset: Offset(found.offset),
+            epoch: is_of_record.then_some(LeaderEpoch(found.leader_epoch)),
         })
-        .collect()
+    });
+    found.collect()
 }
 
 fn published(info: &ControlPartitionState) -> UpdateMetadataPartitionState<'_> {
@@ -316,10 +294,7 @@ fn result(topic: &str, index: i32, code: i16) -> (ZkTopicPartition, ErrorCode) {
         topic: topic.into(),
         index: PartitionIndex(index),
     };
-    (
-        partition,
-        ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError),
-    )
+    (partition, error_of(code))
 }
 
 fn raw(ids: &[BrokerId]) -> Vec<i32> {

@@ -6,10 +6,10 @@
 use controller::zookeeper::{ActiveController, ControllerEpoch, Znode, ZnodeContent, read};
 use protocol::ids::BrokerId;
 
-use super::epoch_fence::{ControllerEpochFence, RETRY_AFTER};
+use super::epoch_fence::ControllerEpochFence;
 use crate::clock;
 use crate::zk::zookeeper::{
-    VersionedZnode, ZkRejectionReason, ZkWriteOp, ZnodeCreateMode, ZooKeeper, ZooKeeperError,
+    RETRY_AFTER, VersionedZnode, ZkResult, ZkWriteOp, ZnodeCreateMode, ZooKeeper, ZooKeeperError,
 };
 
 /// A broker that takes part in elections.
@@ -40,18 +40,7 @@ impl<'a> ControllerCandidate<'a> {
                 Ok(Some(fence)) => return fence,
                 Ok(None) => continue,
                 // Another broker was faster.
-                Err(error)
-                    if matches!(
-                        error.rejected(),
-                        Some(
-                            ZkRejectionReason::Exists
-                                | ZkRejectionReason::Changed
-                                | ZkRejectionReason::Missing
-                        )
-                    ) =>
-                {
-                    continue;
-                }
+                Err(error) if error.is_conflict() => continue,
                 Err(ZooKeeperError::Unknown(_)) => ring::timer::sleep(RETRY_AFTER).await,
                 Err(error) => {
                     tracing::error!(%error, "cannot take part in the controller's election; retrying");
@@ -75,7 +64,7 @@ impl<'a> ControllerCandidate<'a> {
     }
 
     /// Takes the next step of the election.
-    async fn participate(&mut self) -> Result<Option<ControllerEpochFence<'a>>, ZooKeeperError> {
+    async fn participate(&mut self) -> ZkResult<Option<ControllerEpochFence<'a>>> {
         let zookeeper = self.zookeeper;
         let Some(counter) = zookeeper.read(&Znode::ControllerEpoch).await? else {
             let first = ZkWriteOp::put(Znode::ControllerEpoch, ControllerEpoch(0).to_bytes(), None);
@@ -90,19 +79,18 @@ impl<'a> ControllerCandidate<'a> {
                 if own.created_by == counter.written_by && self.won_by != Some(own.created_by) =>
             {
                 self.won_by = Some(own.created_by);
-                return Ok(Some(ControllerEpochFence::new(
+                return Ok(Some(ControllerEpochFence {
                     zookeeper,
-                    self.requests_max,
                     epoch,
-                    counter.version,
-                )));
+                    version: counter.version,
+                    requests_max: self.requests_max,
+                }));
             }
             (Some(_), _) => {
                 // The check fails if the znode is another broker's by now.
                 let same_term = ZkWriteOp::Check(Znode::ControllerEpoch, counter.version);
-                zookeeper
-                    .write(vec![same_term, ZkWriteOp::Delete(Znode::Controller)])
-                    .await?;
+                let resign = ZkWriteOp::Delete(Znode::Controller);
+                zookeeper.write(vec![same_term, resign]).await?;
                 // Other brokers come first, since what ended this term may end the next one too.
                 ring::timer::sleep(5 * RETRY_AFTER).await;
             }
@@ -111,7 +99,7 @@ impl<'a> ControllerCandidate<'a> {
     }
 
     /// Tries to follow the controller with this epoch.
-    async fn stand(&self, last: ControllerEpoch, version: i32) -> Result<(), ZooKeeperError> {
+    async fn stand(&self, last: ControllerEpoch, version: i32) -> ZkResult<()> {
         let (registration, changed) = self.zookeeper.watch(&Znode::Broker(self.me)).await?;
         if !registration.is_some_and(|found| self.owns(&found)) {
             // Brokers would not know the controller's address.

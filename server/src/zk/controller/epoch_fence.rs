@@ -1,18 +1,14 @@
 //! Fences the controller's writes by its epoch. Each write checks the version that `/controller_epoch` had
 //! after the election, so ZooKeeper rejects all writes of a controller that was replaced, even before it knows.
 
-use std::time::Duration;
-
 use controller::zookeeper::{ControllerEpoch, Znode};
 use protocol::ids::BrokerId;
 
 use crate::zk::zookeeper::{
-    VersionedZnode, WRITE_BYTES_MAX, ZkRejectionReason, ZkResponseFuture, ZkWriteOp, ZooKeeper,
-    ZooKeeperError, request_all,
+    RETRY_AFTER, VersionedZnode, WRITE_BYTES_MAX, ZkRejectionReason, ZkResponseFuture, ZkWriteOp,
+    ZooKeeper, ZooKeeperError, request_all,
 };
 
-/// The pause before a request without a response is repeated.
-pub const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// The number of partitions in one write. Each has up to two steps with a name of up to 249 bytes, and
 /// ZooKeeper closes the connection on requests of 1 MiB.
 pub const PARTITIONS_PER_WRITE_MAX: usize = 500;
@@ -22,11 +18,13 @@ pub const PARTITIONS_PER_WRITE_MAX: usize = 500;
 pub struct ControllerEpochFence<'a> {
     /// For reading.
     pub zookeeper: &'a dyn ZooKeeper,
-    /// The epoch of the term.
     pub epoch: ControllerEpoch,
-    version: i32,
-    requests_max: usize,
+    /// The version of `/controller_epoch` after the election.
+    pub(super) version: i32,
+    pub(super) requests_max: usize,
 }
+
+pub type ControllerLoopResult<T> = Result<T, ControllerLoopError>;
 
 /// Why a step of the controller failed. Unless the caller handles it, it ends the term.
 #[derive(Debug, thiserror::Error)]
@@ -42,65 +40,42 @@ pub enum ControllerLoopError {
     ZooKeeper(#[from] ZooKeeperError),
 }
 
-impl<'a> ControllerEpochFence<'a> {
-    /// The fence of the term with this epoch, which is this version of its znode.
-    pub fn new(
-        zookeeper: &'a dyn ZooKeeper,
-        requests_max: usize,
-        epoch: ControllerEpoch,
-        version: i32,
-    ) -> Self {
-        ControllerEpochFence {
-            zookeeper,
-            epoch,
-            version,
-            requests_max,
-        }
-    }
-
+impl ControllerEpochFence<'_> {
     /// Carries out all steps or none, like [`ZooKeeper::write`].
     pub async fn write(
         &self,
         steps: impl IntoIterator<Item = ZkWriteOp>,
-    ) -> Result<Vec<VersionedZnode>, ControllerLoopError> {
+    ) -> ControllerLoopResult<Vec<VersionedZnode>> {
         let check = ZkWriteOp::Check(Znode::ControllerEpoch, self.version);
         let steps: Vec<_> = std::iter::once(check).chain(steps).collect();
         if steps.iter().map(ZkWriteOp::bytes).sum::<usize>() > WRITE_BYTES_MAX {
             let why = ZkRejectionReason::Other("it is larger than 1 MB".to_owned());
             return Err(ZooKeeperError::Rejected { step: 0, why }.into());
         }
-        self.zookeeper
-            .write(steps)
-            .await
-            .map_err(|error| match error {
-                ZooKeeperError::Rejected {
-                    step: 0,
-                    why: ZkRejectionReason::Changed | ZkRejectionReason::Missing,
-                } => ControllerLoopError::Replaced,
-                ZooKeeperError::Rejected { step, why } => {
-                    let step = step.saturating_sub(1);
-                    ZooKeeperError::Rejected { step, why }.into()
-                }
-                other => other.into(),
-            })
+        let written = self.zookeeper.write(steps).await;
+        written.map_err(|error| match error {
+            ZooKeeperError::Rejected {
+                step: 0,
+                why: ZkRejectionReason::Changed | ZkRejectionReason::Missing,
+            } => ControllerLoopError::Replaced,
+            ZooKeeperError::Rejected { step, why } => {
+                let step = step.saturating_sub(1);
+                ZooKeeperError::Rejected { step, why }.into()
+            }
+            other => other.into(),
+        })
     }
 
     /// Writes to a watched znode. It is no error if that was changed since it was read: it is read again.
     /// Returns false if the write is rejected for another reason, which is logged.
-    pub async fn write_watched(&self, steps: &[ZkWriteOp]) -> Result<bool, ControllerLoopError> {
-        Self::outcome(
-            steps,
-            retry_until_response(async || self.write(steps.to_vec()).await).await,
-        )
+    pub async fn write_watched(&self, steps: &[ZkWriteOp]) -> ControllerLoopResult<bool> {
+        let writing = retry_until_response(async || self.write(steps.to_vec()).await);
+        Self::outcome(steps, writing.await)
     }
 
     /// The same for the deletion of this version of a znode. After a lost response a tool may have created the
     /// znode again: that one stays.
-    pub async fn delete_watched(
-        &self,
-        znode: &Znode,
-        version: i32,
-    ) -> Result<bool, ControllerLoopError> {
+    pub async fn delete_watched(&self, znode: &Znode, version: i32) -> ControllerLoopResult<bool> {
         let steps = [
             ZkWriteOp::Check(znode.clone(), version),
             ZkWriteOp::Delete(znode.clone()),
@@ -117,52 +92,42 @@ impl<'a> ControllerEpochFence<'a> {
     }
 
     /// Waits until reads show all earlier writes: the connection may have moved to a server that is behind.
-    pub async fn synchronize(&self) -> Result<(), ControllerLoopError> {
-        retry_until_response(async || self.write([]).await)
-            .await
-            .map(drop)
+    pub async fn synchronize(&self) -> ControllerLoopResult<()> {
+        retry_until_response(async || self.write([]).await.map(drop)).await
     }
 
     fn outcome(
         steps: &[ZkWriteOp],
-        written: Result<Vec<VersionedZnode>, ControllerLoopError>,
-    ) -> Result<bool, ControllerLoopError> {
+        written: ControllerLoopResult<Vec<VersionedZnode>>,
+    ) -> ControllerLoopResult<bool> {
         match written {
+            Err(ControllerLoopError::ZooKeeper(error)) if error.is_conflict() => Ok(true),
             Err(ControllerLoopError::ZooKeeper(ZooKeeperError::Rejected { step, why })) => {
-                match why {
-                    ZkRejectionReason::Changed
-                    | ZkRejectionReason::Missing
-                    | ZkRejectionReason::Exists => Ok(true),
-                    ZkRejectionReason::Forbidden(_) | ZkRejectionReason::Other(_) => {
-                        tracing::error!(znode = steps[step].path(), error = %why, "the controller cannot write to ZooKeeper");
-                        Ok(false)
-                    }
-                }
+                tracing::error!(znode = steps[step].path(), error = %why, "the controller cannot write to ZooKeeper");
+                Ok(false)
             }
             result => result.map(|_| true),
         }
     }
 
     /// Reads a znode, however long ZooKeeper is away.
-    pub async fn read(&self, znode: &Znode) -> Result<Option<VersionedZnode>, ControllerLoopError> {
+    pub async fn read(&self, znode: &Znode) -> ControllerLoopResult<Option<VersionedZnode>> {
         retry_until_response(async || self.zookeeper.read(znode).await).await
     }
 
-    /// Reads many znodes.
     pub async fn read_all(
         &self,
         znodes: &[Znode],
-    ) -> Result<Vec<Option<VersionedZnode>>, ControllerLoopError> {
+    ) -> ControllerLoopResult<Vec<Option<VersionedZnode>>> {
         self.request_all(znodes, |znode| self.zookeeper.read(znode))
             .await
     }
 
     /// Returns those of the znodes that exist.
-    pub async fn existing(&self, znodes: Vec<Znode>) -> Result<Vec<Znode>, ControllerLoopError> {
+    pub async fn existing(&self, znodes: Vec<Znode>) -> ControllerLoopResult<Vec<Znode>> {
         let found = self.read_all(&znodes).await?.into_iter().zip(znodes);
-        Ok(found
-            .filter_map(|(found, znode)| found.map(|_| znode))
-            .collect())
+        let existing = found.filter_map(|(found, znode)| found.map(|_| znode));
+        Ok(existing.collect())
     }
 
     /// Returns the response to a request for each znode, in their order.
@@ -170,14 +135,12 @@ impl<'a> ControllerEpochFence<'a> {
         &self,
         znodes: &[Znode],
         send_request: impl Fn(&Znode) -> ZkResponseFuture<T>,
-    ) -> Result<Vec<T>, ControllerLoopError> {
+    ) -> ControllerLoopResult<Vec<T>> {
         let mut responses = Vec::with_capacity(znodes.len());
         retry_until_response(async || {
             let left = znodes[responses.len()..].to_vec();
-            request_all(self.requests_max, left, &send_request, |_, response| {
-                responses.push(response)
-            })
-            .await
+            let take = |_, response| responses.push(response);
+            request_all(self.requests_max, left, &send_request, take).await
         })
         .await?;
         Ok(responses)
@@ -187,7 +150,7 @@ impl<'a> ControllerEpochFence<'a> {
 /// Repeats `attempt` for as long as ZooKeeper does not respond to it.
 pub async fn retry_until_response<T, E: Into<ControllerLoopError>>(
     mut attempt: impl AsyncFnMut() -> Result<T, E>,
-) -> Result<T, ControllerLoopError> {
+) -> ControllerLoopResult<T> {
     loop {
         match attempt().await.map_err(Into::into) {
             Err(ControllerLoopError::ZooKeeper(ZooKeeperError::Unknown(_))) => {

@@ -20,7 +20,7 @@ use ring::event::{FirstFinished, first_of};
 use ring::mailbox::{Receiver, Sender};
 
 use super::broker_channels::ControllerChannelManager;
-use super::epoch_fence::{ControllerEpochFence, ControllerLoopError};
+use super::epoch_fence::{ControllerEpochFence, ControllerLoopError, ControllerLoopResult};
 use super::input::{
     ControllerInput, ControllerInputQueue, ControllerRequest, REQUESTS_MAX, TopicZnodeOperation,
     push_later,
@@ -55,17 +55,13 @@ pub async fn run(
     config: &Arc<ServerConfig>,
     fence: ControllerEpochFence<'_>,
     mailbox: &mut Receiver<ControllerRequest>,
-) -> Result<Infallible, ControllerLoopError> {
+) -> ControllerLoopResult<Infallible> {
     let mut event_loop = ControllerEventLoop::take(config, fence).await?;
     let _balancing = ScopedTask::spawn(balance_forever(config.clone(), event_loop.inbox.clone()));
     loop {
         let mut requests = Vec::new();
-        let inputs = match first_of(
-            event_loop.inbox.pop_all(),
-            mailbox.recv_batch(&mut requests),
-        )
-        .await
-        {
+        let received = mailbox.recv_batch(&mut requests);
+        let inputs = match first_of(event_loop.inbox.pop_all(), received).await {
             FirstFinished::A(inputs) => inputs.into(),
             FirstFinished::B(_) => Vec::new(),
         };
@@ -79,9 +75,8 @@ async fn balance_forever(config: Arc<ServerConfig>, inbox: ControllerInputQueue)
     ring::timer::sleep(FIRST_BALANCE_AFTER).await;
     while let Some(interval) = config.controller.balance_interval {
         if inbox.len() < REQUESTS_MAX {
-            inbox.push(ControllerInput::Event(ControllerEvent::Balance {
-                percentage_max,
-            }));
+            let event = ControllerEvent::Balance { percentage_max };
+            inbox.push(ControllerInput::Event(event));
         }
         ring::timer::sleep(interval).await;
     }
@@ -92,7 +87,7 @@ impl<'a> ControllerEventLoop<'a> {
     async fn take(
         config: &'a Arc<ServerConfig>,
         fence: ControllerEpochFence<'a>,
-    ) -> Result<Self, ControllerLoopError> {
+    ) -> ControllerLoopResult<Self> {
         let began = ring::timer::now();
         enable_features(config, &fence).await?;
         let inbox = SingleReaderQueue::new();
@@ -140,7 +135,7 @@ impl<'a> ControllerEventLoop<'a> {
         &mut self,
         inputs: Vec<ControllerInput>,
         requests: Vec<ControllerRequest>,
-    ) -> Result<(), ControllerLoopError> {
+    ) -> ControllerLoopResult<()> {
         let (mut changed, mut events) = (HashSet::new(), Vec::new());
         for input in inputs {
             match input {
@@ -156,9 +151,9 @@ impl<'a> ControllerEventLoop<'a> {
                 ControllerRequest::Decide(..) if self.pending_responses.len() >= REQUESTS_MAX => {}
                 ControllerRequest::Decide(event, response) => {
                     self.last_request += 1;
-                    self.pending_responses
-                        .insert(ControllerRequestId(self.last_request), response);
-                    requested.push(event(ControllerRequestId(self.last_request)));
+                    let id = ControllerRequestId(self.last_request);
+                    self.pending_responses.insert(id, response);
+                    requested.push(event(id));
                 }
                 ControllerRequest::Inspect(look) => looks.push(look),
                 ControllerRequest::Publish(topics, response) => {
@@ -181,10 +176,7 @@ impl<'a> ControllerEventLoop<'a> {
         self.watches.finish_tasks().await
     }
 
-    async fn decide(
-        &mut self,
-        mut events: Vec<ControllerEvent>,
-    ) -> Result<(), ControllerLoopError> {
+    async fn decide(&mut self, mut events: Vec<ControllerEvent>) -> ControllerLoopResult<()> {
         while !events.is_empty() {
             for event in &events {
                 if let ControllerEvent::Brokers(brokers) = event {
@@ -204,7 +196,7 @@ impl<'a> ControllerEventLoop<'a> {
     async fn carry_out(
         &mut self,
         actions: Vec<ControllerAction>,
-    ) -> Result<Vec<ControllerEvent>, ControllerLoopError> {
+    ) -> ControllerLoopResult<Vec<ControllerEvent>> {
         let (mut writes, mut reads, mut responses) = (Vec::new(), Vec::new(), Vec::new());
         for action in actions {
             match action {
@@ -213,29 +205,25 @@ impl<'a> ControllerEventLoop<'a> {
                     attempt,
                     state,
                     expected,
-                } => {
-                    writes.push(PartitionStateWrite {
-                        partition,
-                        attempt,
-                        state,
-                        expected,
-                    });
-                }
+                } => writes.push(PartitionStateWrite {
+                    partition,
+                    attempt,
+                    state,
+                    expected,
+                }),
                 ControllerAction::Read(partition, attempt) => reads.push((partition, attempt)),
                 ControllerAction::WriteTopic {
                     topic,
                     assignment,
                     expected,
                 } => {
-                    self.topic_work
-                        .push_back(TopicZnodeOperation::Write(topic, assignment, expected));
+                    let write = TopicZnodeOperation::Write(topic, assignment, expected);
+                    self.topic_work.push_back(write);
                 }
                 ControllerAction::WriteReassignments {
                     remaining,
                     expected,
-                } => {
-                    self.write_reassignments(&remaining, expected).await?;
-                }
+                } => self.write_reassignments(&remaining, expected).await?,
                 ControllerAction::RemoveTopic(topic) => {
                     if let Some(created_by) = self.watches.created_by(&topic) {
                         self.topic_work
@@ -246,9 +234,7 @@ impl<'a> ControllerEventLoop<'a> {
                     topic,
                     requested_at,
                     why,
-                } => {
-                    topic_removal::drop_deletion(&self.fence, &topic, requested_at, why).await?;
-                }
+                } => topic_removal::drop_deletion(&self.fence, &topic, requested_at, why).await?,
                 ControllerAction::Send(requests) => self.channels.send(requests)?,
                 ControllerAction::QueryLogEnds(query) => self.channels.request_log_ends(query)?,
                 ControllerAction::AlterPartitionResponse(request, _)
@@ -274,7 +260,7 @@ impl<'a> ControllerEventLoop<'a> {
     async fn read_again(
         &mut self,
         reads: Vec<(ZkTopicPartition, StateWriteId)>,
-    ) -> Result<Vec<ControllerEvent>, ControllerLoopError> {
+    ) -> ControllerLoopResult<Vec<ControllerEvent>> {
         self.fence.synchronize().await?;
         let mut events = vec![ControllerEvent::Brokers(self.watches.brokers().await?)];
         let mut found =
@@ -307,7 +293,7 @@ impl<'a> ControllerEventLoop<'a> {
         });
     }
 
-    async fn work_on_topics(&mut self) -> Result<(), ControllerLoopError> {
+    async fn work_on_topics(&mut self) -> ControllerLoopResult<()> {
         for _ in 0..TOPIC_STEPS_MAX {
             let events = match self.topic_work.pop_front() {
                 None => return Ok(()),
@@ -316,16 +302,10 @@ impl<'a> ControllerEventLoop<'a> {
                 }
                 Some(TopicZnodeOperation::ReadWritten(topic)) => self.read_written(topic).await?,
                 Some(TopicZnodeOperation::Write(topic, assignment, version)) => {
-                    let write = ZkWriteOp::put(
-                        Znode::Topic(topic.to_string()),
-                        assignment.to_bytes(),
-                        Some(version),
-                    );
+                    let znode = Znode::Topic(topic.to_string());
+                    let write = ZkWriteOp::put(znode, assignment.to_bytes(), Some(version));
                     if !self.fence.write_watched(&[write]).await? {
-                        push_later(
-                            &self.inbox,
-                            ControllerInput::Topic(TopicZnodeOperation::ReadWritten(topic)),
-                        );
+                        self.retry_later(TopicZnodeOperation::ReadWritten(topic));
                         continue;
                     }
                     self.read_written(topic).await?
@@ -337,21 +317,20 @@ impl<'a> ControllerEventLoop<'a> {
         Ok(())
     }
 
+    fn retry_later(&self, operation: TopicZnodeOperation) {
+        push_later(&self.inbox, ControllerInput::Topic(operation));
+    }
+
     async fn read_written(
         &mut self,
         topic: Arc<str>,
-    ) -> Result<Vec<ControllerEvent>, ControllerLoopError> {
+    ) -> ControllerLoopResult<Vec<ControllerEvent>> {
         let found = self.watches.topics(vec![topic.to_string()]).await?;
         if found.is_empty() {
-            push_later(
-                &self.inbox,
-                ControllerInput::Topic(TopicZnodeOperation::ReadWritten(topic)),
-            );
+            self.retry_later(TopicZnodeOperation::ReadWritten(topic));
         }
-        Ok(found
-            .into_iter()
-            .map(|(topic, found)| ControllerEvent::TopicWritten(topic, found))
-            .collect())
+        let event = |(topic, found)| ControllerEvent::TopicWritten(topic, found);
+        Ok(found.into_iter().map(event).collect())
     }
 
     /// The watch reports the outcome.
@@ -359,16 +338,12 @@ impl<'a> ControllerEventLoop<'a> {
         &self,
         remaining: &AdminReassignments,
         version: i32,
-    ) -> Result<(), ControllerLoopError> {
+    ) -> ControllerLoopResult<()> {
         let znode = Znode::Reassignments;
-        let write = [ZkWriteOp::put(
-            znode.clone(),
-            remaining.to_bytes(),
-            Some(version),
-        )];
+        let write = ZkWriteOp::put(znode.clone(), remaining.to_bytes(), Some(version));
         let is_allowed = match remaining.0.is_empty() {
             true => self.fence.delete_watched(&znode, version).await?,
-            false => self.fence.write_watched(&write).await?,
+            false => self.fence.write_watched(&[write]).await?,
         };
         if !is_allowed {
             push_later(&self.inbox, ControllerInput::Changed(znode));
@@ -380,22 +355,18 @@ impl<'a> ControllerEventLoop<'a> {
         &mut self,
         topic: Arc<str>,
         created_by: i64,
-    ) -> Result<Vec<ControllerEvent>, ControllerLoopError> {
+    ) -> ControllerLoopResult<Vec<ControllerEvent>> {
         match topic_removal::remove(&self.fence, &topic, created_by).await {
             Ok(()) => tracing::info!(%topic, "deleted a topic"),
             Err(ControllerLoopError::ZooKeeper(error)) => {
                 tracing::error!(%topic, %error, "could not remove the znodes of a deleted topic; retrying");
-                push_later(
-                    &self.inbox,
-                    ControllerInput::Topic(TopicZnodeOperation::Remove(topic, created_by)),
-                );
+                self.retry_later(TopicZnodeOperation::Remove(topic, created_by));
                 return Ok(Vec::new());
             }
             Err(error) => return Err(error),
         }
-        self.watches
-            .read(&HashSet::from([Znode::Topic(topic.to_string())]))
-            .await
+        let changed = HashSet::from([Znode::Topic(topic.to_string())]);
+        self.watches.read(&changed).await
     }
 }
 
@@ -403,11 +374,10 @@ impl<'a> ControllerEventLoop<'a> {
 async fn enable_features(
     config: &ServerConfig,
     fence: &ControllerEpochFence<'_>,
-) -> Result<(), ControllerLoopError> {
+) -> ControllerLoopResult<()> {
     let found = fence.read(&Znode::Features).await?;
-    let known = found
-        .as_ref()
-        .and_then(|it| FinalizedFeatures::parse(&it.data).ok());
+    let version = found.as_ref().map(|it| it.version);
+    let known = found.and_then(|it| FinalizedFeatures::parse(&it.data).ok());
     if known.is_some_and(|known| known.status == FeatureStatus::Enabled) {
         return Ok(());
     }
@@ -416,18 +386,14 @@ async fn enable_features(
         status: FeatureStatus::Enabled,
         levels: Vec::new(),
     };
-    let write = ZkWriteOp::put(
-        Znode::Features,
-        enabled.to_bytes(),
-        found.map(|it| it.version),
-    );
+    let write = ZkWriteOp::put(Znode::Features, enabled.to_bytes(), version);
     fence.write_watched(&[write]).await.map(drop)
 }
 
 async fn read_cluster(
     fence: &ControllerEpochFence<'_>,
     watches: &mut ControllerWatches<'_>,
-) -> Result<ClusterSnapshot, ControllerLoopError> {
+) -> ControllerLoopResult<ClusterSnapshot> {
     let names = watches.new_topics().await?;
     let topics = watches.topics(names).await?.into_iter();
     let topics: Vec<_> = topics.filter_map(|(_, topic)| topic).collect();
@@ -440,11 +406,10 @@ async fn read_cluster(
         }));
     }
     let states = read_states(fence, partitions.iter()).await?.into_iter();
+    let states = states.map(|(name, (state, written_by))| (name, state, written_by));
     Ok(ClusterSnapshot {
         topics,
-        states: states
-            .map(|(name, (state, written_by))| (name, state, written_by))
-            .collect(),
+        states: states.collect(),
         deletions: watches.deletions().await?,
         reassignments: watches.reassignments().await?,
         // Last, since they change most often.

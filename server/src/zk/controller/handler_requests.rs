@@ -22,10 +22,8 @@ pub async fn decide(
     shard: &Rc<Shard>,
     event: impl FnOnce(ControllerRequestId) -> ControllerEvent + Send + 'static,
 ) -> Result<ControllerAction, ErrorCode> {
-    send_request(shard, |response_sender| {
-        ControllerRequest::Decide(Box::new(event), response_sender)
-    })
-    .await
+    let request = |sender| ControllerRequest::Decide(Box::new(event), sender);
+    send_request(shard, request).await
 }
 
 /// Returns what `look` finds in the controller's state.
@@ -33,10 +31,8 @@ pub async fn inspect<T: Send + 'static>(
     shard: &Rc<Shard>,
     look: impl FnOnce(&ControllerTerm) -> T + Send + 'static,
 ) -> Result<T, ErrorCode> {
-    let request = |response_sender: Sender<T>| {
-        ControllerRequest::Inspect(Box::new(move |term| {
-            drop(response_sender.try_send(look(term)))
-        }))
+    let request = |sender: Sender<T>| {
+        ControllerRequest::Inspect(Box::new(move |term| drop(sender.try_send(look(term)))))
     };
     send_request(shard, request).await
 }
@@ -46,10 +42,7 @@ pub async fn inspect<T: Send + 'static>(
 pub async fn publish(shard: &Rc<Shard>, topics: impl Iterator<Item = &str>) {
     let topics: Vec<_> = topics.map(str::to_owned).collect();
     if !topics.is_empty() {
-        let _ = send_request(shard, |response_sender| {
-            ControllerRequest::Publish(topics, response_sender)
-        })
-        .await;
+        let _ = send_request(shard, |sender| ControllerRequest::Publish(topics, sender)).await;
     }
 }
 
@@ -57,11 +50,7 @@ async fn send_request<T: Send>(
     shard: &Rc<Shard>,
     request: impl FnOnce(Sender<T>) -> ControllerRequest,
 ) -> Result<T, ErrorCode> {
-    if !shard
-        .node
-        .zk_broker()
-        .is_some_and(|member| member.is_elected())
-    {
+    if !shard.node.zk_broker().is_some_and(|it| it.is_elected()) {
         return Err(ErrorCode::NotController);
     }
     let (response_sender, mut response_receiver) = channel(1);
@@ -72,11 +61,8 @@ async fn send_request<T: Send>(
         }
     });
     let mut responses = Vec::new();
-    let received = ring::timer::timeout(
-        CONTROLLER_RESPONSE_TIMEOUT,
-        response_receiver.recv_batch(&mut responses),
-    )
-    .await;
+    let receiving = response_receiver.recv_batch(&mut responses);
+    let received = ring::timer::timeout(CONTROLLER_RESPONSE_TIMEOUT, receiving).await;
     received.map_err(|_| ErrorCode::RequestTimedOut)?;
     responses.pop().ok_or(ErrorCode::NotController)
 }

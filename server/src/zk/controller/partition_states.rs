@@ -10,7 +10,8 @@ use controller::zookeeper::{PartitionState, Znode, ZnodeContent, read};
 use protocol::ids::PartitionEpoch;
 
 use super::epoch_fence::{
-    ControllerEpochFence, ControllerLoopError, PARTITIONS_PER_WRITE_MAX, retry_until_response,
+    ControllerEpochFence, ControllerLoopError, ControllerLoopResult, PARTITIONS_PER_WRITE_MAX,
+    retry_until_response,
 };
 use super::input::{ControllerInput, ControllerInputQueue, push_later};
 use crate::zk::zookeeper::{ZkRejectionReason, ZkWriteOp, ZooKeeperError};
@@ -18,7 +19,6 @@ use crate::zk::zookeeper::{ZkRejectionReason, ZkWriteOp, ZooKeeperError};
 /// A new state of a partition.
 pub struct PartitionStateWrite {
     pub partition: ZkTopicPartition,
-    /// The number of the write.
     pub attempt: StateWriteId,
     pub state: PartitionState,
     /// The version that it replaces; `None` for the first state.
@@ -32,7 +32,7 @@ type StateWriteWithOps = (PartitionStateWrite, Vec<ZkWriteOp>);
 pub async fn read_states(
     fence: &ControllerEpochFence<'_>,
     partitions: impl Iterator<Item = &ZkTopicPartition>,
-) -> Result<HashMap<ZkTopicPartition, (VersionedPartitionState, i64)>, ControllerLoopError> {
+) -> ControllerLoopResult<HashMap<ZkTopicPartition, (VersionedPartitionState, i64)>> {
     let partitions: Vec<_> = partitions.collect();
     let znodes: Vec<_> = partitions.iter().map(|it| state_znode(it)).collect();
     let found = fence.read_all(&znodes).await?;
@@ -60,7 +60,7 @@ pub async fn write_states(
     fence: &ControllerEpochFence<'_>,
     writes: Vec<PartitionStateWrite>,
     inbox: &ControllerInputQueue,
-) -> Result<Vec<ControllerEvent>, ControllerLoopError> {
+) -> ControllerLoopResult<Vec<ControllerEvent>> {
     let planned = plan(fence, writes).await?;
     let ended = |(write, _): &StateWriteWithOps, outcome| {
         ControllerEvent::Written(write.partition.clone(), write.attempt, outcome)
@@ -76,11 +76,8 @@ pub async fn write_states(
                 ended(it, StateWriteOutcome::Written(PartitionEpoch(version)))
             })),
             (Err(ControllerLoopError::ZooKeeper(ZooKeeperError::Unknown(_))), _) => {
-                events.extend(
-                    together
-                        .iter()
-                        .map(|it| ended(it, StateWriteOutcome::Unknown)),
-                );
+                let unknown = |it| ended(it, StateWriteOutcome::Unknown);
+                events.extend(together.iter().map(unknown));
             }
             (Err(ControllerLoopError::ZooKeeper(error)), [only])
                 if error.rejected() == Some(&ZkRejectionReason::Changed) =>
@@ -89,10 +86,8 @@ pub async fn write_states(
             }
             (Err(ControllerLoopError::ZooKeeper(error)), [only]) => {
                 tracing::warn!(partition = %only.0.partition, %error, "could not write the state of a partition; retrying");
-                push_later(
-                    inbox,
-                    ControllerInput::Event(ended(only, StateWriteOutcome::Rejected)),
-                );
+                let rejected = ended(only, StateWriteOutcome::Rejected);
+                push_later(inbox, ControllerInput::Event(rejected));
             }
             // One partition must not hold up the others.
             (Err(ControllerLoopError::ZooKeeper(_)), _) => {
@@ -109,15 +104,12 @@ pub async fn write_states(
 async fn plan(
     fence: &ControllerEpochFence<'_>,
     writes: Vec<PartitionStateWrite>,
-) -> Result<Vec<StateWriteWithOps>, ControllerLoopError> {
+) -> ControllerLoopResult<Vec<StateWriteWithOps>> {
     let new = writes.iter().filter(|write| write.expected.is_none());
     let topics: BTreeSet<&str> = new.map(|write| &*write.partition.topic).collect();
-    let folders: Vec<_> = topics
-        .into_iter()
-        .map(|topic| Znode::Partitions(topic.to_owned()))
-        .collect();
+    let folders = topics.into_iter().map(|it| Znode::Partitions(it.into()));
     let mut existing = HashSet::new();
-    for folder in fence.existing(folders).await? {
+    for folder in fence.existing(folders.collect()).await? {
         existing
             .extend(retry_until_response(async || fence.zookeeper.children(&folder).await).await?);
         existing.insert(folder);
@@ -130,17 +122,12 @@ async fn plan(
                 Znode::Partitions(topic.to_string()),
                 Znode::Partition(topic.to_string(), *index),
             ];
-            let missing = parents
-                .into_iter()
-                .filter(|parent| existing.insert(parent.clone()));
+            let missing = parents.into_iter().filter(|it| existing.insert(it.clone()));
             steps.extend(missing.map(|parent| ZkWriteOp::put(parent, Vec::new(), None)));
         }
         let version = write.expected.map(|epoch| epoch.0);
-        steps.push(ZkWriteOp::put(
-            state_znode(&write.partition),
-            write.state.to_bytes(),
-            version,
-        ));
+        let znode = state_znode(&write.partition);
+        steps.push(ZkWriteOp::put(znode, write.state.to_bytes(), version));
         (write, steps)
     });
     Ok(planned.collect())

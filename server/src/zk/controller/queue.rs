@@ -20,7 +20,6 @@ impl<T> SingleReaderQueue<T> {
         })
     }
 
-    /// Adds an item at the end.
     pub fn push(&self, item: T) {
         self.items.borrow_mut().push_back(item);
         self.added.notify();
@@ -44,7 +43,6 @@ impl<T> SingleReaderQueue<T> {
         self.items.take()
     }
 
-    /// The number of items.
     pub fn len(&self) -> usize {
         self.items.borrow().len()
     }

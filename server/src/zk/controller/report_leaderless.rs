@@ -27,10 +27,8 @@ pub fn report(term: &mut ControllerTerm) {
 fn describe(wait: &LeaderlessReason) -> String {
     match wait {
         LeaderlessReason::AnyReplica(absent) => {
-            format!(
-                "waiting for {}, since no replica is online. Start it",
-                any_of(absent)
-            )
+            let awaited = any_of(absent);
+            format!("waiting for {awaited}, since no replica is online. Start it")
         }
         LeaderlessReason::InSyncReplica(absent) => format!(
             "waiting for {}, since no in-sync replica is online. Start it. {UNCLEAN_ELECTION}",
@@ -59,10 +57,8 @@ fn describe(wait: &LeaderlessReason) -> String {
             brokers(incomplete)
         ),
         LeaderlessReason::LogEnds(requested) => {
-            format!(
-                "waiting for the log end offsets of {}, to elect the longest log",
-                brokers(requested)
-            )
+            let brokers = brokers(requested);
+            format!("waiting for the log end offsets of {brokers}, to elect the longest log")
         }
     }
 }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::zookeeper::Znode;
+use ring::timer::{sleep, timeout};
 
+use crate::zk::PAUSE_AFTER_ERROR;
 use crate::zk::zookeeper::ZooKeeper;
 
 /// An election takes far less than this.
 const WARN_AFTER: Duration = Duration::from_secs(10);
-/// The pause after an error.
-const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Warns for as long as no broker is elected. The session reports when ZooKeeper is unavailable.
 pub async fn warn_forever(zookeeper: Arc<dyn ZooKeeper>) {
@@ -18,10 +18,7 @@ pub async fn warn_forever(zookeeper: Arc<dyn ZooKeeper>) {
         match zookeeper.watch(&Znode::Controller).await {
             Ok((Some(_), changed)) => changed.await,
             Ok((None, mut changed)) => {
-                while ring::timer::timeout(WARN_AFTER, &mut changed)
-                    .await
-                    .is_err()
-                {
+                while timeout(WARN_AFTER, &mut changed).await.is_err() {
                     if !zookeeper.away_for().is_zero() {
                         continue;
                     }
@@ -32,7 +29,7 @@ pub async fn warn_forever(zookeeper: Arc<dyn ZooKeeper>) {
                     );
                 }
             }
-            Err(_) => ring::timer::sleep(RETRY_AFTER).await,
+            Err(_) => sleep(PAUSE_AFTER_ERROR).await,
         }
     }
 }

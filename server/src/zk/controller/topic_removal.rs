@@ -4,7 +4,7 @@ use controller::zk_control::DeletionSkipReason;
 use controller::zookeeper::{ConfigEntity, Znode};
 
 use super::epoch_fence::{
-    ControllerEpochFence, ControllerLoopError, PARTITIONS_PER_WRITE_MAX, retry_until_response,
+    ControllerEpochFence, ControllerLoopResult, PARTITIONS_PER_WRITE_MAX, retry_until_response,
 };
 use crate::zk::zookeeper::ZkWriteOp;
 
@@ -14,8 +14,9 @@ pub async fn remove(
     fence: &ControllerEpochFence<'_>,
     topic: &str,
     created_by: i64,
-) -> Result<(), ControllerLoopError> {
+) -> ControllerLoopResult<()> {
     let name = || topic.to_owned();
+    let delete = |znodes: Vec<Znode>| fence.write(znodes.into_iter().map(ZkWriteOp::Delete));
     retry_until_response(async || {
         let found = fence.zookeeper.read(&Znode::Topic(name())).await?;
         if found.is_none_or(|found| found.created_by != created_by) {
@@ -23,14 +24,10 @@ pub async fn remove(
         }
         let partitions = fence.zookeeper.children(&Znode::Partitions(name())).await?;
         for partitions in partitions.chunks(PARTITIONS_PER_WRITE_MAX) {
-            let states = partitions
-                .iter()
-                .filter_map(|partition| partition.child("state"));
+            let states = partitions.iter().filter_map(|it| it.child("state"));
             let mut znodes = fence.existing(states.collect()).await?;
             znodes.extend_from_slice(partitions);
-            fence
-                .write(znodes.into_iter().map(ZkWriteOp::Delete))
-                .await?;
+            delete(znodes).await?;
         }
         let last = vec![
             Znode::Partitions(name()),
@@ -38,11 +35,7 @@ pub async fn remove(
             Znode::Config(ConfigEntity::Topic(name())),
             Znode::DeletedTopic(name()),
         ];
-        let last = fence.existing(last).await?;
-        fence
-            .write(last.into_iter().map(ZkWriteOp::Delete))
-            .await
-            .map(drop)
+        delete(fence.existing(last).await?).await.map(drop)
     })
     .await
 }
@@ -53,11 +46,10 @@ pub async fn drop_deletion(
     topic: &str,
     requested_by: i64,
     why: DeletionSkipReason,
-) -> Result<(), ControllerLoopError> {
+) -> ControllerLoopResult<()> {
     let request = Znode::DeletedTopic(topic.to_owned());
-    let found = fence
-        .read_all(&[request.clone(), Znode::Topic(topic.to_owned())])
-        .await?;
+    let znodes = [request.clone(), Znode::Topic(topic.to_owned())];
+    let found = fence.read_all(&znodes).await?;
     let Some(same) = found[0].as_ref().filter(|it| it.created_by == requested_by) else {
         return Ok(());
     };

@@ -16,7 +16,7 @@ use controller::zookeeper::{
 };
 use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
 
-use super::epoch_fence::{ControllerEpochFence, ControllerLoopError, retry_until_response};
+use super::epoch_fence::{ControllerEpochFence, ControllerLoopResult, retry_until_response};
 use super::input::{ControllerInput, ControllerInputQueue, push_later};
 use super::partition_states::read_states;
 use super::scoped_task::ScopedTask;
@@ -67,7 +67,7 @@ impl<'a> ControllerWatches<'a> {
     pub async fn read(
         &mut self,
         changed: &HashSet<Znode>,
-    ) -> Result<Vec<ControllerEvent>, ControllerLoopError> {
+    ) -> ControllerLoopResult<Vec<ControllerEvent>> {
         let mut events = Vec::new();
         // A leader may have added a broker whose registration was not reported yet.
         let concerns_brokers = |it: &Znode| {
@@ -81,10 +81,8 @@ impl<'a> ControllerWatches<'a> {
         if changed.iter().any(concerns_brokers) {
             events.push(ControllerEvent::Brokers(self.brokers().await?));
         }
-        if changed
-            .iter()
-            .any(|it| matches!(it, Znode::Config(ConfigEntity::Broker(_))))
-        {
+        let concerns_defaults = |it: &Znode| matches!(it, Znode::Config(ConfigEntity::Broker(_)));
+        if changed.iter().any(concerns_defaults) {
             let (unclean, min_insync) = self.defaults().await?;
             events.extend([
                 ControllerEvent::UncleanElection(unclean),
@@ -121,8 +119,7 @@ impl<'a> ControllerWatches<'a> {
         Ok(events)
     }
 
-    /// All registered brokers.
-    pub async fn brokers(&mut self) -> Result<Vec<LiveBroker>, ControllerLoopError> {
+    pub async fn brokers(&mut self) -> ControllerLoopResult<Vec<LiveBroker>> {
         let znodes = self.watch_children(&Znode::Brokers).await?;
         let found = self.watch(&znodes).await?;
         let brokers = znodes.iter().zip(found).filter_map(|found| match found {
@@ -137,7 +134,7 @@ impl<'a> ControllerWatches<'a> {
     }
 
     /// `unclean.leader.election.enable` and `min.insync.replicas` of this broker.
-    pub async fn defaults(&mut self) -> Result<(bool, usize), ControllerLoopError> {
+    pub async fn defaults(&mut self) -> ControllerLoopResult<(bool, usize)> {
         let znodes =
             [Some(self.config.node_id), None].map(|id| Znode::Config(ConfigEntity::Broker(id)));
         let found = self.watch(&znodes).await?;
@@ -150,7 +147,7 @@ impl<'a> ControllerWatches<'a> {
     }
 
     /// The names of the topics that were not read yet.
-    pub async fn new_topics(&mut self) -> Result<Vec<String>, ControllerLoopError> {
+    pub async fn new_topics(&mut self) -> ControllerLoopResult<Vec<String>> {
         let mut znodes = self.watch_children(&Znode::Topics).await?;
         znodes.retain(|znode| !self.waiting.contains_key(znode));
         let names = znodes.into_iter().filter_map(|znode| match znode {
@@ -164,7 +161,7 @@ impl<'a> ControllerWatches<'a> {
     pub async fn topics(
         &mut self,
         names: Vec<String>,
-    ) -> Result<Vec<(Arc<str>, Option<TopicSnapshot>)>, ControllerLoopError> {
+    ) -> ControllerLoopResult<Vec<(Arc<str>, Option<TopicSnapshot>)>> {
         let pair = |name: &String| {
             [
                 Znode::Topic(name.clone()),
@@ -207,17 +204,15 @@ impl<'a> ControllerWatches<'a> {
         &mut self,
         name: &str,
         mut stored: VersionedZnode,
-    ) -> Result<Option<(TopicAssignment, VersionedZnode)>, ControllerLoopError> {
+    ) -> ControllerLoopResult<Option<(TopicAssignment, VersionedZnode)>> {
         let znode = Znode::Topic(name.to_owned());
         while let Some(mut topic) = parse::<TopicAssignment>(&znode, &stored) {
             if let Some(id) = topic.topic_id {
                 self.topics.insert(name.to_owned(), (stored.created_by, id));
                 return Ok(Some((topic, stored)));
             }
-            let known = self
-                .topics
-                .get(name)
-                .filter(|known| known.0 == stored.created_by);
+            let known = self.topics.get(name);
+            let known = known.filter(|known| known.0 == stored.created_by);
             topic.topic_id = Some(known.map_or_else(random_uuid, |known| known.1));
             let write = ZkWriteOp::put(znode.clone(), topic.to_bytes(), Some(stored.version));
             if !self.fence.write_watched(&[write]).await? {
@@ -233,9 +228,7 @@ impl<'a> ControllerWatches<'a> {
     }
 
     /// The reassignments that a tool requests by znode.
-    pub async fn reassignments(
-        &mut self,
-    ) -> Result<Option<ReassignmentsSnapshot>, ControllerLoopError> {
+    pub async fn reassignments(&mut self) -> ControllerLoopResult<Option<ReassignmentsSnapshot>> {
         let found = self.watch(&[Znode::Reassignments]).await?.remove(0);
         Ok(found.map(|stored| ReassignmentsSnapshot {
             requested: parse(&Znode::Reassignments, &stored).unwrap_or_default(),
@@ -245,21 +238,19 @@ impl<'a> ControllerWatches<'a> {
     }
 
     /// The topics to delete.
-    pub async fn deletions(&mut self) -> Result<RequestedDeletions, ControllerLoopError> {
+    pub async fn deletions(&mut self) -> ControllerLoopResult<RequestedDeletions> {
         let znodes = self.watch_children(&Znode::DeletedTopics).await?;
         let found = self.fence.read_all(&znodes).await?;
-        let requested = znodes
-            .into_iter()
-            .zip(found)
-            .filter_map(|found| match found {
-                (Znode::DeletedTopic(name), Some(stored)) => Some((name.into(), stored.created_by)),
-                _ => None,
-            });
+        let found = znodes.into_iter().zip(found);
+        let requested = found.filter_map(|found| match found {
+            (Znode::DeletedTopic(name), Some(stored)) => Some((name.into(), stored.created_by)),
+            _ => None,
+        });
         Ok(requested.collect())
     }
 
     /// Deletes the tasks that were read. Until then the next controller would find them.
-    pub async fn finish_tasks(&mut self) -> Result<(), ControllerLoopError> {
+    pub async fn finish_tasks(&mut self) -> ControllerLoopResult<()> {
         for (znode, version) in std::mem::take(&mut self.finishing) {
             self.fence.delete_watched(&znode, version).await?;
         }
@@ -271,7 +262,7 @@ impl<'a> ControllerWatches<'a> {
         self.topics.get(topic).map(|known| known.0)
     }
 
-    async fn tasks(&mut self, source: &Znode) -> Result<Vec<ControllerEvent>, ControllerLoopError> {
+    async fn tasks(&mut self, source: &Znode) -> ControllerLoopResult<Vec<ControllerEvent>> {
         let (found, znodes) = match source {
             Znode::Notifications(_) => {
                 let znodes = self.watch_children(source).await?;
@@ -287,22 +278,18 @@ impl<'a> ControllerWatches<'a> {
             let Some(stored) = stored else { continue };
             match znode {
                 Znode::Notification(NotificationKind::LogDirFailures, _) => {
-                    events.extend(
-                        parse(&znode, &stored).map(|LogDirFailureNotification(id)| {
-                            ControllerEvent::DirectoryFailed(id)
-                        }),
-                    );
+                    if let Some(LogDirFailureNotification(id)) = parse(&znode, &stored) {
+                        events.push(ControllerEvent::DirectoryFailed(id));
+                    }
                 }
                 Znode::Notification(..) => {
                     let IsrChangeNotification(mut named) =
                         parse(&znode, &stored).unwrap_or_default();
                     named.retain(|(topic, _)| self.topics.contains_key(topic));
                     let states = read_states(&self.fence, partitions(named).iter()).await?;
-                    events.extend(
-                        states
-                            .into_iter()
-                            .map(|(name, (state, _))| ControllerEvent::StateChanged(name, state)),
-                    );
+                    for (partition, (state, _)) in states {
+                        events.push(ControllerEvent::StateChanged(partition, state));
+                    }
                 }
                 _ => {
                     let AdminPreferredElections(named) = parse(&znode, &stored).unwrap_or_default();
@@ -319,11 +306,10 @@ impl<'a> ControllerWatches<'a> {
     async fn watch(
         &mut self,
         znodes: &[Znode],
-    ) -> Result<Vec<Option<VersionedZnode>>, ControllerLoopError> {
+    ) -> ControllerLoopResult<Vec<Option<VersionedZnode>>> {
         let fence = self.fence;
-        let found = fence
-            .request_all(znodes, |znode| fence.zookeeper.watch(znode))
-            .await?;
+        let watch = |znode: &Znode| fence.zookeeper.watch(znode);
+        let found = fence.request_all(znodes, watch).await?;
         let found = znodes.iter().zip(found).map(|(znode, (stored, changed))| {
             self.wait_for(znode, changed);
             stored
@@ -332,16 +318,15 @@ impl<'a> ControllerWatches<'a> {
     }
 
     /// An operator may have deleted the parent to get rid of its children: it is created again.
-    async fn watch_children(&mut self, parent: &Znode) -> Result<Vec<Znode>, ControllerLoopError> {
+    async fn watch_children(&mut self, parent: &Znode) -> ControllerLoopResult<Vec<Znode>> {
         let fence = self.fence;
         let watch = async || fence.zookeeper.watch_children(parent).await;
         let (children, changed) = match retry_until_response(&watch).await {
             Ok(found) => found,
             Err(_) => {
                 retry_until_response(async || fence.zookeeper.create_parents(parent).await).await?;
-                fence
-                    .write_watched(&[ZkWriteOp::put(parent.clone(), Vec::new(), None)])
-                    .await?;
+                let create = ZkWriteOp::put(parent.clone(), Vec::new(), None);
+                fence.write_watched(&[create]).await?;
                 retry_until_response(&watch).await?
             }
         };
@@ -361,11 +346,10 @@ impl<'a> ControllerWatches<'a> {
 
 fn parse<T: ZnodeContent>(znode: &Znode, stored: &VersionedZnode) -> Option<T> {
     let content = read(znode, &stored.data);
-    content
-        .inspect_err(
-            |error| tracing::error!(%error, "the controller ignores a znode that is not valid"),
-        )
-        .ok()
+    if let Err(error) = &content {
+        tracing::error!(%error, "the controller ignores a znode that is not valid");
+    }
+    content.ok()
 }
 
 /// `unclean.leader.election.enable` and `min.insync.replicas`, as far as these settings have them.
@@ -382,11 +366,9 @@ fn election_settings(
 }
 
 fn partitions(named: Vec<(String, PartitionIndex)>) -> Vec<ZkTopicPartition> {
-    let named = named.into_iter();
-    named
-        .map(|(topic, index)| ZkTopicPartition {
-            topic: topic.into(),
-            index,
-        })
-        .collect()
+    let partition = |(topic, index): (String, _)| ZkTopicPartition {
+        topic: topic.into(),
+        index,
+    };
+    named.into_iter().map(partition).collect()
 }

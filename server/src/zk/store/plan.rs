@@ -14,7 +14,7 @@ use protocol::ids::PartitionIndex;
 
 use crate::zk::metadata_reader::ZkMetadataReader;
 use crate::zk::unreadable_settings;
-use crate::zk::zookeeper::{VersionedZnode, WRITE_BYTES_MAX, ZkWriteOp, ZooKeeperError, read_all};
+use crate::zk::zookeeper::{VersionedZnode, WRITE_BYTES_MAX, ZkResult, ZkWriteOp, ZooKeeperError};
 
 /// The size at which a request is complete.
 const REQUEST_BYTES: usize = 512 << 10;
@@ -32,7 +32,7 @@ pub struct ZnodeWritePlan {
 }
 
 /// Creates the plan for a decision.
-pub struct ZnodeWritePlanner<'a> {
+struct ZnodeWritePlanner<'a> {
     reader: &'a ZkMetadataReader<'a>,
     image: &'a MetadataImage,
     writes: &'a ZkMetadataWrites,
@@ -60,24 +60,42 @@ impl ZnodeWritePlan {
     }
 }
 
-impl<'a> ZnodeWritePlanner<'a> {
-    /// A planner for the writes of a decision on `image`.
-    pub fn new(
-        reader: &'a ZkMetadataReader<'a>,
-        image: &'a MetadataImage,
-        writes: &'a ZkMetadataWrites,
-    ) -> ZnodeWritePlanner<'a> {
-        ZnodeWritePlanner {
-            reader,
-            image,
-            writes,
-            stored: HashMap::new(),
-        }
-    }
+/// Returns the plan for the writes of a decision on `image`, or else the entities of which that has old settings.
+pub async fn plan_writes(
+    reader: &ZkMetadataReader<'_>,
+    image: &MetadataImage,
+    writes: &ZkMetadataWrites,
+) -> Result<Result<ZnodeWritePlan, Vec<ConfigEntity>>, ApiError> {
+    let stored = read_written(reader, writes).await?;
+    let planner = ZnodeWritePlanner {
+        reader,
+        image,
+        writes,
+        stored,
+    };
+    planner.plan().await
+}
 
-    /// Returns the plan, or else the entities of which the image has old settings.
-    pub async fn plan(mut self) -> Result<Result<ZnodeWritePlan, Vec<ConfigEntity>>, ApiError> {
-        self.read().await?;
+async fn read_written(
+    reader: &ZkMetadataReader<'_>,
+    writes: &ZkMetadataWrites,
+) -> ZkResult<HashMap<Znode, VersionedZnode>> {
+    let entities = writes.settings.iter().map(|(entity, _)| entity.clone());
+    let mut znodes: Vec<Znode> = entities.map(Znode::Config).collect();
+    for (name, _) in &writes.topics {
+        znodes.push(Znode::Config(ConfigEntity::Topic(name.clone())));
+        znodes.push(Znode::DeletedTopic(name.clone()));
+    }
+    znodes.extend(writes.partitions.keys().cloned().map(Znode::Topic));
+    znodes.extend(writes.deletions.iter().cloned().map(Znode::DeletedTopic));
+    let mut stored = HashMap::new();
+    let take = |znode: &Znode, found| drop(stored.insert(znode.clone(), found));
+    reader.read_each(znodes, take).await?;
+    Ok(stored)
+}
+
+impl ZnodeWritePlanner<'_> {
+    async fn plan(&self) -> Result<Result<ZnodeWritePlan, Vec<ConfigEntity>>, ApiError> {
         let mut plan = ZnodeWritePlan::default();
         for (name, topic) in &self.writes.topics {
             self.create_topic(name, topic, &mut plan)?;
@@ -95,10 +113,9 @@ impl<'a> ZnodeWritePlanner<'a> {
             }
         }
         for (entity, changes) in &self.writes.settings {
-            if self.is_new_topic(entity) {
-                continue;
-            }
-            if !self.change_settings(entity, changes, &mut plan).await? {
+            if !self.is_new_topic(entity)
+                && !self.change_settings(entity, changes, &mut plan).await?
+            {
                 outdated.push(entity.clone());
             }
         }
@@ -111,33 +128,6 @@ impl<'a> ZnodeWritePlanner<'a> {
             return Ok(Err(outdated));
         }
         Ok(Ok(plan))
-    }
-
-    async fn read(&mut self) -> Result<(), ApiError> {
-        let entities = self.writes.settings.iter();
-        let mut znodes: Vec<Znode> = entities
-            .map(|(entity, _)| Znode::Config(entity.clone()))
-            .collect();
-        for (name, _) in &self.writes.topics {
-            znodes.push(Znode::Config(ConfigEntity::Topic(name.clone())));
-            znodes.push(Znode::DeletedTopic(name.clone()));
-        }
-        znodes.extend(self.writes.partitions.keys().cloned().map(Znode::Topic));
-        znodes.extend(
-            self.writes
-                .deletions
-                .iter()
-                .cloned()
-                .map(Znode::DeletedTopic),
-        );
-        let stored = &mut self.stored;
-        let take = |znode: &Znode, found| drop(stored.insert(znode.clone(), found));
-        let ZkMetadataReader {
-            zookeeper,
-            requests_max,
-            ..
-        } = self.reader;
-        Ok(read_all(*zookeeper, *requests_max, znodes, take).await?)
     }
 
     fn is_new_topic(&self, entity: &ConfigEntity) -> bool {
@@ -186,17 +176,12 @@ impl<'a> ZnodeWritePlanner<'a> {
             read(&znode, &stored.data).map_err(ZooKeeperError::from)?;
         let next = PartitionIndex(topic.partitions.len() as i32);
         if added.first().is_some_and(|(first, _)| *first != next) {
-            self.reader
-                .read_topics([name.to_owned()].into_iter())
-                .await?;
+            self.reader.read_topics([name.to_owned()]).await?;
             return Ok(false);
         }
         topic.partitions.extend_from_slice(added);
-        plan.add(vec![ZkWriteOp::put(
-            znode,
-            topic.to_bytes(),
-            Some(stored.version),
-        )])?;
+        let step = ZkWriteOp::put(znode, topic.to_bytes(), Some(stored.version));
+        plan.add(vec![step])?;
         Ok(true)
     }
 

@@ -97,7 +97,6 @@ struct ZkConnectTarget {
 }
 
 impl ZkServerSelector {
-    /// Nothing is tried yet.
     pub fn new(
         ensemble: ZkConnectString,
         security: Arc<ZkClientSecurity>,
@@ -210,10 +209,8 @@ impl ZkServerSelector {
             match found {
                 Ok(addresses) => self.left.extend(self.targets(&server, &addresses)),
                 Err(why) => {
-                    failures.insert(
-                        server.to_string(),
-                        (server, ZkConnectFailure::NoAddress(why)),
-                    );
+                    let failure = ZkConnectFailure::NoAddress(why);
+                    failures.insert(server.to_string(), (server, failure));
                 }
             }
         }
@@ -237,10 +234,8 @@ impl ZkServerSelector {
             address: *address,
             endpoint,
         };
-        let mut targets: Vec<_> = addresses
-            .iter()
-            .map(|it| target(it, it.to_string()))
-            .collect();
+        let targets = addresses.iter().map(|it| target(it, it.to_string()));
+        let mut targets: Vec<_> = targets.collect();
         if self.security.encrypts() {
             // The crate panics at an address with a zone, which no certificate can have.
             targets.retain(|it| addresses.len() > 1 && !it.endpoint.contains('%'));

@@ -19,31 +19,29 @@ pub struct ZkConnectString {
 pub struct ZkServerAddress {
     /// A name, or an address without brackets.
     pub host: String,
-    /// Its port for clients.
     pub port: u16,
 }
 
 impl ZkConnectString {
-    /// Parses the setting. The error says what is wrong with it.
     pub fn parse(connect: &str) -> Result<ZkConnectString, String> {
         let mut servers = Vec::new();
         let mut rest = connect.trim();
-        loop {
+        let path = loop {
             // Java's client does not know this prefix, but configurations of chiplog may have it.
             rest = rest.trim_start().trim_start_matches("tcp://");
             let (entry, after) = rest.split_at(rest.find([',', '/']).unwrap_or(rest.len()));
             if !entry.trim().is_empty() {
                 servers.push(ZkServerAddress::parse(entry.trim())?);
             }
-            rest = after.strip_prefix(',').unwrap_or(after);
-            if !after.starts_with(',') {
-                break;
+            match after.strip_prefix(',') {
+                Some(next) => rest = next,
+                None => break after,
             }
-        }
+        };
         if servers.is_empty() {
             return Err("it names no server".to_owned());
         }
-        let root = if rest.is_empty() { "/" } else { rest };
+        let root = if path.is_empty() { "/" } else { path };
         check_path(root).map_err(|why| format!("the path {root} {why}"))?;
         Ok(ZkConnectString {
             servers,

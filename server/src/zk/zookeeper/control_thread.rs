@@ -1,7 +1,6 @@
 //! A thread with one job beside the shards. The session with ZooKeeper has one, so that it is kept alive
 //! while logs are recovered and while shards are busy. The controller has another.
 
-use std::future::Future;
 use std::sync::mpsc;
 use std::{io, thread};
 
@@ -19,7 +18,6 @@ pub struct ControlThread {
 }
 
 impl ControlThread {
-    /// Starts the thread.
     pub fn start(name: &str, interface: ring::IoInterface) -> io::Result<ControlThread> {
         let (jobs, mut received) = channel::<ControlThreadJob>(JOBS_MAX);
         let (started, start) = mpsc::channel();
@@ -31,15 +29,12 @@ impl ControlThread {
                 buffer_bytes_cached_max: BUFFER_BYTES_MAX,
                 ..ring::RuntimeOptions::default()
             });
-            let (result, runtime) = match runtime {
-                Ok(runtime) => (Ok(()), Some(runtime)),
-                Err(error) => (Err(io::Error::other(error)), None),
+            // The receiver waits for the result.
+            let mut runtime = match runtime {
+                Ok(runtime) => runtime,
+                Err(error) => return drop(started.send(Err(io::Error::other(error)))),
             };
-            // The receiver waits for it.
-            let _ = started.send(result);
-            let Some(mut runtime) = runtime else {
-                return;
-            };
+            let _ = started.send(Ok(()));
             runtime.block_on(async move {
                 let mut waiting = Vec::new();
                 while received.recv_batch(&mut waiting).await > 0 {
@@ -49,8 +44,7 @@ impl ControlThread {
                 std::future::pending::<()>().await;
             });
         };
-        let thread = thread::Builder::new().name(name.into());
-        thread.spawn(run)?;
+        thread::Builder::new().name(name.into()).spawn(run)?;
         start.recv().expect("the thread reports its start")?;
         Ok(ControlThread { jobs })
     }

@@ -9,7 +9,7 @@ use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
 use super::requests::ZkRequestSender;
-use super::{ZkResponseFuture, ZkSessionId, ZooKeeper, ZooKeeperError};
+use super::{ZkResponseFuture, ZkResult, ZkSessionId, ZooKeeper, ZooKeeperError};
 
 /// Whether a request is sent again if the connection is lost before its response.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -183,16 +183,14 @@ impl CurrentZkConnection {
 
 impl CurrentZkConnectionState {
     fn enter(&mut self, phase: ZkConnectionPhase) {
-        if !matches!(
-            self.phase,
-            ZkConnectionPhase::Closing | ZkConnectionPhase::Ended
-        ) {
-            self.phase = phase;
+        match self.phase {
+            ZkConnectionPhase::Closing | ZkConnectionPhase::Ended => {}
+            _ => self.phase = phase,
         }
     }
 
     /// The connection for a request that was created in `session`; `None` if the request has to wait.
-    fn usable(&self, session: ZkSessionId) -> Option<Result<Arc<ZkRequestSender>, ZooKeeperError>> {
+    fn usable(&self, session: ZkSessionId) -> Option<ZkResult<Arc<ZkRequestSender>>> {
         let why = match &self.phase {
             ZkConnectionPhase::Connecting => return None,
             ZkConnectionPhase::Connected(requests) if requests.is_lost() => return None,

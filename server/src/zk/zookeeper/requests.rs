@@ -21,13 +21,10 @@ use super::{
 
 /// Sends requests on one connection, from any thread.
 pub struct ZkRequestSender {
-    /// The client of the connection.
     pub client: Client,
-    /// The number of the connection.
     pub number: ZkConnectionNumber,
     /// What new znodes are protected with.
     pub security: Arc<ZkClientSecurity>,
-    /// The watches of the session.
     pub watches: ZkWatchManager,
 }
 
@@ -48,7 +45,6 @@ impl ZkRequestSender {
         })
     }
 
-    /// Sends a request about a znode.
     fn send_request<T, F>(
         &self,
         znode: &Znode,
@@ -182,10 +178,8 @@ pub fn sent<T: Send + 'static>(
     response: impl Future<Output = T> + Send + 'static,
 ) -> Pin<Box<dyn Future<Output = T> + Send>> {
     let mut response = Box::pin(response);
-    match response
-        .as_mut()
-        .poll(&mut Context::from_waker(Waker::noop()))
-    {
+    let mut context = Context::from_waker(Waker::noop());
+    match response.as_mut().poll(&mut context) {
         Poll::Ready(result) => Box::pin(std::future::ready(result)),
         Poll::Pending => response,
     }
@@ -258,9 +252,6 @@ fn known_children(parent: &Znode, names: &[String]) -> Vec<Znode> {
 }
 
 fn failed(step: usize, path: &str, error: Error) -> ZooKeeperError {
-    if is_unknown(&error) {
-        return ZooKeeperError::Unknown(error.to_string());
-    }
     let why = match error {
         Error::NoNode => ZkRejectionReason::Missing,
         Error::NodeExists => ZkRejectionReason::Exists,
@@ -270,26 +261,15 @@ fn failed(step: usize, path: &str, error: Error) -> ZooKeeperError {
             "{path} cannot be protected as zookeeper.set.acl=true demands: ZooKeeper has not \
              authenticated this broker"
         )),
-        other => ZkRejectionReason::Other(other.to_string()),
+        Error::NotEmpty
+        | Error::NoChildrenForEphemerals
+        | Error::QuotaExceeded
+        | Error::NotReadOnly
+        | Error::Unimplemented
+        | Error::MarshallingError
+        | Error::BadArguments(_) => ZkRejectionReason::Other(error.to_string()),
+        // The operation may have been carried out, or can be once the session is resumed.
+        _ => return ZooKeeperError::Unknown(error.to_string()),
     };
     ZooKeeperError::Rejected { step, why }
-}
-
-/// Whether the operation may have been carried out, or can be once the session is resumed.
-fn is_unknown(error: &Error) -> bool {
-    !matches!(
-        error,
-        Error::NoNode
-            | Error::NodeExists
-            | Error::BadVersion
-            | Error::NotEmpty
-            | Error::NoAuth
-            | Error::InvalidAcl
-            | Error::NoChildrenForEphemerals
-            | Error::QuotaExceeded
-            | Error::NotReadOnly
-            | Error::Unimplemented
-            | Error::MarshallingError
-            | Error::BadArguments(_)
-    )
 }

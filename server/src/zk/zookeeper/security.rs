@@ -66,12 +66,10 @@ impl ZkClientSecurity {
         })
     }
 
-    /// Whether connections use TLS.
     pub fn encrypts(&self) -> bool {
         self.tls.is_some()
     }
 
-    /// Connects to one server.
     pub async fn connect(&self, connector: Connector, server: &str) -> Result<Client, Error> {
         let connector = match &self.login {
             Some(ZkSaslLogin { user, password, .. }) => {
@@ -82,7 +80,7 @@ impl ZkClientSecurity {
         };
         match &self.tls {
             Some(tls) => {
-                let connector = connector.with_tls(tls.options());
+                let connector = connector.with_tls(tls.options.clone());
                 connector.secure_connect(server).await
             }
             None => connector.connect(server).await,

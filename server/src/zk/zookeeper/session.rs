@@ -53,26 +53,18 @@ pub struct ZkSession {
 /// Why the node cannot connect to ZooKeeper at startup.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ZkConnectError {
-    /// The servers cannot be used.
     #[error("zookeeper.connect={connect}: {why}")]
-    Invalid {
-        /// The configured servers.
-        connect: String,
-        why: String,
-    },
+    Invalid { connect: String, why: String },
     /// A file for encryption or for the login cannot be used.
     #[error("no session with ZooKeeper: {0}")]
     Security(String),
-    /// No server responds.
     #[error(
         "no ZooKeeper server of zookeeper.connect={connect} has accepted a session within {} s: \
          {reasons}",
         within.as_secs_f64()
     )]
     NoResponse {
-        /// The configured servers.
         connect: String,
-        /// The time allowed.
         within: Duration,
         /// What is known of the servers.
         reasons: String,
@@ -112,11 +104,8 @@ impl ZkSession {
             );
         }
         let java_options = std::env::var_os("KAFKA_OPTS").unwrap_or_default();
-        let security = ZkClientSecurity::read(
-            &settings,
-            &ensemble.servers,
-            &java_options.to_string_lossy(),
-        );
+        let java_options = java_options.to_string_lossy();
+        let security = ZkClientSecurity::read(&settings, &ensemble.servers, &java_options);
         let security = Arc::new(security.map_err(ZkConnectError::Security)?);
         let session = Arc::new(ZkSession {
             settings: settings.clone(),

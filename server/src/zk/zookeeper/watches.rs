@@ -33,12 +33,10 @@ pub enum WatchedZnodeZxids {
 }
 
 impl WatchedZnodeZxids {
-    /// The content of a znode with this `stat`.
     pub fn content(stat: Option<&Stat>) -> WatchedZnodeZxids {
         WatchedZnodeZxids::Content(stat.map(|stat| (stat.czxid, stat.mzxid)))
     }
 
-    /// The children of a znode with this `stat`.
     pub fn children(stat: &Stat) -> WatchedZnodeZxids {
         WatchedZnodeZxids::Children(stat.czxid, stat.pzxid)
     }
@@ -160,12 +158,11 @@ impl ZkWatchManager {
             return;
         };
         let watcher = watch.watcher.insert(changed(watcher));
-        let polled = watcher
-            .as_mut()
-            .poll(&mut Context::from_waker(&watch.waker));
-        let ended = polled.is_ready().then(|| table.waiting.remove(&id));
-        drop(table);
-        if let Some(watch) = ended.flatten() {
+        let mut context = Context::from_waker(&watch.waker);
+        if watcher.as_mut().poll(&mut context).is_ready()
+            && let Some(watch) = table.waiting.remove(&id)
+        {
+            drop(table);
             watch.waker.wake();
         }
     }

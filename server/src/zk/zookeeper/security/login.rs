@@ -1,7 +1,7 @@
 //! The broker's user at ZooKeeper, from the JAAS file of a Kafka broker.
 //!
 //! `server.properties` has no setting for it. Kafka gets the file's name as an option of its JVM, in the
-//! environment variable KAFKA_OPTS, and so does this node: who replaces the program keeps both.
+//! environment variable KAFKA_OPTS, and so does this node: a migration changes neither.
 
 use std::collections::BTreeMap;
 
@@ -40,11 +40,8 @@ impl JavaOptions {
         let options = options.split_whitespace();
         let properties = options.filter_map(|option| option.strip_prefix("-D"));
         let pairs = properties.map(|option| option.split_once('=').unwrap_or((option, "")));
-        Self(
-            pairs
-                .map(|(name, value)| (name.to_owned(), value.to_owned()))
-                .collect(),
-        )
+        let pairs = pairs.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        Self(pairs.collect())
     }
 
     /// The JAAS file, if one is named. The name may be a URL, and have a second equals sign before it.
@@ -93,22 +90,18 @@ impl JavaOptions {
     }
 
     fn of_module(&self, module: &LoginModule) -> Result<(String, String), String> {
-        if module.class == KERBEROS {
+        let (class, digest) = (module.class.as_str(), WITH_PASSWORD[0]);
+        if class == KERBEROS {
             return Err(format!(
-                "{KERBEROS}: Kerberos is not supported; use {} with a user and a password",
-                WITH_PASSWORD[0]
+                "{KERBEROS}: Kerberos is not supported; use {digest} with a user and a password"
             ));
         }
-        if !WITH_PASSWORD.contains(&module.class.as_str()) {
-            return Err(format!(
-                "{} is not supported, use {}",
-                module.class, WITH_PASSWORD[0]
-            ));
+        if !WITH_PASSWORD.contains(&class) {
+            return Err(format!("{class} is not supported, use {digest}"));
         }
         let value = |name: &str| -> Result<String, String> {
-            let Some(value) = module.options.get(name) else {
-                return Err(format!("the login module has no {name}"));
-            };
+            let value = module.options.get(name);
+            let value = value.ok_or_else(|| format!("the login module has no {name}"))?;
             let value = self.with_properties(value)?;
             check_can_be_sent(name, &value).map(|()| value)
         };
@@ -123,15 +116,11 @@ impl JavaOptions {
     fn with_properties(&self, value: &str) -> Result<String, String> {
         let mut replaced = String::new();
         let mut rest = value;
-        while let Some((before, after)) = rest.split_once("${") {
-            let Some((name, after)) = after.split_once('}') else {
-                break;
-            };
-            let Some(value) = self.0.get(name) else {
-                return Err(format!(
-                    "${{{name}}} has no value: add -D{name}=... to KAFKA_OPTS"
-                ));
-            };
+        while let Some((before, after)) = rest.split_once("${")
+            && let Some((name, after)) = after.split_once('}')
+        {
+            let missing = || format!("${{{name}}} has no value: add -D{name}=... to KAFKA_OPTS");
+            let value = self.0.get(name).ok_or_else(missing)?;
             replaced.extend([before, value]);
             rest = after;
         }

@@ -23,7 +23,8 @@ use crate::zk::zookeeper::connect_string::ZkServerAddress;
 #[derive(Debug)]
 pub struct ZkTlsContext {
     pub(super) settings: ZooKeeperTls,
-    options: TlsOptions,
+    /// For the client library.
+    pub(super) options: TlsOptions,
     /// The same for a connection without the client library.
     pub(super) config: Arc<ClientConfig>,
 }
@@ -72,11 +73,6 @@ impl ZkTlsContext {
     pub fn has_certificate(&self) -> bool {
         self.settings.key_store.is_some()
     }
-
-    /// The options of the client library.
-    pub fn options(&self) -> TlsOptions {
-        self.options.clone()
-    }
 }
 
 fn described(file: &TlsStoreFile) -> String {
@@ -98,10 +94,8 @@ fn read_identity(file: &TlsStoreFile) -> Result<PrivateKeyEntry, String> {
             Some(_) => "",
             None => ", or it needs a password",
         };
-        format!(
-            "{} has no private key with a certificate{password}",
-            described(file)
-        )
+        let file = described(file);
+        format!("{file} has no private key with a certificate{password}")
     })
 }
 
@@ -113,11 +107,9 @@ fn provider(settings: &ZooKeeperTls) -> Result<Arc<CryptoProvider>, String> {
     };
     // If there is one already, it is that of another node in this process.
     let _ = provider.install_default();
-    let installed = CryptoProvider::get_default()
-        .expect("it was installed")
-        .clone();
+    let installed = CryptoProvider::get_default().expect("it was installed");
     match installed.cipher_suites == settings.cipher_suites {
-        true => Ok(installed),
+        true => Ok(installed.clone()),
         false => Err("this process uses other cipher suites".to_owned()),
     }
 }
@@ -159,19 +151,15 @@ fn config(
     identity: Option<PrivateKeyEntry>,
 ) -> Result<ClientConfig, Error> {
     let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
-    let verifier = verifier
-        .build()
-        .map_err(|error| Error::General(error.to_string()))?;
+    let verifier = verifier.build();
+    let verifier = verifier.map_err(|error| Error::General(error.to_string()))?;
     let builder =
         ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
     let builder = match settings.checks_names {
         true => builder.with_webpki_verifier(verifier),
-        false => {
-            let verifier = Arc::new(AnyHostnameVerifier(verifier));
-            builder
-                .dangerous()
-                .with_custom_certificate_verifier(verifier)
-        }
+        false => builder
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(AnyHostnameVerifier(verifier))),
     };
     match identity {
         Some(PrivateKeyEntry { chain, key }) => builder.with_client_auth_cert(chain, key),
@@ -193,10 +181,8 @@ impl ServerCertVerifier for AnyHostnameVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         // The name is checked last.
-        match self
-            .0
-            .verify_server_cert(end_entity, intermediates, name, ocsp_response, now)
-        {
+        let Self(verifier) = self;
+        match verifier.verify_server_cert(end_entity, intermediates, name, ocsp_response, now) {
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) => Ok(ServerCertVerified::assertion()),

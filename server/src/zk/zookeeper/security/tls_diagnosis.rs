@@ -27,53 +27,29 @@ pub struct TlsDiagnosis {
     pub is_final: bool,
 }
 
-enum TlsHandshakeOutcome {
-    /// The handshake succeeds.
-    Accepted,
-    /// The server, or its certificate, is rejected for this reason.
-    Rejected(Error),
-    /// The server does not respond in TLS.
-    NoResponse(io::Error),
-}
-
 impl TlsDiagnosis {
-    /// Tries each server.
     pub(super) async fn run(tls: &ZkTlsContext, servers: &[ZkServerAddress]) -> TlsDiagnosis {
-        let mut trials = TlsDiagnosis {
-            reasons: String::new(),
-            is_final: true,
-        };
+        let (mut reasons, mut is_final) = (Vec::new(), true);
         for server in servers {
-            let (host, port) = (&server.host, server.port);
-            let (config, name) = (tls.config.clone(), host.clone());
-            let outcome = offload_concurrent(move || attempt(config, &name, port)).await;
-            trials.is_final &= matches!(outcome, TlsHandshakeOutcome::Rejected(_));
-            let reason = match outcome {
-                TlsHandshakeOutcome::Accepted => {
-                    "it accepts the connection, but no session".to_owned()
-                }
-                TlsHandshakeOutcome::Rejected(error) => explained(&error, host, &tls.settings),
-                TlsHandshakeOutcome::NoResponse(error)
-                    if error.kind() == io::ErrorKind::UnexpectedEof =>
-                {
+            let (config, host, port) = (tls.config.clone(), server.host.clone(), server.port);
+            let outcome = offload_concurrent(move || shake_hands(config, &host, port)).await;
+            let error = outcome.err();
+            // Other errors mean that the server does not respond in TLS.
+            let source = error.as_ref().and_then(io::Error::get_ref);
+            let rejection = source.and_then(|it| it.downcast_ref::<Error>());
+            is_final &= rejection.is_some();
+            let reason = match (rejection, &error) {
+                (Some(rejection), _) => explained(rejection, &server.host, &tls.settings),
+                (None, None) => "it accepts the connection, but no session".to_owned(),
+                (None, Some(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
                     "it closes the connection: is this its port for TLS?".to_owned()
                 }
-                TlsHandshakeOutcome::NoResponse(error) => error.to_string(),
+                (None, Some(error)) => error.to_string(),
             };
-            let separator = if trials.reasons.is_empty() { "" } else { "; " };
-            trials.reasons += &format!("{separator}{server}: {reason}");
+            reasons.push(format!("{server}: {reason}"));
         }
-        trials
-    }
-}
-
-fn attempt(config: Arc<ClientConfig>, host: &str, port: u16) -> TlsHandshakeOutcome {
-    match shake_hands(config, host, port) {
-        Ok(()) => TlsHandshakeOutcome::Accepted,
-        Err(error) => match error.get_ref().and_then(|it| it.downcast_ref::<Error>()) {
-            Some(rejection) => TlsHandshakeOutcome::Rejected(rejection.clone()),
-            None => TlsHandshakeOutcome::NoResponse(error),
-        },
+        let reasons = reasons.join("; ");
+        TlsDiagnosis { reasons, is_final }
     }
 }
 
