@@ -27,16 +27,16 @@ pub struct EpochEnd {
 /// does not count as the reader's progress (KAFKA-13141). `own` returns the leader's last epoch up to the
 /// given one, unless that is newer than all.
 pub fn diverging_end(
-    asked: &FetchPosition,
+    requested: &FetchPosition,
     log: Range<Offset>,
     own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
 ) -> Result<Option<EpochEnd>, ErrorCode> {
-    let is_in_range = log.start <= asked.start && asked.start <= log.end;
-    if asked.last_epoch >= LeaderEpoch(0) && !cfg!(feature = "bug-no-divergence") {
-        let shared = own(asked.last_epoch).ok_or(ErrorCode::OffsetOutOfRange)?;
+    let is_in_range = log.start <= requested.start && requested.start <= log.end;
+    if requested.last_epoch >= LeaderEpoch(0) && !cfg!(feature = "bug-no-divergence") {
+        let shared = own(requested.last_epoch).ok_or(ErrorCode::OffsetOutOfRange)?;
         // The epochs of deleted records are unknown (KAFKA-12996).
-        let is_deleted = asked.start < log.start;
-        if !is_deleted && (shared.epoch < asked.last_epoch || shared.end < asked.start) {
+        let is_deleted = requested.start < log.start;
+        if !is_deleted && (shared.epoch < requested.last_epoch || shared.end < requested.start) {
             return Ok(Some(shared));
         }
     }
@@ -122,14 +122,14 @@ mod tests {
             ((21, -1), out_of_range),
         ];
         for ((start, last_epoch), expected) in cases {
-            let asked = FetchPosition {
+            let requested = FetchPosition {
                 leader_epoch: LeaderEpoch(5),
                 log_start: Offset(0),
                 start: Offset(start),
                 last_epoch: LeaderEpoch(last_epoch),
             };
-            let found = diverging_end(&asked, Offset(5)..Offset(20), own);
-            assert_eq!(found, expected, "{asked:?}");
+            let found = diverging_end(&requested, Offset(5)..Offset(20), own);
+            assert_eq!(found, expected, "{requested:?}");
         }
     }
 }

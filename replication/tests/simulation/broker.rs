@@ -9,17 +9,17 @@ use replication::control_request::{LocalReplica, ReplicaLogState, RoleAssignment
 use replication::role_transition::{RoleKind, RoleTransition};
 use replication::{FollowerState, LeaderState, ReplicaRole};
 
-use crate::cluster::Backup;
-use crate::control::State;
-use crate::disk::Disk;
+use crate::cluster::LogBackup;
+use crate::controller_interface::PartitionState;
+use crate::disk::DiskHealth;
 use crate::fault::Fault;
-use crate::leading::Write;
+use crate::leader::DelayedProduce;
 use crate::log::Log;
 
 /// The longest time for which a follower may lag.
 pub const LAG_MAX: Duration = Duration::from_secs(30);
 
-pub struct Process {
+pub struct BrokerProcess {
     pub run: u64,
     pub broker_epoch: BrokerEpoch,
     pub role: ReplicaRole,
@@ -31,7 +31,7 @@ pub struct Process {
     pub proposing: Option<u64>,
     /// The latest controller that the process has sent a proposal to.
     pub controller_epoch: u64,
-    /// The latest request of the real controller, or its epoch at the start. Earlier ones are rejected.
+    /// The latest request of chiplog's controller, or its epoch at the start. Earlier ones are rejected.
     pub last_request: Option<(ControllerEpoch, u64)>,
     /// The newest state that the controller has sent.
     pub partition_epoch: PartitionEpoch,
@@ -46,18 +46,18 @@ pub struct Process {
     pub next_lag_check: Instant,
     /// The registrations as the process knows them.
     pub registered: Vec<Option<BrokerEpoch>>,
-    pub writes: Vec<Write>,
+    pub writes: Vec<DelayedProduce>,
 }
 
 pub struct Broker {
     pub me: BrokerId,
     pub log: Log,
-    pub disk: Disk,
+    pub disk: DiskHealth,
     /// Up to here the log survives a loss of power.
     pub flushed: Offset,
     /// The high watermark in the checkpoint.
     pub checkpoint: Offset,
-    /// A loss of power removed records. The model learns it when the broker registers. With the real controller
+    /// A loss of power removed records. The model learns it when the broker registers. With chiplog's controller
     /// it lasts until the new process is in sync.
     pub has_lost_records: bool,
     /// The broker has not been sent a role since a crash.
@@ -72,15 +72,15 @@ pub struct Broker {
     pub change_count: i64,
     /// The broker has heard of a change that it could not count, since it was not registered.
     pub has_uncounted_change: bool,
-    pub backup: Option<Backup>,
-    pub process: Option<Process>,
+    pub backup: Option<LogBackup>,
+    pub process: Option<BrokerProcess>,
     pub fault: Option<Fault>,
 }
 
-impl Process {
+impl BrokerProcess {
     /// A process that does not know its role yet.
-    fn new(run: u64, broker_epoch: BrokerEpoch, role: ReplicaRole, now: Instant) -> Process {
-        Process {
+    fn new(run: u64, broker_epoch: BrokerEpoch, role: ReplicaRole, now: Instant) -> BrokerProcess {
+        BrokerProcess {
             run,
             broker_epoch,
             role,
@@ -127,7 +127,7 @@ impl Broker {
         Broker {
             me,
             log: Log::default(),
-            disk: Disk::Works,
+            disk: DiskHealth::Works,
             flushed: Offset::ZERO,
             checkpoint: Offset::ZERO,
             has_lost_records: false,
@@ -148,7 +148,7 @@ impl Broker {
     }
 
     /// The process, unless it is down or stands still.
-    pub fn running(&mut self, now: Instant) -> Option<&mut Process> {
+    pub fn running(&mut self, now: Instant) -> Option<&mut BrokerProcess> {
         let process = self.process.as_mut();
         process.filter(|process| process.paused_until <= now)
     }
@@ -157,9 +157,14 @@ impl Broker {
         self.process.as_ref()?.role.leader()
     }
 
-    pub fn start(&mut self, run: u64, broker_epoch: BrokerEpoch, now: Instant) -> &mut Process {
+    pub fn start(
+        &mut self,
+        run: u64,
+        broker_epoch: BrokerEpoch,
+        now: Instant,
+    ) -> &mut BrokerProcess {
         self.process
-            .insert(Process::new(run, broker_epoch, self.no_role(), now))
+            .insert(BrokerProcess::new(run, broker_epoch, self.no_role(), now))
     }
 
     fn no_role(&self) -> ReplicaRole {
@@ -193,7 +198,12 @@ impl Broker {
     }
 
     /// LeaderAndIsr. Returns whether the replica took another role.
-    pub fn on_state(&mut self, state: &State, min_insync_replicas: usize, now: Instant) -> bool {
+    pub fn on_state(
+        &mut self,
+        state: &PartitionState,
+        min_insync_replicas: usize,
+        now: Instant,
+    ) -> bool {
         let (Some(process), Some(replica)) = (&self.process, self.replica()) else {
             return false;
         };

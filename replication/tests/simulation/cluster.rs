@@ -1,11 +1,11 @@
 //! Brokers with a replica of one partition each, the controller, the network between them, and their
-//! clients. `random` decides what happens next, or a named schedule.
+//! clients. `random_schedule` decides what happens next, or a named schedule.
 
-mod controlling;
-mod copies;
-mod older_zookeeper;
+mod controller_messages;
+mod log_restore;
 mod recovery;
 mod steps;
+mod zookeeper_restore;
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -15,18 +15,18 @@ use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 use replication::FollowerAction;
 
 use crate::broker::{Broker, LAG_MAX};
-use crate::control::{Controller, Kind, Responding, State};
+use crate::chiplog_controller::ChiplogController;
+use crate::controller_interface::{Controller, ControllerKind, PartitionState, ProposalHandling};
 use crate::fault::Fault;
-use crate::model::Model;
-use crate::network::{Message, Network, Node};
-use crate::promises::Promises;
-use crate::real::Real;
-pub use copies::{Backup, Restore};
-use older_zookeeper::ZooKeeperCopies;
+use crate::invariants::InvariantChecker;
+use crate::model_controller::ModelController;
+use crate::network::{Message, Network, NetworkEndpoint};
+pub use log_restore::{LogBackup, LogRestore};
+use zookeeper_restore::ZooKeeperBackups;
 
 /// What schedules must cover.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Event {
+pub enum CoverageEvent {
     Elected,
     SessionExpired,
     Joined,
@@ -41,7 +41,7 @@ pub enum Event {
     Notified,
     Truncated,
     /// A follower restarted its log at another offset.
-    BegunAnew,
+    TruncatedFully,
     ReplicaDeleted,
     LostRecords,
     DiskFailed,
@@ -71,37 +71,37 @@ pub enum Event {
     UncommittedLaterEpoch,
 }
 
-impl Event {
-    const OF_BOTH: [Event; 14] = [
-        Event::Elected,
-        Event::SessionExpired,
-        Event::Joined,
-        Event::Left,
-        Event::Rejected,
-        Event::Outdated,
-        Event::Earlier,
-        Event::Truncated,
-        Event::BegunAnew,
-        Event::ReplicaDeleted,
-        Event::LostRecords,
-        Event::DiskFailed,
-        Event::Acknowledged,
-        Event::NotEnoughReplicas,
+impl CoverageEvent {
+    const OF_BOTH: [CoverageEvent; 14] = [
+        CoverageEvent::Elected,
+        CoverageEvent::SessionExpired,
+        CoverageEvent::Joined,
+        CoverageEvent::Left,
+        CoverageEvent::Rejected,
+        CoverageEvent::Outdated,
+        CoverageEvent::Earlier,
+        CoverageEvent::Truncated,
+        CoverageEvent::TruncatedFully,
+        CoverageEvent::ReplicaDeleted,
+        CoverageEvent::LostRecords,
+        CoverageEvent::DiskFailed,
+        CoverageEvent::Acknowledged,
+        CoverageEvent::NotEnoughReplicas,
     ];
 
     /// What happens with this controller.
-    pub fn all(kind: Kind) -> Vec<Event> {
-        let own: &[Event] = match kind {
-            Kind::Model => &[Event::Notified],
-            Kind::Real => &[
-                Event::Fenced,
-                Event::LogCompared,
-                Event::EligibleElected,
-                Event::Restored,
-                Event::OlderZooKeeperAccepted,
-                Event::OlderZooKeeperRejected,
-                Event::ZooKeeperRecovered,
-                Event::OtherLogCompared,
+    pub fn all(kind: ControllerKind) -> Vec<CoverageEvent> {
+        let own: &[CoverageEvent] = match kind {
+            ControllerKind::Model => &[CoverageEvent::Notified],
+            ControllerKind::Chiplog => &[
+                CoverageEvent::Fenced,
+                CoverageEvent::LogCompared,
+                CoverageEvent::EligibleElected,
+                CoverageEvent::Restored,
+                CoverageEvent::OlderZooKeeperAccepted,
+                CoverageEvent::OlderZooKeeperRejected,
+                CoverageEvent::ZooKeeperRecovered,
+                CoverageEvent::OtherLogCompared,
             ],
         };
         [&Self::OF_BOTH, own].concat()
@@ -110,54 +110,58 @@ impl Event {
 
 /// What becomes of the steps of a schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Steps {
-    Printed,
+pub enum Verbosity {
+    PrintSteps,
     Silent,
 }
 
 pub struct Cluster {
-    pub steps: Steps,
+    pub verbosity: Verbosity,
     pub now: Instant,
     pub min_insync_replicas: usize,
     pub brokers: Vec<Broker>,
-    pub kind: Kind,
+    pub kind: ControllerKind,
     pub controller: Box<dyn Controller>,
     pub network: Network,
-    pub promises: Promises,
-    pub seen: BTreeMap<Event, u64>,
-    /// Nothing is promised any more.
+    pub invariants: InvariantChecker,
+    pub seen: BTreeMap<CoverageEvent, u64>,
+    /// The invariants are no longer checked.
     pub has_ended: bool,
-    zookeeper_copies: ZooKeeperCopies,
+    zookeeper_backups: ZooKeeperBackups,
     fault: Option<Fault>,
     last_number: u64,
     /// The state that was printed last.
-    printed: Option<State>,
+    printed: Option<PartitionState>,
 }
 
 impl Cluster {
     /// All brokers run, and no one leads yet.
     pub fn new(
-        kind: Kind,
+        kind: ControllerKind,
         brokers: usize,
         min_insync_replicas: usize,
         fault: Option<Fault>,
     ) -> Cluster {
         let replicas = (0..brokers as i32).map(|id| Broker::new(BrokerId(id), fault));
         let mut cluster = Cluster {
-            steps: Steps::Silent,
+            verbosity: Verbosity::Silent,
             now: Instant::now(),
             min_insync_replicas,
             brokers: replicas.collect(),
             kind,
             controller: match kind {
-                Kind::Model => Box::new(Model::new(brokers, min_insync_replicas, fault)),
-                Kind::Real => Box::new(Real::new(brokers, min_insync_replicas)),
+                ControllerKind::Model => {
+                    Box::new(ModelController::new(brokers, min_insync_replicas, fault))
+                }
+                ControllerKind::Chiplog => {
+                    Box::new(ChiplogController::new(brokers, min_insync_replicas))
+                }
             },
             network: Network::default(),
-            promises: Promises::default(),
+            invariants: InvariantChecker::default(),
             seen: BTreeMap::new(),
             has_ended: false,
-            zookeeper_copies: ZooKeeperCopies::default(),
+            zookeeper_backups: ZooKeeperBackups::default(),
             fault,
             last_number: 0,
             printed: None,
@@ -169,7 +173,7 @@ impl Cluster {
         cluster
     }
 
-    pub fn note(&mut self, event: Event) {
+    pub fn note(&mut self, event: CoverageEvent) {
         *self.seen.entry(event).or_default() += 1;
     }
 
@@ -178,13 +182,14 @@ impl Cluster {
             return;
         }
         let stored = self.controller.stored();
-        if self.steps == Steps::Printed && self.printed.as_ref() != Some(stored) {
+        if self.verbosity == Verbosity::PrintSteps && self.printed.as_ref() != Some(stored) {
             println!("Stored {stored:?}");
             self.printed = Some(stored.clone());
         }
         self.end_losses();
-        self.promises.check(&self.brokers, self.controller.stored());
-        if let Some(end) = self.end_of_promises() {
+        self.invariants
+            .check(&self.brokers, self.controller.stored());
+        if let Some(end) = self.reason_to_end_early() {
             self.note(end);
             self.has_ended = true;
         }
@@ -230,7 +235,7 @@ impl Cluster {
     /// Delivers a message. Returns what the receiver sends next.
     pub fn deliver(&mut self, message: Message) -> Option<Message> {
         let now = self.now;
-        if self.steps == Steps::Printed {
+        if self.verbosity == Verbosity::PrintSteps {
             println!("{message:?}");
         }
         match message {
@@ -238,60 +243,65 @@ impl Cluster {
                 let leader = self.running(to)?;
                 let fetched = leader.on_fetch(fetch, now)?;
                 let run = leader.process.as_ref()?.run;
-                Some(Message::Planned(to, run, fetched))
+                Some(Message::PlannedFetchResponse(to, run, fetched))
             }
-            Message::Planned(from, run, fetched) => {
+            Message::PlannedFetchResponse(from, run, fetched) => {
                 let fetched = self.process(from, run)?.read(fetched)?;
-                Some(Message::Fetched(from, fetched))
+                Some(Message::FetchResponse(from, fetched))
             }
-            Message::Fetched(from, fetched) => {
+            Message::FetchResponse(from, fetched) => {
                 let follower = self.process(fetched.fetch.from, fetched.fetch.run)?;
                 let step = follower.on_fetched(&fetched)?;
                 self.note_step(step);
-                (step == FollowerAction::RequestRange).then_some(Message::AskRange(from, fetched))
+                (step == FollowerAction::RequestRange)
+                    .then_some(Message::ListOffsets(from, fetched))
             }
-            Message::AskRange(to, fetched) => {
+            Message::ListOffsets(to, fetched) => {
                 let broker = self.running(to)?;
                 let role = &broker.process.as_ref()?.role;
                 role.check_epoch(fetched.fetch.position.leader_epoch).ok()?;
                 role.leader()?;
-                Some(Message::LeaderRange(to, fetched, broker.log.range()))
+                Some(Message::ListOffsetsResponse(
+                    to,
+                    fetched,
+                    broker.log.range(),
+                ))
             }
-            Message::LeaderRange(_, fetched, range) => {
+            Message::ListOffsetsResponse(_, fetched, range) => {
                 let follower = self.process(fetched.fetch.from, fetched.fetch.run)?;
                 let step = follower.on_leader_range(&fetched, range)?;
                 self.note_step(step);
                 None
             }
-            Message::Propose(proposal, responding) => {
-                self.respond_to_proposal(proposal, responding)
+            Message::AlterPartition(proposal, handling) => {
+                self.respond_to_proposal(proposal, handling)
             }
-            Message::Proposed(proposal, response) => {
+            Message::AlterPartitionResponse(proposal, response) => {
                 self.note_rejection(response.as_ref().err());
                 let leader = self.process(proposal.from, proposal.run)?;
                 let is_changed = response.is_ok();
                 leader.on_isr_response(&proposal, response);
-                if is_changed && self.kind == Kind::Real {
+                if is_changed && self.kind == ControllerKind::Chiplog {
                     self.raise_change_count(proposal.from);
                 }
                 None
             }
-            Message::State(to, registration, state) => {
+            Message::LeaderAndIsr(to, registration, state) => {
                 let min_insync_replicas = self.min_insync_replicas;
                 let broker = self.accepting(to, registration)?;
                 broker.on_state(&state, min_insync_replicas, now);
                 None
             }
-            Message::Stop(to, registration, epoch) => {
+            Message::StopReplica(to, registration, epoch) => {
                 if self.accepting(to, registration)?.on_stop(epoch) {
-                    self.note(Event::ReplicaDeleted);
+                    self.note(CoverageEvent::ReplicaDeleted);
                 }
                 None
             }
-            Message::Request(request) => self.obey(request),
-            Message::Responded(request, response) => {
+            Message::Control(request) => self.obey(request),
+            Message::ControlResponse(request, response) => {
                 self.controller
-                    .real()?
+                    .chiplog()?
                     .on_response(&request, response.as_ref());
                 None
             }
@@ -303,7 +313,7 @@ impl Cluster {
                 }
                 let start = range.start.max(log.start());
                 let records = log.read(start..range.end).to_vec();
-                self.promises.on_read(start, &records);
+                self.invariants.on_read(start, &records);
                 None
             }
         }
@@ -311,8 +321,8 @@ impl Cluster {
 
     fn note_step(&mut self, step: FollowerAction) {
         match step {
-            FollowerAction::Truncate(_) => self.note(Event::Truncated),
-            FollowerAction::BeginAt(_) => self.note(Event::BegunAnew),
+            FollowerAction::Truncate(_) => self.note(CoverageEvent::Truncated),
+            FollowerAction::BeginAt(_) => self.note(CoverageEvent::TruncatedFully),
             _ => {}
         }
     }
@@ -326,20 +336,25 @@ impl Cluster {
 
     /// A leader sends its proposal, but not to an earlier controller than before: that one may reject what the
     /// present one has accepted.
-    pub fn propose(&mut self, broker: BrokerId, responding: Responding) -> Option<Message> {
+    pub fn propose(&mut self, broker: BrokerId, handling: ProposalHandling) -> Option<Message> {
         let (connection, controller_epoch) = (self.number(), self.controller.epoch());
         let broker = self.running(broker)?;
         let proposal = broker.propose(connection)?;
         let process = broker.process.as_mut()?;
-        if responding == Responding::Earlier && process.controller_epoch < controller_epoch {
-            return Some(Message::Propose(proposal, Responding::Earlier));
+        if handling == ProposalHandling::ByEarlierController
+            && process.controller_epoch < controller_epoch
+        {
+            return Some(Message::AlterPartition(
+                proposal,
+                ProposalHandling::ByEarlierController,
+            ));
         }
         process.controller_epoch = controller_epoch;
-        let responding = match responding {
-            Responding::Earlier => Responding::Present,
-            responding => responding,
+        let handling = match handling {
+            ProposalHandling::ByEarlierController => ProposalHandling::ByPresentController,
+            handling => handling,
         };
-        Some(Message::Propose(proposal, responding))
+        Some(Message::AlterPartition(proposal, handling))
     }
 
     /// The controller sends the partition's state.
@@ -361,7 +376,7 @@ impl Cluster {
         let broker = self.running(broker).ok_or(ErrorCode::BrokerNotAvailable)?;
         let written = broker.write(id, acks_all);
         if written == Err(ErrorCode::NotEnoughReplicas) {
-            self.note(Event::NotEnoughReplicas);
+            self.note(CoverageEvent::NotEnoughReplicas);
         }
         written
     }
@@ -375,8 +390,8 @@ impl Cluster {
         for (write, outcome) in leader.finished_writes() {
             if outcome.is_ok() {
                 stored += 1;
-                self.promises.on_acknowledged(write);
-                self.note(Event::Acknowledged);
+                self.invariants.on_acknowledged(write);
+                self.note(CoverageEvent::Acknowledged);
             }
         }
         stored
@@ -408,14 +423,14 @@ impl Cluster {
         if self.broker(broker).process.is_some() {
             return;
         }
-        if self.kind == Kind::Real {
+        if self.kind == ControllerKind::Chiplog {
             self.judge_log(broker);
         }
         let registration = self.register(broker);
         let (run, now) = (self.number(), self.now);
         let controller_epoch = self
             .controller
-            .real()
+            .chiplog()
             .map(|it| it.zookeeper.controller_epoch);
         let process = self.broker(broker).start(run, registration, now);
         process.last_request = controller_epoch.map(|epoch| (epoch, 0));
@@ -425,7 +440,7 @@ impl Cluster {
     pub fn end_session(&mut self, broker: BrokerId) {
         if self.controller.registered()[broker.0 as usize].is_some() {
             if self.broker(broker).process.is_some() {
-                self.note(Event::SessionExpired);
+                self.note(CoverageEvent::SessionExpired);
             }
             self.controller.on_death(broker);
         }
@@ -475,7 +490,8 @@ impl Cluster {
         };
         let is_clean =
             is_announced && end == log_end && !broker.is_unclean && !broker.has_failed_disk();
-        let is_recorded = is_clean && self.kind == Kind::Real && broker.process.is_some();
+        let is_recorded =
+            is_clean && self.kind == ControllerKind::Chiplog && broker.process.is_some();
         if is_recorded {
             broker.flush();
         }
@@ -485,7 +501,7 @@ impl Cluster {
             self.raise_change_count(id);
         }
         if end < log_end {
-            self.note(Event::LostRecords);
+            self.note(CoverageEvent::LostRecords);
         }
     }
 
@@ -496,7 +512,7 @@ impl Cluster {
         let kept = candidates.len().min(self.min_insync_replicas);
         let is_unnoticed = |other: &BrokerId| {
             let index = other.0 as usize;
-            let may_count = self.kind == Kind::Real
+            let may_count = self.kind == ControllerKind::Chiplog
                 || candidates.contains(other)
                 || self.controller.registered()[index].is_some();
             *other != broker && may_count && self.brokers[index].has_lost_records
@@ -516,6 +532,8 @@ impl Cluster {
 
     /// Whether a broker hears of the controller.
     pub fn is_connected(&self, broker: BrokerId) -> bool {
-        !self.network.is_cut(Node::Controller, Node::Broker(broker))
+        !self
+            .network
+            .is_cut(NetworkEndpoint::Controller, NetworkEndpoint::Broker(broker))
     }
 }

@@ -7,11 +7,11 @@ use controller::zk_control::{ControllerEvent, ElectionType};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Offset};
 
-use crate::cluster::{Cluster, Restore};
-use crate::control::{Kind, Link, Responding, Work};
+use crate::chiplog_controller::ChiplogController;
+use crate::cluster::{Cluster, LogRestore};
+use crate::controller_interface::{ControllerKind, ControllerStep, ProposalHandling, ZkWriteFate};
 use crate::fault::Fault;
 use crate::network::Message;
-use crate::real::Real;
 use crate::schedules::{A, B, C, LOSS, fails_without, text};
 use crate::zookeeper::partition;
 
@@ -24,7 +24,7 @@ fn play(min_insync_replicas: usize, schedule: impl Fn(&mut Cluster)) {
 }
 
 fn play_with(fault: Option<Fault>, min_insync_replicas: usize, schedule: impl Fn(&mut Cluster)) {
-    let mut cluster = Cluster::new(Kind::Real, 3, min_insync_replicas, fault);
+    let mut cluster = Cluster::new(ControllerKind::Chiplog, 3, min_insync_replicas, fault);
     cluster.settle();
     cluster.commit(&[B, C]);
     schedule(&mut cluster);
@@ -32,8 +32,8 @@ fn play_with(fault: Option<Fault>, min_insync_replicas: usize, schedule: impl Fn
 }
 
 impl Cluster {
-    fn real(&mut self) -> &mut Real {
-        self.controller.real().expect("it is not the model")
+    fn chiplog(&mut self) -> &mut ChiplogController {
+        self.controller.chiplog().expect("it is not the model")
     }
 
     /// The controller does all that it can, and running brokers respond to it.
@@ -58,7 +58,10 @@ impl Cluster {
         self.take_out(broker);
         self.settle();
         self.copy(broker);
-        Some(self.propose(A, Responding::Present).expect("it may join"))
+        Some(
+            self.propose(A, ProposalHandling::ByPresentController)
+                .expect("it may join"),
+        )
     }
 
     /// A broker crashes and loses its whole log, whether or not the controller notices in time.
@@ -130,7 +133,7 @@ fn a_leader_is_fenced_only_by_an_epoch_that_exists() {
         let proposal = cluster.about_to_join(B);
         cluster.controller.fail_over();
         cluster.finish(proposal);
-        let response = cluster.work(Work::Decide).pop();
+        let response = cluster.step(ControllerStep::Decide).pop();
         cluster.finish(response);
         cluster.controller.fail_over();
     });
@@ -198,7 +201,11 @@ fn all_brokers_are_killed_and_one_loses_its_log() {
 /// C, B and A stop in turn, and A, or A and B, return with a backup that lacks a record.
 #[test]
 fn older_copies_do_not_lead_while_a_complete_replica_exists() {
-    for what in [Restore::Directory, Restore::Folder, Restore::Nothing] {
+    for what in [
+        LogRestore::Directory,
+        LogRestore::Folder,
+        LogRestore::Nothing,
+    ] {
         for (min_insync_replicas, restored) in [(1, &[A][..]), (2, &[A]), (2, &[A, B])] {
             play(min_insync_replicas, |cluster| {
                 restored.iter().for_each(|id| cluster.back_up(*id));
@@ -228,9 +235,11 @@ fn kafka_6082_an_earlier_controller_writes_nothing() {
     play(1, |cluster| {
         cluster.controller.on_shutdown(A);
         cluster.controller.fail_over();
-        cluster.real().work_earlier(Work::Decide);
-        cluster.real().work_earlier(Work::Operate(Link::Works));
-        assert!(cluster.real().earlier.is_none());
+        cluster.chiplog().step_earlier(ControllerStep::Decide);
+        cluster
+            .chiplog()
+            .step_earlier(ControllerStep::Operate(ZkWriteFate::Succeeds));
+        assert!(cluster.chiplog().earlier.is_none());
         assert_eq!(cluster.leader(), Some(A));
     });
 }
@@ -275,15 +284,22 @@ fn kafka_9539_a_late_deletion_is_refused() {
 /// KAFKA-14144: ZooKeeper's response is lost, and then the controller's.
 #[test]
 fn kafka_14144_a_proposal_survives_lost_answers() {
-    for link in [Link::LosesRequest, Link::LosesResponse, Link::Repeats] {
+    for fate in [
+        ZkWriteFate::RequestLost,
+        ZkWriteFate::ResponseLost,
+        ZkWriteFate::Repeated,
+    ] {
         play(1, |cluster| {
             let proposal = cluster.about_to_join(C);
             cluster.finish(proposal);
-            cluster.work(Work::Decide);
-            cluster.work(Work::Operate(link));
+            cluster.step(ControllerStep::Decide);
+            cluster.step(ControllerStep::Operate(fate));
             for _ in 0..2 {
                 let lost = cluster.controller.settle();
-                assert!(matches!(lost[..], [Message::Proposed(_, Ok(_))]));
+                assert!(matches!(
+                    lost[..],
+                    [Message::AlterPartitionResponse(_, Ok(_))]
+                ));
                 cluster.change_isr(A);
             }
         });
@@ -307,14 +323,20 @@ fn kafka_13916_a_stopping_replica_does_not_join() {
 fn kafka_14154_an_earlier_controller_confirms_nothing() {
     play(1, |cluster| {
         cluster.controller.fail_over();
-        let Some(Message::Propose(proposal, _)) = cluster.about_to_join(C) else {
+        let Some(Message::AlterPartition(proposal, _)) = cluster.about_to_join(C) else {
             panic!("expected a proposal");
         };
-        cluster.deliver(Message::Propose(proposal, Responding::Earlier));
-        let responses = cluster.real().work_earlier(Work::Decide);
+        cluster.deliver(Message::AlterPartition(
+            proposal,
+            ProposalHandling::ByEarlierController,
+        ));
+        let responses = cluster.chiplog().step_earlier(ControllerStep::Decide);
         assert!(matches!(
             responses[..],
-            [Message::Proposed(_, Err(ErrorCode::NotController))]
+            [Message::AlterPartitionResponse(
+                _,
+                Err(ErrorCode::NotController)
+            )]
         ));
     });
 }
@@ -325,11 +347,11 @@ fn kafka_9212_metadata_has_the_epoch_of_a_reassignment() {
     play(1, |cluster| {
         for target in [vec![A, B], vec![C, B]] {
             let before = cluster.controller.stored().leader_epoch;
-            cluster.real().request(Some(target));
+            cluster.chiplog().request(Some(target));
             cluster.settle();
             let stored = cluster.controller.stored().clone();
             assert!(stored.leader_epoch > before);
-            assert_eq!(cluster.real().present.published, Some(stored));
+            assert_eq!(cluster.chiplog().present.published, Some(stored));
         }
     });
 }
@@ -350,7 +372,7 @@ fn kip_704_followers_join_only_a_recovered_leader() {
             cluster.end_session(B);
             cluster.settle();
             cluster
-                .real()
+                .chiplog()
                 .present
                 .events
                 .push(ControllerEvent::Elect(partition(), ElectionType::Unclean));
@@ -360,7 +382,7 @@ fn kip_704_followers_join_only_a_recovered_leader() {
             cluster.copy(B);
             cluster.change_isr(C);
             let Some(ControllerEvent::AlterPartition(request)) =
-                cluster.real().present.events.last_mut()
+                cluster.chiplog().present.events.last_mut()
             else {
                 panic!("C proposes B");
             };

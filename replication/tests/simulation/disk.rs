@@ -8,7 +8,7 @@ use crate::broker::Broker;
 use crate::fault::Fault;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Disk {
+pub enum DiskHealth {
     Works,
     FailsNextWrite,
     /// A failed write left part of a record at this offset. Later writes succeed, but the next start ends the log
@@ -18,17 +18,17 @@ pub enum Disk {
 
 impl Broker {
     pub fn fail_next_write(&mut self) {
-        if self.disk == Disk::Works {
-            self.disk = Disk::FailsNextWrite;
+        if self.disk == DiskHealth::Works {
+            self.disk = DiskHealth::FailsNextWrite;
         }
     }
 
     /// Comes before each append to the log.
     pub fn write_to_disk(&mut self) -> Result<(), ErrorCode> {
-        if self.disk != Disk::FailsNextWrite {
+        if self.disk != DiskHealth::FailsNextWrite {
             return Ok(());
         }
-        self.disk = Disk::TornAt(self.log.end());
+        self.disk = DiskHealth::TornAt(self.log.end());
         if !self.lacks(Fault::AppendsAfterFailedWrite) {
             self.go_offline();
         }
@@ -45,7 +45,7 @@ impl Broker {
 
     /// What the next process finds of the log.
     pub fn recover_log(&mut self) {
-        if let Disk::TornAt(end) = std::mem::replace(&mut self.disk, Disk::Works)
+        if let DiskHealth::TornAt(end) = std::mem::replace(&mut self.disk, DiskHealth::Works)
             && end < self.log.end()
         {
             self.log.truncate(end);
@@ -53,7 +53,7 @@ impl Broker {
     }
 
     pub fn has_failed_disk(&self) -> bool {
-        matches!(self.disk, Disk::TornAt(_))
+        matches!(self.disk, DiskHealth::TornAt(_))
     }
 
     pub fn is_offline(&self) -> bool {

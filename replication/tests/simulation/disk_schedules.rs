@@ -5,7 +5,7 @@ use protocol::ids::Offset;
 
 use crate::cluster::Cluster;
 use crate::fault::Fault;
-use crate::fetcher::Fetcher;
+use crate::fetcher::ReplicaFetcher;
 use crate::schedules::{A, B, C, LOSS, fails_without, requires, started};
 
 /// KAFKA-10778: A is alone in sync. A write fails, and the next one arrives before the failure of the log
@@ -30,7 +30,7 @@ fn kafka_10778_nothing_is_appended_after_a_failed_write() {
 fn kip_461_a_failed_partition_does_not_stop_the_others() {
     fails_without(Fault::EndsFetcherAtError, "held up", |fault| {
         let mut partitions = [(); 3].map(|()| started(fault, 1));
-        let mut fetcher = Fetcher::new(B, &partitions);
+        let mut fetcher = ReplicaFetcher::new(B, &partitions);
         partitions[1].broker(B).fail_next_write();
         for _ in 0..2 {
             for partition in &mut partitions {

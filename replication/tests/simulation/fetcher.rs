@@ -8,18 +8,18 @@ use replication::fetch_session::FetchSessionHandler;
 use crate::cluster::Cluster;
 use crate::fault::Fault;
 
-pub struct Fetcher {
+pub struct ReplicaFetcher {
     follower: BrokerId,
     session: FetchSessionHandler<usize>,
     /// The partitions in the leader's half of the session.
     pub served: BTreeSet<usize>,
 }
 
-impl Fetcher {
-    pub fn new(follower: BrokerId, partitions: &[Cluster]) -> Fetcher {
+impl ReplicaFetcher {
+    pub fn new(follower: BrokerId, partitions: &[Cluster]) -> ReplicaFetcher {
         let mut session = FetchSessionHandler::default();
         (0..partitions.len()).for_each(|index| session.fetch(index));
-        Fetcher {
+        ReplicaFetcher {
             follower,
             session,
             served: BTreeSet::new(),

@@ -2,31 +2,31 @@
 //! loses, delays and reorders messages, pauses, crashes that lose records, failed writes, elections,
 //! reassignments, brokers that return with older copies of their logs, and a ZooKeeper that goes back in time.
 //!
-//! What must always hold is in `promises`; without further faults, all replicas must get in sync. `schedules`
+//! What must always hold is in `invariants`; without further faults, all replicas must get in sync. `schedules`
 //! has the known defects of Kafka's replication by name, and the random schedules must find the same defects
-//! if a rule is missing (`fault`). The controller is a model of Kafka's (`model`), or chiplog's own with a simulated
-//! ZooKeeper (`real`, `controller_schedules`).
+//! if a rule is missing (`fault`). The controller is a model of Kafka's (`model_controller`), or chiplog's own with a
+//! simulated ZooKeeper (`chiplog_controller`, `controller_schedules`).
 //!
 //! `CHIPLOG_REPLICATION_SEED=<seed> cargo test -p chiplog-replication --test simulation random_schedules_keep`
 //! replays a failed seed and prints its steps; `CHIPLOG_REPLICATION_SEEDS=<n>` sets the number of seeds.
 
 mod broker;
+mod chiplog_controller;
 mod cluster;
-mod control;
+mod controller_driver;
+mod controller_interface;
 mod controller_schedules;
 mod disk;
 mod disk_schedules;
 mod fault;
 mod fetcher;
-mod following;
-mod leading;
+mod follower;
+mod invariants;
+mod leader;
 mod log;
-mod model;
+mod model_controller;
 mod network;
-mod office;
-mod promises;
-mod random;
-mod real;
+mod random_schedule;
 mod schedules;
 mod zookeeper;
 
@@ -34,8 +34,8 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
-use cluster::{Event, Steps};
-use control::Kind;
+use cluster::{CoverageEvent, Verbosity};
+use controller_interface::ControllerKind;
 use fault::Fault;
 
 const SEEDS: u64 = 300;
@@ -48,35 +48,36 @@ fn number(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn random_schedules_keep_all_promises() {
-    play_seeds(Kind::Model);
+fn random_schedules_keep_the_invariants() {
+    play_seeds(ControllerKind::Model);
 }
 
 #[test]
-fn random_schedules_keep_all_promises_with_the_real_controller() {
-    play_seeds(Kind::Real);
+fn random_schedules_keep_the_invariants_with_chiplogs_controller() {
+    play_seeds(ControllerKind::Chiplog);
 }
 
-fn play_seeds(kind: Kind) {
-    let (seeds, steps) = match number("CHIPLOG_REPLICATION_SEED") {
-        Some(seed) => (seed..seed + 1, Steps::Printed),
+fn play_seeds(kind: ControllerKind) {
+    let (seeds, verbosity) = match number("CHIPLOG_REPLICATION_SEED") {
+        Some(seed) => (seed..seed + 1, Verbosity::PrintSteps),
         None => {
             let count = number("CHIPLOG_REPLICATION_SEEDS").unwrap_or(SEEDS);
-            (0..count, Steps::Silent)
+            (0..count, Verbosity::Silent)
         }
     };
     let count = seeds.end - seeds.start;
     let (start, mut simulated) = (Instant::now(), Duration::ZERO);
-    let mut seen: BTreeMap<Event, u64> = BTreeMap::new();
+    let mut seen: BTreeMap<CoverageEvent, u64> = BTreeMap::new();
     for seed in seeds {
-        let Ok(played) = catch_unwind(|| random::play(kind, seed, None, steps)) else {
+        let Ok(summary) = catch_unwind(|| random_schedule::play(kind, seed, None, verbosity))
+        else {
             panic!(
                 "seed {seed} failed: CHIPLOG_REPLICATION_SEED={seed} cargo test -p \
                  chiplog-replication --test simulation random_schedules_keep"
             );
         };
-        simulated += played.simulated;
-        for (event, times) in played.events {
+        simulated += summary.simulated;
+        for (event, times) in summary.events {
             *seen.entry(event).or_default() += times;
         }
     }
@@ -85,7 +86,7 @@ fn play_seeds(kind: Kind) {
     println!("{kind:?}: {count} seeds, {rate:.0} a second, {hours} simulated hours: {seen:?}");
     // Ensures that the schedules cover all events.
     if count >= SEEDS {
-        for event in Event::all(kind) {
+        for event in CoverageEvent::all(kind) {
             let times = seen.get(&event).copied().unwrap_or(0);
             assert!(times >= count / 50, "{event:?} happened {times} times");
         }
@@ -95,15 +96,19 @@ fn play_seeds(kind: Kind) {
 #[test]
 fn random_schedules_find_a_broker_that_trusts_an_older_zookeeper() {
     let fault = Some(Fault::TrustsOlderZooKeeper);
-    let fails =
-        |seed| catch_unwind(|| random::play(Kind::Real, seed, fault, Steps::Silent)).is_err();
+    let fails = |seed| {
+        catch_unwind(|| {
+            random_schedule::play(ControllerKind::Chiplog, seed, fault, Verbosity::Silent)
+        })
+        .is_err()
+    };
     assert!((0..SEEDS).any(fails));
 }
 
 #[test]
 fn random_schedules_are_repeatable() {
-    for (seed, kind) in (0..).zip([Kind::Model, Kind::Real].repeat(4)) {
-        let play = || random::play(kind, seed, None, Steps::Silent);
+    for (seed, kind) in (0..).zip([ControllerKind::Model, ControllerKind::Chiplog].repeat(4)) {
+        let play = || random_schedule::play(kind, seed, None, Verbosity::Silent);
         assert_eq!(play(), play());
     }
 }
@@ -113,7 +118,14 @@ fn random_schedules_find_missing_rules() {
     let seeds = number("CHIPLOG_REPLICATION_SEEDS").unwrap_or(SEEDS_WITH_FAULT);
     let finds = |fault: &Fault| {
         let fails = |seed: &u64| {
-            let play = || random::play(Kind::Model, *seed, Some(*fault), Steps::Silent);
+            let play = || {
+                random_schedule::play(
+                    ControllerKind::Model,
+                    *seed,
+                    Some(*fault),
+                    Verbosity::Silent,
+                )
+            };
             catch_unwind(AssertUnwindSafe(play)).is_err()
         };
         let seed = (0..seeds).find(fails);

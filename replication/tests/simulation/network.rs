@@ -8,39 +8,39 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::CommittedIsr;
 
-use crate::control::{Responding, State};
-use crate::following::Fetch;
-use crate::leading::{Fetched, Proposal};
-use crate::office::Request;
+use crate::controller_driver::ControlRequest;
+use crate::controller_interface::{PartitionState, ProposalHandling};
+use crate::follower::FetchRequest;
+use crate::leader::{AlterPartitionRequest, FetchResponse};
 
 const MESSAGES_MAX: usize = 40;
 
 /// Responses go to the process that sent the request.
 #[derive(Clone, Debug)]
 pub enum Message {
-    Fetch(BrokerId, Fetch),
+    Fetch(BrokerId, FetchRequest),
     /// The process of a leader has decided on a response, and sends it next.
-    Planned(BrokerId, u64, Fetched),
-    Fetched(BrokerId, Fetched),
+    PlannedFetchResponse(BrokerId, u64, FetchResponse),
+    FetchResponse(BrokerId, FetchResponse),
     /// A follower requests the leader's log start and end offsets.
-    AskRange(BrokerId, Fetched),
-    LeaderRange(BrokerId, Fetched, Range<Offset>),
-    Propose(Proposal, Responding),
-    Proposed(Proposal, Result<CommittedIsr, ErrorCode>),
+    ListOffsets(BrokerId, FetchResponse),
+    ListOffsetsResponse(BrokerId, FetchResponse, Range<Offset>),
+    AlterPartition(AlterPartitionRequest, ProposalHandling),
+    AlterPartitionResponse(AlterPartitionRequest, Result<CommittedIsr, ErrorCode>),
     /// LeaderAndIsr for the process with this registration.
-    State(BrokerId, BrokerEpoch, State),
+    LeaderAndIsr(BrokerId, BrokerEpoch, PartitionState),
     /// StopReplica, which deletes the replica.
-    Stop(BrokerId, BrokerEpoch, LeaderEpoch),
-    /// A request of the real controller.
-    Request(Request),
-    Responded(Request, Option<ControllerEvent>),
+    StopReplica(BrokerId, BrokerEpoch, LeaderEpoch),
+    /// A request of chiplog's controller.
+    Control(ControlRequest),
+    ControlResponse(ControlRequest, Option<ControllerEvent>),
     /// The process of a broker has decided what to send to a consumer, and sends it next.
     Read(BrokerId, u64, Range<Offset>),
 }
 
 /// An end of a link: a broker, or the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Node {
+pub enum NetworkEndpoint {
     Broker(BrokerId),
     Controller,
 }
@@ -51,25 +51,30 @@ pub struct Network {
     /// Messages that arrive long after others that were sent later.
     late: Vec<Message>,
     /// Links that lose everything.
-    cut: Vec<(Node, Node)>,
+    cut: Vec<(NetworkEndpoint, NetworkEndpoint)>,
 }
 
 impl Message {
     /// The sender and the receiver.
-    fn link(&self) -> (Node, Node) {
-        use Node::{Broker, Controller};
+    fn link(&self) -> (NetworkEndpoint, NetworkEndpoint) {
+        use NetworkEndpoint::{Broker, Controller};
         match self {
             Message::Fetch(to, fetch) => (Broker(fetch.from), Broker(*to)),
-            Message::Planned(from, ..) | Message::Read(from, ..) => (Broker(*from), Broker(*from)),
-            Message::AskRange(to, fetched) => (Broker(fetched.fetch.from), Broker(*to)),
-            Message::Fetched(from, fetched) | Message::LeaderRange(from, fetched, _) => {
+            Message::PlannedFetchResponse(from, ..) | Message::Read(from, ..) => {
+                (Broker(*from), Broker(*from))
+            }
+            Message::ListOffsets(to, fetched) => (Broker(fetched.fetch.from), Broker(*to)),
+            Message::FetchResponse(from, fetched)
+            | Message::ListOffsetsResponse(from, fetched, _) => {
                 (Broker(*from), Broker(fetched.fetch.from))
             }
-            Message::Propose(proposal, _) => (Broker(proposal.from), Controller),
-            Message::Proposed(proposal, _) => (Controller, Broker(proposal.from)),
-            Message::Request(request) => (Controller, Broker(request.to)),
-            Message::Responded(request, _) => (Broker(request.to), Controller),
-            Message::State(to, ..) | Message::Stop(to, ..) => (Controller, Broker(*to)),
+            Message::AlterPartition(proposal, _) => (Broker(proposal.from), Controller),
+            Message::AlterPartitionResponse(proposal, _) => (Controller, Broker(proposal.from)),
+            Message::Control(request) => (Controller, Broker(request.to)),
+            Message::ControlResponse(request, _) => (Broker(request.to), Controller),
+            Message::LeaderAndIsr(to, ..) | Message::StopReplica(to, ..) => {
+                (Controller, Broker(*to))
+            }
         }
     }
 }
@@ -111,11 +116,11 @@ impl Network {
         self.messages.append(&mut self.late);
     }
 
-    pub fn cut(&mut self, from: Node, to: Node) {
+    pub fn cut(&mut self, from: NetworkEndpoint, to: NetworkEndpoint) {
         self.cut.push((from, to));
     }
 
-    pub fn is_cut(&self, from: Node, to: Node) -> bool {
+    pub fn is_cut(&self, from: NetworkEndpoint, to: NetworkEndpoint) -> bool {
         self.cut.contains(&(from, to))
     }
 
@@ -125,7 +130,8 @@ impl Network {
 
     /// The controller sends a request only after those before it got their responses.
     pub fn forget_states(&mut self, to: BrokerId) {
-        let is_other = |message: &Message| !matches!(message, Message::State(b, ..) if *b == to);
+        let is_other =
+            |message: &Message| !matches!(message, Message::LeaderAndIsr(b, ..) if *b == to);
         self.messages.retain(is_other);
         self.late.retain(is_other);
     }

@@ -1,4 +1,4 @@
-//! The known defects of Kafka's replication, each as the schedule that shows it. A schedule keeps all promises
+//! The known defects of Kafka's replication, each as the schedule that shows it. A schedule keeps the invariants
 //! with the rules, and breaks one without the rule that it is about.
 
 use std::any::Any;
@@ -7,7 +7,7 @@ use std::panic::{RefUnwindSafe, catch_unwind};
 use protocol::ids::{BrokerId, Offset};
 
 use crate::cluster::Cluster;
-use crate::control::{Kind, Responding};
+use crate::controller_interface::{ControllerKind, ProposalHandling};
 use crate::fault::Fault;
 
 pub const A: BrokerId = BrokerId(0);
@@ -21,7 +21,7 @@ const STUCK: &str = "no recovery";
 
 /// A cluster in which A leads and all replicas have one record.
 pub fn started(fault: Option<Fault>, min_insync_replicas: usize) -> Cluster {
-    let mut cluster = Cluster::new(Kind::Model, 3, min_insync_replicas, fault);
+    let mut cluster = Cluster::new(ControllerKind::Model, 3, min_insync_replicas, fault);
     cluster.publish_to_all();
     cluster.write(A, false).expect("A leads");
     cluster.copy(B);
@@ -72,7 +72,7 @@ fn kip_101_followers_keep_what_is_above_their_high_watermark() {
         cluster.write(A, true).expect("A leads");
         cluster.copy(C);
         cluster.fetch_once(B);
-        let lost = cluster.ask(B);
+        let lost = cluster.begin_fetch(B);
         drop(lost); // It would show B that the record is committed.
         cluster.complete_writes(A);
         cluster.elect(A);
@@ -126,12 +126,12 @@ fn kafka_7128_replicas_join_with_everything_from_before_the_epoch() {
         cluster.take_out(B);
         cluster.write(C, true).expect("C leads");
         cluster.fetch_once(A);
-        let lost = cluster.ask(A);
+        let lost = cluster.begin_fetch(A);
         drop(lost);
         assert_eq!(cluster.complete_writes(C), 1);
         cluster.elect(A);
         cluster.publish_to_all();
-        let late = cluster.ask(B);
+        let late = cluster.begin_fetch(B);
         cluster.change_isr(A);
         cluster.finish(late);
     });
@@ -154,7 +154,7 @@ fn replicas_join_after_they_deleted_what_the_leader_did() {
         cluster.register_again(C);
         cluster.publish_to(C);
         cluster.learn_registrations(A);
-        let late = cluster.ask(C);
+        let late = cluster.begin_fetch(C);
         cluster.change_isr(A);
         cluster.elect(B);
         cluster.publish_to_all();
@@ -221,7 +221,7 @@ fn kip_497_late_replicas_count_until_the_controller_has_removed_them() {
     requires(Fault::ShrinksBeforeResponse, LOSS, 1, |cluster| {
         cluster.write(A, false).expect("A leads");
         cluster.let_others_lag(A, B);
-        let lost = cluster.propose(A, Responding::Present);
+        let lost = cluster.propose(A, ProposalHandling::ByPresentController);
         assert!(lost.is_some());
         cluster.copy(B);
     });
@@ -234,7 +234,7 @@ fn kip_497_joining_replicas_count_from_the_proposal_on() {
         cluster.take_out(C);
         cluster.copy(B);
         cluster.copy(C);
-        let proposal = cluster.propose(A, Responding::Present);
+        let proposal = cluster.propose(A, ProposalHandling::ByPresentController);
         let lost = cluster.deliver(proposal.expect("C may join"));
         assert!(lost.is_some() && cluster.isr().contains(&C));
         cluster.write(A, false).expect("A leads");
@@ -248,7 +248,7 @@ fn kafka_12686_answers_from_before_an_election_change_nothing() {
     requires(Fault::AppliesLateResponse, LOSS, 1, |cluster| {
         cluster.write(A, false).expect("A leads");
         cluster.let_others_lag(A, B);
-        let proposal = cluster.propose(A, Responding::Present);
+        let proposal = cluster.propose(A, ProposalHandling::ByPresentController);
         let late = cluster.deliver(proposal.expect("C is late"));
         assert_eq!(cluster.isr(), [A, B]);
         cluster.elect(B);
@@ -284,7 +284,7 @@ fn kafka_14144_repeated_proposals_are_recognized() {
         cluster.take_out(C);
         cluster.copy(B);
         cluster.copy(C);
-        let proposal = cluster.propose(A, Responding::Present);
+        let proposal = cluster.propose(A, ProposalHandling::ByPresentController);
         let lost = cluster.deliver(proposal.expect("C may join"));
         assert!(lost.is_some());
     });
@@ -347,7 +347,7 @@ fn kafka_18723_records_of_a_later_epoch_are_dropped() {
         cluster.write(A, false).expect("A leads");
         cluster.copy(C);
         cluster.write(A, false).expect("A leads");
-        let response = cluster.ask(C);
+        let response = cluster.begin_fetch(C);
         cluster.elect(B);
         cluster.publish_to(B);
         cluster.write(B, false).expect("B leads");
@@ -375,7 +375,7 @@ fn answers_do_not_contain_records_that_replaced_others() {
         cluster.write(A, false).expect("A leads");
         cluster.copy(C);
         cluster.write(A, false).expect("A leads");
-        let response = cluster.ask(C);
+        let response = cluster.begin_fetch(C);
         cluster.elect(B);
         cluster.publish_to(B);
         cluster.publish_to(A);
@@ -431,7 +431,7 @@ fn kafka_14154_controllers_that_know_less_are_not_believed() {
         cluster.publish_to_all();
         cluster.write(A, false).expect("A leads");
         cluster.let_others_lag(A, B);
-        let proposal = cluster.propose(A, Responding::Earlier);
+        let proposal = cluster.propose(A, ProposalHandling::ByEarlierController);
         cluster.finish(proposal);
         cluster.copy(B);
     });
@@ -454,7 +454,7 @@ fn kip_903_a_replica_joins_only_with_the_log_that_it_had() {
     requires(Fault::IgnoresRegistrations, LOSS, 1, |cluster| {
         cluster.take_out(B);
         cluster.copy(B);
-        let late = cluster.propose(A, Responding::Present);
+        let late = cluster.propose(A, ProposalHandling::ByPresentController);
         assert!(late.is_some());
         cluster.crash(B, Offset::ZERO);
         cluster.start(B);
@@ -469,7 +469,7 @@ fn a_leader_makes_the_controller_read_a_state_that_it_missed() {
         cluster.take_out(C);
         cluster.copy(B);
         cluster.copy(C);
-        let proposal = cluster.propose(A, Responding::WithoutZooKeepersResponse);
+        let proposal = cluster.propose(A, ProposalHandling::ZkResponseLost);
         cluster.finish(proposal);
         assert_eq!(cluster.isr(), [A, B, C]);
         cluster.write(A, true).expect("A leads");

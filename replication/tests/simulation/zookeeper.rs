@@ -14,7 +14,7 @@ use controller::zookeeper::{
 };
 use protocol::ids::{BrokerEpoch, BrokerId, PartitionEpoch, PartitionIndex, TimestampMs, Uuid};
 
-use crate::control::{Link, Start, State};
+use crate::controller_interface::{BrokerStartKind, PartitionState, ZkWriteFate};
 
 pub const TOPIC: Uuid = Uuid([7; 16]);
 
@@ -36,14 +36,14 @@ pub struct ZooKeeper {
     /// With the zxid of its last change.
     stored: Option<(VersionedPartitionState, i64)>,
     /// What the last two say together.
-    pub state: State,
+    pub state: PartitionState,
     /// The state has a candidate that restarted after it was decided and before it was written.
     pub hides_restart: bool,
 }
 
 impl ZooKeeper {
     pub fn new(brokers: usize) -> ZooKeeper {
-        let state = State::first(brokers);
+        let state = PartitionState::first(brokers);
         let replicas = ReplicaAssignment {
             replicas: state.assigned.clone(),
             ..ReplicaAssignment::default()
@@ -71,7 +71,7 @@ impl ZooKeeper {
         }
     }
 
-    pub fn register(&mut self, id: BrokerId, start: Start) -> BrokerEpoch {
+    pub fn register(&mut self, id: BrokerId, start: BrokerStartKind) -> BrokerEpoch {
         self.zxid += 1;
         let epoch = BrokerEpoch(self.zxid);
         let registration = Arc::new(ZkBrokerRegistration {
@@ -81,9 +81,9 @@ impl ZooKeeper {
             jmx_port: -1,
             registered_at: TimestampMs(0),
             logs: LogConditions::all(match start {
-                Start::Clean => LogCondition::Intact,
-                Start::Unclean | Start::WithLoss => LogCondition::Unclean,
-                Start::Incomplete => LogCondition::Incomplete,
+                BrokerStartKind::Clean => LogCondition::Intact,
+                BrokerStartKind::Unclean | BrokerStartKind::WithLoss => LogCondition::Unclean,
+                BrokerStartKind::Incomplete => LogCondition::Incomplete,
             }),
             adoptable_logs: None,
         });
@@ -107,7 +107,7 @@ impl ZooKeeper {
         action: ControllerAction,
         by: ControllerEpoch,
         known: i64,
-        link: Link,
+        fate: ZkWriteFate,
     ) -> Option<ControllerEvent> {
         let stored = self.stored.as_ref().map(|(stored, _)| stored);
         let event = match action {
@@ -123,7 +123,7 @@ impl ZooKeeper {
             } => {
                 assert_eq!(stored.map(|it| it.epoch), expected, "nobody else writes");
                 let epoch = PartitionEpoch(expected.map_or(0, |epoch| epoch.0 + 1));
-                if link != Link::LosesRequest {
+                if fate != ZkWriteFate::RequestLost {
                     let mut restarted = self.brokers.iter().filter(|it| it.epoch.0 > known);
                     self.hides_restart = restarted.any(|it| {
                         let log = it.registration.logs.condition("t", partition.index);
@@ -133,10 +133,12 @@ impl ZooKeeper {
                     self.zxid += 1;
                     self.stored = Some((VersionedPartitionState { state, epoch }, self.zxid));
                 }
-                let outcome = match link {
-                    Link::Works => StateWriteOutcome::Written(epoch),
-                    Link::LosesRequest | Link::LosesResponse => StateWriteOutcome::Unknown,
-                    Link::Repeats => StateWriteOutcome::Rejected,
+                let outcome = match fate {
+                    ZkWriteFate::Succeeds => StateWriteOutcome::Written(epoch),
+                    ZkWriteFate::RequestLost | ZkWriteFate::ResponseLost => {
+                        StateWriteOutcome::Unknown
+                    }
+                    ZkWriteFate::Repeated => StateWriteOutcome::Rejected,
                 };
                 ControllerEvent::Written(partition, attempt, outcome)
             }
@@ -146,7 +148,7 @@ impl ZooKeeper {
                 expected,
             } => {
                 assert_eq!(self.topic.version, expected, "nobody else writes");
-                if link != Link::LosesRequest {
+                if fate != ZkWriteFate::RequestLost {
                     (self.topic.assignment, self.topic.version) = (assignment, expected + 1);
                 }
                 ControllerEvent::TopicWritten(topic, Some(self.topic.clone()))
@@ -154,7 +156,7 @@ impl ZooKeeper {
             other => panic!("{other:?} is not expected"),
         };
         if let Some((stored, _)) = &self.stored {
-            self.state = State::of(stored, self.assignment());
+            self.state = PartitionState::of(stored, self.assignment());
         }
         Some(event)
     }
@@ -173,7 +175,7 @@ impl ZooKeeper {
         };
         self.topic.assignment = recovered.assignment;
         self.zxid += 1;
-        self.state = State::of(&stored, self.assignment());
+        self.state = PartitionState::of(&stored, self.assignment());
         self.stored = Some((stored, self.zxid));
     }
 

@@ -6,8 +6,8 @@ use protocol::ids::{BrokerId, Offset};
 
 use super::Cluster;
 use crate::broker::Broker;
-use crate::control::Responding;
-use crate::disk::Disk;
+use crate::controller_interface::ProposalHandling;
+use crate::disk::DiskHealth;
 
 impl Cluster {
     /// Without further faults all replicas get in sync, and producers get responses.
@@ -17,7 +17,7 @@ impl Cluster {
         self.controller.assign_all();
         for broker in self.all() {
             self.finish_shutdown(broker);
-            self.broker(broker).disk = Disk::Works;
+            self.broker(broker).disk = DiskHealth::Works;
         }
         let mut written_in = None;
         for _ in 0..1_200 {
@@ -28,7 +28,7 @@ impl Cluster {
                 self.register_again(broker);
                 self.learn_registrations(broker);
                 self.check_lag(broker);
-                let proposal = self.propose(broker, Responding::Present);
+                let proposal = self.propose(broker, ProposalHandling::ByPresentController);
                 let sent = [self.publish(broker), self.fetch(broker), proposal];
                 sent.into_iter()
                     .flatten()

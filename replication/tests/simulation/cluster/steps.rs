@@ -5,7 +5,7 @@ use std::time::Duration;
 use protocol::ids::BrokerId;
 
 use super::Cluster;
-use crate::control::Responding;
+use crate::controller_interface::ProposalHandling;
 use crate::network::Message;
 
 impl Cluster {
@@ -44,7 +44,7 @@ impl Cluster {
     }
 
     /// A follower's fetch reaches the leader. The response is on its way.
-    pub fn ask(&mut self, broker: BrokerId) -> Option<Message> {
+    pub fn begin_fetch(&mut self, broker: BrokerId) -> Option<Message> {
         let message = self.fetch(broker)?;
         let response = self.deliver(message);
         self.check();
@@ -53,7 +53,7 @@ impl Cluster {
 
     /// A leader's proposal is sent and gets its response.
     pub fn change_isr(&mut self, leader: BrokerId) {
-        let message = self.propose(leader, Responding::Present);
+        let message = self.propose(leader, ProposalHandling::ByPresentController);
         self.finish(message);
     }
 

@@ -1,29 +1,30 @@
-//! What the cluster needs of its controller, which is a model of Kafka's (`model`) or chiplog's own (`real`).
+//! What the cluster needs of its controller, which is a model of Kafka's (`model_controller`) or chiplog's own
+//! (`chiplog_controller`).
 
 use controller::zk_control::VersionedPartitionState;
 use controller::zookeeper::ReplicaAssignment;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
 
-use crate::leading::Proposal;
+use crate::chiplog_controller::ChiplogController;
+use crate::leader::AlterPartitionRequest;
 use crate::network::Message;
-use crate::real::Real;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ControllerKind {
     Model,
-    Real,
+    Chiplog,
 }
 
 pub trait Controller {
     /// chiplog's controller, if it is not the model.
-    fn real(&mut self) -> Option<&mut Real>;
-    fn stored(&self) -> &State;
+    fn chiplog(&mut self) -> Option<&mut ChiplogController>;
+    fn stored(&self) -> &PartitionState;
     /// The registration of each broker that is alive.
     fn registered(&self) -> &[Option<BrokerEpoch>];
     /// Rises when another controller is elected.
     fn epoch(&self) -> u64;
     /// Registers a process.
-    fn register(&mut self, broker: BrokerId, start: Start) -> BrokerEpoch;
+    fn register(&mut self, broker: BrokerId, start: BrokerStartKind) -> BrokerEpoch;
     /// The broker's session ended.
     fn on_death(&mut self, broker: BrokerId);
     /// The broker requests a controlled shutdown. From now on it cannot join.
@@ -40,7 +41,11 @@ pub trait Controller {
     /// Another controller is elected. The earlier one does not know it yet.
     fn fail_over(&mut self);
     /// AlterPartition. Returns the response, if there is one at once.
-    fn alter(&mut self, proposal: Proposal, responding: Responding) -> Option<Message>;
+    fn alter(
+        &mut self,
+        proposal: AlterPartitionRequest,
+        handling: ProposalHandling,
+    ) -> Option<Message>;
     /// What a broker is sent next.
     fn publish(&self, broker: BrokerId) -> Option<Message>;
     /// Does everything that needs no broker. Returns the responses to proposals.
@@ -49,37 +54,37 @@ pub trait Controller {
 
 /// What happened to a broker before it registers. Only the model knows whether a crash lost anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Start {
+pub enum BrokerStartKind {
     Clean,
     Unclean,
     Incomplete,
     WithLoss,
 }
 
-/// A step of the real controller.
+/// A step of chiplog's controller.
 #[derive(Clone, Copy, Debug)]
-pub enum Work {
+pub enum ControllerStep {
     /// It reads the registrations.
     Watch,
     /// It decides on the queued events.
     Decide,
     /// Its next operation is sent to ZooKeeper.
-    Operate(Link),
+    Operate(ZkWriteFate),
 }
 
 /// What the connection to ZooKeeper does to a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Link {
-    Works,
-    LosesRequest,
-    LosesResponse,
+pub enum ZkWriteFate {
+    Succeeds,
+    RequestLost,
+    ResponseLost,
     /// The response is lost, and the repeated write is rejected.
-    Repeats,
+    Repeated,
 }
 
 /// The partition's state in ZooKeeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct State {
+pub struct PartitionState {
     pub leader: Option<BrokerId>,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
@@ -92,19 +97,19 @@ pub struct State {
 
 /// Which controller handles a proposal, and what becomes of its write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Responding {
-    Present,
+pub enum ProposalHandling {
+    ByPresentController,
     /// ZooKeeper's response to the write is lost, and the controller does not know that it was done.
-    WithoutZooKeepersResponse,
+    ZkResponseLost,
     /// A controller that has been replaced and does not know it.
-    Earlier,
+    ByEarlierController,
 }
 
-impl State {
+impl PartitionState {
     /// All brokers are in sync, and none leads.
-    pub fn first(brokers: usize) -> State {
+    pub fn first(brokers: usize) -> PartitionState {
         let all: Vec<_> = (0..brokers as i32).map(BrokerId).collect();
-        State {
+        PartitionState {
             leader: None,
             leader_epoch: LeaderEpoch(0),
             partition_epoch: PartitionEpoch(0),
@@ -114,8 +119,8 @@ impl State {
         }
     }
 
-    pub fn of(stored: &VersionedPartitionState, assignment: &ReplicaAssignment) -> State {
-        State {
+    pub fn of(stored: &VersionedPartitionState, assignment: &ReplicaAssignment) -> PartitionState {
+        PartitionState {
             leader: stored.state.leader,
             leader_epoch: stored.state.leader_epoch,
             partition_epoch: stored.epoch,

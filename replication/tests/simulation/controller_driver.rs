@@ -1,4 +1,4 @@
-//! A term of the real controller with what the server has around it: a queue of events, one of operations on
+//! A term of chiplog's controller with what the server has around it: a queue of events, one of operations on
 //! ZooKeeper, and one of requests for each broker, of which the first is repeated until it has a response.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -12,33 +12,33 @@ use controller::zookeeper::ControllerEpoch;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex};
 use replication::CommittedIsr;
 
-use crate::control::{State, Work};
-use crate::leading::Proposal;
+use crate::controller_interface::{ControllerStep, PartitionState};
+use crate::leader::AlterPartitionRequest;
 use crate::network::Message;
 use crate::zookeeper::{TOPIC, ZooKeeper};
 
 /// A request of the controller to a broker.
 #[derive(Clone, Debug)]
-pub struct Request {
+pub struct ControlRequest {
     pub to: BrokerId,
     pub registration: BrokerEpoch,
     /// The term, and the number of the request in it.
     pub order: (ControllerEpoch, u64),
-    pub command: Command,
+    pub command: ControlCommand,
 }
 
 #[derive(Clone, Debug)]
-pub enum Command {
-    TakeRole(State),
+pub enum ControlCommand {
+    TakeRole(PartitionState),
     Stop(LeaderEpoch),
     Delete(LeaderEpoch),
     ReportLogEnd(LogEndQuery),
 }
 
-pub struct Office {
+pub struct ControllerDriver {
     pub events: Vec<ControllerEvent>,
     /// The partition in the last UpdateMetadata request.
-    pub published: Option<State>,
+    pub published: Option<PartitionState>,
     pub has_resigned: bool,
     term: ControllerTerm,
     epoch: ControllerEpoch,
@@ -46,17 +46,17 @@ pub struct Office {
     known: i64,
     /// Each with `known` at the time of its decision.
     operations: VecDeque<(ControllerAction, i64)>,
-    requests: Vec<Request>,
-    proposals: BTreeMap<ControllerRequestId, Proposal>,
+    requests: Vec<ControlRequest>,
+    proposals: BTreeMap<ControllerRequestId, AlterPartitionRequest>,
     last_number: u64,
 }
 
-impl Office {
-    pub fn begin(zookeeper: &mut ZooKeeper, rules: ControllerTermSettings) -> Office {
+impl ControllerDriver {
+    pub fn begin(zookeeper: &mut ZooKeeper, rules: ControllerTermSettings) -> ControllerDriver {
         zookeeper.controller_epoch.0 += 1;
         let epoch = zookeeper.controller_epoch;
         let (term, actions) = ControllerTerm::begin(epoch, rules, zookeeper.found());
-        let mut office = Office {
+        let mut driver = ControllerDriver {
             events: Vec::new(),
             published: None,
             has_resigned: false,
@@ -68,26 +68,26 @@ impl Office {
             proposals: BTreeMap::new(),
             last_number: 0,
         };
-        office.carry_out(actions);
-        office
+        driver.carry_out(actions);
+        driver
     }
 
     /// Does one step. Returns the responses to proposals.
-    pub fn work(&mut self, work: Work, zookeeper: &mut ZooKeeper) -> Vec<Message> {
-        match work {
-            Work::Watch if self.known < zookeeper.zxid => {
+    pub fn step(&mut self, step: ControllerStep, zookeeper: &mut ZooKeeper) -> Vec<Message> {
+        match step {
+            ControllerStep::Watch if self.known < zookeeper.zxid => {
                 self.known = zookeeper.zxid;
                 self.events
                     .push(ControllerEvent::Brokers(zookeeper.brokers.clone()));
             }
-            Work::Operate(link) => {
+            ControllerStep::Operate(fate) => {
                 if let Some((action, known)) = self.operations.pop_front() {
-                    let ended = zookeeper.operate(action, self.epoch, known, link);
+                    let ended = zookeeper.operate(action, self.epoch, known, fate);
                     self.has_resigned |= ended.is_none();
                     self.events.extend(ended);
                 }
             }
-            Work::Decide if !self.events.is_empty() => {
+            ControllerStep::Decide if !self.events.is_empty() => {
                 for event in &self.events {
                     if let ControllerEvent::Brokers(brokers) = event {
                         // The queue of a broker ends with its registration.
@@ -100,12 +100,12 @@ impl Office {
                 let actions = self.term.on(self.events.drain(..));
                 return self.carry_out(actions);
             }
-            Work::Watch | Work::Decide => {}
+            ControllerStep::Watch | ControllerStep::Decide => {}
         }
         Vec::new()
     }
 
-    pub fn on_proposal(&mut self, proposal: Proposal) {
+    pub fn on_proposal(&mut self, proposal: AlterPartitionRequest) {
         let request = self.request_id();
         let proposed = zk_control::LeaderIsrProposal {
             leader_epoch: proposal.sent.leader_epoch,
@@ -123,7 +123,7 @@ impl Office {
         self.proposals.insert(request, proposal);
     }
 
-    pub fn on_response(&mut self, request: &Request, response: Option<&ControllerEvent>) {
+    pub fn on_response(&mut self, request: &ControlRequest, response: Option<&ControllerEvent>) {
         if let Some(at) = self
             .requests
             .iter()
@@ -142,7 +142,7 @@ impl Office {
     /// The request in flight to a broker.
     pub fn request_to(&self, broker: BrokerId) -> Option<Message> {
         let first = self.requests.iter().find(|request| request.to == broker);
-        first.cloned().map(Message::Request)
+        first.cloned().map(Message::Control)
     }
 
     pub fn is_idle(&self) -> bool {
@@ -156,7 +156,7 @@ impl Office {
                 ControllerAction::Send(requests) => self.send(requests),
                 ControllerAction::QueryLogEnds(query) => self.enqueue(
                     (query.broker, query.broker_epoch),
-                    Command::ReportLogEnd(query),
+                    ControlCommand::ReportLogEnd(query),
                 ),
                 ControllerAction::AlterPartitionResponse(request, results) => {
                     let proposal = self.proposals.remove(&request).expect("one answer");
@@ -166,7 +166,7 @@ impl Office {
                         partition_epoch: stored.epoch,
                         isr: stored.state.isr,
                     });
-                    responses.push(Message::Proposed(proposal, result));
+                    responses.push(Message::AlterPartitionResponse(proposal, result));
                 }
                 ControllerAction::ControlledShutdownResponse(..)
                 | ControllerAction::ReassignResponse(..) => {}
@@ -180,27 +180,27 @@ impl Office {
     fn send(&mut self, requests: BrokerControlRequests) {
         let to = (requests.broker, requests.broker_epoch);
         for role in requests.roles {
-            let state = State::of(&role.partition.stored, &role.partition.assignment);
-            self.enqueue(to, Command::TakeRole(state));
+            let state = PartitionState::of(&role.partition.stored, &role.partition.assignment);
+            self.enqueue(to, ControlCommand::TakeRole(state));
         }
         if let Some(info) = requests
             .metadata
             .as_ref()
             .and_then(|it| it.partitions.first())
         {
-            self.published = Some(State::of(&info.stored, &info.assignment));
+            self.published = Some(PartitionState::of(&info.stored, &info.assignment));
         }
         for replica in requests.stopped {
             match replica.is_deleted {
-                true => self.enqueue(to, Command::Delete(replica.leader_epoch)),
-                false => self.enqueue(to, Command::Stop(replica.leader_epoch)),
+                true => self.enqueue(to, ControlCommand::Delete(replica.leader_epoch)),
+                false => self.enqueue(to, ControlCommand::Stop(replica.leader_epoch)),
             }
         }
     }
 
-    fn enqueue(&mut self, (to, registration): (BrokerId, BrokerEpoch), command: Command) {
+    fn enqueue(&mut self, (to, registration): (BrokerId, BrokerEpoch), command: ControlCommand) {
         let order = (self.epoch, self.request_id().0);
-        self.requests.push(Request {
+        self.requests.push(ControlRequest {
             to,
             registration,
             order,

@@ -10,7 +10,7 @@ use controller::zk_broker::LastSeenZkState;
 use controller::zookeeper::{MetadataChangeCount, ReportedLog};
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
-use super::{Cluster, Event};
+use super::{Cluster, CoverageEvent};
 use crate::broker::Broker;
 use crate::fault::Fault;
 use crate::network::Network;
@@ -20,7 +20,7 @@ const CLUSTER_ID: &str = "cluster";
 
 /// The copies of ZooKeeper beside the right one.
 #[derive(Default)]
-pub struct ZooKeeperCopies {
+pub struct ZooKeeperBackups {
     backup: Option<ZooKeeper>,
     /// The one that runs in place of the right one, and that brokers reject.
     rejected: Option<ZooKeeper>,
@@ -28,13 +28,16 @@ pub struct ZooKeeperCopies {
 
 impl Cluster {
     pub fn back_up_zookeeper(&mut self) {
-        let real = self.controller.real().expect("the model has no ZooKeeper");
-        self.zookeeper_copies.backup = Some(real.zookeeper.clone());
+        let chiplog = self
+            .controller
+            .chiplog()
+            .expect("the model has no ZooKeeper");
+        self.zookeeper_backups.backup = Some(chiplog.zookeeper.clone());
     }
 
     /// ZooKeeper returns with the last backup, or empty if there is none.
     pub fn restore_zookeeper(&mut self) {
-        let backup = self.zookeeper_copies.backup.clone();
+        let backup = self.zookeeper_backups.backup.clone();
         let copy = backup.unwrap_or_else(|| ZooKeeper::new(self.brokers.len()));
         let is_changed = copy.state != *self.controller.stored();
         let uncounted = || {
@@ -54,27 +57,27 @@ impl Cluster {
             if is_changed && copy.state.candidates().any(has_lost) {
                 return;
             }
-            self.note(Event::OlderZooKeeperAccepted);
+            self.note(CoverageEvent::OlderZooKeeperAccepted);
             self.stop_all();
             self.go_on_with(copy);
         } else {
-            self.note(Event::OlderZooKeeperRejected);
-            self.zookeeper_copies.rejected = Some(copy);
+            self.note(CoverageEvent::OlderZooKeeperRejected);
+            self.zookeeper_backups.rejected = Some(copy);
         }
     }
 
     /// Whether brokers only reach a ZooKeeper that they reject.
     pub fn is_without_zookeeper(&self) -> bool {
-        self.zookeeper_copies.rejected.is_some()
+        self.zookeeper_backups.rejected.is_some()
     }
 
     pub fn bring_zookeeper_back(&mut self) {
-        self.zookeeper_copies.rejected = None;
+        self.zookeeper_backups.rejected = None;
     }
 
     /// An operator stops all brokers, and runs `chiplog recover-zookeeper` for each.
     pub fn recover_zookeeper(&mut self) {
-        let Some(mut copy) = self.zookeeper_copies.rejected.take() else {
+        let Some(mut copy) = self.zookeeper_backups.rejected.take() else {
             return;
         };
         self.stop_all();
@@ -82,7 +85,7 @@ impl Cluster {
         let has_log = |it: &&Broker| assigned.contains(&it.me) || it.log.end() > Offset::ZERO;
         let logs: Vec<_> = self.brokers.iter().filter(has_log).map(reported).collect();
         if self.hides_commit(&logs) {
-            self.note(Event::CommitWithoutTrace);
+            self.note(CoverageEvent::CommitWithoutTrace);
             self.has_ended = true;
             return;
         }
@@ -91,9 +94,9 @@ impl Cluster {
             *count = broker.change_count.max(*count);
         }
         let known = logs.iter().map(|(_, log)| log.latest_epoch).max();
-        self.promises
+        self.invariants
             .forget_leaders_after(known.expect("a partition has a replica"));
-        self.note(Event::ZooKeeperRecovered);
+        self.note(CoverageEvent::ZooKeeperRecovered);
         self.go_on_with(copy);
     }
 
@@ -101,7 +104,7 @@ impl Cluster {
     /// another log's, and no record or checkpoint on any disk shows that.
     fn hides_commit(&mut self, logs: &[(BrokerId, ReportedLog)]) -> bool {
         let is_complete =
-            |(id, _): &&(BrokerId, _)| self.promises.is_complete(&self.brokers[id.0 as usize]);
+            |(id, _): &&(BrokerId, _)| self.invariants.is_complete(&self.brokers[id.0 as usize]);
         let (complete, others): (Vec<_>, Vec<_>) = logs.iter().partition(is_complete);
         others.iter().any(|(_, other)| {
             complete.iter().all(|(_, log)| {
@@ -123,11 +126,14 @@ impl Cluster {
     fn go_on_with(&mut self, mut zookeeper: ZooKeeper) {
         self.network = Network::default();
         // A backup of the history that ends here would be a ZooKeeper of the future.
-        self.zookeeper_copies.backup = None;
+        self.zookeeper_backups.backup = None;
         zookeeper.brokers.clear();
         zookeeper.hides_restart = false;
-        let real = self.controller.real().expect("the model has no ZooKeeper");
-        real.begin_with(zookeeper);
+        let chiplog = self
+            .controller
+            .chiplog()
+            .expect("the model has no ZooKeeper");
+        chiplog.begin_with(zookeeper);
     }
 }
 

@@ -8,12 +8,12 @@ use controller::zk_broker::{LogAtStartup, is_older_copy};
 use controller::zookeeper::LogCondition;
 use protocol::ids::{BrokerId, Offset};
 
-use super::{Cluster, Event, Steps};
+use super::{Cluster, CoverageEvent, Verbosity};
 use crate::log::Log;
 
 /// A copy of a broker's log directory. If the broker was running, it has no marker of a clean shutdown.
 #[derive(Clone)]
-pub struct Backup {
+pub struct LogBackup {
     log: Log,
     flushed: Offset,
     checkpoint: Offset,
@@ -24,7 +24,7 @@ pub struct Backup {
 
 /// What an operator does to the files of a broker that is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Restore {
+pub enum LogRestore {
     /// The log directory is replaced by the backup.
     Directory,
     /// Only the partition's folder is.
@@ -38,7 +38,7 @@ impl Cluster {
     pub fn back_up(&mut self, id: BrokerId) {
         let broker = self.broker(id);
         if !broker.has_failed_disk() && !broker.is_missing {
-            broker.backup = Some(Backup {
+            broker.backup = Some(LogBackup {
                 log: broker.log.clone(),
                 flushed: broker.flushed,
                 checkpoint: broker.checkpoint,
@@ -51,9 +51,9 @@ impl Cluster {
 
     /// Restores the files of a broker that is down. A copy that is too recent to differ from a crash counts as one
     /// of the losses that `min.insync.replicas` allows for, and so does any copy beside such a loss.
-    pub fn restore(&mut self, id: BrokerId, what: Restore) {
+    pub fn restore(&mut self, id: BrokerId, what: LogRestore) {
         let registered = *self.change_count(id);
-        let is_printed = self.steps == Steps::Printed;
+        let is_printed = self.verbosity == Verbosity::PrintSteps;
         let is_tolerated = self.tolerates_unnoticed_loss(id);
         let mut others = self.brokers.iter().filter(|it| it.me != id);
         let has_unnoticed_loss = others.any(|it| it.has_lost_records && !it.is_restored);
@@ -62,12 +62,12 @@ impl Cluster {
             return;
         };
         let is_evident = match what {
-            Restore::Directory => backup.change_count < registered,
-            Restore::Folder if broker.is_unclean => backup.log.end() < broker.checkpoint,
-            Restore::Folder => backup.log.end() < broker.flushed,
-            Restore::Nothing => true,
+            LogRestore::Directory => backup.change_count < registered,
+            LogRestore::Folder if broker.is_unclean => backup.log.end() < broker.checkpoint,
+            LogRestore::Folder => backup.log.end() < broker.flushed,
+            LogRestore::Nothing => true,
         };
-        let is_like_crash = what == Restore::Directory && backup.is_unclean;
+        let is_like_crash = what == LogRestore::Directory && backup.is_unclean;
         let is_allowed = match is_evident {
             true => is_tolerated || !has_unnoticed_loss,
             false => is_tolerated && is_like_crash,
@@ -79,17 +79,17 @@ impl Cluster {
             println!("Restore {id} {what:?}, evident: {is_evident}");
         }
         match what {
-            Restore::Nothing => broker.log.replace(Log::default()),
-            Restore::Directory | Restore::Folder => broker.log.replace(backup.log),
+            LogRestore::Nothing => broker.log.replace(Log::default()),
+            LogRestore::Directory | LogRestore::Folder => broker.log.replace(backup.log),
         }
-        if what == Restore::Directory {
+        if what == LogRestore::Directory {
             (broker.flushed, broker.checkpoint) = (backup.flushed, backup.checkpoint);
             (broker.is_unclean, broker.is_incomplete) = (backup.is_unclean, backup.is_incomplete);
             broker.change_count = backup.change_count;
         }
-        broker.is_missing = what == Restore::Nothing;
+        broker.is_missing = what == LogRestore::Nothing;
         (broker.has_lost_records, broker.is_restored) = (true, is_evident);
-        self.note(Event::Restored);
+        self.note(CoverageEvent::Restored);
     }
 
     /// A starting broker judges its log, and remembers the result until a controller knows it.
@@ -125,13 +125,13 @@ impl Cluster {
     }
 
     fn change_count(&mut self, id: BrokerId) -> &mut i64 {
-        let real = self.controller.real().expect("the model has no counts");
-        &mut real.zookeeper.change_counts[id.0 as usize]
+        let chiplog = self.controller.chiplog().expect("the model has no counts");
+        &mut chiplog.zookeeper.change_counts[id.0 as usize]
     }
 
-    /// Why nothing is promised any more, if older copies have led to that.
-    pub(super) fn end_of_promises(&mut self) -> Option<Event> {
-        if !self.seen.contains_key(&Event::Restored) {
+    /// Why the invariants no longer hold, if older copies have led to that.
+    pub(super) fn reason_to_end_early(&mut self) -> Option<CoverageEvent> {
+        if !self.seen.contains_key(&CoverageEvent::Restored) {
             return None;
         }
         let stored = self.controller.stored();
@@ -144,13 +144,13 @@ impl Cluster {
             .iter()
             .map(|id| &self.brokers[id.0 as usize]);
         let (complete, others): (Vec<_>, Vec<_>) =
-            replicas.partition(|it| self.promises.is_complete(it));
+            replicas.partition(|it| self.invariants.is_complete(it));
         let Some(latest) = complete
             .iter()
             .map(|it| it.log.epoch_of_last_record())
             .max()
         else {
-            return Some(Event::NoCompleteReplica);
+            return Some(CoverageEvent::NoCompleteReplica);
         };
         // A known limit (docs/cluster_protocol.md): such records look as if they had replaced the committed ones.
         let are_all_lost = stored.candidates().all(lost);
@@ -161,6 +161,6 @@ impl Cluster {
             let is_candidate = stored.candidates().any(|id| id == it.me);
             are_all_lost || (is_candidate && !it.is_restored)
         });
-        is_misleading.then_some(Event::UncommittedLaterEpoch)
+        is_misleading.then_some(CoverageEvent::UncommittedLaterEpoch)
     }
 }

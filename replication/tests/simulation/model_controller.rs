@@ -11,18 +11,18 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId};
 use replication::{CommittedIsr, IsrChange};
 
-use crate::control::{Controller, Responding, Start, State};
+use crate::chiplog_controller::ChiplogController;
+use crate::controller_interface::{BrokerStartKind, Controller, PartitionState, ProposalHandling};
 use crate::fault::Fault;
-use crate::leading::Proposal;
+use crate::leader::AlterPartitionRequest;
 use crate::network::Message;
-use crate::real::Real;
 
-pub struct Model {
-    stored: State,
+pub struct ModelController {
+    stored: PartitionState,
     /// What the controller believes to be stored.
-    known: State,
+    known: PartitionState,
     /// What an earlier controller believes.
-    known_earlier: State,
+    known_earlier: PartitionState,
     /// Rises when another controller is elected.
     controller_epoch: u64,
     /// The registration of each broker that is alive.
@@ -34,7 +34,7 @@ pub struct Model {
     fault: Option<Fault>,
 }
 
-impl State {
+impl PartitionState {
     fn set_isr(&mut self, isr: Vec<BrokerId>, min_insync_replicas: usize) {
         let left = self.isr.iter().filter(|broker| !isr.contains(broker));
         self.complete.extend(left);
@@ -45,10 +45,14 @@ impl State {
     }
 }
 
-impl Model {
-    pub fn new(brokers: usize, min_insync_replicas: usize, fault: Option<Fault>) -> Model {
-        let state = State::first(brokers);
-        Model {
+impl ModelController {
+    pub fn new(
+        brokers: usize,
+        min_insync_replicas: usize,
+        fault: Option<Fault>,
+    ) -> ModelController {
+        let state = PartitionState::first(brokers);
+        ModelController {
             known: state.clone(),
             known_earlier: state.clone(),
             stored: state,
@@ -63,7 +67,7 @@ impl Model {
 
     /// Takes the replica of a follower away if all others are in sync. Returns the state in between, in which
     /// the broker is still in sync (KAFKA-9672).
-    fn unassign(&mut self, broker: BrokerId) -> Option<State> {
+    fn unassign(&mut self, broker: BrokerId) -> Option<PartitionState> {
         let mut next = self.stored.clone();
         let has_all = next.assigned.len() == self.registered.len();
         next.assigned.retain(|assigned| *assigned != broker);
@@ -119,7 +123,7 @@ impl Model {
         }
     }
 
-    fn choose_leader(&self, next: &mut State, preferred: Option<BrokerId>) {
+    fn choose_leader(&self, next: &mut PartitionState, preferred: Option<BrokerId>) {
         let mut complete = next.complete.iter().copied();
         if !next.isr.iter().any(|b| self.is_eligible(*b))
             && let Some(complete) = complete.find(|b| self.is_eligible(*b))
@@ -132,7 +136,7 @@ impl Model {
     }
 
     /// Each write of the controller begins a leader epoch.
-    fn write(&mut self, mut next: State) {
+    fn write(&mut self, mut next: PartitionState) {
         next.leader_epoch = next.leader_epoch.next();
         next.partition_epoch.0 += 1;
         self.stored = next;
@@ -149,14 +153,14 @@ impl Model {
         &mut self,
         from: (BrokerId, BrokerEpoch),
         change: &IsrChange,
-        responding: Responding,
+        handling: ProposalHandling,
     ) -> Option<Result<CommittedIsr, ErrorCode>> {
         if self.registered[from.0.0 as usize] != Some(from.1) {
             return Some(Err(ErrorCode::StaleBrokerEpoch));
         }
-        let known = match responding {
-            Responding::Present | Responding::WithoutZooKeepersResponse => &self.known,
-            Responding::Earlier => &self.known_earlier,
+        let known = match handling {
+            ProposalHandling::ByPresentController | ProposalHandling::ZkResponseLost => &self.known,
+            ProposalHandling::ByEarlierController => &self.known_earlier,
         };
         if let Some(error) = self.reject(from.0, change, known) {
             return Some(Err(error));
@@ -165,7 +169,7 @@ impl Model {
         if isr == known.isr {
             return Some(Ok(committed(known)));
         }
-        if responding == Responding::Earlier {
+        if handling == ProposalHandling::ByEarlierController {
             return None; // ZooKeeper rejects its write, and it resigns.
         }
         if known.partition_epoch != self.stored.partition_epoch {
@@ -173,14 +177,19 @@ impl Model {
         }
         self.stored.set_isr(isr, self.min_insync_replicas);
         self.stored.partition_epoch.0 += 1;
-        if responding == Responding::WithoutZooKeepersResponse {
+        if handling == ProposalHandling::ZkResponseLost {
             return Some(Err(ErrorCode::InvalidUpdateVersion));
         }
         self.read();
         Some(Ok(committed(&self.stored)))
     }
 
-    fn reject(&self, from: BrokerId, change: &IsrChange, known: &State) -> Option<ErrorCode> {
+    fn reject(
+        &self,
+        from: BrokerId,
+        change: &IsrChange,
+        known: &PartitionState,
+    ) -> Option<ErrorCode> {
         let is_ahead = change.leader_epoch > known.leader_epoch
             || change.partition_epoch > known.partition_epoch;
         if is_ahead && self.fault != Some(Fault::TrustsEarlierController) {
@@ -206,12 +215,12 @@ impl Model {
     }
 }
 
-impl Controller for Model {
-    fn real(&mut self) -> Option<&mut Real> {
+impl Controller for ModelController {
+    fn chiplog(&mut self) -> Option<&mut ChiplogController> {
         None
     }
 
-    fn stored(&self) -> &State {
+    fn stored(&self) -> &PartitionState {
         &self.stored
     }
 
@@ -223,14 +232,14 @@ impl Controller for Model {
         self.controller_epoch
     }
 
-    fn register(&mut self, broker: BrokerId, start: Start) -> BrokerEpoch {
+    fn register(&mut self, broker: BrokerId, start: BrokerStartKind) -> BrokerEpoch {
         if self.registered[broker.0 as usize].is_some() {
             self.on_death(broker);
         }
         self.next_broker_epoch += 1;
         let epoch = BrokerEpoch(self.next_broker_epoch);
         self.registered[broker.0 as usize] = Some(epoch);
-        if start == Start::WithLoss {
+        if start == BrokerStartKind::WithLoss {
             self.on_loss(broker);
         }
         if self.stored.leader.is_none() {
@@ -292,23 +301,32 @@ impl Controller for Model {
         };
         let registered = |broker: BrokerId| self.registered[broker.0 as usize];
         let leader = between.leader.expect("it has all replicas in sync");
-        let state = registered(leader).map(|to| Message::State(leader, to, between));
-        let stop = registered(broker).map(|to| Message::Stop(broker, to, self.stored.leader_epoch));
+        let state = registered(leader).map(|to| Message::LeaderAndIsr(leader, to, between));
+        let stop =
+            registered(broker).map(|to| Message::StopReplica(broker, to, self.stored.leader_epoch));
         Some(state.into_iter().chain(stop).collect())
     }
 
-    fn alter(&mut self, proposal: Proposal, responding: Responding) -> Option<Message> {
+    fn alter(
+        &mut self,
+        proposal: AlterPartitionRequest,
+        handling: ProposalHandling,
+    ) -> Option<Message> {
         if proposal.sent.needs_notification {
             self.read();
         }
         let from = (proposal.from, proposal.broker_epoch);
-        let response = self.respond(from, &proposal.sent, responding)?;
-        Some(Message::Proposed(proposal, response))
+        let response = self.respond(from, &proposal.sent, handling)?;
+        Some(Message::AlterPartitionResponse(proposal, response))
     }
 
     fn publish(&self, broker: BrokerId) -> Option<Message> {
         let registration = self.registered[broker.0 as usize]?;
-        Some(Message::State(broker, registration, self.stored.clone()))
+        Some(Message::LeaderAndIsr(
+            broker,
+            registration,
+            self.stored.clone(),
+        ))
     }
 
     fn settle(&mut self) -> Vec<Message> {
@@ -316,7 +334,7 @@ impl Controller for Model {
     }
 }
 
-fn committed(state: &State) -> CommittedIsr {
+fn committed(state: &PartitionState) -> CommittedIsr {
     CommittedIsr {
         leader_epoch: state.leader_epoch,
         partition_epoch: state.partition_epoch,

@@ -12,9 +12,9 @@ use replication::{
 };
 
 use crate::broker::Broker;
-use crate::control::State;
+use crate::controller_interface::PartitionState;
 use crate::fault::Fault;
-use crate::following::Fetch;
+use crate::follower::FetchRequest;
 use crate::log::Record;
 
 /// The records in one response to a fetch.
@@ -22,8 +22,8 @@ const FETCHED_MAX: i64 = 4;
 
 /// A leader's response.
 #[derive(Clone, Debug)]
-pub struct Fetched {
-    pub fetch: Fetch,
+pub struct FetchResponse {
+    pub fetch: FetchRequest,
     pub response: LeaderFetchResult,
     /// The beginning of the leader's log, and its high watermark.
     pub offsets: Range<Offset>,
@@ -37,7 +37,7 @@ pub struct Fetched {
 
 /// A leader's request to the controller.
 #[derive(Clone, Debug)]
-pub struct Proposal {
+pub struct AlterPartitionRequest {
     pub from: BrokerId,
     pub run: u64,
     pub broker_epoch: BrokerEpoch,
@@ -48,7 +48,7 @@ pub struct Proposal {
 }
 
 /// A write with acks=all that waits for the other replicas.
-pub struct Write {
+pub struct DelayedProduce {
     pub end: Offset,
     pub record: Record,
 }
@@ -57,7 +57,7 @@ impl Broker {
     /// The leader's state at the beginning of an epoch.
     pub fn lead(
         &self,
-        state: &State,
+        state: &PartitionState,
         high_watermark: Offset,
         min_insync_replicas: usize,
         now: Instant,
@@ -103,7 +103,7 @@ impl Broker {
     }
 
     /// Decides on the response to a follower.
-    pub fn on_fetch(&mut self, fetch: Fetch, now: Instant) -> Option<Fetched> {
+    pub fn on_fetch(&mut self, fetch: FetchRequest, now: Instant) -> Option<FetchResponse> {
         self.process.as_ref()?;
         let response = self.respond(&fetch);
         let (log_start, log_end) = (self.log.start(), self.log.end());
@@ -136,7 +136,7 @@ impl Broker {
         }
         let high_watermark = self.process.as_ref()?.role.high_watermark();
         let start = fetch.position.start;
-        Some(Fetched {
+        Some(FetchResponse {
             fetch,
             response,
             offsets: log_start..high_watermark,
@@ -146,7 +146,7 @@ impl Broker {
         })
     }
 
-    fn respond(&self, fetch: &Fetch) -> LeaderFetchResult {
+    fn respond(&self, fetch: &FetchRequest) -> LeaderFetchResult {
         let (position, process) = (&fetch.position, self.process.as_ref().expect("it answers"));
         if !self.lacks(Fault::ServesOtherEpochs)
             && let Err(error) = process.role.check_epoch(position.leader_epoch)
@@ -168,7 +168,7 @@ impl Broker {
     }
 
     /// Reads the records of a response. None if it cannot be sent any more.
-    pub fn read(&self, mut fetched: Fetched) -> Option<Fetched> {
+    pub fn read(&self, mut fetched: FetchResponse) -> Option<FetchResponse> {
         if fetched.response == LeaderFetchResult::Records {
             if fetched.planned.start < self.log.start() {
                 return None; // They were deleted.
@@ -204,25 +204,25 @@ impl Broker {
         let end = self.log.end();
         leader.on_append(end);
         if acks_all {
-            process.writes.push(Write { end, record });
+            process.writes.push(DelayedProduce { end, record });
         }
         Ok(())
     }
 
     /// The writes with acks=all that have an outcome now.
-    pub fn finished_writes(&mut self) -> Vec<(Write, Result<(), ErrorCode>)> {
-        let answers_all = self.lacks(Fault::AcknowledgesUnreplicated);
+    pub fn finished_writes(&mut self) -> Vec<(DelayedProduce, Result<(), ErrorCode>)> {
+        let acknowledges_all = self.lacks(Fault::AcknowledgesUnreplicated);
         let Some(process) = &mut self.process else {
             return Vec::new();
         };
         let Some(leader) = process.role.leader() else {
             return Vec::new();
         };
-        let outcome = |write: &Write| match answers_all {
+        let outcome = |write: &DelayedProduce| match acknowledges_all {
             true => Some(Ok(())),
             false => leader.outcome(write.end),
         };
-        let is_finished = |write: &mut Write| outcome(write).is_some();
+        let is_finished = |write: &mut DelayedProduce| outcome(write).is_some();
         let finished = process.writes.extract_if(.., is_finished);
         let with_outcome = finished.map(|write| {
             let outcome = outcome(&write).expect("finished");
@@ -240,7 +240,7 @@ impl Broker {
     }
 
     /// The leader's proposal to send on `connection`.
-    pub fn propose(&mut self, connection: u64) -> Option<Proposal> {
+    pub fn propose(&mut self, connection: u64) -> Option<AlterPartitionRequest> {
         let (forgets, shrinks) = (
             self.lacks(Fault::ForgetsProposal),
             self.lacks(Fault::ShrinksBeforeResponse),
@@ -262,7 +262,7 @@ impl Broker {
         if is_repeated && reorders {
             sent.isr.reverse();
         }
-        Some(Proposal {
+        Some(AlterPartitionRequest {
             from: self.me,
             run: process.run,
             broker_epoch: process.broker_epoch,
@@ -275,7 +275,7 @@ impl Broker {
     /// The controller responded to the proposal.
     pub fn on_isr_response(
         &mut self,
-        proposal: &Proposal,
+        proposal: &AlterPartitionRequest,
         mut response: Result<CommittedIsr, ErrorCode>,
     ) {
         let change = &proposal.change;

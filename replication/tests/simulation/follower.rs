@@ -7,12 +7,12 @@ use replication::{FetchPosition, FollowerAction, ReplicaRole};
 
 use crate::broker::Broker;
 use crate::fault::Fault;
-use crate::leading::Fetched;
+use crate::leader::FetchResponse;
 use crate::log::Record;
 
 /// A follower's request.
 #[derive(Clone, Debug)]
-pub struct Fetch {
+pub struct FetchRequest {
     pub from: BrokerId,
     /// The process that sends it. The response does not reach another one.
     pub run: u64,
@@ -24,7 +24,7 @@ pub struct Fetch {
 
 impl Broker {
     /// The next fetch, and the leader it goes to.
-    pub fn fetch(&mut self, connection: u64) -> Option<(BrokerId, Fetch)> {
+    pub fn fetch(&mut self, connection: u64) -> Option<(BrokerId, FetchRequest)> {
         let process = self.process.as_mut()?;
         let ReplicaRole::Following(follower) = &process.role else {
             return None;
@@ -34,7 +34,7 @@ impl Broker {
         }
         let leader = follower.leader()?;
         process.fetching = Some(connection);
-        let fetch = Fetch {
+        let fetch = FetchRequest {
             from: self.me,
             run: process.run,
             broker_epoch: process.broker_epoch,
@@ -45,7 +45,7 @@ impl Broker {
     }
 
     /// Takes the leader's response.
-    pub fn on_fetched(&mut self, fetched: &Fetched) -> Option<FollowerAction> {
+    pub fn on_fetched(&mut self, fetched: &FetchResponse) -> Option<FollowerAction> {
         let process = self.process.as_mut()?;
         if process.fetching != Some(fetched.fetch.connection) {
             return None;
@@ -55,12 +55,12 @@ impl Broker {
             return None;
         };
         let present = follower.position(self.log.range(), self.log.last_epoch());
-        let mut asked = fetched.fetch.position;
+        let mut requested = fetched.fetch.position;
         if self.fault == Some(Fault::UsesResponsesOfOtherEpochs) {
-            asked.leader_epoch = present.leader_epoch;
+            requested.leader_epoch = present.leader_epoch;
         }
         let own = |epoch| self.log.end_of_epoch(epoch);
-        let step = follower.after_fetch(&asked, fetched.response, &present, own);
+        let step = follower.after_fetch(&requested, fetched.response, &present, own);
         self.take_step(step, fetched);
         Some(step)
     }
@@ -68,7 +68,7 @@ impl Broker {
     /// The leader's log has the records of `range`, and not those that `fetched` was to contain.
     pub fn on_leader_range(
         &mut self,
-        fetched: &Fetched,
+        fetched: &FetchResponse,
         range: Range<Offset>,
     ) -> Option<FollowerAction> {
         let process = self.process.as_mut()?;
@@ -81,7 +81,7 @@ impl Broker {
         Some(step)
     }
 
-    fn take_step(&mut self, step: FollowerAction, fetched: &Fetched) {
+    fn take_step(&mut self, step: FollowerAction, fetched: &FetchResponse) {
         let writes = matches!(step, FollowerAction::Append { .. }) && !fetched.records.is_empty();
         if writes && self.write_to_disk().is_err() {
             return;

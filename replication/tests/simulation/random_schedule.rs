@@ -7,16 +7,16 @@ use protocol::ids::{BrokerId, Offset};
 use test_rng::Rng;
 
 use crate::broker::LAG_MAX;
-use crate::cluster::{Cluster, Event, Restore, Steps};
-use crate::control::{Kind, Link, Responding, Work};
+use crate::cluster::{Cluster, CoverageEvent, LogRestore, Verbosity};
+use crate::controller_interface::{ControllerKind, ControllerStep, ProposalHandling, ZkWriteFate};
 use crate::fault::Fault;
-use crate::network::{Message, Node};
+use crate::network::{Message, NetworkEndpoint};
 
 const BROKERS: usize = 4;
 const STEPS: u32 = 2_000;
 
 #[derive(Clone, Copy, Debug)]
-enum Action {
+enum RandomAction {
     Deliver,
     Fetch,
     Copy,
@@ -49,9 +49,9 @@ enum Action {
     ReportFailedDisk,
 }
 
-impl Action {
+impl RandomAction {
     fn needs_zookeeper(self) -> bool {
-        use Action::{
+        use RandomAction::{
             Elect, EndSession, ExpireSession, FailOver, LearnRegistrations, Publish, Reassign,
             RegisterAgain, ShutDown, Start,
         };
@@ -72,75 +72,81 @@ impl Action {
 }
 
 /// By how much the frequency of an action differs between seeds.
-type Factors = [usize; 4];
-const SAME: Factors = [1, 1, 1, 1];
-const SLOW: Factors = [1, 1, 5, 5];
-const FAULT: Factors = [0, 1, 1, 5];
+type FrequencyFactors = [usize; 4];
+const SAME: FrequencyFactors = [1, 1, 1, 1];
+const SLOW: FrequencyFactors = [1, 1, 5, 5];
+const FAULT: FrequencyFactors = [0, 1, 1, 5];
 
 /// How often each action happens, relative to the others.
-const ACTIONS: [(Action, usize, Factors); 30] = [
-    (Action::Deliver, 4_500, SAME),
-    (Action::Fetch, 1_400, SAME),
-    (Action::Copy, 400, SAME),
-    (Action::Write, 800, SAME),
-    (Action::Propose, 700, SAME),
-    (Action::Publish, 100, SLOW),
-    (Action::LearnRegistrations, 400, SAME),
-    (Action::CompleteWrites, 400, SAME),
-    (Action::CheckLag, 300, SAME),
-    (Action::Read, 200, SAME),
-    (Action::Flush, 50, SAME),
-    (Action::Start, 150, SAME),
-    (Action::EndSession, 100, SAME),
-    (Action::RegisterAgain, 60, SAME),
-    (Action::FinishShutdown, 70, SAME),
-    (Action::ReleaseLate, 40, SAME),
-    (Action::Heal, 30, SAME),
-    (Action::Lose, 40, FAULT),
-    (Action::CutLink, 15, FAULT),
-    (Action::Pause, 25, FAULT),
-    (Action::WaitLong, 10, FAULT),
-    (Action::Crash, 20, FAULT),
-    (Action::ExpireSession, 6, FAULT),
-    (Action::Elect, 15, FAULT),
-    (Action::ShutDown, 6, FAULT),
-    (Action::Reassign, 6, FAULT),
-    (Action::DeleteRecords, 20, FAULT),
-    (Action::FailOver, 6, FAULT),
-    (Action::FailWrite, 6, FAULT),
-    (Action::ReportFailedDisk, 200, SAME),
+const ACTIONS: [(RandomAction, usize, FrequencyFactors); 30] = [
+    (RandomAction::Deliver, 4_500, SAME),
+    (RandomAction::Fetch, 1_400, SAME),
+    (RandomAction::Copy, 400, SAME),
+    (RandomAction::Write, 800, SAME),
+    (RandomAction::Propose, 700, SAME),
+    (RandomAction::Publish, 100, SLOW),
+    (RandomAction::LearnRegistrations, 400, SAME),
+    (RandomAction::CompleteWrites, 400, SAME),
+    (RandomAction::CheckLag, 300, SAME),
+    (RandomAction::Read, 200, SAME),
+    (RandomAction::Flush, 50, SAME),
+    (RandomAction::Start, 150, SAME),
+    (RandomAction::EndSession, 100, SAME),
+    (RandomAction::RegisterAgain, 60, SAME),
+    (RandomAction::FinishShutdown, 70, SAME),
+    (RandomAction::ReleaseLate, 40, SAME),
+    (RandomAction::Heal, 30, SAME),
+    (RandomAction::Lose, 40, FAULT),
+    (RandomAction::CutLink, 15, FAULT),
+    (RandomAction::Pause, 25, FAULT),
+    (RandomAction::WaitLong, 10, FAULT),
+    (RandomAction::Crash, 20, FAULT),
+    (RandomAction::ExpireSession, 6, FAULT),
+    (RandomAction::Elect, 15, FAULT),
+    (RandomAction::ShutDown, 6, FAULT),
+    (RandomAction::Reassign, 6, FAULT),
+    (RandomAction::DeleteRecords, 20, FAULT),
+    (RandomAction::FailOver, 6, FAULT),
+    (RandomAction::FailWrite, 6, FAULT),
+    (RandomAction::ReportFailedDisk, 200, SAME),
 ];
 
 /// What happened in a schedule.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Played {
-    pub events: BTreeMap<Event, u64>,
+pub struct ScheduleSummary {
+    pub events: BTreeMap<CoverageEvent, u64>,
     pub simulated: Duration,
     /// Equal for equal schedules.
     pub fingerprint: u64,
 }
 
-/// Plays the schedule of a seed, and prints its steps on request. Panics if a promise is broken.
-pub fn play(kind: Kind, seed: u64, fault: Option<Fault>, steps: Steps) -> Played {
+/// Plays the schedule of a seed, and prints its steps on request. Panics if an invariant is violated.
+pub fn play(
+    kind: ControllerKind,
+    seed: u64,
+    fault: Option<Fault>,
+    verbosity: Verbosity,
+) -> ScheduleSummary {
     let mut rng = Rng::scrambled(seed);
     let actions = ACTIONS.map(|(action, frequency, factors)| {
         let frequency = frequency * factors[rng.below(factors.len())];
         (action, frequency)
     });
     let min_insync_replicas = 1 + rng.below(3);
-    // The real controller also has to protect leaders that send no broker epochs, as Kafka's.
-    let has_kafka_leaders = kind == Kind::Real && rng.percent(30);
+    // chiplog's controller also has to protect leaders that send no broker epochs, as Kafka's.
+    let has_kafka_leaders = kind == ControllerKind::Chiplog && rng.percent(30);
     let fault = fault.or(has_kafka_leaders.then_some(Fault::IgnoresRegistrations));
-    let pace_percent = (kind == Kind::Real).then(|| [15, 50, 100][rng.below(3)]);
-    let mut schedule = Schedule {
+    let pace_percent = (kind == ControllerKind::Chiplog).then(|| [15, 50, 100][rng.below(3)]);
+    let mut schedule = RandomSchedule {
         cluster: Cluster::new(kind, BROKERS, min_insync_replicas, fault),
         late_percent: [0, 5, 20][rng.below(3)],
         late_responses_percent: [0, 20, 60][rng.below(3)],
-        has_copies: kind == Kind::Real && rng.percent(50),
+        has_copies: kind == ControllerKind::Chiplog && rng.percent(50),
         rng,
     };
-    let has_older_zookeeper = kind == Kind::Real && !schedule.has_copies && !seed.is_multiple_of(3);
-    schedule.cluster.steps = steps;
+    let has_older_zookeeper =
+        kind == ControllerKind::Chiplog && !schedule.has_copies && !seed.is_multiple_of(3);
+    schedule.cluster.verbosity = verbosity;
     let start = schedule.cluster.now;
     let total: usize = actions.iter().map(|(_, frequency)| frequency).sum();
     for _ in 0..STEPS {
@@ -169,7 +175,7 @@ pub fn play(kind: Kind, seed: u64, fault: Option<Fault>, steps: Steps) -> Played
             break;
         }
     }
-    let Schedule {
+    let RandomSchedule {
         mut cluster,
         mut rng,
         ..
@@ -177,7 +183,7 @@ pub fn play(kind: Kind, seed: u64, fault: Option<Fault>, steps: Steps) -> Played
     cluster.recover();
     let log = &cluster.brokers[0].log;
     let ids = log.read(log.range()).iter().map(|record| record.id);
-    Played {
+    ScheduleSummary {
         fingerprint: ids.fold(rng.below(usize::MAX) as u64, |sum, id| {
             sum.rotate_left(5) ^ id
         }),
@@ -186,7 +192,7 @@ pub fn play(kind: Kind, seed: u64, fault: Option<Fault>, steps: Steps) -> Played
     }
 }
 
-struct Schedule {
+struct RandomSchedule {
     cluster: Cluster,
     rng: Rng,
     late_percent: usize,
@@ -196,8 +202,8 @@ struct Schedule {
     has_copies: bool,
 }
 
-impl Schedule {
-    fn step(&mut self, action: Action) {
+impl RandomSchedule {
+    fn step(&mut self, action: RandomAction) {
         let cluster = &mut self.cluster;
         if action.needs_zookeeper() && cluster.is_without_zookeeper() {
             return;
@@ -208,77 +214,80 @@ impl Schedule {
         // Most of what only leaders do is tried with the leader, and some with those that may believe to lead.
         let is_for_leader = matches!(
             action,
-            Action::Write | Action::CompleteWrites | Action::Propose | Action::CheckLag
+            RandomAction::Write
+                | RandomAction::CompleteWrites
+                | RandomAction::Propose
+                | RandomAction::CheckLag
         );
         let broker = match is_for_leader && self.rng.percent(60) {
             true => leader,
             false => any,
         };
-        if cluster.steps == Steps::Printed && !matches!(action, Action::Deliver) {
+        if cluster.verbosity == Verbosity::PrintSteps && !matches!(action, RandomAction::Deliver) {
             println!("{action:?} {broker}");
         }
         match action {
-            Action::Deliver => {
+            RandomAction::Deliver => {
                 let message = cluster.network.take_any(self.rng.below(usize::MAX));
                 let next = message.and_then(|message| cluster.deliver(message));
                 self.send(next);
             }
-            Action::Fetch => self.fetch(broker),
-            Action::Copy => self.copy(broker),
-            Action::Write => {
+            RandomAction::Fetch => self.fetch(broker),
+            RandomAction::Copy => self.copy(broker),
+            RandomAction::Write => {
                 let acks_all = self.rng.percent(70);
                 let _ = cluster.write(broker, acks_all);
             }
-            Action::Propose => self.propose(broker),
-            Action::Publish => {
+            RandomAction::Propose => self.propose(broker),
+            RandomAction::Publish => {
                 let message = cluster.publish(broker);
                 self.send(message);
             }
-            Action::LearnRegistrations if cluster.is_connected(broker) => {
+            RandomAction::LearnRegistrations if cluster.is_connected(broker) => {
                 cluster.learn_registrations(broker);
             }
-            Action::LearnRegistrations => {}
-            Action::CompleteWrites => {
+            RandomAction::LearnRegistrations => {}
+            RandomAction::CompleteWrites => {
                 cluster.complete_writes(broker);
             }
-            Action::CheckLag => cluster.check_lag(broker),
-            Action::Read => {
+            RandomAction::CheckLag => cluster.check_lag(broker),
+            RandomAction::Read => {
                 let log = cluster.broker(broker).log.range();
                 let start = log.start + self.rng.below((log.end - log.start) as usize + 1) as i64;
                 let message = cluster.read(broker, start, 4);
                 self.send(message);
             }
-            Action::Flush => cluster.broker(broker).flush(),
-            Action::Start => cluster.start(broker),
-            Action::EndSession if cluster.broker(broker).process.is_none() => {
+            RandomAction::Flush => cluster.broker(broker).flush(),
+            RandomAction::Start => cluster.start(broker),
+            RandomAction::EndSession if cluster.broker(broker).process.is_none() => {
                 cluster.end_session(broker);
             }
-            Action::EndSession => {}
-            Action::RegisterAgain => cluster.register_again(broker),
-            Action::FinishShutdown => cluster.finish_shutdown(broker),
-            Action::ReleaseLate => cluster.network.release_late(),
-            Action::Heal => cluster.network.heal(),
-            Action::Lose => {
+            RandomAction::EndSession => {}
+            RandomAction::RegisterAgain => cluster.register_again(broker),
+            RandomAction::FinishShutdown => cluster.finish_shutdown(broker),
+            RandomAction::ReleaseLate => cluster.network.release_late(),
+            RandomAction::Heal => cluster.network.heal(),
+            RandomAction::Lose => {
                 cluster.network.take_any(self.rng.below(usize::MAX));
             }
-            Action::CutLink => {
+            RandomAction::CutLink => {
                 let other = match self.rng.below(BROKERS + 1) {
-                    BROKERS => Node::Controller,
-                    other => Node::Broker(BrokerId(other as i32)),
+                    BROKERS => NetworkEndpoint::Controller,
+                    other => NetworkEndpoint::Broker(BrokerId(other as i32)),
                 };
                 match self.rng.percent(50) {
-                    true => cluster.network.cut(Node::Broker(broker), other),
-                    false => cluster.network.cut(other, Node::Broker(broker)),
+                    true => cluster.network.cut(NetworkEndpoint::Broker(broker), other),
+                    false => cluster.network.cut(other, NetworkEndpoint::Broker(broker)),
                 }
             }
-            Action::Pause => {
+            RandomAction::Pause => {
                 let until = cluster.now + Duration::from_secs(self.rng.below(60) as u64);
                 if let Some(process) = &mut cluster.broker(broker).process {
                     process.paused_until = until;
                 }
             }
-            Action::WaitLong => cluster.now += LAG_MAX / 2,
-            Action::Crash => {
+            RandomAction::WaitLong => cluster.now += LAG_MAX / 2,
+            RandomAction::Crash => {
                 let log = cluster.broker(broker).log.range();
                 let lost = self.rng.below((log.end - log.start) as usize + 1) as i64;
                 let end = match self.rng.percent(50) {
@@ -287,16 +296,16 @@ impl Schedule {
                 };
                 cluster.crash(broker, end);
             }
-            Action::ExpireSession => cluster.end_session(broker),
-            Action::Elect => {
+            RandomAction::ExpireSession => cluster.end_session(broker),
+            RandomAction::Elect => {
                 cluster.controller.elect(Some(broker));
-                cluster.note(Event::Elected);
+                cluster.note(CoverageEvent::Elected);
                 if self.rng.percent(50) {
                     self.take_over(leader, broker);
                 }
             }
-            Action::ShutDown => cluster.controller.on_shutdown(broker),
-            Action::Reassign => {
+            RandomAction::ShutDown => cluster.controller.on_shutdown(broker),
+            RandomAction::Reassign => {
                 let messages = cluster.reassign(broker);
                 messages
                     .into_iter()
@@ -305,27 +314,31 @@ impl Schedule {
                     self.cluster.controller.assign_all();
                 }
             }
-            Action::DeleteRecords => {
+            RandomAction::DeleteRecords => {
                 let log = cluster.broker(broker).log.range();
                 let count = self.rng.below((log.end - log.start) as usize + 1) as i64;
                 cluster.broker(broker).delete_before(log.start + count);
             }
-            Action::FailOver => cluster.controller.fail_over(),
-            Action::FailWrite => cluster.broker(broker).fail_next_write(),
-            Action::ReportFailedDisk => cluster.report_failed_disk(broker),
+            RandomAction::FailOver => cluster.controller.fail_over(),
+            RandomAction::FailWrite => cluster.broker(broker).fail_next_write(),
+            RandomAction::ReportFailedDisk => cluster.report_failed_disk(broker),
         }
     }
 
-    /// The real controller does one step, or an earlier one does; rarely all brokers are killed with it.
+    /// chiplog's controller does one step, or an earlier one does; rarely all brokers are killed with it.
     fn step_controller(&mut self) {
         let broker = BrokerId(self.rng.below(BROKERS) as i32);
-        let work = match self.rng.below(20) {
-            0 => Work::Operate(
-                [Link::LosesRequest, Link::LosesResponse, Link::Repeats][self.rng.below(3)],
+        let step = match self.rng.below(20) {
+            0 => ControllerStep::Operate(
+                [
+                    ZkWriteFate::RequestLost,
+                    ZkWriteFate::ResponseLost,
+                    ZkWriteFate::Repeated,
+                ][self.rng.below(3)],
             ),
-            1..8 => Work::Operate(Link::Works),
-            8..11 => Work::Watch,
-            _ => Work::Decide,
+            1..8 => ControllerStep::Operate(ZkWriteFate::Succeeds),
+            8..11 => ControllerStep::Watch,
+            _ => ControllerStep::Decide,
         };
         let cluster = &mut self.cluster;
         let sent = match self.rng.below(2_000) {
@@ -336,13 +349,13 @@ impl Schedule {
                     .for_each(|broker| cluster.crash(broker, Offset(i64::MAX)));
                 return cluster.controller.fail_over();
             }
-            1..200 => cluster.work_earlier(work, broker),
+            1..200 => cluster.step_earlier(step, broker),
             200..600 => {
                 let request = cluster.publish(broker);
                 return self.complete(request);
             }
             600..700 => return self.catch_up(broker),
-            _ => cluster.work(work),
+            _ => cluster.step(step),
         };
         sent.into_iter()
             .for_each(|message| self.send(Some(message)));
@@ -358,7 +371,7 @@ impl Schedule {
             _ => return,
         };
         step(&mut self.cluster);
-        if self.cluster.steps == Steps::Printed {
+        if self.cluster.verbosity == Verbosity::PrintSteps {
             let is_rejected = self.cluster.is_without_zookeeper();
             println!(
                 "ZooKeeper, refused: {is_rejected}, {:?}",
@@ -397,16 +410,16 @@ impl Schedule {
 
     fn restore(&mut self, broker: BrokerId) {
         let what = [
-            Restore::Directory,
-            Restore::Directory,
-            Restore::Folder,
-            Restore::Nothing,
+            LogRestore::Directory,
+            LogRestore::Directory,
+            LogRestore::Folder,
+            LogRestore::Nothing,
         ];
         let what = what[self.rng.below(what.len())];
         self.cluster.restore(broker, what);
     }
 
-    /// A follower catches up, and the leader's proposal reaches a controller without delay. With all the real
+    /// A follower catches up, and the leader's proposal reaches a controller without delay. With all the
     /// controller's steps in between, replicas would otherwise rarely join before the next fault.
     fn catch_up(&mut self, follower: BrokerId) {
         let Some(leader) = self.cluster.controller.stored().leader else {
@@ -420,18 +433,21 @@ impl Schedule {
             let fetch = self.cluster.fetch(follower);
             self.complete(fetch);
         }
-        let responding = [Responding::Present, Responding::Earlier][self.rng.below(2)];
-        let proposal = self.cluster.propose(leader, responding);
+        let handling = [
+            ProposalHandling::ByPresentController,
+            ProposalHandling::ByEarlierController,
+        ][self.rng.below(2)];
+        let proposal = self.cluster.propose(leader, handling);
         self.complete(proposal);
-        for response in self.cluster.work_earlier(Work::Decide, leader) {
+        for response in self.cluster.step_earlier(ControllerStep::Decide, leader) {
             self.send(Some(response));
         }
     }
 
     /// The old and the new leader hear of an election at once, and others do not for now.
     fn take_over(&mut self, old: BrokerId, new: BrokerId) {
-        for told in [new, old] {
-            let message = self.cluster.publish(told);
+        for broker in [new, old] {
+            let message = self.cluster.publish(broker);
             self.complete(message);
         }
         for _ in 0..self.rng.below(4) {
@@ -451,8 +467,8 @@ impl Schedule {
             network.take_any(self.rng.below(usize::MAX));
         }
         let late_percent = match &message {
-            Message::Planned(..) => self.late_responses_percent,
-            Message::Stop(..) => 50,
+            Message::PlannedFetchResponse(..) => self.late_responses_percent,
+            Message::StopReplica(..) => 50,
             _ => self.late_percent,
         };
         match self.rng.percent(late_percent) {
@@ -503,17 +519,17 @@ impl Schedule {
     /// A leader sends its proposal, again if the connection was closed.
     fn propose(&mut self, broker: BrokerId) {
         let is_closed = self.rng.percent(20);
-        let responding = match self.rng.below(20) {
-            0 => Responding::WithoutZooKeepersResponse,
-            1..3 => Responding::Earlier,
-            _ => Responding::Present,
+        let handling = match self.rng.below(20) {
+            0 => ProposalHandling::ZkResponseLost,
+            1..3 => ProposalHandling::ByEarlierController,
+            _ => ProposalHandling::ByPresentController,
         };
         let process = self
             .cluster
             .running(broker)
             .and_then(|b| b.process.as_ref());
         if process.is_some_and(|process| process.proposing.is_none() || is_closed) {
-            let message = self.cluster.propose(broker, responding);
+            let message = self.cluster.propose(broker, handling);
             self.send(message);
         }
     }

@@ -4,34 +4,37 @@ use controller::zk_control::{self, ReplicaLogEnd};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId};
 
-use super::{Cluster, Event};
-use crate::control::{Kind, Responding, Start, State, Work};
-use crate::leading::Proposal;
+use super::{Cluster, CoverageEvent};
+use crate::controller_driver::{ControlCommand, ControlRequest};
+use crate::controller_interface::{
+    BrokerStartKind, ControllerKind, ControllerStep, PartitionState, ProposalHandling,
+};
+use crate::leader::AlterPartitionRequest;
 use crate::network::Message;
-use crate::office::{Command, Request};
 use crate::zookeeper::partition;
 
 impl Cluster {
-    /// The real controller does one step. Returns its responses to proposals.
-    pub fn work(&mut self, work: Work) -> Vec<Message> {
-        let real = self.controller.real().expect("the model has no steps");
-        let before = matches!(work, Work::Operate(_)).then(|| real.zookeeper.state.clone());
-        let responses = real.present.work(work, &mut real.zookeeper);
+    /// chiplog's controller does one step. Returns its responses to proposals.
+    pub fn step(&mut self, step: ControllerStep) -> Vec<Message> {
+        let chiplog = self.controller.chiplog().expect("the model has no steps");
+        let before =
+            matches!(step, ControllerStep::Operate(_)).then(|| chiplog.zookeeper.state.clone());
+        let responses = chiplog.present.step(step, &mut chiplog.zookeeper);
         if let Some(before) = before {
             self.note_change(&before);
         }
         responses
     }
 
-    /// The earlier real controller does one step. Returns its responses, and its request to `broker`.
-    pub fn work_earlier(&mut self, work: Work, broker: BrokerId) -> Vec<Message> {
-        let Some(real) = self.controller.real().filter(|it| it.earlier.is_some()) else {
+    /// The earlier controller does one step. Returns its responses, and its request to `broker`.
+    pub fn step_earlier(&mut self, step: ControllerStep, broker: BrokerId) -> Vec<Message> {
+        let Some(chiplog) = self.controller.chiplog().filter(|it| it.earlier.is_some()) else {
             return Vec::new();
         };
-        let mut sent = real.work_earlier(work);
-        match &real.earlier {
-            Some(office) => sent.extend(office.request_to(broker)),
-            None => self.note(Event::Fenced),
+        let mut sent = chiplog.step_earlier(step);
+        match &chiplog.earlier {
+            Some(driver) => sent.extend(driver.request_to(broker)),
+            None => self.note(CoverageEvent::Fenced),
         }
         sent
     }
@@ -41,20 +44,22 @@ impl Cluster {
         if let Some(broker) = self.running(id).filter(|it| it.has_failed_disk()) {
             broker.go_offline();
             self.controller.on_failed_disk(id);
-            self.note(Event::DiskFailed);
+            self.note(CoverageEvent::DiskFailed);
         }
     }
 
     pub(super) fn register(&mut self, id: BrokerId) -> BrokerEpoch {
         let broker = &mut self.brokers[id.0 as usize];
         let start = match self.kind {
-            Kind::Model if std::mem::take(&mut broker.has_lost_records) => Start::WithLoss,
-            Kind::Real if broker.is_incomplete => Start::Incomplete,
-            Kind::Real if broker.is_unclean => Start::Unclean,
-            Kind::Model | Kind::Real => Start::Clean,
+            ControllerKind::Model if std::mem::take(&mut broker.has_lost_records) => {
+                BrokerStartKind::WithLoss
+            }
+            ControllerKind::Chiplog if broker.is_incomplete => BrokerStartKind::Incomplete,
+            ControllerKind::Chiplog if broker.is_unclean => BrokerStartKind::Unclean,
+            ControllerKind::Model | ControllerKind::Chiplog => BrokerStartKind::Clean,
         };
         let registration = self.controller.register(id, start);
-        if self.kind == Kind::Real {
+        if self.kind == ControllerKind::Chiplog {
             self.raise_change_count(id);
         }
         registration
@@ -71,8 +76,8 @@ impl Cluster {
         }
     }
 
-    /// A broker follows a request of the real controller. Returns its response.
-    pub(super) fn obey(&mut self, request: Request) -> Option<Message> {
+    /// A broker follows a request of chiplog's controller. Returns its response.
+    pub(super) fn obey(&mut self, request: ControlRequest) -> Option<Message> {
         let (now, min_insync_replicas) = (self.now, self.min_insync_replicas);
         let broker = self.accepting(request.to, request.registration)?;
         let is_offline = broker.is_offline();
@@ -82,28 +87,28 @@ impl Cluster {
         }
         process.last_request = Some(request.order);
         let response = match &request.command {
-            Command::TakeRole(_) if is_offline => {
+            ControlCommand::TakeRole(_) if is_offline => {
                 Some(zk_control::ControllerEvent::LeaderAndIsrResponse {
                     broker: request.to,
                     broker_epoch: request.registration,
                     results: vec![(partition(), ErrorCode::KafkaStorageError)],
                 })
             }
-            Command::TakeRole(state) => {
+            ControlCommand::TakeRole(state) => {
                 (broker.is_unclean, broker.is_incomplete) = (false, false);
                 broker.on_state(state, min_insync_replicas, now);
                 self.raise_change_count(request.to);
                 None
             }
-            Command::Stop(epoch) => {
+            ControlCommand::Stop(epoch) => {
                 process.is_stopping = true;
                 process.awaits_epoch |= *epoch >= process.role.epoch();
                 None
             }
-            Command::Delete(epoch) => {
+            ControlCommand::Delete(epoch) => {
                 let code = match broker.on_stop(*epoch) {
                     true => {
-                        self.note(Event::ReplicaDeleted);
+                        self.note(CoverageEvent::ReplicaDeleted);
                         self.raise_change_count(request.to);
                         ErrorCode::None
                     }
@@ -116,60 +121,60 @@ impl Cluster {
                     results: vec![(partition(), code)],
                 })
             }
-            Command::ReportLogEnd(query) => {
+            ControlCommand::ReportLogEnd(query) => {
                 let end = ReplicaLogEnd {
                     offset: broker.log.end(),
                     epoch: broker.log.epoch_of_last_record(),
                 };
                 let ends = vec![(!is_offline).then_some(end)];
-                self.note(Event::LogCompared);
+                self.note(CoverageEvent::LogCompared);
                 if !self
                     .controller
                     .stored()
                     .candidates()
                     .any(|id| id == request.to)
                 {
-                    self.note(Event::OtherLogCompared);
+                    self.note(CoverageEvent::OtherLogCompared);
                 }
                 Some(zk_control::ControllerEvent::LogEnds(query.clone(), ends))
             }
         };
-        Some(Message::Responded(request, response))
+        Some(Message::ControlResponse(request, response))
     }
 
     pub(super) fn respond_to_proposal(
         &mut self,
-        proposal: Proposal,
-        responding: Responding,
+        proposal: AlterPartitionRequest,
+        handling: ProposalHandling,
     ) -> Option<Message> {
         if proposal.sent.needs_notification {
-            self.note(Event::Notified);
+            self.note(CoverageEvent::Notified);
         }
         let before = self.controller.stored().clone();
-        let response = self.controller.alter(proposal, responding);
+        let response = self.controller.alter(proposal, handling);
         self.note_change(&before);
         response
     }
 
     pub(super) fn note_rejection(&mut self, code: Option<&ErrorCode>) {
         match code {
-            Some(ErrorCode::IneligibleReplica) => self.note(Event::Rejected),
+            Some(ErrorCode::IneligibleReplica) => self.note(CoverageEvent::Rejected),
             Some(ErrorCode::InvalidUpdateVersion | ErrorCode::FencedLeaderEpoch) => {
-                self.note(Event::Outdated)
+                self.note(CoverageEvent::Outdated)
             }
-            Some(ErrorCode::NotController) => self.note(Event::Earlier),
+            Some(ErrorCode::NotController) => self.note(CoverageEvent::Earlier),
             _ => {}
         }
     }
 
-    fn note_change(&mut self, before: &State) {
+    fn note_change(&mut self, before: &PartitionState) {
         let after = self.controller.stored();
         if after.leader.is_some_and(|id| before.complete.contains(&id)) {
-            self.note(Event::EligibleElected);
+            self.note(CoverageEvent::EligibleElected);
         } else if after.isr.len() > before.isr.len() {
-            self.note(Event::Joined);
+            self.note(CoverageEvent::Joined);
         } else if after.isr.len() < before.isr.len() && after.leader_epoch == before.leader_epoch {
-            self.note(Event::Left);
+            self.note(CoverageEvent::Left);
         }
     }
 }

@@ -5,28 +5,28 @@ use std::collections::BTreeMap;
 use protocol::ids::{LeaderEpoch, Offset};
 
 use crate::broker::Broker;
-use crate::control::State;
-use crate::leading::Write;
+use crate::controller_interface::PartitionState;
+use crate::leader::DelayedProduce;
 use crate::log::Record;
 
-/// What brokers have promised to clients so far.
+/// What has been committed and acknowledged so far, against which every step is checked.
 #[derive(Default)]
-pub struct Promises {
+pub struct InvariantChecker {
     /// The committed record at each offset from 0: up to the largest high watermark of any leader.
     committed: Vec<Record>,
     /// Before this offset a leader has deleted its records. A replica may have others there until it deletes
     /// them too, since the epochs of deleted records are unknown.
     deleted_end: Offset,
     /// The acknowledged write with the largest offset.
-    acknowledged: Option<Write>,
+    acknowledged: Option<DelayedProduce>,
     /// The process that leads in each epoch.
     leaders: BTreeMap<LeaderEpoch, u64>,
-    brokers: Vec<Checked>,
+    brokers: Vec<BrokerAtLastCheck>,
 }
 
 /// What was found in a broker before.
 #[derive(Clone, Default)]
-struct Checked {
+struct BrokerAtLastCheck {
     run: u64,
     epoch: LeaderEpoch,
     high_watermark: Offset,
@@ -36,9 +36,9 @@ struct Checked {
     cuts: usize,
 }
 
-impl Promises {
+impl InvariantChecker {
     /// A record was acknowledged to its producer.
-    pub fn on_acknowledged(&mut self, write: Write) {
+    pub fn on_acknowledged(&mut self, write: DelayedProduce) {
         let last = self.acknowledged.as_ref().map(|last| last.end);
         if last < Some(write.end) {
             self.acknowledged = Some(write);
@@ -60,9 +60,10 @@ impl Promises {
         );
     }
 
-    /// Compares all logs with what was promised.
-    pub fn check(&mut self, brokers: &[Broker], stored: &State) {
-        self.brokers.resize(brokers.len(), Checked::default());
+    /// Compares all logs with what was committed and acknowledged.
+    pub fn check(&mut self, brokers: &[Broker], stored: &PartitionState) {
+        self.brokers
+            .resize(brokers.len(), BrokerAtLastCheck::default());
         for broker in brokers {
             self.check_role(broker);
         }

@@ -6,23 +6,25 @@ use std::collections::BTreeSet;
 use controller::zk_control::{ControllerEvent, ControllerTermSettings, ElectionType};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
-use crate::control::{Controller, Link, Responding, Start, State, Work};
-use crate::leading::Proposal;
+use crate::controller_driver::{ControlRequest, ControllerDriver};
+use crate::controller_interface::{
+    BrokerStartKind, Controller, ControllerStep, PartitionState, ProposalHandling, ZkWriteFate,
+};
+use crate::leader::AlterPartitionRequest;
 use crate::network::Message;
-use crate::office::{Office, Request};
 use crate::zookeeper::{ZooKeeper, partition};
 
-pub struct Real {
+pub struct ChiplogController {
     pub zookeeper: ZooKeeper,
-    pub present: Office,
-    pub earlier: Option<Office>,
+    pub present: ControllerDriver,
+    pub earlier: Option<ControllerDriver>,
     rules: ControllerTermSettings,
     registered: Vec<Option<BrokerEpoch>>,
     shutting_down: BTreeSet<BrokerEpoch>,
 }
 
-impl Real {
-    pub fn new(brokers: usize, min_insync_replicas: usize) -> Real {
+impl ChiplogController {
+    pub fn new(brokers: usize, min_insync_replicas: usize) -> ChiplogController {
         let rules = ControllerTermSettings {
             unclean_election: false,
             has_recovery_state: true,
@@ -30,8 +32,8 @@ impl Real {
             min_insync_replicas,
         };
         let mut zookeeper = ZooKeeper::new(brokers);
-        Real {
-            present: Office::begin(&mut zookeeper, rules),
+        ChiplogController {
+            present: ControllerDriver::begin(&mut zookeeper, rules),
             earlier: None,
             zookeeper,
             rules,
@@ -42,26 +44,26 @@ impl Real {
 
     /// All brokers have stopped, and the next controller finds this ZooKeeper.
     pub fn begin_with(&mut self, mut zookeeper: ZooKeeper) {
-        self.present = Office::begin(&mut zookeeper, self.rules);
+        self.present = ControllerDriver::begin(&mut zookeeper, self.rules);
         (self.zookeeper, self.earlier) = (zookeeper, None);
         self.registered.fill(None);
         self.shutting_down.clear();
     }
 
     /// The earlier controller does one step. Returns its responses to proposals.
-    pub fn work_earlier(&mut self, work: Work) -> Vec<Message> {
+    pub fn step_earlier(&mut self, step: ControllerStep) -> Vec<Message> {
         let responses = self
             .earlier
             .as_mut()
-            .map(|it| it.work(work, &mut self.zookeeper));
-        self.earlier.take_if(|office| office.has_resigned);
+            .map(|it| it.step(step, &mut self.zookeeper));
+        self.earlier.take_if(|driver| driver.has_resigned);
         responses.unwrap_or_default()
     }
 
     /// A broker responded to a request.
-    pub fn on_response(&mut self, request: &Request, response: Option<&ControllerEvent>) {
-        for office in self.earlier.iter_mut().chain([&mut self.present]) {
-            office.on_response(request, response);
+    pub fn on_response(&mut self, request: &ControlRequest, response: Option<&ControllerEvent>) {
+        for driver in self.earlier.iter_mut().chain([&mut self.present]) {
+            driver.on_response(request, response);
         }
     }
 
@@ -86,12 +88,12 @@ impl Real {
     }
 }
 
-impl Controller for Real {
-    fn real(&mut self) -> Option<&mut Real> {
+impl Controller for ChiplogController {
+    fn chiplog(&mut self) -> Option<&mut ChiplogController> {
         Some(self)
     }
 
-    fn stored(&self) -> &State {
+    fn stored(&self) -> &PartitionState {
         &self.zookeeper.state
     }
 
@@ -103,7 +105,7 @@ impl Controller for Real {
         self.zookeeper.controller_epoch.0 as u64
     }
 
-    fn register(&mut self, broker: BrokerId, start: Start) -> BrokerEpoch {
+    fn register(&mut self, broker: BrokerId, start: BrokerStartKind) -> BrokerEpoch {
         self.on_death(broker);
         *self.registered[broker.0 as usize].insert(self.zookeeper.register(broker, start))
     }
@@ -167,14 +169,18 @@ impl Controller for Real {
         if self.zookeeper.hides_restart {
             self.settle();
         }
-        let next = Office::begin(&mut self.zookeeper, self.rules);
+        let next = ControllerDriver::begin(&mut self.zookeeper, self.rules);
         self.earlier = Some(std::mem::replace(&mut self.present, next));
     }
 
-    fn alter(&mut self, proposal: Proposal, responding: Responding) -> Option<Message> {
-        match responding {
-            Responding::Earlier => self.earlier.as_mut()?.on_proposal(proposal),
-            Responding::Present | Responding::WithoutZooKeepersResponse => {
+    fn alter(
+        &mut self,
+        proposal: AlterPartitionRequest,
+        handling: ProposalHandling,
+    ) -> Option<Message> {
+        match handling {
+            ProposalHandling::ByEarlierController => self.earlier.as_mut()?.on_proposal(proposal),
+            ProposalHandling::ByPresentController | ProposalHandling::ZkResponseLost => {
                 self.present.on_proposal(proposal)
             }
         }
@@ -186,10 +192,15 @@ impl Controller for Real {
     }
 
     fn settle(&mut self) -> Vec<Message> {
-        let mut responses = self.present.work(Work::Watch, &mut self.zookeeper);
+        let mut responses = self
+            .present
+            .step(ControllerStep::Watch, &mut self.zookeeper);
         while !self.present.is_idle() {
-            for work in [Work::Decide, Work::Operate(Link::Works)] {
-                responses.extend(self.present.work(work, &mut self.zookeeper));
+            for step in [
+                ControllerStep::Decide,
+                ControllerStep::Operate(ZkWriteFate::Succeeds),
+            ] {
+                responses.extend(self.present.step(step, &mut self.zookeeper));
             }
         }
         assert!(!self.present.has_resigned, "there is no later controller");
