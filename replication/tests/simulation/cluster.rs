@@ -254,22 +254,18 @@ impl Cluster {
                 let step = follower.on_fetched(&fetched)?;
                 self.note_step(step);
                 (step == FollowerAction::RequestRange)
-                    .then_some(Message::ListOffsets(from, fetched))
+                    .then_some(Message::ListOffsets(from, fetched.fetch))
             }
-            Message::ListOffsets(to, fetched) => {
+            Message::ListOffsets(to, fetch) => {
                 let broker = self.running(to)?;
                 let role = &broker.process.as_ref()?.role;
-                role.check_epoch(fetched.fetch.position.leader_epoch).ok()?;
+                role.check_epoch(fetch.position.leader_epoch).ok()?;
                 role.leader()?;
-                Some(Message::ListOffsetsResponse(
-                    to,
-                    fetched,
-                    broker.log.range(),
-                ))
+                Some(Message::ListOffsetsResponse(to, fetch, broker.log.range()))
             }
-            Message::ListOffsetsResponse(_, fetched, range) => {
-                let follower = self.process(fetched.fetch.from, fetched.fetch.run)?;
-                let step = follower.on_leader_range(&fetched, range)?;
+            Message::ListOffsetsResponse(_, fetch, range) => {
+                let follower = self.process(fetch.from, fetch.run)?;
+                let step = follower.on_leader_range(&fetch.position, range)?;
                 self.note_step(step);
                 None
             }
@@ -330,8 +326,7 @@ impl Cluster {
     /// A follower fetches.
     pub fn fetch(&mut self, broker: BrokerId) -> Option<Message> {
         let connection = self.number();
-        let (leader, fetch) = self.running(broker)?.fetch(connection)?;
-        Some(Message::Fetch(leader, fetch))
+        self.running(broker)?.fetch(connection)
     }
 
     /// A leader sends its proposal, but not to an earlier controller than before: that one may reject what the

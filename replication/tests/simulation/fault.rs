@@ -107,7 +107,7 @@ impl Fault {
             | Fault::AppendsLaterEpochs
             | Fault::SendsReplacedRecords
             | Fault::IgnoresRegistrations => Some(50_000),
-            _ => Some(500),
+            _ => Some(1_000),
         }
     }
 }

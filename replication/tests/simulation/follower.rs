@@ -9,6 +9,7 @@ use crate::broker::Broker;
 use crate::fault::Fault;
 use crate::leader::FetchResponse;
 use crate::log::Record;
+use crate::network::Message;
 
 /// A follower's request.
 #[derive(Clone, Debug)]
@@ -23,8 +24,9 @@ pub struct FetchRequest {
 }
 
 impl Broker {
-    /// The next fetch, and the leader it goes to.
-    pub fn fetch(&mut self, connection: u64) -> Option<(BrokerId, FetchRequest)> {
+    /// The next request to the leader: a fetch, or ListOffsets if a log without leader epochs has to be truncated
+    /// first. The server decides this in `FollowerPartition::permitted`.
+    pub fn fetch(&mut self, connection: u64) -> Option<Message> {
         let process = self.process.as_mut()?;
         let ReplicaRole::Following(follower) = &process.role else {
             return None;
@@ -41,7 +43,10 @@ impl Broker {
             connection,
             position: follower.position(self.log.range(), self.log.last_epoch()),
         };
-        Some((leader, fetch))
+        Some(match follower.must_truncate(&fetch.position) {
+            true => Message::ListOffsets(leader, fetch),
+            false => Message::Fetch(leader, fetch),
+        })
     }
 
     /// Takes the leader's response.
@@ -61,28 +66,31 @@ impl Broker {
         }
         let own = |epoch| self.log.end_of_epoch(epoch);
         let step = follower.after_fetch(&requested, fetched.response, &present, own);
-        self.take_step(step, fetched);
+        self.take_step(step, Some(fetched));
         Some(step)
     }
 
-    /// The leader's log has the records of `range`, and not those that `fetched` was to contain.
+    /// The leader's log has the records of `range`, which was requested for the position `requested`. The server
+    /// makes the same calls in `Partition::step_in_range`.
     pub fn on_leader_range(
         &mut self,
-        fetched: &FetchResponse,
+        requested: &FetchPosition,
         range: Range<Offset>,
     ) -> Option<FollowerAction> {
         let process = self.process.as_mut()?;
-        let ReplicaRole::Following(follower) = &process.role else {
+        let ReplicaRole::Following(follower) = &mut process.role else {
             return None;
         };
+        follower.on_out_of_range(requested, &range);
         let present = follower.position(self.log.range(), self.log.last_epoch());
-        let step = follower.on_leader_range(&fetched.fetch.position, range, &present);
-        self.take_step(step, fetched);
+        let step = follower.on_leader_range(requested, range, &present);
+        self.take_step(step, None);
         Some(step)
     }
 
-    fn take_step(&mut self, step: FollowerAction, fetched: &FetchResponse) {
-        let writes = matches!(step, FollowerAction::Append { .. }) && !fetched.records.is_empty();
+    fn take_step(&mut self, step: FollowerAction, fetched: Option<&FetchResponse>) {
+        let writes = matches!(step, FollowerAction::Append { .. })
+            && fetched.is_some_and(|fetched| !fetched.records.is_empty());
         if writes && self.write_to_disk().is_err() {
             return;
         }
@@ -92,10 +100,10 @@ impl Broker {
         let ReplicaRole::Following(follower) = &mut process.role else {
             unreachable!("it follows");
         };
-        let leaders = fetched.offsets.clone();
         match step {
             FollowerAction::Append { epoch_max } => {
-                let records = &fetched.records;
+                let fetched = fetched.expect("only a fetch returns records");
+                let (records, leaders) = (&fetched.records, &fetched.offsets);
                 let is_later = |record: &Record| record.epoch > epoch_max && !appends_all;
                 let end = records.iter().position(is_later).unwrap_or(records.len());
                 records[..end]
@@ -105,7 +113,12 @@ impl Broker {
                 self.log.delete_before(follower.log_start(leaders.start));
             }
             FollowerAction::Truncate(end) => {
-                if commits_first && follower.on_fetched(leaders.end, self.log.range()).is_some() {
+                if commits_first
+                    && let Some(fetched) = fetched
+                    && follower
+                        .on_fetched(fetched.offsets.end, self.log.range())
+                        .is_some()
+                {
                     return; // Consumers read before the log is cut.
                 }
                 self.log.truncate(end);

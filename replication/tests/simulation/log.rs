@@ -19,6 +19,8 @@ pub struct Log {
     records: Vec<Record>,
     /// Epochs and start offsets both increase.
     epochs: Vec<(LeaderEpoch, Offset)>,
+    /// The log has message format 0 or 1, and `epochs` stays empty.
+    has_old_format: bool,
     /// The ends to which the log was cut.
     cuts: Vec<Offset>,
 }
@@ -31,7 +33,7 @@ impl Log {
 
     /// A leader's epoch begins at the end of the log, or it is known already.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch) {
-        if self.last_epoch() == epoch {
+        if self.has_old_format || self.last_epoch() == epoch {
             return;
         }
         let end = self.end();
@@ -40,6 +42,12 @@ impl Log {
             self.epochs.pop();
         }
         self.epochs.push((epoch, end));
+    }
+
+    /// From now on the log has no leader epochs.
+    pub fn use_old_format(&mut self) {
+        self.has_old_format = true;
+        self.epochs.clear();
     }
 
     pub fn truncate(&mut self, end: Offset) {

@@ -40,7 +40,7 @@ use fault::Fault;
 
 const SEEDS: u64 = 300;
 /// Without most of the rules, one of these seeds fails.
-const SEEDS_WITH_FAULT: u64 = 500;
+const SEEDS_WITH_FAULT: u64 = 1_000;
 
 fn number(name: &str) -> Option<u64> {
     let value = std::env::var(name).ok()?;

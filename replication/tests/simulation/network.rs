@@ -22,9 +22,9 @@ pub enum Message {
     /// The process of a leader has decided on a response, and sends it next.
     PlannedFetchResponse(BrokerId, u64, FetchResponse),
     FetchResponse(BrokerId, FetchResponse),
-    /// A follower requests the leader's log start and end offsets.
-    ListOffsets(BrokerId, FetchResponse),
-    ListOffsetsResponse(BrokerId, FetchResponse, Range<Offset>),
+    /// A follower requests the leader's log start and end offsets, for the position of this fetch.
+    ListOffsets(BrokerId, FetchRequest),
+    ListOffsetsResponse(BrokerId, FetchRequest, Range<Offset>),
     AlterPartition(AlterPartitionRequest, ProposalHandling),
     AlterPartitionResponse(AlterPartitionRequest, Result<CommittedIsr, ErrorCode>),
     /// LeaderAndIsr for the process with this registration.
@@ -59,15 +59,14 @@ impl Message {
     fn link(&self) -> (NetworkEndpoint, NetworkEndpoint) {
         use NetworkEndpoint::{Broker, Controller};
         match self {
-            Message::Fetch(to, fetch) => (Broker(fetch.from), Broker(*to)),
+            Message::Fetch(to, fetch) | Message::ListOffsets(to, fetch) => {
+                (Broker(fetch.from), Broker(*to))
+            }
             Message::PlannedFetchResponse(from, ..) | Message::Read(from, ..) => {
                 (Broker(*from), Broker(*from))
             }
-            Message::ListOffsets(to, fetched) => (Broker(fetched.fetch.from), Broker(*to)),
-            Message::FetchResponse(from, fetched)
-            | Message::ListOffsetsResponse(from, fetched, _) => {
-                (Broker(*from), Broker(fetched.fetch.from))
-            }
+            Message::ListOffsetsResponse(from, fetch, _) => (Broker(*from), Broker(fetch.from)),
+            Message::FetchResponse(from, fetched) => (Broker(*from), Broker(fetched.fetch.from)),
             Message::AlterPartition(proposal, _) => (Broker(proposal.from), Controller),
             Message::AlterPartitionResponse(proposal, _) => (Controller, Broker(proposal.from)),
             Message::Control(request) => (Controller, Broker(request.to)),

@@ -83,10 +83,17 @@ fn kip_101_followers_keep_what_is_above_their_high_watermark() {
 }
 
 /// KIP-279, KAFKA-6361, KAFKA-7415: after two fast elections the second leader has no record of its epoch, and
-/// a follower has some of the one before.
+/// a follower has some of the one before. If the leader does not know its own epoch, the follower takes it for one
+/// without epochs, and truncates to a high watermark that is behind.
 #[test]
 fn kafka_6361_logs_are_equal_after_two_fast_elections() {
-    requires(Fault::HidesEpochStart, STUCK, 1, |cluster| {
+    requires(Fault::HidesEpochStart, LOSS, 1, |cluster| {
+        cluster.write(A, true).expect("A leads");
+        cluster.copy(C);
+        cluster.fetch_once(B);
+        let lost = cluster.begin_fetch(B);
+        drop(lost); // It would show B that the record is committed.
+        cluster.complete_writes(A);
         cluster.write(A, false).expect("A leads");
         cluster.copy(C);
         cluster.elect(B);
@@ -95,6 +102,26 @@ fn kafka_6361_logs_are_equal_after_two_fast_elections() {
         cluster.elect(C);
         cluster.publish_to(C);
     });
+}
+
+/// A has an uncommitted record where its successor B writes another one, and B cannot notice that. Either A knows
+/// that its own log has no epochs, or it concludes from OFFSET_OUT_OF_RANGE that B's has none.
+#[test]
+fn followers_truncate_to_their_high_watermark_without_leader_epochs() {
+    for old_format in [&[A, B, C][..], &[B]] {
+        let mut cluster = started(None, 1);
+        for broker in old_format {
+            cluster.broker(*broker).log.use_old_format();
+        }
+        cluster.write(A, false).expect("A leads");
+        cluster.elect(B);
+        cluster.publish_to_all();
+        cluster.write(B, false).expect("B leads");
+        assert_eq!(cluster.broker(A).log.cuts(), []);
+        cluster.copy(A);
+        assert_eq!(cluster.broker(A).log.cuts(), [Offset(1)]);
+        cluster.recover();
+    }
 }
 
 /// KIP-320, KAFKA-7395: A counts what C had in an earlier epoch. Then C hears of the epoch in between, and
