@@ -35,10 +35,10 @@ fn compare(class: &str) {
 
 #[test]
 fn group_responses_match_kafka() {
-    compare("GroupAnswers");
+    compare("GroupResponses");
 }
 
 #[test]
 fn transaction_responses_match_kafka() {
-    compare("TransactionAnswers");
+    compare("TransactionResponses");
 }

@@ -22,7 +22,7 @@ import org.apache.kafka.common.utils.Exit;
  * Runs the {@code main} of Kafka's unchanged tools, and of the clients beside this file, each call
  * in a thread of its own with its own standard streams and exit status.
  *
- * <p>Calls come in on standard input and answers leave on standard output; tests/src/java.rs is the
+ * <p>Calls come in on standard input and responses leave on standard output; tests/src/java.rs is the
  * other end. The program ends when its standard input does.
  */
 public final class ToolRunner {
@@ -49,7 +49,7 @@ public final class ToolRunner {
     public static void main(String[] arguments) throws Exception {
         DataInputStream calls =
             new DataInputStream(new BufferedInputStream(new FileInputStream(FileDescriptor.in)));
-        DataOutputStream answers =
+        DataOutputStream responses =
             new DataOutputStream(new BufferedOutputStream(new FileOutputStream(FileDescriptor.out)));
         PrintStream errors = System.err;
         System.setIn(new RoutedInput());
@@ -74,22 +74,22 @@ public final class ToolRunner {
                 words[i] = readText(calls);
             }
             Call call = new Call(readBytes(calls));
-            new Thread(() -> answer(answers, id, call, mainClass, words)).start();
+            new Thread(() -> respond(responses, id, call, mainClass, words)).start();
         }
     }
 
-    private static void answer(DataOutputStream answers, int id, Call call, String mainClass, String[] words) {
+    private static void respond(DataOutputStream responses, int id, Call call, String mainClass, String[] words) {
         CURRENT.set(call);
         int exit = run(call, mainClass, words);
         System.out.flush();
         System.err.flush();
-        synchronized (answers) {
+        synchronized (responses) {
             try {
-                answers.writeInt(id);
-                answers.writeInt(exit);
-                writeBytes(answers, call.output.toByteArray());
-                writeBytes(answers, call.errors.toByteArray());
-                answers.flush();
+                responses.writeInt(id);
+                responses.writeInt(exit);
+                writeBytes(responses, call.output.toByteArray());
+                writeBytes(responses, call.errors.toByteArray());
+                responses.flush();
             } catch (IOException gone) {
                 System.exit(1);
             }
@@ -136,9 +136,9 @@ public final class ToolRunner {
         return bytes;
     }
 
-    private static void writeBytes(DataOutputStream answers, byte[] bytes) throws IOException {
-        answers.writeInt(bytes.length);
-        answers.write(bytes);
+    private static void writeBytes(DataOutputStream responses, byte[] bytes) throws IOException {
+        responses.writeInt(bytes.length);
+        responses.write(bytes);
     }
 
     /** Standard input of the call that the reading thread belongs to. */

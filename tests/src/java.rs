@@ -172,7 +172,7 @@ pub fn run_alone(tool: Tool, arguments: &[&str]) -> Run {
 /// output.
 pub fn run_until(tool: Tool, arguments: &[&str], is_complete: impl Fn(&str) -> bool) -> String {
     let (mut child, output) = spawn_alone(tool, arguments);
-    let complete = reach("the tool has an answer", TIMEOUT, || {
+    let complete = reach("the tool has responded", TIMEOUT, || {
         let output = fs::read_to_string(output.path()).expect("the output is text");
         let has_ended = child.try_wait().expect("the tool is a child").is_some();
         (has_ended || is_complete(&output)).then_some(output)

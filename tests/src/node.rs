@@ -343,7 +343,7 @@ impl Node {
     }
 
     fn wait_for_first_response(&mut self, begin: Instant) -> Result<(), FailedStart> {
-        let responded = reach("the node answers ApiVersions", 3 * SOON, || {
+        let responded = reach("the node responds to ApiVersions", 3 * SOON, || {
             if let Some(status) = self.child.try_wait().expect("the node is a child") {
                 return Some(Err(status));
             }

@@ -187,7 +187,7 @@ impl Connection {
     /// Panics if the node closes the connection.
     pub fn ask(&mut self, api_key: i16, version: i16, body: &Body) -> Response {
         self.try_ask(api_key, version, body)
-            .expect("the node answers")
+            .expect("the node responds")
     }
 
     /// Like [`Connection::ask`], but returns an error if the connection is closed.
@@ -203,7 +203,7 @@ impl Connection {
         assert_eq!(
             response.i32(),
             correlation,
-            "answers come in the order of requests"
+            "responses come in the order of requests"
         );
         Ok(response)
     }

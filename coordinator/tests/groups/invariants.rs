@@ -28,7 +28,7 @@ impl Invariants {
     pub fn answered_exactly_once(&mut self, token: CoordinatorRequestId) {
         assert!(
             self.outstanding.remove(&token),
-            "EXACTLY ONCE: {token:?} is answered without a waiting request"
+            "EXACTLY ONCE: {token:?} gets a response without a waiting request"
         );
     }
 
@@ -36,7 +36,7 @@ impl Invariants {
     pub fn all_responded(&self) {
         assert!(
             self.outstanding.is_empty(),
-            "EXACTLY ONCE: {:?} are never answered",
+            "EXACTLY ONCE: {:?} never get a response",
             self.outstanding
         );
     }
@@ -52,7 +52,7 @@ impl Invariants {
         let latest = self.reported.entry(group).or_insert(generation);
         assert!(
             *latest <= generation,
-            "ONE GENERATION: {group} tells of {generation} after {latest}"
+            "ONE GENERATION: {group} reports {generation} after {latest}"
         );
         *latest = generation;
     }

@@ -65,7 +65,7 @@ impl World {
                 }
                 self.responses.push((token, received));
             }
-            (_, received) => panic!("{received:?} answers something else"),
+            (_, received) => panic!("{received:?} is the response to another request"),
         }
     }
 
@@ -217,7 +217,7 @@ impl World {
                 let codes = topics.map(|topic| topic.partitions[0].error_code);
                 (codes.collect(), "committed in a transaction")
             }
-            other => panic!("{other:?} answers a commit"),
+            other => panic!("{other:?} is the response to a commit"),
         };
         assert_eq!(codes.len(), values.len(), "a code for each partition");
         if event == "committed" && values.len() > STEPS_MAX && codes.iter().all(|code| *code == 0) {

@@ -302,7 +302,7 @@ impl World {
     /// Sends a request whose response comes at once.
     fn ask_now(&mut self, request: GroupRequest) -> GroupResponse {
         self.ask(0, What::Other("now"), request);
-        let (_, response) = self.responses.pop().expect("answered at once");
+        let (_, response) = self.responses.pop().expect("an immediate response");
         response
     }
 
@@ -507,7 +507,7 @@ impl World {
                 require_stable,
             };
             let GroupResponse::Fetch(reported) = self.ask_now(GroupRequest::Fetch(fetch)) else {
-                panic!("a fetch is answered as one");
+                panic!("not the response to a fetch");
             };
             for topic in reported.topics {
                 for one in topic.partitions {

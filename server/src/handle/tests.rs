@@ -13,7 +13,7 @@ const NOTES: &[(&[ApiKey], &str)] = &[
             ApiKey::ConsumerGroupHeartbeat,
             ApiKey::ConsumerGroupDescribe,
         ],
-        "answers UNSUPPORTED_VERSION, as Kafka 3.9 does with its default settings",
+        "returns UNSUPPORTED_VERSION, as Kafka 3.9 does with its default settings",
     ),
     (
         &[
@@ -35,7 +35,7 @@ const NOTES: &[(&[ApiKey], &str)] = &[
             ApiKey::ExpireDelegationToken,
             ApiKey::DescribeDelegationToken,
         ],
-        "answers as Kafka does where it is turned off",
+        "responds as Kafka does where it is turned off",
     ),
     (
         &[ApiKey::AlterClientQuotas, ApiKey::AlterUserScramCredentials],

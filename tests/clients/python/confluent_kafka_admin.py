@@ -40,34 +40,34 @@ GROUP = "sailors"
 TIMESTAMPS = [1_700_000_000_000 + 1000 * n for n in range(10)]
 
 
-def answers(futures):
-    return {asked: future.result(DEADLINE_SECONDS) for asked, future in futures.items()}
+def results(futures):
+    return {key: future.result(DEADLINE_SECONDS) for key, future in futures.items()}
 
 
-def answer(futures):
-    ((_, told),) = answers(futures).items()
-    return told
+def result(futures):
+    ((_, value),) = results(futures).items()
+    return value
 
 
 def fails(code, futures):
     try:
-        told = answer(futures)
+        value = result(futures)
     except KafkaException as failure:
         assert failure.args[0].code() == code, failure
         return
-    raise AssertionError(f"wanted the error {code}, found {told}")
+    raise AssertionError(f"wanted the error {code}, found {value}")
 
 
 def topics(admin, brokers):
-    answer(admin.create_topics([NewTopic(TOPIC, 2, brokers, config={"retention.ms": "-1"})]))
+    result(admin.create_topics([NewTopic(TOPIC, 2, brokers, config={"retention.ms": "-1"})]))
     fails(KafkaError.TOPIC_ALREADY_EXISTS, admin.create_topics([NewTopic(TOPIC, 2, 1)]))
     fails(KafkaError.INVALID_CONFIG, admin.create_topics([NewTopic("odd", 1, 1, config={"odd": "1"})]))
     fails(KafkaError.TOPIC_EXCEPTION, admin.create_topics([NewTopic("a/b", 1, 1)]))
-    answer(admin.create_topics([NewTopic("tried", 1, 1)], validate_only=True))
-    answer(admin.create_partitions([NewPartitions(TOPIC, 3)]))
+    result(admin.create_topics([NewTopic("tried", 1, 1)], validate_only=True))
+    result(admin.create_partitions([NewPartitions(TOPIC, 3)]))
     fails(KafkaError.INVALID_PARTITIONS, admin.create_partitions([NewPartitions(TOPIC, 3)]))
     fails(KafkaError.UNKNOWN_TOPIC_OR_PART, admin.create_partitions([NewPartitions("tried", 3)]))
-    described = answer(admin.describe_topics(TopicCollection([TOPIC])))
+    described = result(admin.describe_topics(TopicCollection([TOPIC])))
     assert [p.id for p in described.partitions] == [0, 1, 2], described.partitions
     assert all(p.leader.id == p.isr[0].id and len(p.isr) == brokers for p in described.partitions)
     assert TOPIC in admin.list_topics(timeout=DEADLINE_SECONDS).topics
@@ -77,7 +77,7 @@ def configs(admin):
     topic = ConfigResource(ResourceType.TOPIC, TOPIC)
 
     def described():
-        return answer(admin.describe_configs([topic]))
+        return result(admin.describe_configs([topic]))
 
     def altered(name, value, operation):
         entry = ConfigEntry(name, value, incremental_operation=operation)
@@ -90,28 +90,28 @@ def configs(admin):
     assert described()["retention.ms"].value == "-1"
     assert source(described()["retention.ms"]) == ConfigSource.DYNAMIC_TOPIC_CONFIG
     assert source(described()["segment.bytes"]) == ConfigSource.DEFAULT_CONFIG
-    answer(altered("cleanup.policy", "compact", AlterConfigOpType.APPEND))
+    result(altered("cleanup.policy", "compact", AlterConfigOpType.APPEND))
     assert described()["cleanup.policy"].value == "delete,compact"
-    answer(altered("cleanup.policy", "compact", AlterConfigOpType.SUBTRACT))
-    answer(altered("retention.ms", None, AlterConfigOpType.DELETE))
+    result(altered("cleanup.policy", "compact", AlterConfigOpType.SUBTRACT))
+    result(altered("retention.ms", None, AlterConfigOpType.DELETE))
     assert described()["cleanup.policy"].value == "delete"
     assert described()["retention.ms"].value == "604800000"
     fails(KafkaError.INVALID_CONFIG, altered("segment.bytes", "few", AlterConfigOpType.SET))
-    answer(altered("retention.ms", "-1", AlterConfigOpType.SET))
-    node = answer_of_cluster(admin).controller.id
-    broker = answer(admin.describe_configs([ConfigResource(ResourceType.BROKER, str(node))]))
+    result(altered("retention.ms", "-1", AlterConfigOpType.SET))
+    node = describe_cluster(admin).controller.id
+    broker = result(admin.describe_configs([ConfigResource(ResourceType.BROKER, str(node))]))
     assert broker["socket.request.max.bytes"].value == "104857600"
     assert broker["socket.request.max.bytes"].is_read_only
 
 
-def answer_of_cluster(admin):
+def describe_cluster(admin):
     return admin.describe_cluster().result(DEADLINE_SECONDS)
 
 
 def cluster(admin, brokers):
-    told = answer_of_cluster(admin)
-    assert len(told.nodes) == brokers and told.controller.id in [node.id for node in told.nodes], told.nodes
-    assert told.cluster_id
+    described = describe_cluster(admin)
+    assert len(described.nodes) == brokers and described.controller.id in [node.id for node in described.nodes], described.nodes
+    assert described.cluster_id
     elected = admin.elect_leaders(ElectionType.PREFERRED, [TopicPartition(TOPIC, 0)]).result(DEADLINE_SECONDS)
     ((_, error),) = elected.items()
     assert error.code() == KafkaError.ELECTION_NOT_NEEDED, error
@@ -126,8 +126,8 @@ def fill(bootstrap):
 
 def offsets(admin):
     def offset(spec, isolation=IsolationLevel.READ_UNCOMMITTED):
-        asked = {TopicPartition(TOPIC, 0): spec}
-        return answer(admin.list_offsets(asked, isolation_level=isolation))
+        requested = {TopicPartition(TOPIC, 0): spec}
+        return result(admin.list_offsets(requested, isolation_level=isolation))
 
     assert offset(OffsetSpec.earliest()).offset == 0
     assert offset(OffsetSpec.latest()).offset == 10
@@ -138,7 +138,7 @@ def offsets(admin):
     assert (between.offset, between.timestamp) == (4, TIMESTAMPS[4]), between
     assert offset(OffsetSpec.for_timestamp(TIMESTAMPS[9] + 1)).offset == -1
 
-    assert answer(admin.delete_records([TopicPartition(TOPIC, 0, 3)])).low_watermark == 3
+    assert result(admin.delete_records([TopicPartition(TOPIC, 0, 3)])).low_watermark == 3
     assert offset(OffsetSpec.earliest()).offset == 3
     fails(KafkaError.OFFSET_OUT_OF_RANGE, admin.delete_records([TopicPartition(TOPIC, 0, 11)]))
 
@@ -159,7 +159,7 @@ def groups(admin, bootstrap):
         assert record and not record.error() and record.value() == b"%d" % n, record
     committed = TopicPartition(TOPIC, 0, 10, metadata="seven of ten")
     consumer.commit(offsets=[committed], asynchronous=False)
-    described = answer(admin.describe_consumer_groups([GROUP]))
+    described = result(admin.describe_consumer_groups([GROUP]))
     assert described.state == ConsumerGroupState.STABLE, described.state
     (member,) = described.members
     assert member.client_id == "deckhand"
@@ -169,28 +169,28 @@ def groups(admin, bootstrap):
 
     listed = admin.list_consumer_groups(states={ConsumerGroupState.EMPTY}).result(DEADLINE_SECONDS)
     assert [group.group_id for group in listed.valid] == [GROUP] and not listed.errors, listed.valid
-    asked = [ConsumerGroupTopicPartitions(GROUP)]
-    (at,) = answer(admin.list_consumer_group_offsets(asked)).topic_partitions
+    requested = [ConsumerGroupTopicPartitions(GROUP)]
+    (at,) = result(admin.list_consumer_group_offsets(requested)).topic_partitions
     assert (at.partition, at.offset, at.metadata) == (0, 10, "seven of ten"), at
     moved = ConsumerGroupTopicPartitions(GROUP, [TopicPartition(TOPIC, 0, 5)])
-    answer(admin.alter_consumer_group_offsets([moved]))
-    (at,) = answer(admin.list_consumer_group_offsets(asked)).topic_partitions
+    result(admin.alter_consumer_group_offsets([moved]))
+    (at,) = result(admin.list_consumer_group_offsets(requested)).topic_partitions
     assert at.offset == 5, at
-    answer(admin.delete_consumer_groups([GROUP]))
+    result(admin.delete_consumer_groups([GROUP]))
     fails(KafkaError.GROUP_ID_NOT_FOUND, admin.delete_consumer_groups([GROUP]))
 
 
 def credentials(admin):
     info = ScramCredentialInfo(ScramMechanism.SCRAM_SHA_256, 4096)
-    answer(admin.alter_user_scram_credentials([UserScramCredentialUpsertion("ann", info, b"secret")]))
+    result(admin.alter_user_scram_credentials([UserScramCredentialUpsertion("ann", info, b"secret")]))
     reach("the credential", lambda: "ann" in admin.describe_user_scram_credentials().result(DEADLINE_SECONDS))
-    (kept,) = answer(admin.describe_user_scram_credentials(["ann"])).scram_credential_infos
+    (kept,) = result(admin.describe_user_scram_credentials(["ann"])).scram_credential_infos
     assert (kept.mechanism, kept.iterations) == (ScramMechanism.SCRAM_SHA_256, 4096)
-    answer(admin.alter_user_scram_credentials([UserScramCredentialDeletion("ann", ScramMechanism.SCRAM_SHA_256)]))
+    result(admin.alter_user_scram_credentials([UserScramCredentialDeletion("ann", ScramMechanism.SCRAM_SHA_256)]))
 
 
 def deletion(admin):
-    answer(admin.delete_topics([TOPIC]))
+    result(admin.delete_topics([TOPIC]))
     fails(KafkaError.UNKNOWN_TOPIC_OR_PART, admin.delete_topics([TOPIC]))
     reach("no topic", lambda: TOPIC not in admin.list_topics(timeout=DEADLINE_SECONDS).topics)
 

@@ -49,22 +49,22 @@ public final class Administration {
 
     private static void cluster(Admin admin, String bootstrap, int brokers) throws Exception {
         DescribeClusterResult cluster = admin.describeCluster();
-        Check.equal(brokers, Check.answer(cluster.nodes()).size(), "brokers");
-        String address = Check.answer(cluster.controller()).host() + ":" + Check.answer(cluster.controller()).port();
+        Check.equal(brokers, Check.await(cluster.nodes()).size(), "brokers");
+        String address = Check.await(cluster.controller()).host() + ":" + Check.await(cluster.controller()).port();
         Check.equal(bootstrap, address, "the controller's address");
-        Check.equal(22, Check.answer(cluster.clusterId()).length(), "length of the cluster's id");
+        Check.equal(22, Check.await(cluster.clusterId()).length(), "length of the cluster's id");
     }
 
     private static void topics(Admin admin, int brokers) throws Exception {
         NewTopic ships = new NewTopic("ships", 3, (short) brokers).configs(Map.of("retention.ms", "1000000"));
         NewTopic harbours = new NewTopic("harbours", Optional.empty(), Optional.empty());
         var created = admin.createTopics(List.of(ships, harbours));
-        Check.answer(created.all());
-        Check.equal(3, Check.answer(created.numPartitions("ships")), "partitions in the answer");
-        Check.equal(brokers, Check.answer(created.replicationFactor("ships")), "replicas in the answer");
-        Check.equal("1000000", Check.answer(created.config("ships")).get("retention.ms").value(), "config in the answer");
-        Uuid id = Check.answer(created.topicId("ships"));
-        Check.reaches(Set.of("ships", "harbours"), () -> Check.answer(admin.listTopics().names()), "topics");
+        Check.await(created.all());
+        Check.equal(3, Check.await(created.numPartitions("ships")), "partitions in the response");
+        Check.equal(brokers, Check.await(created.replicationFactor("ships")), "replicas in the response");
+        Check.equal("1000000", Check.await(created.config("ships")).get("retention.ms").value(), "config in the response");
+        Uuid id = Check.await(created.topicId("ships"));
+        Check.reaches(Set.of("ships", "harbours"), () -> Check.await(admin.listTopics().names()), "topics");
 
         TopicDescription description = described(admin, "ships");
         Check.equal(id, description.topicId(), "topic id");
@@ -76,12 +76,12 @@ public final class Administration {
             Check.equal(Set.copyOf(partition.replicas()), Set.copyOf(partition.isr()), "in-sync replicas");
         }
         var byId = admin.describeTopics(org.apache.kafka.common.TopicCollection.ofTopicIds(List.of(id)));
-        Check.equal("ships", Check.answer(byId.allTopicIds()).get(id).name(), "name of the topic id");
+        Check.equal("ships", Check.await(byId.allTopicIds()).get(id).name(), "name of the topic id");
 
-        Check.answer(admin.createPartitions(Map.of("ships", NewPartitions.increaseTo(5))).all());
+        Check.await(admin.createPartitions(Map.of("ships", NewPartitions.increaseTo(5))).all());
         Check.reaches(5, () -> described(admin, "ships").partitions().size(), "partitions after createPartitions");
         var end = admin.listOffsets(Map.of(new TopicPartition("ships", 4), OffsetSpec.latest()));
-        Check.equal(0L, Check.answer(end.all()).get(new TopicPartition("ships", 4)).offset(), "offset of a new partition");
+        Check.equal(0L, Check.await(end.all()).get(new TopicPartition("ships", 4)).offset(), "offset of a new partition");
     }
 
     private static void refusals(Admin admin, int brokers) throws Exception {
@@ -102,13 +102,13 @@ public final class Administration {
         Check.fails(UnknownTopicIdException.class, unknownId.allTopicIds());
 
         NewTopic tried = new NewTopic("tried", 1, (short) 1);
-        Check.answer(admin.createTopics(List.of(tried), new CreateTopicsOptions().validateOnly(true)).all());
-        Check.equal(Set.of("ships", "harbours"), Check.answer(admin.listTopics().names()), "topics");
+        Check.await(admin.createTopics(List.of(tried), new CreateTopicsOptions().validateOnly(true)).all());
+        Check.equal(Set.of("ships", "harbours"), Check.await(admin.listTopics().names()), "topics");
     }
 
     private static void configs(Admin admin) throws Exception {
         ConfigResource topic = new ConfigResource(ConfigResource.Type.TOPIC, "ships");
-        Config config = Check.answer(admin.describeConfigs(List.of(topic)).all()).get(topic);
+        Config config = Check.await(admin.describeConfigs(List.of(topic)).all()).get(topic);
         ConfigEntry retention = config.get("retention.ms");
         Check.equal("1000000", retention.value(), "retention.ms");
         Check.equal(ConfigSource.DYNAMIC_TOPIC_CONFIG, retention.source(), "source of retention.ms");
@@ -117,22 +117,22 @@ public final class Administration {
         Check.equal("producer", config.get("compression.type").value(), "compression.type");
         Check.equal(ConfigSource.DEFAULT_CONFIG, config.get("cleanup.policy").source(), "source of cleanup.policy");
 
-        String id = Check.answer(admin.describeCluster().nodes()).iterator().next().idString();
+        String id = Check.await(admin.describeCluster().nodes()).iterator().next().idString();
         ConfigResource broker = new ConfigResource(ConfigResource.Type.BROKER, id);
-        Config of = Check.answer(admin.describeConfigs(List.of(broker)).all()).get(broker);
+        Config of = Check.await(admin.describeConfigs(List.of(broker)).all()).get(broker);
         Check.equal("1", of.get("num.partitions").value(), "num.partitions");
         Check.equal("104857600", of.get("socket.request.max.bytes").value(), "socket.request.max.bytes");
     }
 
     private static void deletion(Admin admin) throws Exception {
         Uuid id = described(admin, "harbours").topicId();
-        Check.answer(admin.deleteTopics(List.of("ships")).all());
-        Check.answer(admin.deleteTopics(org.apache.kafka.common.TopicCollection.ofTopicIds(List.of(id))).all());
-        Check.reaches(Set.of(), () -> Check.answer(admin.listTopics().names()), "topics after deletion");
+        Check.await(admin.deleteTopics(List.of("ships")).all());
+        Check.await(admin.deleteTopics(org.apache.kafka.common.TopicCollection.ofTopicIds(List.of(id))).all());
+        Check.reaches(Set.of(), () -> Check.await(admin.listTopics().names()), "topics after deletion");
         Check.fails(UnknownTopicOrPartitionException.class, admin.deleteTopics(List.of("ships")).all());
-        Check.answer(create(admin, new NewTopic("harbours", 1, (short) 1)));
-        Check.reaches(Set.of("harbours"), () -> Check.answer(admin.listTopics().names()), "topics");
-        Check.holds(!id.equals(described(admin, "harbours").topicId()), "a topic made anew has a new id");
+        Check.await(create(admin, new NewTopic("harbours", 1, (short) 1)));
+        Check.reaches(Set.of("harbours"), () -> Check.await(admin.listTopics().names()), "topics");
+        Check.holds(!id.equals(described(admin, "harbours").topicId()), "a topic that is created again has a new id");
     }
 
     private static Future<Void> create(Admin admin, NewTopic topic) {
@@ -140,6 +140,6 @@ public final class Administration {
     }
 
     private static TopicDescription described(Admin admin, String topic) throws Exception {
-        return Check.answer(admin.describeTopics(List.of(topic)).allTopicNames()).get(topic);
+        return Check.await(admin.describeTopics(List.of(topic)).allTopicNames()).get(topic);
     }
 }

@@ -22,7 +22,7 @@ final class Check {
         }
     }
 
-    /** Asks again and again until the answer is the wanted one; a broker may learn late of a change. */
+    /** Polls until the result is the wanted one; a broker may learn late of a change. */
     static void reaches(Object wanted, Callable<?> probe, String what) throws Exception {
         long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(60);
         Object found = probe.call();
@@ -33,22 +33,22 @@ final class Check {
         }
     }
 
-    /** Waits for an answer of the broker. */
-    static <T> T answer(Future<T> future) throws Exception {
+    /** Waits for a response of the broker. */
+    static <T> T await(Future<T> future) throws Exception {
         return future.get(60, TimeUnit.SECONDS);
     }
 
-    /** Waits for an answer that must be the given error. */
+    /** Waits for a response that must be the given error. */
     static void fails(Class<? extends Throwable> wanted, Future<?> future) throws Exception {
         try {
-            answer(future);
+            await(future);
         } catch (ExecutionException failed) {
             if (wanted.isInstance(failed.getCause())) {
                 return;
             }
             throw new AssertionError("wanted " + wanted.getName(), failed.getCause());
         } catch (TimeoutException late) {
-            throw new AssertionError("no answer, wanted " + wanted.getName(), late);
+            throw new AssertionError("no response, wanted " + wanted.getName(), late);
         }
         throw new AssertionError("succeeded, wanted " + wanted.getName());
     }

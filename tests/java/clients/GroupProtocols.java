@@ -22,7 +22,7 @@ public final class GroupProtocols {
 
     public static void main(String[] words) throws Exception {
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", words[0]))) {
-            Check.answer(admin.createTopics(List.of(new NewTopic("lots", Optional.of(3), Optional.empty()))).all());
+            Check.await(admin.createTopics(List.of(new NewTopic("lots", Optional.of(3), Optional.empty()))).all());
             try (KafkaConsumer<String, String> silent = subscribed(words[0], "by-default", null);
                     KafkaConsumer<String, String> classic = subscribed(words[0], "asked-for", "classic")) {
                 ownsAll(silent);
@@ -59,7 +59,7 @@ public final class GroupProtocols {
         Check.equal(1, member.generationId(), "generation of the only member");
     }
 
-    /** What the first poll after the broker's answer tells the user. */
+    /** What the first poll after the broker's response reports to the user. */
     private static String refusal(KafkaConsumer<String, String> consumer) {
         long deadline = System.nanoTime() + Duration.ofSeconds(60).toNanos();
         while (System.nanoTime() < deadline) {

@@ -97,7 +97,7 @@ public final class Groups {
             .mapToObj(n -> producer.send(new ProducerRecord<>(topic, keyOf(n), Integer.toString(n))))
             .toList();
         for (var acknowledgement : sent) {
-            Check.answer(acknowledgement);
+            Check.await(acknowledgement);
         }
     }
 
@@ -149,7 +149,7 @@ public final class Groups {
                 Check.equal(ends.get(partition), found.offset(), "committed offset of " + partition);
                 Check.holds(found.metadata().matches("early|late"), "metadata of " + partition);
             }
-            var description = Check.answer(admin.describeConsumerGroups(List.of(group)).all()).get(group);
+            var description = Check.await(admin.describeConsumerGroups(List.of(group)).all()).get(group);
             Check.equal(0, description.members().size(), "members that are left");
             // The method that gives the state has one name in 3.9 and another in 4.1.
             Check.holds(description.toString().contains("tate=Empty"), "the group is empty: " + description);

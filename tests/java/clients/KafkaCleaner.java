@@ -118,7 +118,7 @@ public final class KafkaCleaner {
             time,
             15 * 60 * 1000,
             new ProducerStateManagerConfig(expirationMs, false),
-            // Nobody forgets a producer in between: a pass says when.
+            // No producer expires in between: a pass says when.
             Integer.MAX_VALUE,
             new LogDirFailureChannel(1),
             true,

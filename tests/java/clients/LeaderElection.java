@@ -46,7 +46,7 @@ public final class LeaderElection {
         elected("alpha", alpha, beta);
         Member gamma = new Member(words[0], "gamma", Leaves.IN_ORDER);
         elected("alpha", alpha, beta, gamma);
-        // What alpha was told before it heard of gamma was the same name.
+        // Alpha's assignment before gamma joined had the same name.
         Check.reaches(gamma.generation, () -> alpha.generation, "generation of all");
         noConsumersMayJoin(words[0]);
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", words[0]))) {
@@ -175,10 +175,10 @@ public final class LeaderElection {
                     String leader, String protocol, List<JoinGroupResponseMember> members, boolean skips) {
                 TreeSet<String> names = new TreeSet<>();
                 members.forEach(member -> names.add(new String(member.metadata(), StandardCharsets.UTF_8)));
-                Map<String, ByteBuffer> told = new HashMap<>();
+                Map<String, ByteBuffer> assignments = new HashMap<>();
                 ByteBuffer first = StandardCharsets.UTF_8.encode(names.first());
-                members.forEach(member -> told.put(member.memberId(), first.duplicate()));
-                return told;
+                members.forEach(member -> assignments.put(member.memberId(), first.duplicate()));
+                return assignments;
             }
 
             @Override
@@ -188,9 +188,9 @@ public final class LeaderElection {
             }
 
             @Override
-            protected void onJoinComplete(int now, String member, String protocol, ByteBuffer told) {
+            protected void onJoinComplete(int now, String member, String protocol, ByteBuffer assignment) {
                 generation = now;
-                elected = StandardCharsets.UTF_8.decode(told).toString();
+                elected = StandardCharsets.UTF_8.decode(assignment).toString();
             }
         }
     }

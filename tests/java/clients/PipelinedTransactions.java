@@ -37,7 +37,7 @@ public final class PipelinedTransactions {
                     sent.add(producer.send(new ProducerRecord<>(words[1], partition, null, "record")));
                 }
                 for (Future<RecordMetadata> acknowledgement : sent) {
-                    Check.answer(acknowledgement);
+                    Check.await(acknowledgement);
                 }
                 producer.commitTransaction();
             }

@@ -70,7 +70,7 @@ public final class RoundTrip {
                 sent.add(producer.send(record));
             }
             for (int i = 0; i < RECORDS; i++) {
-                RecordMetadata metadata = Check.answer(sent.get(i));
+                RecordMetadata metadata = Check.await(sent.get(i));
                 Check.equal((long) i, metadata.offset(), "offset of a produced record");
                 Check.equal(FIRST_TIMESTAMP_MS + i, metadata.timestamp(), "timestamp of a produced record");
             }

@@ -134,14 +134,14 @@ public final class Swap {
         }
         producer.flush();
         for (Future<RecordMetadata> one : sent) {
-            Check.answer(one);
+            Check.await(one);
         }
     }
 
     private static void read(String bootstrap) throws Exception {
         List<TopicPartition> all = new ArrayList<>();
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
-            // A broker with ZooKeeper answers before its controller has told it of topics.
+            // A broker with ZooKeeper responds before its controller has sent it the topics.
             Check.reaches(true, () -> admin.listTopics().names().get().contains("transactions"), "topics are known");
             Map<String, TopicDescription> topics =
                 new TreeMap<>(admin.describeTopics(admin.listTopics().names().get()).allTopicNames().get());

@@ -18,7 +18,7 @@ import org.apache.kafka.common.TopicPartitionInfo;
 /**
  * Prints what explains why a transaction does not end: {@code <bootstrap> <group>...}. A line for each
  * transactional id, for the offsets of each group, and for each partition with its producers. What the
- * brokers do not answer is replaced by the error.
+ * brokers do not return is replaced by the error.
  */
 public final class TransactionStates {
     private TransactionStates() {}

@@ -16,14 +16,14 @@ import org.apache.kafka.common.protocol.ObjectSerializationCache;
 import org.apache.kafka.common.requests.AbstractResponse;
 import org.apache.kafka.common.requests.ResponseHeader;
 
-/** A connection on which any request of any version is sent, as it is, and its answer read. */
+/** A connection on which any request of any version is sent, as it is, and its response read. */
 final class Wire implements AutoCloseable {
     private static final int PATIENCE_MS = 60_000;
 
     private final Socket socket;
     private final DataInputStream in;
     private final OutputStream out;
-    private final Queue<Object[]> unanswered = new ArrayDeque<>();
+    private final Queue<Object[]> inFlight = new ArrayDeque<>();
     private int correlation;
 
     Wire(String bootstrap) throws IOException {
@@ -35,7 +35,7 @@ final class Wire implements AutoCloseable {
         out = socket.getOutputStream();
     }
 
-    /** Sends a request; {@link #receive} gives its answer. */
+    /** Sends a request; {@link #receive} gives its response. */
     void send(ApiKeys api, int version, ApiMessage request) throws IOException {
         short headerVersion = api.requestHeaderVersion((short) version);
         RequestHeaderData header =
@@ -52,19 +52,19 @@ final class Wire implements AutoCloseable {
         header.write(writable, cache, headerVersion);
         request.write(writable, cache, (short) version);
         out.write(frame.array());
-        unanswered.add(new Object[] {api, (short) version});
+        inFlight.add(new Object[] {api, (short) version});
     }
 
-    /** The answer to the oldest request that was not answered. */
+    /** The response to the oldest request in flight. */
     ApiMessage receive() throws IOException {
-        Object[] asked = unanswered.remove();
-        ApiKeys api = (ApiKeys) asked[0];
-        short version = (Short) asked[1];
+        Object[] oldest = inFlight.remove();
+        ApiKeys api = (ApiKeys) oldest[0];
+        short version = (Short) oldest[1];
         byte[] frame = new byte[in.readInt()];
         in.readFully(frame);
-        ByteBuffer answer = ByteBuffer.wrap(frame);
-        ResponseHeader.parse(answer, api.responseHeaderVersion(version));
-        return AbstractResponse.parseResponse(api, answer, version).data();
+        ByteBuffer response = ByteBuffer.wrap(frame);
+        ResponseHeader.parse(response, api.responseHeaderVersion(version));
+        return AbstractResponse.parseResponse(api, response, version).data();
     }
 
     ApiMessage ask(ApiKeys api, int version, ApiMessage request) throws IOException {
@@ -78,11 +78,11 @@ final class Wire implements AutoCloseable {
     }
 
     /**
-     * What an answer says, without what may differ from one broker or run to another: ids that are
+     * A response as text, without what may differ from one broker or run to another: ids that are
      * drawn, times, the order of lists, texts of errors.
      */
-    static String told(ApiMessage answer) {
-        return ordered(answer.toString())
+    static String normalized(ApiMessage response) {
+        return ordered(response.toString())
             .replaceAll("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "UUID")
             .replaceAll("producerId=\\d+", "producerId=N")
             .replaceAll("(StartTimeMs|Timestamp)=\\d{6,}", "$1=T")

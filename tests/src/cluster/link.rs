@@ -96,7 +96,7 @@ impl Link {
 
     /// Waits for the response to the request that [`Link::cut_at`] held back.
     pub fn wait_for_response(&self) {
-        reach("the request is answered", SOON, || {
+        reach("the request has a response", SOON, || {
             self.cuts.lock().in_flight.is_none().then_some(())
         });
     }

@@ -20,7 +20,7 @@ pub enum Kind {
     Duplicated,
     /// A duplicate that no broker can detect, and that does not fail a run. If a broker rejects one request
     /// because it does not lead yet, the next one in flight is out of sequence. librdkafka then raises its epoch
-    /// and sends all unanswered records as new ones, also those that an earlier leader has replicated.
+    /// and sends all unacknowledged records as new ones, also those that an earlier leader has replicated.
     SentInTwoEpochs,
     /// An offset has two records.
     InconsistentOffset,
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn only_unanswered_records_may_be_sent_in_a_new_epoch() {
+    fn only_unacknowledged_records_may_be_sent_in_a_new_epoch() {
         let found = |acknowledged, epochs: [i16; 4]| {
             let mut history = history(&[acknowledged, None], &[(0, 0), (1, 1), (0, 2), (1, 3)]);
             history.epochs = (0..).map(|offset| (("t", 0), offset)).zip(epochs).collect();

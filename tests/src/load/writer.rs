@@ -42,7 +42,7 @@ pub fn write_plain(name: &'static str, context: &Arc<Context>) {
     writer
         .producer
         .flush(SOON)
-        .expect("all records are answered");
+        .expect("all records have a delivery report");
 }
 
 /// Commits and aborts transactions until the load is stopped and none is open.
@@ -64,7 +64,7 @@ pub fn write_last_records(context: &Arc<Context>) {
     writer
         .producer
         .flush(SOON)
-        .expect("all records are answered");
+        .expect("all records have a delivery report");
 }
 
 struct Writer<'a> {

@@ -116,7 +116,7 @@ impl World {
     }
 
     pub(super) fn responded(&mut self, token: CoordinatorRequestId, response: TxnResponse) {
-        let (client, ask, tag) = self.asked.remove(&token).expect("answered once");
+        let (client, ask, tag) = self.asked.remove(&token).expect("one response");
         let id = id_of(client);
         let verification = self.verifications.remove(&token);
         let waits = self.clients[client]
@@ -178,7 +178,7 @@ impl World {
                     assert!(!known || waits.is_none(), "what was added is part of it");
                 }
             }
-            (ask, response) => panic!("{ask:?} was answered {response:?}"),
+            (ask, response) => panic!("{ask:?} got the response {response:?}"),
         }
     }
 

@@ -35,7 +35,7 @@ impl World {
             self.end_an_append();
         }
         self.call(|machine, out| machine.on_unload(out));
-        assert!(self.asked.is_empty(), "unloading answers all requests");
+        assert!(self.asked.is_empty(), "unloading responds to all requests");
         self.reload();
     }
 

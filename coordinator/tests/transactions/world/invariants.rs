@@ -128,7 +128,11 @@ impl World {
     }
 
     pub(super) fn require_that_no_request_waits(&self) {
-        assert!(self.asked.is_empty(), "unanswered: {:?}", self.asked);
+        assert!(
+            self.asked.is_empty(),
+            "without a response: {:?}",
+            self.asked
+        );
     }
 
     pub(super) fn require_that_nothing_is_open(&self) {

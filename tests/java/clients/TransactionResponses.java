@@ -23,34 +23,34 @@ import org.apache.kafka.common.protocol.ApiMessage;
 import org.apache.kafka.common.protocol.Errors;
 
 /**
- * What a broker answers to the requests of transactions, version by version, right and wrong ones: a
- * line an answer, so that two brokers can be compared. BOOTSTRAP; there is a topic t.
+ * A broker's responses to the requests of transactions, version by version, right and wrong ones: one
+ * line for each, so that two brokers can be compared. BOOTSTRAP; there is a topic t.
  */
-public final class TransactionAnswers {
+public final class TransactionResponses {
     private static final int TIMEOUT_MS = 60_000;
 
     private final Wire wire;
     private String scenario;
 
-    private TransactionAnswers(Wire wire) {
+    private TransactionResponses(Wire wire) {
         this.wire = wire;
     }
 
     public static void main(String[] words) throws Exception {
         try (Wire wire = new Wire(words[0])) {
-            TransactionAnswers answers = new TransactionAnswers(wire);
-            answers.beginning();
+            TransactionResponses responses = new TransactionResponses(wire);
+            responses.beginning();
             for (int version = 0; version <= ApiKeys.INIT_PRODUCER_ID.latestVersion(); version++) {
-                answers.refusals(version);
-                answers.transaction(version);
-                answers.successors(version);
+                responses.refusals(version);
+                responses.transaction(version);
+                responses.successors(version);
             }
-            answers.lists();
+            responses.lists();
         }
     }
 
-    private void say(String step, Object answer) {
-        String text = answer instanceof ApiMessage ? Wire.told((ApiMessage) answer) : "" + answer;
+    private void say(String step, Object response) {
+        String text = response instanceof ApiMessage ? Wire.normalized((ApiMessage) response) : "" + response;
         System.out.println(scenario + ", " + step + ": " + text);
     }
 
@@ -75,8 +75,8 @@ public final class TransactionAnswers {
                     FindCoordinatorRequestData find = new FindCoordinatorRequestData().setKey("any");
                     ask(ApiKeys.FIND_COORDINATOR, 3, find.setKeyType(type));
                 }
-                ApiMessage told = ask(ApiKeys.INIT_PRODUCER_ID, 4, init("first", TIMEOUT_MS));
-                return ((InitProducerIdResponseData) told).errorCode();
+                ApiMessage response = ask(ApiKeys.INIT_PRODUCER_ID, 4, init("first", TIMEOUT_MS));
+                return ((InitProducerIdResponseData) response).errorCode();
             },
             "the coordinator is ready");
     }
@@ -156,7 +156,7 @@ public final class TransactionAnswers {
         say("verify too late", ask(ApiKeys.ADD_PARTITIONS_TO_TXN, 4, verify(id, producer, epoch, "t", 0)));
         Check.reaches(
             true,
-            () -> Wire.told(ask(ApiKeys.OFFSET_FETCH, 7, fetch("group of " + id, true))).contains("kept"),
+            () -> Wire.normalized(ask(ApiKeys.OFFSET_FETCH, 7, fetch("group of " + id, true))).contains("kept"),
             "the offset holds");
     }
 
@@ -215,23 +215,23 @@ public final class TransactionAnswers {
     }
 
     private void sayListed(String step, int version, ListTransactionsRequestData list) throws Exception {
-        ListTransactionsResponseData told =
+        ListTransactionsResponseData response =
             (ListTransactionsResponseData) ask(ApiKeys.LIST_TRANSACTIONS, version, list);
         boolean listed =
-            told.transactionStates().stream().anyMatch(of -> of.transactionalId().equals("listed"));
-        say(step, told.errorCode() + " " + told.unknownStateFilters() + " " + listed);
+            response.transactionStates().stream().anyMatch(of -> of.transactionalId().equals("listed"));
+        say(step, response.errorCode() + " " + response.unknownStateFilters() + " " + listed);
     }
 
     private String state(String id) throws Exception {
-        ApiMessage told = ask(ApiKeys.DESCRIBE_TRANSACTIONS, 0, describe(id));
-        return ((DescribeTransactionsResponseData) told).transactionStates().get(0).transactionState();
+        ApiMessage response = ask(ApiKeys.DESCRIBE_TRANSACTIONS, 0, describe(id));
+        return ((DescribeTransactionsResponseData) response).transactionStates().get(0).transactionState();
     }
 
-    /** Asks again while markers are on their way. */
+    /** Retries while markers are on their way. */
     private InitProducerIdResponseData initialised(String id) throws Exception {
         while (true) {
-            ApiMessage told = ask(ApiKeys.INIT_PRODUCER_ID, 4, init(id, TIMEOUT_MS));
-            InitProducerIdResponseData given = (InitProducerIdResponseData) told;
+            ApiMessage response = ask(ApiKeys.INIT_PRODUCER_ID, 4, init(id, TIMEOUT_MS));
+            InitProducerIdResponseData given = (InitProducerIdResponseData) response;
             if (given.errorCode() != Errors.CONCURRENT_TRANSACTIONS.code()) {
                 Check.equal((short) 0, given.errorCode(), "InitProducerId");
                 return given;

@@ -25,10 +25,10 @@ import org.apache.kafka.common.protocol.ApiMessage;
 import org.apache.kafka.common.utils.Utils;
 
 /**
- * What a broker answers to the requests of groups, version by version, right and wrong ones: a line
- * an answer, so that two brokers can be compared. BOOTSTRAP; there are topics t and u.
+ * A broker's responses to the requests of groups, version by version, right and wrong ones: one line
+ * for each, so that two brokers can be compared. BOOTSTRAP; there are topics t and u.
  */
-public final class GroupAnswers {
+public final class GroupResponses {
     /** Longer than a busy machine keeps anything waiting. */
     private static final int SESSION_MS = 30_000;
     /** How long a member that does not come back is waited for. */
@@ -39,25 +39,25 @@ public final class GroupAnswers {
     private final String bootstrap;
     private String scenario;
 
-    private GroupAnswers(String bootstrap) {
+    private GroupResponses(String bootstrap) {
         this.bootstrap = bootstrap;
     }
 
     public static void main(String[] words) throws Exception {
-        GroupAnswers answers = new GroupAnswers(words[0]);
-        answers.beginning();
+        GroupResponses responses = new GroupResponses(words[0]);
+        responses.beginning();
         for (int version = 0; version <= ApiKeys.JOIN_GROUP.latestVersion(); version++) {
-            answers.life(version);
+            responses.life(version);
             if (version >= STATIC_SINCE) {
-                answers.staticMembers(version);
+                responses.staticMembers(version);
             }
         }
-        answers.rebalances();
-        answers.offsets();
+        responses.rebalances();
+        responses.offsets();
     }
 
-    private void say(String step, Object answer) {
-        String text = answer instanceof ApiMessage ? Wire.told((ApiMessage) answer) : "" + answer;
+    private void say(String step, Object response) {
+        String text = response instanceof ApiMessage ? Wire.normalized((ApiMessage) response) : "" + response;
         System.out.println(scenario + ", " + step + ": " + text);
     }
 
@@ -80,8 +80,8 @@ public final class GroupAnswers {
                 () -> {
                     FindCoordinatorRequestData find = new FindCoordinatorRequestData();
                     wire.ask(ApiKeys.FIND_COORDINATOR, 3, find.setKey("any"));
-                    ApiMessage told = wire.ask(ApiKeys.DESCRIBE_GROUPS, 5, describe("life0"));
-                    return ((DescribeGroupsResponseData) told).groups().get(0).errorCode();
+                    ApiMessage response = wire.ask(ApiKeys.DESCRIBE_GROUPS, 5, describe("life0"));
+                    return ((DescribeGroupsResponseData) response).groups().get(0).errorCode();
                 },
                 "the coordinator is ready");
         }
@@ -97,8 +97,8 @@ public final class GroupAnswers {
             JoinGroupRequestData brief = join(group, "", version, ALL).setSessionTimeoutMs(1);
             say("a session too short", wire.ask(ApiKeys.JOIN_GROUP, version, brief));
             say("no protocol", wire.ask(ApiKeys.JOIN_GROUP, version, join(group, "", version)));
-            JoinGroupRequestData nobody = join(group, "nobody", version, ALL);
-            say("an unknown id", wire.ask(ApiKeys.JOIN_GROUP, version, nobody));
+            JoinGroupRequestData stranger = join(group, "nobody", version, ALL);
+            say("an unknown id", wire.ask(ApiKeys.JOIN_GROUP, version, stranger));
             JoinGroupResponseData joined = joinWhole(wire, group, version, ALL);
             say("joined", joined);
             String member = joined.memberId();
@@ -261,24 +261,24 @@ public final class GroupAnswers {
         }
     }
 
-    /** What members in the middle of a rebalance are told when it changes. */
+    /** The responses to members in the middle of a rebalance when it changes. */
     private void rebalances() throws Exception {
         scenario = "rebalances";
         String group = "rebalances";
         try (Wire wire = new Wire(bootstrap);
             Wire other = new Wire(bootstrap);
             Wire third = new Wire(bootstrap)) {
-            JoinGroupRequestData anew = join(group, "", 3, ALL).setRebalanceTimeoutMs(BRIEF_MS);
-            ApiMessage first = wire.ask(ApiKeys.JOIN_GROUP, 3, anew);
+            JoinGroupRequestData newcomer = join(group, "", 3, ALL).setRebalanceTimeoutMs(BRIEF_MS);
+            ApiMessage first = wire.ask(ApiKeys.JOIN_GROUP, 3, newcomer);
             String member = ((JoinGroupResponseData) first).memberId();
-            JoinGroupRequestData again = anew.duplicate().setMemberId(member);
-            other.send(ApiKeys.JOIN_GROUP, 3, anew);
+            JoinGroupRequestData again = newcomer.duplicate().setMemberId(member);
+            other.send(ApiKeys.JOIN_GROUP, 3, newcomer);
             Check.reaches("PreparingRebalance", () -> state(wire, group), "the other has come");
             wire.ask(ApiKeys.JOIN_GROUP, 3, again);
             JoinGroupResponseData joined = (JoinGroupResponseData) other.receive();
             int generation = joined.generationId();
             other.send(ApiKeys.SYNC_GROUP, 3, sync(group, generation, joined.memberId(), 3));
-            third.send(ApiKeys.JOIN_GROUP, 3, anew);
+            third.send(ApiKeys.JOIN_GROUP, 3, newcomer);
             say("a sync that waited", other.receive());
             ApiMessage gone = wire.ask(ApiKeys.JOIN_GROUP, 3, again);
             say("without who did not come back", ((JoinGroupResponseData) gone).members().size());
@@ -342,8 +342,8 @@ public final class GroupAnswers {
     }
 
     private static String state(Wire wire, String group) throws Exception {
-        ApiMessage told = wire.ask(ApiKeys.DESCRIBE_GROUPS, 5, describe(group));
-        return ((DescribeGroupsResponseData) told).groups().get(0).groupState();
+        ApiMessage response = wire.ask(ApiKeys.DESCRIBE_GROUPS, 5, describe(group));
+        return ((DescribeGroupsResponseData) response).groups().get(0).groupState();
     }
 
     private static JoinGroupRequestData join(String group, String member, int version, String... protocols) {
