@@ -107,7 +107,7 @@ mod tests {
     const ONLINE: ReplicaLogState = ReplicaLogState::Online(LeaderEpoch(5));
 
     #[test]
-    fn each_assignment_has_its_answer() {
+    fn each_assignment_has_its_result() {
         use ReplicaLogState::{Missing, Offline};
         let role = Ok(LeaderAndIsrEffect::Role);
         let unchanged = Ok(LeaderAndIsrEffect::None);

@@ -160,11 +160,15 @@ mod tests {
             assert!(waited <= LINGER_TIME);
             appended += count;
         }
-        assert!(follower.responses < 2_200, "{} answers", follower.responses);
+        assert!(
+            follower.responses < 2_200,
+            "{} responses",
+            follower.responses
+        );
     }
 
     #[test]
-    fn producers_that_wait_for_the_answer_are_not_delayed() {
+    fn producers_that_wait_for_the_response_are_not_delayed() {
         for producers in [1, 2, 5] {
             let mut follower = Replicated::new();
             let mut waited = Duration::ZERO;
@@ -190,7 +194,7 @@ mod tests {
         idle.on_response(0, follower.now);
         assert_eq!(idle.next(follower.now), None);
         let now = follower.now;
-        let needed = follower.linger.next(now).expect("an answer just now");
+        let needed = follower.linger.next(now).expect("a response just now");
         assert!(needed.appends <= count(1, 1 << 20));
         assert_eq!(count(3, 300), 3);
     }

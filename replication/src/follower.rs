@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn each_answer_has_a_next_step() {
+    fn each_response_has_a_next_step() {
         let follower = follower(2);
         let requested = follower.position(START..END, LeaderEpoch(1));
         let leaders = EpochEnd {

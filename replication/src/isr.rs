@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_decides_what_becomes_of_the_proposal() {
+    fn the_response_decides_what_becomes_of_the_proposal() {
         // The response, then: whether it is repeated, whether it counts, whether there may be another.
         let cases = [
             (committed(3, 6), [false, true, true]),
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_state_ends_the_proposal_and_its_late_answer_changes_nothing() {
+    fn a_newer_state_ends_the_proposal_and_its_late_response_changes_nothing() {
         let (mut isr, change) = joining();
         assert!(!isr.on_published(&ISR[..1], PartitionEpoch(4)));
         assert!(isr.on_published(&ISR, PartitionEpoch(5)));

@@ -2,11 +2,11 @@
 
 use protocol::ids::Uuid;
 
-use super::world::TOPICS;
+use super::simulation::TOPICS;
 
 /// What a client must do next.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Phase {
+pub enum MemberPhase {
     /// Send JoinGroup.
     Outside,
     /// Wait for the response to JoinGroup.
@@ -21,7 +21,7 @@ pub enum Phase {
 
 /// A simulated member of a group.
 #[derive(Clone, Debug)]
-pub struct Client {
+pub struct GroupMember {
     /// Id of the group.
     pub group: &'static str,
     /// The instance id of a static member.
@@ -33,7 +33,7 @@ pub struct Client {
     /// The generation it belongs to.
     pub generation: i32,
     /// Its current phase.
-    pub phase: Phase,
+    pub phase: MemberPhase,
     /// The members, if it is the leader.
     pub leads: Option<Vec<String>>,
     /// Its metadata, which changes sometimes.
@@ -50,16 +50,16 @@ pub struct Client {
     pub life: u32,
 }
 
-impl Client {
+impl GroupMember {
     /// A client that has not joined.
-    pub fn new(group: &'static str, instance: Option<String>, join_version: i16) -> Client {
-        Client {
+    pub fn new(group: &'static str, instance: Option<String>, join_version: i16) -> GroupMember {
+        GroupMember {
             group,
             instance,
             join_version,
             id: String::new(),
             generation: -1,
-            phase: Phase::Outside,
+            phase: MemberPhase::Outside,
             leads: None,
             metadata: 0,
             protocols: &["range", "sticky"],
@@ -73,8 +73,8 @@ impl Client {
     /// Resets all state, like a crash.
     pub fn crash(&mut self) {
         let life = self.life + 1;
-        let fresh = Client::new(self.group, self.instance.clone(), self.join_version);
-        *self = Client {
+        let fresh = GroupMember::new(self.group, self.instance.clone(), self.join_version);
+        *self = GroupMember {
             life,
             commits: self.commits,
             ..fresh
@@ -84,7 +84,7 @@ impl Client {
     /// Prepares to join again with member id `id`, which may be empty.
     pub fn rejoin(&mut self, id: String) {
         self.id = id;
-        self.phase = Phase::Outside;
+        self.phase = MemberPhase::Outside;
         self.is_stuck = false;
         self.leads = None;
         self.owned.clear();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use coordinator::state_machine::CoordinatorRequestId;
 
-use super::log::{Place, Value};
+use super::log::{GroupTopicPartition, OffsetAndMetadata};
 
 /// The observed events, which later ones are checked against.
 #[derive(Default)]
@@ -20,12 +20,12 @@ pub struct Invariants {
 
 impl Invariants {
     /// Records a request.
-    pub fn asked(&mut self, token: CoordinatorRequestId) {
+    pub fn requested(&mut self, token: CoordinatorRequestId) {
         assert!(self.outstanding.insert(token), "tokens are used once");
     }
 
     /// Records a response: every request gets exactly one.
-    pub fn answered_exactly_once(&mut self, token: CoordinatorRequestId) {
+    pub fn responded_exactly_once(&mut self, token: CoordinatorRequestId) {
         assert!(
             self.outstanding.remove(&token),
             "EXACTLY ONCE: {token:?} gets a response without a waiting request"
@@ -48,7 +48,7 @@ impl Invariants {
     }
 
     /// Records a generation in a response: generations must increase.
-    pub fn generation_told(&mut self, group: &'static str, generation: i32) {
+    pub fn generation_reported(&mut self, group: &'static str, generation: i32) {
         let latest = self.reported.entry(group).or_insert(generation);
         assert!(
             *latest <= generation,
@@ -101,7 +101,10 @@ impl Invariants {
 
     /// Checks that fetched offsets equal those in the log, so that no acknowledged offset is lost
     /// or replaced by an earlier one.
-    pub fn offsets_are_the_logs(said: &BTreeMap<Place, Value>, log: &BTreeMap<Place, Value>) {
+    pub fn offsets_are_the_logs(
+        said: &BTreeMap<GroupTopicPartition, OffsetAndMetadata>,
+        log: &BTreeMap<GroupTopicPartition, OffsetAndMetadata>,
+    ) {
         assert_eq!(said, log, "OFFSETS ARE THE LOG'S");
     }
 }

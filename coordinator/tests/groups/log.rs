@@ -14,33 +14,33 @@ use protocol::records::group::{GroupMetadataKey, OffsetCommitKey, OffsetCommitVa
 use protocol::wire::Decoder;
 
 /// Group, topic and partition.
-pub type Place = (String, String, i32);
+pub type GroupTopicPartition = (String, String, i32);
 
 /// A committed offset and its metadata.
-pub type Value = (i64, String);
+pub type OffsetAndMetadata = (i64, String);
 
-enum Batch {
+enum OffsetsLogBatch {
     Records(Offset, CoordinatorAppend),
     Marker(Offset, TxnBatchProducer, TransactionResult),
 }
 
 /// The simulated log.
 #[derive(Default)]
-pub struct Log {
-    batches: Vec<Batch>,
+pub struct OffsetsLog {
+    batches: Vec<OffsetsLogBatch>,
     end: i64,
 }
 
 /// A parsed record.
-pub enum Parsed {
+pub enum OffsetsLogRecord {
     /// An offset, or its deletion.
-    Of(Place, Option<Value>),
+    Offset(GroupTopicPartition, Option<OffsetAndMetadata>),
     /// A group, and whether it exists.
     Group(String, bool),
 }
 
 /// Parses a record.
-pub fn parse(record: &CoordinatorRecord) -> Parsed {
+pub fn parse(record: &CoordinatorRecord) -> OffsetsLogRecord {
     let mut key = Decoder::new(&record.key);
     match key.i16() {
         1 => {
@@ -53,23 +53,23 @@ pub fn parse(record: &CoordinatorRecord) -> Parsed {
                 let value = OffsetCommitValue::decode(&mut value, version).expect("a sound value");
                 (value.offset, value.metadata.into())
             });
-            Parsed::Of(place, value)
+            OffsetsLogRecord::Offset(place, value)
         }
         2 => {
             let key = GroupMetadataKey::decode(&mut key, 2).expect("a sound key");
-            Parsed::Group(key.group.into(), record.value.is_some())
+            OffsetsLogRecord::Group(key.group.into(), record.value.is_some())
         }
         other => panic!("a key of version {other}"),
     }
 }
 
-impl Log {
+impl OffsetsLog {
     /// Appends a batch; returns the offset of its first record.
     pub fn append(&mut self, append: CoordinatorAppend) -> Offset {
         let at = Offset(self.end);
         assert!(!append.records.is_empty(), "a batch has records");
         self.end += append.records.len() as i64;
-        self.batches.push(Batch::Records(at, append));
+        self.batches.push(OffsetsLogBatch::Records(at, append));
         at
     }
 
@@ -77,7 +77,8 @@ impl Log {
     pub fn mark(&mut self, producer: TxnBatchProducer, result: TransactionResult) -> Offset {
         let at = Offset(self.end);
         self.end += 1;
-        self.batches.push(Batch::Marker(at, producer, result));
+        self.batches
+            .push(OffsetsLogBatch::Marker(at, producer, result));
         at
     }
 
@@ -85,7 +86,7 @@ impl Log {
     pub fn replay(&self, machine: &mut GroupCoordinator) {
         for batch in &self.batches {
             match batch {
-                Batch::Records(at, append) => {
+                OffsetsLogBatch::Records(at, append) => {
                     let origin = ReplayedBatchInfo {
                         producer: append.producer,
                         timestamp: TimestampMs(0),
@@ -97,7 +98,7 @@ impl Log {
                             .expect("a valid record");
                     }
                 }
-                Batch::Marker(at, producer, result) => {
+                OffsetsLogBatch::Marker(at, producer, result) => {
                     machine.replay_marker(*producer, *result, *at);
                 }
             }
@@ -105,14 +106,16 @@ impl Log {
     }
 
     /// All committed offsets.
-    pub fn committed(&self) -> BTreeMap<Place, Value> {
-        let mut committed: BTreeMap<Place, (i64, Value)> = BTreeMap::new();
-        let mut open: BTreeMap<(TxnBatchProducer, Place), (i64, Value)> = BTreeMap::new();
+    pub fn committed(&self) -> BTreeMap<GroupTopicPartition, OffsetAndMetadata> {
+        let mut committed: BTreeMap<GroupTopicPartition, (i64, OffsetAndMetadata)> =
+            BTreeMap::new();
+        let mut open: BTreeMap<(TxnBatchProducer, GroupTopicPartition), (i64, OffsetAndMetadata)> =
+            BTreeMap::new();
         for batch in &self.batches {
             match batch {
-                Batch::Records(at, append) => {
+                OffsetsLogBatch::Records(at, append) => {
                     for record in &append.records {
-                        let Parsed::Of(place, value) = parse(record) else {
+                        let OffsetsLogRecord::Offset(place, value) = parse(record) else {
                             continue;
                         };
                         match (append.producer, value) {
@@ -128,7 +131,7 @@ impl Log {
                         }
                     }
                 }
-                Batch::Marker(_, producer, result) => {
+                OffsetsLogBatch::Marker(_, producer, result) => {
                     let all = std::mem::take(&mut open);
                     for ((by, place), (at, value)) in all {
                         if by != *producer {
@@ -147,35 +150,37 @@ impl Log {
     }
 
     /// The partitions with values in open transactions.
-    pub fn open(&self) -> BTreeSet<Place> {
-        let mut open: BTreeSet<(TxnBatchProducer, Place)> = BTreeSet::new();
+    pub fn open(&self) -> BTreeSet<GroupTopicPartition> {
+        let mut open: BTreeSet<(TxnBatchProducer, GroupTopicPartition)> = BTreeSet::new();
         for batch in &self.batches {
             match batch {
-                Batch::Records(_, append) => {
+                OffsetsLogBatch::Records(_, append) => {
                     for record in &append.records {
                         match (append.producer, parse(record)) {
-                            (Some(by), Parsed::Of(place, _)) => drop(open.insert((by, place))),
-                            (None, Parsed::Of(place, None)) => {
+                            (Some(by), OffsetsLogRecord::Offset(place, _)) => {
+                                open.insert((by, place));
+                            }
+                            (None, OffsetsLogRecord::Offset(place, None)) => {
                                 open.retain(|(_, there)| *there != place);
                             }
                             _ => {}
                         }
                     }
                 }
-                Batch::Marker(_, producer, _) => open.retain(|(by, _)| by != producer),
+                OffsetsLogBatch::Marker(_, producer, _) => open.retain(|(by, _)| by != producer),
             }
         }
         open.into_iter().map(|(_, place)| place).collect()
     }
 
     /// Whether the log contains this value.
-    pub fn holds(&self, place: &Place, value: &Value) -> bool {
+    pub fn holds(&self, place: &GroupTopicPartition, value: &OffsetAndMetadata) -> bool {
         self.batches.iter().rev().any(|batch| {
             match batch {
-            Batch::Records(_, append) => append.records.iter().any(|record| {
-                matches!(parse(record), Parsed::Of(p, Some(v)) if p == *place && v == *value)
+            OffsetsLogBatch::Records(_, append) => append.records.iter().any(|record| {
+                matches!(parse(record), OffsetsLogRecord::Offset(p, Some(v)) if p == *place && v == *value)
             }),
-            Batch::Marker(..) => false,
+            OffsetsLogBatch::Marker(..) => false,
         }
         })
     }

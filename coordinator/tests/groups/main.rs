@@ -1,6 +1,6 @@
 //! Tests the group coordinator with random schedules: members join, sync, commit, expire, crash and
 //! return; appends are delayed or fail; the node crashes and loads its log again. The invariants
-//! are in `invariants` and `watch`.
+//! are in `invariants` and `step_checker`.
 //!
 //! `CHIPLOG_COORDINATOR_SEED=<seed> cargo test -p chiplog-coordinator --test groups` replays a
 //! failed seed; `CHIPLOG_COORDINATOR_SEEDS=<n>` sets the number of seeds.
@@ -10,10 +10,10 @@ mod invariants;
 mod log;
 mod requests;
 mod responses;
-mod watch;
-mod world;
+mod simulation;
+mod step_checker;
 
-use world::World;
+use simulation::GroupSimulation;
 
 /// Default number of schedules.
 const SEEDS: u64 = 2000;
@@ -26,17 +26,17 @@ fn invariants_hold_under_random_schedules() {
         Some(seed) => seed..seed + 1,
         None => 0..number("CHIPLOG_COORDINATOR_SEEDS").unwrap_or(SEEDS),
     };
-    let mut seen = world::Seen::default();
+    let mut seen = simulation::EventCoverage::default();
     for seed in seeds {
         let played = std::panic::catch_unwind(|| {
-            let mut world = World::new(seed);
+            let mut simulation = GroupSimulation::new(seed);
             for _ in 0..STEPS {
-                world.step();
+                simulation.step();
             }
-            world.end()
+            simulation.end()
         });
         match played {
-            Ok(world) => seen.add(&world),
+            Ok(simulation) => seen.add(&simulation),
             Err(panic) => {
                 eprintln!(
                     "seed {seed} failed: CHIPLOG_COORDINATOR_SEED={seed} cargo test -p \

@@ -22,28 +22,28 @@ use protocol::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 
-use super::client::{Phase, random_id, subscription};
-use super::log::{Parsed, Place, Value, parse};
-use super::watch::{REBALANCE_TIMEOUT_MS, SESSION_TIMEOUT_MS};
-use super::world::{GROUPS, PARTITIONS, Pending, TOPICS, What, World};
+use super::client::{MemberPhase, random_id, subscription};
+use super::log::{GroupTopicPartition, OffsetAndMetadata, OffsetsLogRecord, parse};
+use super::simulation::{GROUPS, GroupSimulation, PARTITIONS, PendingWrite, RequestKind, TOPICS};
+use super::step_checker::{REBALANCE_TIMEOUT_MS, SESSION_TIMEOUT_MS};
 
-impl World {
+impl GroupSimulation {
     /// Lets a client act according to its phase.
     pub fn client_acts(&mut self, n: usize) {
         if self.rng.one_in(40) {
             return self.clients[n].crash();
         }
         match self.clients[n].phase {
-            Phase::Outside => self.join(n),
-            Phase::Joining | Phase::Syncing if self.rng.one_in(12) => {
+            MemberPhase::Outside => self.join(n),
+            MemberPhase::Joining | MemberPhase::Syncing if self.rng.one_in(12) => {
                 // It stops waiting and retries.
                 let id = self.clients[n].id.clone();
                 self.clients[n].life += 1;
                 self.clients[n].rejoin(id);
             }
-            Phase::Joining => {}
-            Phase::Joined if self.clients[n].is_stuck => self.heartbeat(n),
-            Phase::Joined => match self.rng.below(8) {
+            MemberPhase::Joining => {}
+            MemberPhase::Joined if self.clients[n].is_stuck => self.heartbeat(n),
+            MemberPhase::Joined => match self.rng.below(8) {
                 0 => self.heartbeat(n),
                 1 => self.commit(n),
                 2 => {
@@ -53,8 +53,8 @@ impl World {
                 }
                 _ => self.sync(n),
             },
-            Phase::Syncing => self.heartbeat(n),
-            Phase::Consuming => match self.rng.below(12) {
+            MemberPhase::Syncing => self.heartbeat(n),
+            MemberPhase::Consuming => match self.rng.below(12) {
                 0 => self.leave(n),
                 1 => {
                     self.clients[n].metadata = self.rng.below(3) as u8;
@@ -79,7 +79,7 @@ impl World {
             };
         }
         let client = &mut self.clients[n];
-        client.phase = Phase::Joining;
+        client.phase = MemberPhase::Joining;
         client.leads = None;
         client.owned.clear();
         let metadata = client.metadata;
@@ -108,12 +108,12 @@ impl World {
             random_id: random_id(bits),
             request,
         };
-        self.ask(n, What::Join, GroupRequest::Join(Box::new(join)));
+        self.send(n, RequestKind::Join, GroupRequest::Join(Box::new(join)));
     }
 
     fn sync(&mut self, n: usize) {
         let client = &mut self.clients[n];
-        client.phase = Phase::Syncing;
+        client.phase = MemberPhase::Syncing;
         let all = TOPICS.len() * PARTITIONS;
         let assignments = client
             .leads
@@ -139,9 +139,9 @@ impl World {
             ..Default::default()
         };
         let generation = client.generation;
-        self.ask(
+        self.send(
             n,
-            What::Sync(generation),
+            RequestKind::Sync(generation),
             GroupRequest::Sync(Box::new(request)),
         );
     }
@@ -165,8 +165,8 @@ impl World {
             member_id: client.id.clone().into(),
             group_instance_id: client.instance.clone().map(Into::into),
         };
-        let what = What::Heartbeat(generation);
-        self.ask(n, what, GroupRequest::Heartbeat(Box::new(request)));
+        let kind = RequestKind::Heartbeat(generation);
+        self.send(n, kind, GroupRequest::Heartbeat(Box::new(request)));
     }
 
     fn leave(&mut self, n: usize) {
@@ -185,14 +185,18 @@ impl World {
             ..Default::default()
         };
         client.rejoin(String::new());
-        self.ask(n, What::Leave, GroupRequest::Leave(Box::new(request)));
+        self.send(
+            n,
+            RequestKind::Leave,
+            GroupRequest::Leave(Box::new(request)),
+        );
     }
 
-    fn values(&mut self, n: usize) -> Vec<(Place, Value)> {
+    fn values(&mut self, n: usize) -> Vec<(GroupTopicPartition, OffsetAndMetadata)> {
         let client = &mut self.clients[n];
         client.commits += 1;
         let offset = client.commits * 100 + n as i64;
-        self.watch.committed.insert(offset, self.now);
+        self.checker.committed.insert(offset, self.now);
         let metadata = match self.rng.below(8) {
             0 => "far too long to be kept".to_owned(),
             _ => format!("m{n}"),
@@ -258,12 +262,12 @@ impl World {
                 )
                 .collect(),
         };
-        let what = What::Commit(generation, values);
+        let kind = RequestKind::Commit(generation, values);
         let commit = OffsetCommitInput {
             request,
             batch_bytes_max: None,
         };
-        self.ask(n, what, GroupRequest::Commit(Box::new(commit)));
+        self.send(n, kind, GroupRequest::Commit(Box::new(commit)));
     }
 
     fn producer(&mut self) -> TxnBatchProducer {
@@ -278,7 +282,7 @@ impl World {
         let values = self.values(n);
         let producer = self.producer();
         let client = &self.clients[n];
-        let member = client.phase == Phase::Consuming;
+        let member = client.phase == MemberPhase::Consuming;
         let request = TxnOffsetCommitRequest {
             transactional_id: "tx".into(),
             group_id: client.group.into(),
@@ -307,10 +311,10 @@ impl World {
                 .collect(),
         };
         let generation = if member { client.generation } else { -1 };
-        let what = What::Commit(generation, values);
-        self.ask(
+        let kind = RequestKind::Commit(generation, values);
+        self.send(
             n,
-            what,
+            kind,
             GroupRequest::TxnCommit(Box::new(TxnOffsetCommitInput {
                 request,
                 batch_bytes_max: None,
@@ -324,7 +328,8 @@ impl World {
             true => TransactionResult::Abort,
             false => TransactionResult::Commit,
         };
-        self.pending.push_back(Pending::Marker(producer, result));
+        self.pending
+            .push_back(PendingWrite::Marker(producer, result));
     }
 
     pub fn administer(&mut self) {
@@ -347,9 +352,9 @@ impl World {
                 )
             }
             2 => {
-                self.ask(
+                self.send(
                     0,
-                    What::Other("topic deleted"),
+                    RequestKind::Other("topic deleted"),
                     GroupRequest::TopicsDeleted(vec![topic.clone()]),
                 );
                 self.responses.clear();
@@ -361,21 +366,21 @@ impl World {
             ),
             _ => ("described", GroupRequest::Describe(group)),
         };
-        self.ask(0, What::Other(event), request);
+        self.send(0, RequestKind::Other(event), request);
         self.responses.clear();
     }
 
     /// Checks that all offsets of a deleted topic are removed, including pending ones.
     fn require_that_offsets_go(&self, topic: &str) {
-        let mut left: BTreeSet<Place> = self.log.committed().into_keys().collect();
+        let mut left: BTreeSet<GroupTopicPartition> = self.log.committed().into_keys().collect();
         for pending in &self.pending {
-            let Pending::Append(append) = pending else {
+            let PendingWrite::Append(append) = pending else {
                 continue;
             };
             for record in &append.records {
                 match (parse(record), append.producer) {
-                    (Parsed::Of(place, Some(_)), None) => drop(left.insert(place)),
-                    (Parsed::Of(place, None), _) => drop(left.remove(&place)),
+                    (OffsetsLogRecord::Offset(place, Some(_)), None) => drop(left.insert(place)),
+                    (OffsetsLogRecord::Offset(place, None), _) => drop(left.remove(&place)),
                     _ => {}
                 }
             }

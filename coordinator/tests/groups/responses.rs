@@ -7,27 +7,27 @@ use protocol::messages::join_group::JoinGroupResponse;
 use protocol::messages::offset_delete::OffsetDeleteResponse;
 use protocol::messages::sync_group::SyncGroupResponse;
 
-use super::client::Phase;
-use super::log::{Place, Value};
-use super::watch::Look;
-use super::world::{METADATA_UNITS_MAX, STEPS_MAX, What, World};
+use super::client::MemberPhase;
+use super::log::{GroupTopicPartition, OffsetAndMetadata};
+use super::simulation::{GroupSimulation, METADATA_UNITS_MAX, RequestKind, STEPS_MAX};
+use super::step_checker::GroupSnapshot;
 
-impl World {
+impl GroupSimulation {
     /// Handles a response.
     pub fn responded(&mut self, token: CoordinatorRequestId, received: GroupResponse) {
-        self.invariants.answered_exactly_once(token);
-        let asked = self.asked.remove(&token).expect("a sent request");
-        let n = asked.client;
-        let hears = self.clients[n].life == asked.life;
-        match (asked.what, received) {
-            (What::Join, GroupResponse::Join(response)) => self.joined(n, hears, response),
-            (What::Sync(generation), GroupResponse::Sync(response)) => {
-                self.synced(n, hears, (generation, asked.reported_then), &response);
+        self.invariants.responded_exactly_once(token);
+        let sent = self.in_flight.remove(&token).expect("a sent request");
+        let n = sent.client;
+        let hears = self.clients[n].life == sent.life;
+        match (sent.kind, received) {
+            (RequestKind::Join, GroupResponse::Join(response)) => self.joined(n, hears, response),
+            (RequestKind::Sync(generation), GroupResponse::Sync(response)) => {
+                self.synced(n, hears, (generation, sent.reported_then), &response);
             }
-            (What::Heartbeat(generation), GroupResponse::Heartbeat(error)) => {
-                self.heartbeat_completed(n, hears, (generation, asked.reported_then), error);
+            (RequestKind::Heartbeat(generation), GroupResponse::Heartbeat(error)) => {
+                self.heartbeat_completed(n, hears, (generation, sent.reported_then), error);
             }
-            (What::Leave, GroupResponse::Leave(response)) => {
+            (RequestKind::Leave, GroupResponse::Leave(response)) => {
                 if response
                     .members
                     .first()
@@ -36,21 +36,21 @@ impl World {
                     self.seen.note("left");
                 }
             }
-            (What::Commit(generation, values), received) => {
-                let reported_then = asked.reported_then;
+            (RequestKind::Commit(generation, values), received) => {
+                let reported_then = sent.reported_then;
                 self.committed(
-                    &asked.look_then,
+                    &sent.snapshot_then,
                     (generation, reported_then),
                     &values,
                     &received,
                 );
             }
-            (What::Other(event), received) => {
+            (RequestKind::Other(event), received) => {
                 if let GroupResponse::DeleteOffsets(response) = &received {
-                    require_not_in_use(&asked.look_then, response);
+                    require_not_in_use(&sent.snapshot_then, response);
                 }
                 if matches!(received, GroupResponse::Delete(ErrorCode::None)) {
-                    self.watch.group_gone(asked.group);
+                    self.checker.group_gone(sent.group);
                 }
                 let succeeded = match &received {
                     GroupResponse::Delete(error) => *error == ErrorCode::None,
@@ -74,7 +74,7 @@ impl World {
         let error = ErrorCode::from_code(response.error_code).expect("a code");
         if error == ErrorCode::None {
             self.invariants
-                .generation_told(group, response.generation_id);
+                .generation_reported(group, response.generation_id);
             self.reported.insert(group, response.generation_id);
             self.seen.note("joined");
             if response.members.len() > 1 {
@@ -95,7 +95,7 @@ impl World {
                 }
                 client.id = response.member_id.to_string();
                 client.generation = response.generation_id;
-                client.phase = Phase::Joined;
+                client.phase = MemberPhase::Joined;
                 client.is_stuck = self.rng.one_in(12);
                 let leads = response.leader == response.member_id && !response.skip_assignment;
                 let members = response.members.iter();
@@ -144,7 +144,7 @@ impl World {
         match ErrorCode::from_code(response.error_code).expect("a code") {
             ErrorCode::None => {
                 client.owned = response.assignment.to_vec();
-                client.phase = Phase::Consuming;
+                client.phase = MemberPhase::Consuming;
             }
             ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId => {
                 client.rejoin(String::new());
@@ -173,7 +173,8 @@ impl World {
                 self.invariants.accepted(group, generation, "a heartbeat");
                 self.seen.note("heartbeat accepted");
                 let client = &mut self.clients[n];
-                if error == ErrorCode::RebalanceInProgress && client.phase == Phase::Consuming {
+                if error == ErrorCode::RebalanceInProgress && client.phase == MemberPhase::Consuming
+                {
                     let id = client.id.clone();
                     client.rejoin(id);
                 }
@@ -181,11 +182,11 @@ impl World {
             ErrorCode::IllegalGeneration if generation < self.clients[n].generation => {}
             _ if hears && self.clients[n].is_stuck => self.clients[n].rejoin(String::new()),
             ErrorCode::UnknownMemberId | ErrorCode::FencedInstanceId
-                if hears && self.clients[n].phase == Phase::Consuming =>
+                if hears && self.clients[n].phase == MemberPhase::Consuming =>
             {
                 self.clients[n].rejoin(String::new());
             }
-            _ if hears && self.clients[n].phase == Phase::Consuming => {
+            _ if hears && self.clients[n].phase == MemberPhase::Consuming => {
                 let id = self.clients[n].id.clone();
                 self.clients[n].rejoin(id);
             }
@@ -195,9 +196,9 @@ impl World {
 
     fn committed(
         &mut self,
-        look_then: &Look,
+        snapshot_then: &GroupSnapshot,
         (generation, reported_then): (i32, i32),
-        values: &[(Place, Value)],
+        values: &[(GroupTopicPartition, OffsetAndMetadata)],
         received: &GroupResponse,
     ) {
         let (codes, event): (Vec<i16>, _) = match received {
@@ -229,7 +230,7 @@ impl World {
                 continue;
             }
             self.seen.note(event);
-            let state = &*look_then.state;
+            let state = &*snapshot_then.state;
             let is_free = match event {
                 "committed without membership" => matches!(state, "Empty" | "Dead"),
                 "committed" => state != "CompletingRebalance",
@@ -256,11 +257,11 @@ impl World {
 }
 
 /// Offsets of topics that members of a stable group subscribe to must be kept.
-fn require_not_in_use(look: &Look, response: &OffsetDeleteResponse<'_>) {
+fn require_not_in_use(snapshot: &GroupSnapshot, response: &OffsetDeleteResponse<'_>) {
     for topic in &response.topics {
         let deleted = topic.partitions.iter().any(|one| one.error_code == 0);
         assert!(
-            !deleted || look.state != "Stable" || !look.topics.contains(&*topic.name),
+            !deleted || snapshot.state != "Stable" || !snapshot.topics.contains(&*topic.name),
             "WHAT IS IN USE STAYS: {}",
             topic.name
         );

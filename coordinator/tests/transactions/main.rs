@@ -2,17 +2,17 @@
 //! and markers that fail or are delayed, crashes and reloads.
 //!
 //! Each schedule ends without faults, and all transactions must end. The invariants are in
-//! `world/invariants` and `partition`. `CHIPLOG_COORDINATOR_SEED=<seed> cargo test -p
+//! `simulation/invariants` and `partition`. `CHIPLOG_COORDINATOR_SEED=<seed> cargo test -p
 //! chiplog-coordinator --test transactions` replays a failed seed; `CHIPLOG_COORDINATOR_SEEDS=<n>`
 //! sets the number of seeds.
 
 mod partition;
 mod producer;
-mod world;
+mod simulation;
 
 use std::collections::BTreeMap;
 
-use world::{Event, World};
+use simulation::{CoverageEvent, TxnSimulation};
 
 const SEEDS: u64 = 2_000;
 const STEPS: u32 = 600;
@@ -28,14 +28,14 @@ fn transaction_invariants_hold_under_random_schedules() {
         Some(seed) => seed..seed + 1,
         None => 0..number("CHIPLOG_COORDINATOR_SEEDS").unwrap_or(SEEDS),
     };
-    let mut seen: BTreeMap<Event, u64> = BTreeMap::new();
+    let mut seen: BTreeMap<CoverageEvent, u64> = BTreeMap::new();
     let count = seeds.end - seeds.start;
     for seed in seeds {
         let played = std::panic::catch_unwind(|| {
-            let mut world = World::new(seed);
-            world.run(STEPS);
-            world.come_to_an_end();
-            world.seen
+            let mut simulation = TxnSimulation::new(seed);
+            simulation.run(STEPS);
+            simulation.come_to_an_end();
+            simulation.seen
         });
         match played {
             Ok(events) => {
@@ -52,7 +52,7 @@ fn transaction_invariants_hold_under_random_schedules() {
     println!("{seen:?}");
     // Ensures that the schedules cover all events.
     if count >= SEEDS {
-        for event in Event::ALL {
+        for event in CoverageEvent::ALL {
             let times = seen.get(&event).copied().unwrap_or(0);
             assert!(times >= count / 20, "{event:?} happened {times} times");
         }

@@ -9,19 +9,19 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
 
 /// Identifies a transaction: the client and a number.
-pub type Tag = (usize, u64);
+pub type TransactionTag = (usize, u64);
 
 #[derive(Default)]
-pub struct Partition {
+pub struct DataPartition {
     /// Incremented when the topic is deleted.
     pub incarnation: u64,
     pub exists: bool,
-    known: BTreeMap<ProducerId, Known>,
-    pub log: Vec<Entry>,
+    known: BTreeMap<ProducerId, ProducerStateEntry>,
+    pub log: Vec<DataLogEntry>,
     next_guard: u64,
 }
 
-struct Known {
+struct ProducerStateEntry {
     epoch: ProducerEpoch,
     coordinator_epoch: LeaderEpoch,
     is_open: bool,
@@ -29,15 +29,15 @@ struct Known {
     guard: Option<u64>,
 }
 
-pub enum Entry {
+pub enum DataLogEntry {
     Data {
         producer: TxnBatchProducer,
-        tag: Tag,
+        tag: TransactionTag,
     },
     Marker(TxnBatchProducer, TransactionResult),
 }
 
-impl Partition {
+impl DataPartition {
     pub fn delete(&mut self) {
         self.exists = false;
         self.known.clear();
@@ -49,8 +49,8 @@ impl Partition {
         self.incarnation += 1;
     }
 
-    fn known(&mut self, id: ProducerId) -> &mut Known {
-        self.known.entry(id).or_insert(Known {
+    fn known(&mut self, id: ProducerId) -> &mut ProducerStateEntry {
+        self.known.entry(id).or_insert(ProducerStateEntry {
             epoch: ProducerEpoch::NONE,
             coordinator_epoch: LeaderEpoch::NONE,
             is_open: false,
@@ -70,7 +70,12 @@ impl Partition {
         Some(*known.guard.get_or_insert(guard))
     }
 
-    pub fn write(&mut self, producer: TxnBatchProducer, guard: Option<u64>, tag: Tag) -> bool {
+    pub fn write(
+        &mut self,
+        producer: TxnBatchProducer,
+        guard: Option<u64>,
+        tag: TransactionTag,
+    ) -> bool {
         let known = self.known(producer.id);
         let verified = known.is_open || (guard.is_some() && guard == known.guard);
         if !verified || producer.epoch < known.epoch {
@@ -79,7 +84,7 @@ impl Partition {
         known.epoch = producer.epoch;
         known.is_open = true;
         known.guard = None;
-        self.log.push(Entry::Data { producer, tag });
+        self.log.push(DataLogEntry::Data { producer, tag });
         true
     }
 
@@ -103,7 +108,7 @@ impl Partition {
         known.coordinator_epoch = coordinator_epoch;
         known.is_open = false;
         known.guard = None;
-        self.log.push(Entry::Marker(producer, result));
+        self.log.push(DataLogEntry::Marker(producer, result));
         ErrorCode::None
     }
 
@@ -123,14 +128,14 @@ impl Partition {
     }
 
     /// The result of each transaction with records here.
-    pub fn outcomes(&self) -> Vec<(Tag, Option<TransactionResult>)> {
+    pub fn outcomes(&self) -> Vec<(TransactionTag, Option<TransactionResult>)> {
         let mut outcomes = Vec::new();
         for (at, entry) in self.log.iter().enumerate() {
-            let Entry::Data { producer, tag } = entry else {
+            let DataLogEntry::Data { producer, tag } = entry else {
                 continue;
             };
             let marker = self.log[at..].iter().find_map(|later| match later {
-                Entry::Marker(of, result) if of.id == producer.id => Some(*result),
+                DataLogEntry::Marker(of, result) if of.id == producer.id => Some(*result),
                 _ => None,
             });
             outcomes.push((*tag, marker));

@@ -9,7 +9,7 @@ use test_rng::Rng;
 
 /// A request of a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Ask {
+pub enum ProducerCall {
     Init(Option<TxnBatchProducer>),
     Add(TxnBatchProducer, BTreeSet<usize>),
     Verify(TxnBatchProducer, usize),
@@ -19,7 +19,7 @@ pub enum Ask {
 }
 
 #[derive(Default)]
-pub struct Client {
+pub struct TxnProducer {
     pub producer: Option<TxnBatchProducer>,
     /// Number of started transactions.
     pub transactions: u64,
@@ -29,54 +29,56 @@ pub struct Client {
     pub ending: Option<TransactionResult>,
     /// The end of the previous transaction, until the next request.
     pub ended: Option<TransactionResult>,
-    pub waits_for: Option<(CoordinatorRequestId, Ask)>,
+    pub waits_for: Option<(CoordinatorRequestId, ProducerCall)>,
 }
 
-impl Client {
+impl TxnProducer {
     /// The next request, if it is not waiting. A fenced client returns after a while.
-    pub fn next(&mut self, rng: &mut Rng, partitions: usize) -> Option<Ask> {
+    pub fn next(&mut self, rng: &mut Rng, partitions: usize) -> Option<ProducerCall> {
         let Some(producer) = self.producer else {
-            return rng.percent(20).then_some(Ask::Init(None));
+            return rng.percent(20).then_some(ProducerCall::Init(None));
         };
         if let Some(result) = self.ending {
-            return Some(Ask::End(producer, result));
+            return Some(ProducerCall::End(producer, result));
         }
         if let Some(ended) = self.ended.take()
             && rng.percent(10)
         {
-            return Some(Ask::EndOtherwise(producer, other(ended)));
+            return Some(ProducerCall::EndOtherwise(producer, other(ended)));
         }
         Some(match rng.below(100) {
-            0..=1 => Ask::Init(Some(producer)),
-            2 => Ask::Init(None),
+            0..=1 => ProducerCall::Init(Some(producer)),
+            2 => ProducerCall::Init(None),
             3..=39 => {
                 let count = 1 + rng.below(3);
                 let added = (0..count).map(|_| rng.below(partitions)).collect();
-                Ask::Add(producer, added)
+                ProducerCall::Add(producer, added)
             }
-            40..=84 => Ask::Verify(producer, rng.below(partitions)),
+            40..=84 => ProducerCall::Verify(producer, rng.below(partitions)),
             n => {
                 let result = match n {
                     85..=93 => TransactionResult::Commit,
                     _ => TransactionResult::Abort,
                 };
                 self.ending = Some(result);
-                Ask::End(producer, result)
+                ProducerCall::End(producer, result)
             }
         })
     }
 
     /// Handles an error.
-    pub fn rejected(&mut self, ask: &Ask, error: ErrorCode) {
+    pub fn rejected(&mut self, call: &ProducerCall, error: ErrorCode) {
         match error {
             // Another client has fenced it.
             ErrorCode::ProducerFenced | ErrorCode::InvalidProducerIdMapping => {
-                *self = Client {
+                *self = TxnProducer {
                     transactions: self.transactions,
-                    ..Client::default()
+                    ..TxnProducer::default()
                 };
             }
-            ErrorCode::InvalidTxnState if matches!(ask, Ask::End(..)) => self.begin_another(),
+            ErrorCode::InvalidTxnState if matches!(call, ProducerCall::End(..)) => {
+                self.begin_another()
+            }
             _ => {}
         }
     }

@@ -159,7 +159,7 @@ impl ControllerDriver {
                     ControlCommand::ReportLogEnd(query),
                 ),
                 ControllerAction::AlterPartitionResponse(request, results) => {
-                    let proposal = self.proposals.remove(&request).expect("one answer");
+                    let proposal = self.proposals.remove(&request).expect("one response");
                     let result = results.and_then(|mut results| results.remove(0));
                     let result = result.map(|stored| CommittedIsr {
                         leader_epoch: stored.state.leader_epoch,

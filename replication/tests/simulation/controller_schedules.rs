@@ -283,7 +283,7 @@ fn kafka_9539_a_late_deletion_is_refused() {
 
 /// KAFKA-14144: ZooKeeper's response is lost, and then the controller's.
 #[test]
-fn kafka_14144_a_proposal_survives_lost_answers() {
+fn kafka_14144_a_proposal_survives_lost_responses() {
     for fate in [
         ZkWriteFate::RequestLost,
         ZkWriteFate::ResponseLost,

@@ -147,7 +147,7 @@ impl Broker {
     }
 
     fn respond(&self, fetch: &FetchRequest) -> LeaderFetchResult {
-        let (position, process) = (&fetch.position, self.process.as_ref().expect("it answers"));
+        let (position, process) = (&fetch.position, self.process.as_ref().expect("it responds"));
         if !self.lacks(Fault::ServesOtherEpochs)
             && let Err(error) = process.role.check_epoch(position.leader_epoch)
         {

@@ -202,7 +202,7 @@ fn kafka_7164_followers_begin_again_in_every_epoch() {
 
 /// KAFKA-7786: the response says that the epoch is over, when the follower knows the next one already.
 #[test]
-fn kafka_7786_answers_of_an_earlier_epoch_are_ignored() {
+fn kafka_7786_responses_of_an_earlier_epoch_are_ignored() {
     requires(Fault::UsesResponsesOfOtherEpochs, STUCK, 1, |cluster| {
         let fetch = cluster.fetch(C);
         cluster.elect(A);
@@ -271,7 +271,7 @@ fn kip_497_joining_replicas_count_from_the_proposal_on() {
 
 /// KAFKA-12686: A removed C, and hears of it when it leads again and C is in sync.
 #[test]
-fn kafka_12686_answers_from_before_an_election_change_nothing() {
+fn kafka_12686_responses_from_before_an_election_change_nothing() {
     requires(Fault::AppliesLateResponse, LOSS, 1, |cluster| {
         cluster.write(A, false).expect("A leads");
         cluster.let_others_lag(A, B);
@@ -294,7 +294,7 @@ fn kafka_12686_answers_from_before_an_election_change_nothing() {
 
 /// KAFKA-13091: a write waits for C, and no fetch follows the response that removes C.
 #[test]
-fn kafka_13091_the_answer_that_removes_a_replica_commits_records() {
+fn kafka_13091_the_response_that_removes_a_replica_commits_records() {
     play(None, 1, |cluster| {
         cluster.write(A, true).expect("A leads");
         cluster.let_others_lag(A, B);
@@ -390,7 +390,7 @@ fn kafka_18723_records_of_a_later_epoch_are_dropped() {
 /// The same if B's records are older than C's epoch, so that C cannot recognize them: B wrote them before A was
 /// elected, and did not hear of A. Kafka 3.9 has this defect.
 #[test]
-fn answers_do_not_contain_records_that_replaced_others() {
+fn responses_do_not_contain_records_that_replaced_others() {
     requires(Fault::SendsReplacedRecords, LOSS, 1, |cluster| {
         cluster.elect(B);
         cluster.publish_to(B);

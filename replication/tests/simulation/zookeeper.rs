@@ -121,7 +121,11 @@ impl ZooKeeper {
                 state,
                 expected,
             } => {
-                assert_eq!(stored.map(|it| it.epoch), expected, "nobody else writes");
+                assert_eq!(
+                    stored.map(|it| it.epoch),
+                    expected,
+                    "there is no other writer"
+                );
                 let epoch = PartitionEpoch(expected.map_or(0, |epoch| epoch.0 + 1));
                 if fate != ZkWriteFate::RequestLost {
                     let mut restarted = self.brokers.iter().filter(|it| it.epoch.0 > known);
@@ -147,7 +151,7 @@ impl ZooKeeper {
                 assignment,
                 expected,
             } => {
-                assert_eq!(self.topic.version, expected, "nobody else writes");
+                assert_eq!(self.topic.version, expected, "there is no other writer");
                 if fate != ZkWriteFate::RequestLost {
                     (self.topic.assignment, self.topic.version) = (assignment, expected + 1);
                 }

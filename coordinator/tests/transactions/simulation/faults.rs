@@ -2,17 +2,17 @@
 
 use super::*;
 
-impl World {
+impl TxnSimulation {
     /// Crashes the process. Unfinished appends may or may not be in the log.
     pub(super) fn crash(&mut self) {
-        self.note(Event::Crash);
+        self.note(CoverageEvent::Crash);
         while let Some(append) = self.appends.pop_front() {
             if self.rng.percent(50) {
                 break;
             }
             self.store(append.records);
         }
-        let waiting: Vec<_> = self.asked.keys().copied().collect();
+        let waiting: Vec<_> = self.in_flight.keys().copied().collect();
         waiting.into_iter().for_each(|token| self.forget(token));
         for partition in &mut self.partitions {
             partition.forget_verifications();
@@ -23,19 +23,22 @@ impl World {
 
     /// Sets the wall clock to a random time.
     pub(super) fn set_clock(&mut self) {
-        self.note(Event::ClockSet);
+        self.note(CoverageEvent::ClockSet);
         let ahead_ms = [0, -EXPIRATION_MS, EXPIRATION_MS, 1 << 40];
         self.wall_ahead_ms = self.rng.one_of(&ahead_ms);
     }
 
     /// Unloads the partition and loads it again.
     pub(super) fn unload(&mut self) {
-        self.note(Event::Unload);
+        self.note(CoverageEvent::Unload);
         while !self.appends.is_empty() {
             self.end_an_append();
         }
         self.call(|machine, out| machine.on_unload(out));
-        assert!(self.asked.is_empty(), "unloading responds to all requests");
+        assert!(
+            self.in_flight.is_empty(),
+            "unloading responds to all requests"
+        );
         self.reload();
     }
 
@@ -58,7 +61,7 @@ impl World {
     }
 
     pub(super) fn forget(&mut self, token: CoordinatorRequestId) {
-        self.asked.remove(&token);
+        self.in_flight.remove(&token);
         self.verifications.remove(&token);
         for client in &mut self.clients {
             client.waits_for.take_if(|(of, _)| *of == token);
@@ -77,7 +80,7 @@ impl World {
             }
             self.stray_markers
                 .retain(|markers| !markers.partitions.is_empty());
-            self.note(Event::Deleted);
+            self.note(CoverageEvent::Deleted);
         } else {
             partition.create();
         }
@@ -86,7 +89,7 @@ impl World {
     /// Sets an epoch near its maximum, as after 30,000 initialisations.
     pub(super) fn exhaust_an_epoch(&mut self) {
         let id = self.rng.below(IDS);
-        let under_way = self.asked.len() + self.appends.len() + self.markers.len();
+        let under_way = self.in_flight.len() + self.appends.len() + self.markers.len();
         let recorded = self.recorded.get(&name(id));
         let recorded = recorded.filter(|of| of.state.may_expire() && under_way == 0);
         let Some(of) = recorded.filter(|of| of.producer.epoch.0 < i16::MAX - 2) else {
@@ -114,8 +117,8 @@ impl World {
             epoch: ProducerEpoch(0),
             ..of.producer
         };
-        let asks = [id, id].map(|client| (client, Ask::Init(Some(first))));
-        self.stray_asks.extend(asks);
+        let calls = [id, id].map(|client| (client, ProducerCall::Init(Some(first))));
+        self.duplicate_calls.extend(calls);
         self.newest.remove(&id);
         self.fenced.retain(|(of, _)| *of != name(id));
         self.reload();

@@ -2,7 +2,7 @@
 
 use super::*;
 
-impl World {
+impl TxnSimulation {
     pub(super) fn end_an_append(&mut self) {
         let Some(append) = self.appends.pop_front() else {
             return;
@@ -10,7 +10,7 @@ impl World {
         let offset = Offset(self.log.len() as i64);
         let result = match self.rng.below(10) {
             0 if self.faults => {
-                self.note(Event::AppendRejected);
+                self.note(CoverageEvent::AppendRejected);
                 let errors = [
                     ErrorCode::NotEnoughReplicas,
                     ErrorCode::KafkaStorageError,
@@ -19,7 +19,7 @@ impl World {
                 Err(self.rng.one_of(&errors))
             }
             1 if self.faults => {
-                self.note(Event::AppendInDoubt);
+                self.note(CoverageEvent::AppendInDoubt);
                 if self.rng.percent(50) {
                     self.store(append.records);
                 }
@@ -65,11 +65,11 @@ impl World {
         for to in &markers.partitions {
             let error = match self.rng.below(10) {
                 0 if self.faults => {
-                    self.note(Event::MarkerFailed);
+                    self.note(CoverageEvent::MarkerFailed);
                     ErrorCode::NotLeaderOrFollower
                 }
                 1 if self.faults => {
-                    self.note(Event::MarkerFailed);
+                    self.note(CoverageEvent::MarkerFailed);
                     self.mark(&markers, to);
                     ErrorCode::RequestTimedOut
                 }
@@ -117,6 +117,6 @@ impl World {
             error != ErrorCode::None || !is_open || !is_ongoing,
             "a marker of another time ended the transaction that is under way: {markers:?}"
         );
-        self.note(Event::MarkerOfAnotherTime);
+        self.note(CoverageEvent::MarkerOfAnotherTime);
     }
 }

@@ -13,8 +13,8 @@ use protocol::ids::TimestampMs;
 use protocol::messages::join_group::JoinGroupResponse;
 
 use super::client::topics_of;
-use super::log::{Parsed, Place, parse};
-use super::world::{GROUPS, OFFSETS_RETENTION_MS, Pending, World};
+use super::log::{GroupTopicPartition, OffsetsLogRecord, parse};
+use super::simulation::{GROUPS, GroupSimulation, OFFSETS_RETENTION_MS, PendingWrite};
 
 /// Session timeout of all clients.
 pub const SESSION_TIMEOUT_MS: i32 = 10_000;
@@ -23,7 +23,7 @@ pub const REBALANCE_TIMEOUT_MS: i32 = 20_000;
 
 /// A group as returned by DescribeGroups.
 #[derive(Clone, Debug, Default)]
-pub struct Look {
+pub struct GroupSnapshot {
     pub state: String,
     /// Members by id, with the instance ids of static ones.
     members: BTreeMap<String, Option<String>>,
@@ -33,7 +33,7 @@ pub struct Look {
 
 /// The cause of a step.
 #[derive(Clone, Debug)]
-pub enum Cause {
+pub enum StepCause {
     /// A JoinGroup request with this member id.
     Join(&'static str, String),
     Time,
@@ -42,9 +42,9 @@ pub enum Cause {
 
 /// The state of the checks.
 #[derive(Default)]
-pub struct Watch {
+pub struct StepChecker {
     /// The groups after the last step; empty at the start and after a crash.
-    looks: Vec<Look>,
+    snapshots: Vec<GroupSnapshot>,
     /// The latest generation, and its start time.
     begun: BTreeMap<&'static str, (i32, TimestampMs)>,
     /// When a group last had members.
@@ -57,10 +57,10 @@ pub struct Watch {
     pub committed: BTreeMap<i64, TimestampMs>,
 }
 
-impl Watch {
+impl StepChecker {
     /// Resets the state that is not in the log.
     pub fn crashed(&mut self) {
-        self.looks.clear();
+        self.snapshots.clear();
         self.begun.clear();
         self.given_ids.clear();
         for (group, at) in &mut self.inhabited {
@@ -82,18 +82,18 @@ impl Watch {
     }
 }
 
-impl World {
+impl GroupSimulation {
     /// The group after the last step.
-    pub fn look(&mut self, group: &str) -> Look {
+    pub fn snapshot(&mut self, group: &str) -> GroupSnapshot {
         let known = GROUPS.iter().position(|of| *of == group);
         let at = known.expect("one of ours");
-        if self.watch.looks.is_empty() {
-            self.watch.looks = GROUPS.map(|group| self.look_now(group)).to_vec();
+        if self.checker.snapshots.is_empty() {
+            self.checker.snapshots = GROUPS.map(|group| self.take_snapshot(group)).to_vec();
         }
-        self.watch.looks[at].clone()
+        self.checker.snapshots[at].clone()
     }
 
-    fn look_now(&mut self, group: &str) -> Look {
+    fn take_snapshot(&mut self, group: &str) -> GroupSnapshot {
         let mut out = Vec::new();
         let request = GroupRequest::Describe(group.to_owned());
         let unused_token = CoordinatorRequestId(u64::MAX);
@@ -108,7 +108,7 @@ impl World {
             let known = described.group_state == "Stable";
             known.then(|| topics_of(&member.member_metadata))
         });
-        Look {
+        GroupSnapshot {
             state: described.group_state.to_string(),
             topics: topics.flatten().collect(),
             members: members
@@ -123,27 +123,27 @@ impl World {
     /// Runs one step of the machine, with all checks.
     pub fn call(
         &mut self,
-        cause: &Cause,
+        cause: &StepCause,
         call: impl FnOnce(&mut GroupCoordinator, &mut Vec<CoordinatorAction<GroupCoordinator>>),
     ) {
-        let before = GROUPS.map(|group| self.look(group));
+        let before = GROUPS.map(|group| self.snapshot(group));
         let mut out = Vec::new();
         call(&mut self.machine, &mut out);
-        self.watch.looks.clear();
+        self.checker.snapshots.clear();
         for (group, before) in GROUPS.into_iter().zip(before) {
-            let after = self.look_now(group);
+            let after = self.take_snapshot(group);
             if !before.members.is_empty() || !after.members.is_empty() {
-                self.watch.inhabited.insert(group, self.now);
+                self.checker.inhabited.insert(group, self.now);
             }
             if after.state == "Stable" {
-                self.watch.stable.insert(group, self.now);
+                self.checker.stable.insert(group, self.now);
             }
             self.check_joins(group, cause, &out, (&before, &after));
-            if matches!(cause, Cause::Time) {
+            if matches!(cause, StepCause::Time) {
                 self.check_expiry(group, &before, &out);
                 self.check_that_all_sync(group, &after, &out);
             }
-            self.watch.looks.push(after);
+            self.checker.snapshots.push(after);
         }
         self.carry_out(out);
     }
@@ -151,29 +151,29 @@ impl World {
     fn check_joins(
         &mut self,
         group: &'static str,
-        cause: &Cause,
+        cause: &StepCause,
         out: &[CoordinatorAction<GroupCoordinator>],
-        (before, after): (&Look, &Look),
+        (before, after): (&GroupSnapshot, &GroupSnapshot),
     ) {
         let responses: Vec<&JoinGroupResponse<'_>> = out
             .iter()
             .filter_map(|action| match action {
                 CoordinatorAction::Response(token, GroupResponse::Join(response)) => {
-                    let asked = self.asked.get(token)?;
-                    (self.clients[asked.client].group == group).then_some(response)
+                    let sent = self.in_flight.get(token)?;
+                    (self.clients[sent.client].group == group).then_some(response)
                 }
                 _ => None,
             })
             .collect();
-        if let Cause::Join(of, id) = cause
+        if let StepCause::Join(of, id) = cause
             && *of == group
         {
-            self.watch.forget_id(group, id);
+            self.checker.forget_id(group, id);
         }
         for received in &responses {
             if received.error_code == ErrorCode::MemberIdRequired.code() {
                 let id = received.member_id.to_string();
-                self.watch.given_ids.insert((group, id), self.now);
+                self.checker.given_ids.insert((group, id), self.now);
             }
         }
         let joined = responses.iter().filter(|received| received.error_code == 0);
@@ -194,14 +194,14 @@ impl World {
         }
         let generation = joined[0].generation_id;
         if self
-            .watch
+            .checker
             .begun
             .get(group)
             .is_some_and(|(known, _)| *known == generation)
         {
             return;
         }
-        self.watch.begun.insert(group, (generation, self.now));
+        self.checker.begun.insert(group, (generation, self.now));
         for (id, instance) in &after.members {
             let has_joined = joined.iter().any(|received| *received.member_id == **id);
             assert!(
@@ -209,7 +209,7 @@ impl World {
                 "WHO IS IN HAS JOINED: {id} of {group} in generation {generation}"
             );
         }
-        if let Cause::Join(of, asked_with) = cause
+        if let StepCause::Join(of, asked_with) = cause
             && *of == group
         {
             self.check_that_no_member_is_missing(group, asked_with, (before, after));
@@ -222,7 +222,7 @@ impl World {
         &self,
         group: &'static str,
         asked_with: &str,
-        (before, after): (&Look, &Look),
+        (before, after): (&GroupSnapshot, &GroupSnapshot),
     ) {
         for (id, instance) in &before.members {
             let has_new_id = instance.is_some() && after.members.values().any(|of| of == instance);
@@ -231,7 +231,7 @@ impl World {
                 "NO MEMBER IS MISSING: {id} of {group}"
             );
         }
-        for ((of, id), given) in &self.watch.given_ids {
+        for ((of, id), given) in &self.checker.given_ids {
             assert!(
                 *of != group || self.now - *given >= i64::from(SESSION_TIMEOUT_MS),
                 "NO MEMBER IS MISSING: {id} must rejoin {group}"
@@ -243,16 +243,18 @@ impl World {
     fn check_expiry(
         &self,
         group: &'static str,
-        before: &Look,
+        before: &GroupSnapshot,
         out: &[CoordinatorAction<GroupCoordinator>],
     ) {
         for place in tombstones(out).filter(|place| place.0 == group) {
             let again = self.pending.iter().any(|pending| match pending {
-                Pending::Append(append) if append.producer.is_none() => {
+                PendingWrite::Append(append) if append.producer.is_none() => {
                     let mut records = append.records.iter().map(parse);
-                    records.any(|spoken| matches!(spoken, Parsed::Of(p, Some(_)) if p == place))
+                    records.any(
+                        |spoken| matches!(spoken, OffsetsLogRecord::Offset(p, Some(_)) if p == place),
+                    )
                 }
-                Pending::Append(_) | Pending::Marker(..) => false,
+                PendingWrite::Append(_) | PendingWrite::Marker(..) => false,
             });
             assert!(
                 !again,
@@ -261,8 +263,8 @@ impl World {
             let Some((offset, _)) = self.log.committed().remove(&place) else {
                 continue;
             };
-            let age_ms = self.now - self.watch.committed[&offset];
-            let empty_ms = self.watch.inhabited.get(group).map(|at| self.now - *at);
+            let age_ms = self.now - self.checker.committed[&offset];
+            let empty_ms = self.checker.inhabited.get(group).map(|at| self.now - *at);
             let (since_ms, in_use) = match (&*before.state, empty_ms) {
                 ("Stable", _) => (age_ms, before.topics.contains(&place.1)),
                 (_, Some(empty_ms)) => (empty_ms, false),
@@ -279,13 +281,13 @@ impl World {
     fn check_that_all_sync(
         &self,
         group: &'static str,
-        after: &Look,
+        after: &GroupSnapshot,
         out: &[CoordinatorAction<GroupCoordinator>],
     ) {
         if after.state != "CompletingRebalance" || !self.pending.is_empty() || !out.is_empty() {
             return;
         }
-        if let Some((generation, since)) = self.watch.begun.get(group) {
+        if let Some((generation, since)) = self.checker.begun.get(group) {
             assert!(
                 self.now - *since <= i64::from(REBALANCE_TIMEOUT_MS),
                 "SYNC IN TIME: generation {generation} of {group} since {since}"
@@ -295,13 +297,15 @@ impl World {
 }
 
 /// The partitions whose offsets are removed.
-pub fn tombstones(out: &[CoordinatorAction<GroupCoordinator>]) -> impl Iterator<Item = Place> {
+pub fn tombstones(
+    out: &[CoordinatorAction<GroupCoordinator>],
+) -> impl Iterator<Item = GroupTopicPartition> {
     let records = out.iter().flat_map(|action| match action {
         CoordinatorAction::Append(append) => &append.records[..],
         _ => &[],
     });
     records.filter_map(|record| match parse(record) {
-        Parsed::Of(place, None) => Some(place),
+        OffsetsLogRecord::Offset(place, None) => Some(place),
         _ => None,
     })
 }

@@ -2,25 +2,27 @@
 
 use super::*;
 
-impl World {
-    pub(super) fn let_a_client_ask(&mut self) {
+impl TxnSimulation {
+    pub(super) fn send_client_request(&mut self) {
         let client = self.rng.below(CLIENTS);
         if self.clients[client].waits_for.is_some() {
             return;
         }
-        let Some(ask) = self.clients[client].next(&mut self.rng, PARTITIONS) else {
+        let Some(call) = self.clients[client].next(&mut self.rng, PARTITIONS) else {
             return;
         };
-        if matches!(ask, Ask::End(..)) && self.verified.iter().any(|of| of.client == client) {
+        if matches!(call, ProducerCall::End(..))
+            && self.verified.iter().any(|of| of.client == client)
+        {
             return; // It ends a transaction only after all its writes.
         }
-        if matches!(ask, Ask::Init(Some(_))) && self.rng.percent(50) {
-            self.stray_asks.push((client, ask.clone()));
+        if matches!(call, ProducerCall::Init(Some(_))) && self.rng.percent(50) {
+            self.duplicate_calls.push((client, call.clone()));
         }
         let token = self.new_token();
-        if let Some(request) = self.request_of(client, token, &ask) {
-            self.clients[client].waits_for = Some((token, ask.clone()));
-            self.submit(token, (client, ask), request);
+        if let Some(request) = self.request_of(client, token, &call) {
+            self.clients[client].waits_for = Some((token, call.clone()));
+            self.submit(token, (client, call), request);
         }
     }
 
@@ -32,25 +34,25 @@ impl World {
     pub(super) fn submit(
         &mut self,
         token: CoordinatorRequestId,
-        (client, ask): (usize, Ask),
+        (client, call): (usize, ProducerCall),
         request: TxnRequest,
     ) {
         let tag = (client, self.clients[client].transactions);
-        self.asked.insert(token, (client, ask, tag));
+        self.in_flight.insert(token, (client, call, tag));
         let now = self.clock();
         self.call(|machine, out| machine.on_request(now, token, request, out));
     }
 
     /// Delivers a duplicate request, whose response is ignored.
-    pub(super) fn let_a_stray_ask_arrive(&mut self) {
-        if !self.stray_asks.is_empty() {
-            let at = self.rng.below(self.stray_asks.len());
-            let (client, ask) = self.stray_asks.swap_remove(at);
+    pub(super) fn deliver_duplicate_request(&mut self) {
+        if !self.duplicate_calls.is_empty() {
+            let at = self.rng.below(self.duplicate_calls.len());
+            let (client, call) = self.duplicate_calls.swap_remove(at);
             let token = self.new_token();
-            let request = self.request_of(client, token, &ask);
+            let request = self.request_of(client, token, &call);
             let request = request.expect("an initialisation is always a request");
-            self.submit(token, (client, ask), request);
-            self.note(Event::AskedTwice);
+            self.submit(token, (client, call), request);
+            self.note(CoverageEvent::AskedTwice);
         }
     }
 
@@ -59,24 +61,24 @@ impl World {
         &mut self,
         client: usize,
         token: CoordinatorRequestId,
-        ask: &Ask,
+        call: &ProducerCall,
     ) -> Option<TxnRequest> {
         let tag = (client, self.clients[client].transactions);
         let transactional_id = name(id_of(client));
-        Some(match ask {
-            Ask::Init(expected) => TxnRequest::InitProducerId {
+        Some(match call {
+            ProducerCall::Init(expected) => TxnRequest::InitProducerId {
                 transactional_id,
                 timeout_ms: TIMEOUT_MS,
                 expected: *expected,
             },
-            Ask::Add(producer, indexes) => TxnRequest::AddPartitions {
+            ProducerCall::Add(producer, indexes) => TxnRequest::AddPartitions {
                 transactional_id,
                 producer: *producer,
                 partitions: indexes.iter().copied().map(topic_partition).collect(),
             },
-            Ask::Verify(producer, index) => {
+            ProducerCall::Verify(producer, index) => {
                 let partition = &mut self.partitions[*index];
-                let verification = Verified {
+                let verification = VerifiedBatch {
                     client,
                     producer: *producer,
                     partition: *index,
@@ -100,7 +102,7 @@ impl World {
                     partitions: [topic_partition(*index)].into(),
                 }
             }
-            Ask::End(producer, result) | Ask::EndOtherwise(producer, result) => {
+            ProducerCall::End(producer, result) | ProducerCall::EndOtherwise(producer, result) => {
                 TxnRequest::EndTransaction {
                     transactional_id,
                     producer: *producer,
@@ -116,7 +118,7 @@ impl World {
     }
 
     pub(super) fn responded(&mut self, token: CoordinatorRequestId, response: TxnResponse) {
-        let (client, ask, tag) = self.asked.remove(&token).expect("one response");
+        let (client, call, tag) = self.in_flight.remove(&token).expect("one response");
         let id = id_of(client);
         let verification = self.verifications.remove(&token);
         let waits = self.clients[client]
@@ -125,15 +127,15 @@ impl World {
         match response {
             TxnResponse::Rejected(error) => {
                 if error == ErrorCode::ProducerFenced {
-                    self.note(Event::Fenced);
+                    self.note(CoverageEvent::Fenced);
                 }
                 if waits.is_some() {
-                    self.clients[client].rejected(&ask, error);
+                    self.clients[client].rejected(&call, error);
                 }
                 return;
             }
             TxnResponse::Producer(given) => {
-                self.require_a_newer_producer(id, &ask, given);
+                self.require_a_newer_producer(id, &call, given);
                 if waits.is_some() {
                     self.clients[client].begin_another();
                     self.clients[client].producer = Some(given);
@@ -143,12 +145,12 @@ impl World {
             TxnResponse::Done | TxnResponse::Verified(_) => {}
             TxnResponse::Described(_) | TxnResponse::Listed(_) => unreachable!("never requested"),
         }
-        self.require_the_newest_producer(id, &ask);
-        match (ask, response) {
-            (Ask::End(_, result), TxnResponse::Done) => {
+        self.require_the_newest_producer(id, &call);
+        match (call, response) {
+            (ProducerCall::End(_, result), TxnResponse::Done) => {
                 self.note(match result {
-                    TransactionResult::Commit => Event::Committed,
-                    TransactionResult::Abort => Event::Aborted,
+                    TransactionResult::Commit => CoverageEvent::Committed,
+                    TransactionResult::Abort => CoverageEvent::Aborted,
                 });
                 let before = self.reported.insert(tag, result);
                 assert!(
@@ -160,15 +162,15 @@ impl World {
                     self.clients[client].ended = Some(result);
                 }
             }
-            (Ask::EndOtherwise(..), TxnResponse::Done) => {
+            (ProducerCall::EndOtherwise(..), TxnResponse::Done) => {
                 panic!("both results were reported: {tag:?}")
             }
-            (Ask::Add(_, added), TxnResponse::Done) => {
+            (ProducerCall::Add(_, added), TxnResponse::Done) => {
                 if waits.is_some() {
                     self.clients[client].added.extend(added);
                 }
             }
-            (Ask::Verify(..), TxnResponse::Verified(of)) => {
+            (ProducerCall::Verify(..), TxnResponse::Verified(of)) => {
                 let verification = verification.expect("a started verification");
                 if of[0].1 == ErrorCode::None {
                     self.verified.push(verification);
@@ -178,7 +180,7 @@ impl World {
                     assert!(!known || waits.is_none(), "what was added is part of it");
                 }
             }
-            (ask, response) => panic!("{ask:?} got the response {response:?}"),
+            (call, response) => panic!("{call:?} got the response {response:?}"),
         }
     }
 
@@ -194,9 +196,9 @@ impl World {
             return;
         }
         if !partition.write(write.producer, write.guard, write.tag) {
-            return self.note(Event::WriteRejected);
+            return self.note(CoverageEvent::WriteRejected);
         }
-        self.note(Event::Written);
+        self.note(CoverageEvent::Written);
         let newest = self.newest.get(&id);
         assert!(
             newest.is_none_or(|newest| *newest == write.producer),

@@ -2,7 +2,7 @@
 
 use super::*;
 
-impl World {
+impl TxnSimulation {
     /// Checks a new record: its state may follow the previous one, and completed steps are done.
     pub(super) fn learn(&mut self, record: &CoordinatorRecord) {
         let id = key(&record.key);
@@ -13,7 +13,7 @@ impl World {
             self.recorded.remove(&id);
             self.newest.retain(|of, _| name(*of) != id);
             self.fenced.retain(|(of, _)| *of != id);
-            self.note(Event::Expired);
+            self.note(CoverageEvent::Expired);
             return;
         };
         let after = recorded(value);
@@ -67,20 +67,20 @@ impl World {
     pub(super) fn require_a_newer_producer(
         &mut self,
         id: usize,
-        ask: &Ask,
+        call: &ProducerCall,
         given: TxnBatchProducer,
     ) {
         let before = self.newest.insert(id, given);
         if let Some(before) = before {
             if given.id != before.id {
-                self.note(Event::NewProducerId);
+                self.note(CoverageEvent::NewProducerId);
             }
             let newer =
                 given.id > before.id || (given.id == before.id && given.epoch > before.epoch);
-            let again = given == before && matches!(ask, Ask::Init(Some(_)));
-            assert!(newer || again, "{ask:?} got {given:?} after {before:?}");
+            let again = given == before && matches!(call, ProducerCall::Init(Some(_)));
+            assert!(newer || again, "{call:?} got {given:?} after {before:?}");
             // A producer that continues must be the newest one, not a fenced one.
-            if let Ask::Init(Some(expected)) = ask {
+            if let ProducerCall::Init(Some(expected)) = call {
                 let is_fenced = self.fenced.contains(&(name(id), *expected));
                 assert!(
                     again || (before == *expected && !is_fenced),
@@ -93,27 +93,27 @@ impl World {
     }
 
     /// Checks that a fenced producer is not served.
-    pub(super) fn require_the_newest_producer(&self, id: usize, ask: &Ask) {
-        let producer = match ask {
-            Ask::Init(_) => return,
-            Ask::Add(producer, _)
-            | Ask::Verify(producer, _)
-            | Ask::End(producer, _)
-            | Ask::EndOtherwise(producer, _) => producer,
+    pub(super) fn require_the_newest_producer(&self, id: usize, call: &ProducerCall) {
+        let producer = match call {
+            ProducerCall::Init(_) => return,
+            ProducerCall::Add(producer, _)
+            | ProducerCall::Verify(producer, _)
+            | ProducerCall::End(producer, _)
+            | ProducerCall::EndOtherwise(producer, _) => producer,
         };
         assert!(
             !self.fenced.contains(&(name(id), *producer)),
-            "a fenced producer was served: {ask:?}"
+            "a fenced producer was served: {call:?}"
         );
         let newest = self.newest.get(&id);
         assert!(
             newest.is_none_or(|newest| newest == producer),
-            "{newest:?} has replaced who was served: {ask:?}"
+            "{newest:?} has replaced who was served: {call:?}"
         );
     }
 
     /// Checks that a write goes only to a partition in the transaction, which will get a marker.
-    pub(super) fn require_an_open_transaction(&self, id: usize, write: &Verified) {
+    pub(super) fn require_an_open_transaction(&self, id: usize, write: &VerifiedBatch) {
         let recorded = &self.recorded[&name(id)];
         let part = recorded
             .partitions
@@ -129,9 +129,9 @@ impl World {
 
     pub(super) fn require_that_no_request_waits(&self) {
         assert!(
-            self.asked.is_empty(),
+            self.in_flight.is_empty(),
             "without a response: {:?}",
-            self.asked
+            self.in_flight
         );
     }
 
@@ -149,10 +149,10 @@ impl World {
             let before = self.newest.get(&client).copied();
             let token = CoordinatorRequestId(self.next_token);
             self.next_token += 1;
-            let ask = Ask::Init(None);
-            self.asked
-                .insert(token, (client, ask.clone(), (client, u64::MAX)));
-            self.clients[client].waits_for = Some((token, ask));
+            let call = ProducerCall::Init(None);
+            self.in_flight
+                .insert(token, (client, call.clone(), (client, u64::MAX)));
+            self.clients[client].waits_for = Some((token, call));
             let (now, transactional_id) = (self.clock(), name(client));
             let request = TxnRequest::InitProducerId {
                 transactional_id,
@@ -167,7 +167,7 @@ impl World {
     }
 
     /// Checks that the results sent to clients match the data.
-    pub(super) fn require_that_what_was_told_is_so(&self) {
+    pub(super) fn require_results_to_match_the_data(&self) {
         for partition in &self.partitions {
             for (tag, outcome) in partition.outcomes() {
                 let outcome = outcome.expect("nothing is open");
@@ -179,11 +179,11 @@ impl World {
     }
 }
 
-fn recorded(bytes: &[u8]) -> Recorded {
+fn recorded(bytes: &[u8]) -> RecordedTxnMetadata {
     let value = TransactionLogValue::decode(&mut Decoder::new(&bytes[2..]), 0).unwrap();
     let topics = value.transaction_partitions.into_iter().flatten();
     let indexes = topics.flat_map(|topic| topic.partition_ids);
-    Recorded {
+    RecordedTxnMetadata {
         producer: TxnBatchProducer {
             id: value.producer_id.into(),
             epoch: value.producer_epoch.into(),

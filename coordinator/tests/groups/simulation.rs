@@ -17,10 +17,10 @@ use protocol::ids::{Offset, TimestampMs};
 use protocol::messages::describe_groups::DescribedGroup;
 use test_rng::Rng;
 
-use super::client::{Client, Phase};
+use super::client::{GroupMember, MemberPhase};
 use super::invariants::Invariants;
-use super::log::{Log, Parsed, Place, Value, parse};
-use super::watch::{Cause, Look, Watch};
+use super::log::{GroupTopicPartition, OffsetAndMetadata, OffsetsLog, OffsetsLogRecord, parse};
+use super::step_checker::{GroupSnapshot, StepCause, StepChecker};
 
 pub const GROUPS: [&str; 2] = ["g", "h"];
 pub const TOPICS: [&str; 2] = ["t", "u"];
@@ -46,17 +46,17 @@ pub const STEPS_MAX: usize = 2;
 
 /// Counts events, to ensure that the schedules cover all of them.
 #[derive(Default, Debug)]
-pub struct Seen {
+pub struct EventCoverage {
     events: BTreeMap<&'static str, u64>,
 }
 
-impl Seen {
+impl EventCoverage {
     pub fn note(&mut self, event: &'static str) {
         *self.events.entry(event).or_default() += 1;
     }
 
     /// Adds the events of another schedule.
-    pub fn add(&mut self, other: &Seen) {
+    pub fn add(&mut self, other: &EventCoverage) {
         for (event, times) in &other.events {
             *self.events.entry(event).or_default() += times;
         }
@@ -98,33 +98,33 @@ impl Seen {
 }
 
 /// A request and its sender.
-pub struct Asked {
+pub struct PendingRequest {
     pub client: usize,
     pub life: u32,
     pub reported_then: i32,
     /// The group, and its state when the request was sent.
     pub group: &'static str,
-    pub look_then: Look,
-    pub what: What,
+    pub snapshot_then: GroupSnapshot,
+    pub kind: RequestKind,
 }
 
-pub enum What {
+pub enum RequestKind {
     Join,
     Sync(i32),
     Heartbeat(i32),
     Leave,
-    Commit(i32, Vec<(Place, Value)>),
+    Commit(i32, Vec<(GroupTopicPartition, OffsetAndMetadata)>),
     Other(&'static str),
 }
 
 /// Pending appends and markers, in order.
-pub enum Pending {
+pub enum PendingWrite {
     Append(CoordinatorAppend),
     Marker(TxnBatchProducer, TransactionResult),
 }
 
 /// The environment of one schedule.
-pub struct World {
+pub struct GroupSimulation {
     pub rng: Rng,
     /// The true time; the machine gets the time of the node's clocks.
     pub now: TimestampMs,
@@ -134,18 +134,18 @@ pub struct World {
     wall_ahead_ms: i64,
     wall_clock_set: bool,
     pub machine: GroupCoordinator,
-    pub log: Log,
-    pub pending: VecDeque<Pending>,
-    pub clients: Vec<Client>,
-    pub asked: HashMap<CoordinatorRequestId, Asked>,
+    pub log: OffsetsLog,
+    pub pending: VecDeque<PendingWrite>,
+    pub clients: Vec<GroupMember>,
+    pub in_flight: HashMap<CoordinatorRequestId, PendingRequest>,
     pub next_token: u64,
     pub invariants: Invariants,
     /// Number of deletions of each group.
     pub lives: BTreeMap<&'static str, u32>,
     pub reported: BTreeMap<&'static str, i32>,
     pub responses: Vec<(CoordinatorRequestId, GroupResponse)>,
-    pub seen: Seen,
-    pub watch: Watch,
+    pub seen: EventCoverage,
+    pub checker: StepChecker,
     pub members_max: usize,
 }
 
@@ -169,21 +169,21 @@ fn known(group: &str) -> &'static str {
         .expect("one of ours")
 }
 
-impl World {
+impl GroupSimulation {
     /// Creates the environment for a seed.
-    pub fn new(seed: u64) -> World {
+    pub fn new(seed: u64) -> GroupSimulation {
         let mut rng = Rng::scrambled(seed);
         let clients = (0..6)
             .map(|n| {
                 let group = GROUPS[usize::from(n == 5)];
                 let instance = rng.one_in(3).then(|| format!("static-{n}"));
                 let version = *rng.of(&[3, 5, 9, 9]);
-                Client::new(group, instance.filter(|_| version >= 5), version)
+                GroupMember::new(group, instance.filter(|_| version >= 5), version)
             })
             .collect();
         let members_max = *rng.of(&[3, 10, 10]);
         let wall_ahead_ms = *rng.of(&WALL_AHEAD_MS);
-        let mut world = World {
+        let mut simulation = GroupSimulation {
             rng,
             members_max,
             now: TimestampMs(START_MS),
@@ -191,20 +191,20 @@ impl World {
             wall_ahead_ms,
             wall_clock_set: false,
             machine: GroupCoordinator::new(settings(members_max)),
-            log: Log::default(),
+            log: OffsetsLog::default(),
             pending: VecDeque::new(),
             clients,
-            asked: HashMap::new(),
+            in_flight: HashMap::new(),
             next_token: 0,
             invariants: Invariants::default(),
             lives: BTreeMap::new(),
             reported: BTreeMap::new(),
             responses: Vec::new(),
-            seen: Seen::default(),
-            watch: Watch::default(),
+            seen: EventCoverage::default(),
+            checker: StepChecker::default(),
         };
-        world.load();
-        world
+        simulation.load();
+        simulation
     }
 
     /// Runs one random event.
@@ -226,7 +226,7 @@ impl World {
     }
 
     /// Ends the schedule without faults and new requests, and checks the final state.
-    pub fn end(mut self) -> Seen {
+    pub fn end(mut self) -> EventCoverage {
         for _ in 0..200 {
             while !self.pending.is_empty() {
                 self.write_one();
@@ -262,21 +262,21 @@ impl World {
             match action {
                 CoordinatorAction::Response(token, response) => self.responded(token, response),
                 CoordinatorAction::Append(append) => {
-                    self.pending.push_back(Pending::Append(append))
+                    self.pending.push_back(PendingWrite::Append(append))
                 }
                 CoordinatorAction::Effect(_report) => {}
             }
         }
     }
 
-    pub fn ask(&mut self, client: usize, what: What, request: GroupRequest) {
+    pub fn send(&mut self, client: usize, kind: RequestKind, request: GroupRequest) {
         self.next_token += 1;
         let token = CoordinatorRequestId(self.next_token);
-        self.invariants.asked(token);
+        self.invariants.requested(token);
         let group = self.clients[client].group;
         let cause = match &request {
-            GroupRequest::Join(join) => Cause::Join(group, join.request.member_id.to_string()),
-            _ => Cause::Other,
+            GroupRequest::Join(join) => StepCause::Join(group, join.request.member_id.to_string()),
+            _ => StepCause::Other,
         };
         // Administrators are not members, and may use any group.
         let of = match &request {
@@ -284,15 +284,15 @@ impl World {
             GroupRequest::Delete(group) => group.clone(),
             _ => group.to_owned(),
         };
-        let asked = Asked {
-            look_then: self.look(&of),
+        let sent = PendingRequest {
+            snapshot_then: self.snapshot(&of),
             group: known(&of),
             client,
             life: self.clients[client].life,
             reported_then: *self.reported.get(self.clients[client].group).unwrap_or(&-1),
-            what,
+            kind,
         };
-        self.asked.insert(token, asked);
+        self.in_flight.insert(token, sent);
         let now = self.clock();
         self.call(&cause, |machine, out| {
             machine.on_request(now, token, request, out);
@@ -300,14 +300,14 @@ impl World {
     }
 
     /// Sends a request whose response comes at once.
-    fn ask_now(&mut self, request: GroupRequest) -> GroupResponse {
-        self.ask(0, What::Other("now"), request);
+    fn send_and_receive(&mut self, request: GroupRequest) -> GroupResponse {
+        self.send(0, RequestKind::Other("now"), request);
         let (_, response) = self.responses.pop().expect("an immediate response");
         response
     }
 
     fn describe(&mut self, group: &str) -> DescribedGroup<'static> {
-        match self.ask_now(GroupRequest::Describe(group.to_owned())) {
+        match self.send_and_receive(GroupRequest::Describe(group.to_owned())) {
             GroupResponse::Describe(described) => described,
             other => panic!("{other:?}"),
         }
@@ -343,7 +343,7 @@ impl World {
             return;
         }
         let now = self.clock();
-        self.call(&Cause::Time, |machine, out| machine.on_time(now, out));
+        self.call(&StepCause::Time, |machine, out| machine.on_time(now, out));
         let next = self.deadline();
         assert!(
             next.is_none_or(|at| at > self.now),
@@ -369,21 +369,21 @@ impl World {
     fn write_one(&mut self) {
         match self.pending.pop_front() {
             None => {}
-            Some(Pending::Append(append)) => {
+            Some(PendingWrite::Append(append)) => {
                 let (write, records) = (append.write, append.records.clone());
                 let at = self.log.append(append);
                 for record in &records {
-                    if let Parsed::Group(group, false) = parse(record) {
+                    if let OffsetsLogRecord::Group(group, false) = parse(record) {
                         let group = known(&group);
                         *self.lives.entry(group).or_default() += 1;
                         self.invariants.group_gone(group);
-                        self.watch.group_gone(group);
+                        self.checker.group_gone(group);
                         self.reported.remove(group);
                     }
                 }
                 self.appended(write, Ok(at));
             }
-            Some(Pending::Marker(producer, result)) => {
+            Some(PendingWrite::Marker(producer, result)) => {
                 let at = self.log.mark(producer, result);
                 self.machine.replay_marker(producer, result, at);
                 self.seen.note("marker");
@@ -392,10 +392,10 @@ impl World {
     }
 
     fn fail_one(&mut self) {
-        if !matches!(self.pending.front(), Some(Pending::Append(_))) {
+        if !matches!(self.pending.front(), Some(PendingWrite::Append(_))) {
             return self.write_one();
         }
-        if let Some(Pending::Append(append)) = self.pending.pop_front() {
+        if let Some(PendingWrite::Append(append)) = self.pending.pop_front() {
             self.seen.note("append failed");
             let errors = [
                 ErrorCode::KafkaStorageError,
@@ -409,7 +409,7 @@ impl World {
 
     fn appended(&mut self, write: CoordinatorWriteId, result: Result<Offset, ErrorCode>) {
         let now = self.clock();
-        self.call(&Cause::Other, |machine, out| {
+        self.call(&StepCause::Other, |machine, out| {
             machine.on_appended(now, write, result, out);
         });
     }
@@ -424,23 +424,23 @@ impl World {
         let survive = self.rng.below(self.pending.len() + 1);
         for pending in std::mem::take(&mut self.pending).into_iter().take(survive) {
             match pending {
-                Pending::Append(append) => {
+                PendingWrite::Append(append) => {
                     for record in &append.records {
-                        if let Parsed::Group(group, false) = parse(record) {
+                        if let OffsetsLogRecord::Group(group, false) = parse(record) {
                             *self.lives.entry(known(&group)).or_default() += 1;
                         }
                     }
                     self.log.append(append);
                 }
-                Pending::Marker(producer, result) => drop(self.log.mark(producer, result)),
+                PendingWrite::Marker(producer, result) => drop(self.log.mark(producer, result)),
             }
         }
         self.reload(quiet);
         for client in &mut self.clients {
             match client.phase {
-                Phase::Joining => client.phase = Phase::Outside,
-                Phase::Syncing => client.phase = Phase::Joined,
-                Phase::Outside | Phase::Joined | Phase::Consuming => {}
+                MemberPhase::Joining => client.phase = MemberPhase::Outside,
+                MemberPhase::Syncing => client.phase = MemberPhase::Joined,
+                MemberPhase::Outside | MemberPhase::Joined | MemberPhase::Consuming => {}
             }
         }
         self.compare_with_log();
@@ -449,9 +449,9 @@ impl World {
     /// Loads the log again. `quiet` means that no append was pending.
     fn reload(&mut self, quiet: bool) {
         let before = GROUPS.map(|group| self.describe(group));
-        self.asked.clear();
+        self.in_flight.clear();
         self.invariants.crashed();
-        self.watch.crashed();
+        self.checker.crashed();
         self.reported.clear();
         self.machine = GroupCoordinator::new(settings(self.members_max));
         self.now += self.rng.below(3000) as i64;
@@ -498,7 +498,10 @@ impl World {
     }
 
     /// Fetches the offsets of all groups: error codes and values.
-    fn fetch(&mut self, require_stable: bool) -> BTreeMap<Place, (i16, Value)> {
+    fn fetch(
+        &mut self,
+        require_stable: bool,
+    ) -> BTreeMap<GroupTopicPartition, (i16, OffsetAndMetadata)> {
         let mut said = BTreeMap::new();
         for group in GROUPS {
             let fetch = OffsetFetchInput {
@@ -506,7 +509,8 @@ impl World {
                 topics: None,
                 require_stable,
             };
-            let GroupResponse::Fetch(reported) = self.ask_now(GroupRequest::Fetch(fetch)) else {
+            let GroupResponse::Fetch(reported) = self.send_and_receive(GroupRequest::Fetch(fetch))
+            else {
                 panic!("not the response to a fetch");
             };
             for topic in reported.topics {

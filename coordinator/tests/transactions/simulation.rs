@@ -25,8 +25,8 @@ use protocol::records::transaction::{TransactionLogKey, TransactionLogValue};
 use protocol::wire::{Decoder, Encoder};
 use test_rng::Rng;
 
-use crate::partition::{Partition, Tag};
-use crate::producer::{Ask, Client};
+use crate::partition::{DataPartition, TransactionTag};
+use crate::producer::{ProducerCall, TxnProducer};
 
 const IDS: usize = 3;
 const CLIENTS: usize = 5;
@@ -37,7 +37,7 @@ const EXPIRATION_MS: i64 = 20_000;
 
 /// Events that the schedules must cover.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Event {
+pub enum CoverageEvent {
     Crash,
     ClockSet,
     Unload,
@@ -57,31 +57,31 @@ pub enum Event {
     AskedTwice,
 }
 
-impl Event {
-    pub const ALL: [Event; 17] = [
-        Event::Crash,
-        Event::ClockSet,
-        Event::Unload,
-        Event::AppendRejected,
-        Event::AppendInDoubt,
-        Event::MarkerFailed,
-        Event::MarkerOfAnotherTime,
-        Event::Committed,
-        Event::Aborted,
-        Event::Fenced,
-        Event::TimedOut,
-        Event::Expired,
-        Event::Written,
-        Event::WriteRejected,
-        Event::Deleted,
-        Event::NewProducerId,
-        Event::AskedTwice,
+impl CoverageEvent {
+    pub const ALL: [CoverageEvent; 17] = [
+        CoverageEvent::Crash,
+        CoverageEvent::ClockSet,
+        CoverageEvent::Unload,
+        CoverageEvent::AppendRejected,
+        CoverageEvent::AppendInDoubt,
+        CoverageEvent::MarkerFailed,
+        CoverageEvent::MarkerOfAnotherTime,
+        CoverageEvent::Committed,
+        CoverageEvent::Aborted,
+        CoverageEvent::Fenced,
+        CoverageEvent::TimedOut,
+        CoverageEvent::Expired,
+        CoverageEvent::Written,
+        CoverageEvent::WriteRejected,
+        CoverageEvent::Deleted,
+        CoverageEvent::NewProducerId,
+        CoverageEvent::AskedTwice,
     ];
 }
 
 /// The recorded metadata of an id.
 #[derive(Clone, PartialEq, Debug)]
-struct Recorded {
+struct RecordedTxnMetadata {
     producer: TxnBatchProducer,
     state: TransactionState,
     partitions: BTreeSet<TxnTopicPartition>,
@@ -89,16 +89,16 @@ struct Recorded {
 }
 
 /// A verified batch that is not appended yet.
-struct Verified {
+struct VerifiedBatch {
     client: usize,
     producer: TxnBatchProducer,
     partition: usize,
     incarnation: u64,
     guard: Option<u64>,
-    tag: Tag,
+    tag: TransactionTag,
 }
 
-pub struct World {
+pub struct TxnSimulation {
     rng: Rng,
     /// The true time; the machine gets the time of the node's clocks.
     now: TimestampMs,
@@ -109,7 +109,7 @@ pub struct World {
     coordinator_epoch: i32,
     log: Vec<CoordinatorRecord>,
     /// The recorded metadata of each id.
-    recorded: BTreeMap<Arc<str>, Recorded>,
+    recorded: BTreeMap<Arc<str>, RecordedTxnMetadata>,
     appends: VecDeque<CoordinatorAppend>,
     producer_ids: VecDeque<CoordinatorRequestId>,
     next_producer_id: i64,
@@ -117,15 +117,15 @@ pub struct World {
     markers: Vec<(TxnMarkers, [u64; PARTITIONS])>,
     /// Markers sent by an earlier coordinator.
     stray_markers: Vec<TxnMarkers>,
-    clients: Vec<Client>,
+    clients: Vec<TxnProducer>,
     /// The waiting requests.
-    asked: BTreeMap<CoordinatorRequestId, (usize, Ask, Tag)>,
-    verifications: BTreeMap<CoordinatorRequestId, Verified>,
-    verified: Vec<Verified>,
+    in_flight: BTreeMap<CoordinatorRequestId, (usize, ProducerCall, TransactionTag)>,
+    verifications: BTreeMap<CoordinatorRequestId, VerifiedBatch>,
+    verified: Vec<VerifiedBatch>,
     next_token: u64,
     /// Duplicates of requests that may arrive late.
-    stray_asks: Vec<(usize, Ask)>,
-    partitions: Vec<Partition>,
+    duplicate_calls: Vec<(usize, ProducerCall)>,
+    partitions: Vec<DataPartition>,
     /// The latest producer of each id.
     newest: BTreeMap<usize, TxnBatchProducer>,
     /// The producers whose transactions were aborted under another epoch, by id.
@@ -133,9 +133,9 @@ pub struct World {
     /// Expiry time of unused ids. In some schedules shorter than a transaction.
     id_expiration_ms: i64,
     /// The results that clients received for their transactions.
-    reported: BTreeMap<Tag, TransactionResult>,
+    reported: BTreeMap<TransactionTag, TransactionResult>,
     faults: bool,
-    pub seen: BTreeMap<Event, u64>,
+    pub seen: BTreeMap<CoverageEvent, u64>,
 }
 
 fn settings(coordinator_epoch: i32, id_expiration_ms: i64) -> TxnCoordinatorSettings {
@@ -169,18 +169,18 @@ fn topic_partition(index: usize) -> TxnTopicPartition {
     }
 }
 
-impl World {
+impl TxnSimulation {
     pub fn new(seed: u64) -> Self {
-        let mut partitions: Vec<Partition> = Vec::new();
-        partitions.resize_with(PARTITIONS, Partition::default);
-        partitions.iter_mut().for_each(Partition::create);
+        let mut partitions: Vec<DataPartition> = Vec::new();
+        partitions.resize_with(PARTITIONS, DataPartition::default);
+        partitions.iter_mut().for_each(DataPartition::create);
         let mut clients = Vec::new();
-        clients.resize_with(CLIENTS, Client::default);
+        clients.resize_with(CLIENTS, TxnProducer::default);
         let id_expiration_ms = match seed % 8 {
             0 => i64::from(TIMEOUT_MS) / 2,
             _ => EXPIRATION_MS,
         };
-        let mut world = World {
+        let mut simulation = TxnSimulation {
             rng: Rng::scrambled(seed),
             now: TimestampMs(1_000_000),
             loaded_at: TimestampMs(1_000_000),
@@ -195,11 +195,11 @@ impl World {
             markers: Vec::new(),
             stray_markers: Vec::new(),
             clients,
-            asked: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             verifications: BTreeMap::new(),
             verified: Vec::new(),
             next_token: 0,
-            stray_asks: Vec::new(),
+            duplicate_calls: Vec::new(),
             partitions,
             newest: BTreeMap::new(),
             fenced: Vec::new(),
@@ -208,11 +208,11 @@ impl World {
             faults: true,
             seen: BTreeMap::new(),
         };
-        world.load();
-        world
+        simulation.load();
+        simulation
     }
 
-    fn note(&mut self, event: Event) {
+    fn note(&mut self, event: CoverageEvent) {
         *self.seen.entry(event).or_default() += 1;
     }
 
@@ -241,8 +241,8 @@ impl World {
             500..=599 => self.write_what_was_verified(),
             600..=629 => self.deliver_a_stray_marker(),
             630..=639 => self.give_up_waiting(),
-            640..=654 => self.let_a_stray_ask_arrive(),
-            _ => self.let_a_client_ask(),
+            640..=654 => self.deliver_duplicate_request(),
+            _ => self.send_client_request(),
         }
     }
 
@@ -257,7 +257,7 @@ impl World {
         self.require_that_no_request_waits();
         self.require_that_nothing_is_open();
         self.require_that_every_id_can_be_used();
-        self.require_that_what_was_told_is_so();
+        self.require_results_to_match_the_data();
     }
 
     fn settle(&mut self) {
@@ -321,7 +321,7 @@ impl World {
             let sent = self.markers.len() + self.appends.len();
             self.call(|machine, out| machine.on_time(now, out));
             if self.markers.len() + self.appends.len() > sent {
-                self.note(Event::TimedOut);
+                self.note(CoverageEvent::TimedOut);
             }
             let next = self.machine.next_deadline();
             let next = next.map(|at| self.loaded_at + at.0);
