@@ -1,6 +1,8 @@
 //! Base64 as Java's basic encoder writes it (RFC 4648, section 4).
 
-use data_encoding::{BASE64, BASE64_NOPAD};
+use std::sync::LazyLock;
+
+use data_encoding::{BASE64, BASE64_NOPAD, Encoding};
 
 /// Encodes bytes, with padding.
 pub fn encode(bytes: &[u8]) -> String {
@@ -10,13 +12,16 @@ pub fn encode(bytes: &[u8]) -> String {
 /// Decodes a text with or without padding; `None` if it is not base64. Unused bits of the last
 /// character are ignored, as in Java.
 pub fn decode(text: &str) -> Option<Vec<u8>> {
-    let letters = text.trim_end_matches('=');
+    static LENIENT: LazyLock<Encoding> = LazyLock::new(|| {
+let mut lenient = BASE64_NOPAD.specification();
+lenient.check_trailing_bits = false;
+lenient.encoding().expect("the specification is valid")
+});
+let letters = text.trim_end_matches('=');
     if letters != text && text.len() != letters.len().next_multiple_of(4) {
         return None;
     }
-    let mut lenient = BASE64_NOPAD.specification();
-    lenient.check_trailing_bits = false;
-    lenient.encoding().ok()?.decode(letters.as_bytes()).ok()
+    LENIENT.decode(letters.as_bytes()).ok()
 }
 
 #[cfg(test)]

@@ -195,7 +195,7 @@ impl Uuid {
 
 impl fmt::Display for Uuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&BASE64URL_NOPAD.encode(&self.0))
+        f.pad(BASE64URL_NOPAD.encode_mut_str(&self.0, &mut [0; 22]))
     }
 }
 
