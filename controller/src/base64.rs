@@ -13,11 +13,11 @@ pub fn encode(bytes: &[u8]) -> String {
 /// character are ignored, as in Java.
 pub fn decode(text: &str) -> Option<Vec<u8>> {
     static LENIENT: LazyLock<Encoding> = LazyLock::new(|| {
-let mut lenient = BASE64_NOPAD.specification();
-lenient.check_trailing_bits = false;
-lenient.encoding().expect("the specification is valid")
-});
-let letters = text.trim_end_matches('=');
+        let mut lenient = BASE64_NOPAD.specification();
+        lenient.check_trailing_bits = false;
+        lenient.encoding().expect("the specification is valid")
+    });
+    let letters = text.trim_end_matches('=');
     if letters != text && text.len() != letters.len().next_multiple_of(4) {
         return None;
     }

@@ -15,7 +15,7 @@
 pub mod adopt_logs;
 pub mod alter_configs;
 pub mod base64;
-pub mod client_metrics;
+mod client_metrics;
 pub mod config_key;
 pub mod config_source;
 pub mod config_values;
@@ -23,7 +23,8 @@ pub mod decision;
 pub mod features;
 pub mod image;
 pub mod metadata_version;
-pub mod placement;
+mod partition_invariants;
+mod placement;
 pub mod producer_ids;
 pub mod quotas;
 pub mod record;

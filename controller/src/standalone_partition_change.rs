@@ -8,6 +8,7 @@
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
 use crate::image::{DIRECTORY_UNASSIGNED, LeaderRecoveryState, MetadataImage, PartitionImage};
+use crate::partition_invariants::assert_valid;
 use crate::record::{MetadataRecord, PartitionChangeRecord};
 
 /// A partition of a topic, by topic id.
@@ -20,8 +21,8 @@ pub struct TopicIdPartition {
 }
 
 /// The new state of a partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TargetPartitionState {
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TargetPartitionState {
     /// All replicas, the preferred leader first.
     pub replicas: Vec<BrokerId>,
     /// The in-sync replicas.
@@ -65,9 +66,11 @@ impl TargetPartitionState {
         of: TopicIdPartition,
         now: &PartitionImage,
     ) -> Option<MetadataRecord> {
-        if self == TargetPartitionState::unchanged(now) {
+        let before = Self::unchanged(now);
+        if self == before {
             return None;
         }
+        assert_valid(Some(&before), &self, &self.replicas);
         let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
         let changed = |next: &[BrokerId], now: &[BrokerId]| (next != now).then(|| raw(next));
         // The epoch also rises when a replica is removed, since that replica may believe it is the
@@ -113,4 +116,73 @@ fn directories(image: &MetadataImage, replicas: &[BrokerId], now: &PartitionImag
         }
     };
     replicas.iter().map(directory).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::{PartitionRecord, TopicRecord};
+    use crate::standalone_elect_leaders::{ElectLeadersType, elect};
+    use crate::standalone_reassignments::reassign;
+    use crate::standalone_unregister_broker::unregister;
+    use crate::testing::{apply, image_with};
+
+    /// Broker 9 is not registered.
+    const LISTS: [&[i32]; 7] = [&[], &[0], &[1], &[9], &[0, 1], &[1, 0], &[9, 0]];
+
+    fn image_of(partition: PartitionRecord) -> MetadataImage {
+        let mut image = image_with(2);
+        let (name, topic_id) = ("t".into(), partition.topic_id);
+        let topic = MetadataRecord::Topic(TopicRecord { name, topic_id });
+        apply(&mut image, &[topic, MetadataRecord::Partition(partition)]);
+        image
+    }
+
+    fn decide_everything(image: &MetadataImage) {
+        for election in [ElectLeadersType::Preferred, ElectLeadersType::Unclean] {
+            assert!(elect(image, election, &None).is_ok());
+        }
+        assert!(unregister(image, BrokerId(0)).is_ok());
+        let targets = LISTS.map(|ids| Some(ids.iter().copied().map(BrokerId).collect()));
+        let requests = targets.into_iter().chain([None]).map(|target| (0, target));
+        assert!(reassign(image, &[("t".into(), requests.collect())]).is_ok());
+    }
+
+    #[test]
+    fn no_stored_state_fails_the_assertion() {
+        for replicas in LISTS {
+            for isr in LISTS {
+                for adding in LISTS {
+                    for leader in [-1, 0, 1, 9] {
+                        decide_everything(&image_of(PartitionRecord {
+                            partition_id: 0,
+                            topic_id: Uuid([3; 16]),
+                            replicas: replicas.to_vec(),
+                            isr: isr.to_vec(),
+                            adding_replicas: adding.to_vec(),
+                            leader,
+                            directories: vec![crate::image::DIRECTORY_LOST; replicas.len()],
+                            ..Default::default()
+                        }));
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    #[should_panic(expected = "the elected leader is not an in-sync replica")]
+    fn a_leader_outside_the_isr_is_not_recorded() {
+        let (topic, index) = (Uuid([3; 16]), PartitionIndex(0));
+        let image = image_of(PartitionRecord {
+            partition_id: 0,
+            topic_id: topic,
+            replicas: vec![0, 1],
+            ..Default::default()
+        });
+        let now = image.topic("t").unwrap().partition(index).unwrap();
+        let mut target = TargetPartitionState::unchanged(now);
+        target.leader = Some(BrokerId(1));
+        target.record(&image, TopicIdPartition { topic, index }, now);
+    }
 }

@@ -9,12 +9,14 @@ pub mod internal;
 mod tests;
 mod zk_assignment;
 
+use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Uuid};
 
 use crate::decision::ApiError;
 use crate::image::MetadataImage;
+use crate::partition_invariants::assert_valid;
 use crate::record::{MetadataRecord, PartitionRecord};
-use protocol::error::ErrorCode;
+use crate::standalone_partition_change::TargetPartitionState;
 
 /// The maximum number of records of a request; larger requests are rejected.
 pub const RECORDS_PER_REQUEST_MAX: usize = 10_000;
@@ -36,6 +38,17 @@ fn new_partition(
     replicas: &[BrokerId],
     isr: &[BrokerId],
 ) -> MetadataRecord {
+    let leader = isr.first().copied();
+    // With ZooKeeper, a topic may be assigned to brokers that are all down.
+    if !image.is_of_zookeeper() {
+        let isr = isr.to_vec();
+        let state = TargetPartitionState {
+            isr,
+            leader,
+            ..Default::default()
+        };
+        assert_valid(None, &state, replicas);
+    }
     let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
     let directory = |id: &BrokerId| {
         image
@@ -49,7 +62,7 @@ fn new_partition(
         topic_id: topic,
         replicas: raw(replicas),
         isr: raw(isr),
-        leader: isr.first().map_or(-1, |id| id.0),
+        leader: leader.map_or(-1, |id| id.0),
         leader_epoch: 0,
         partition_epoch: 0,
         directories: replicas.iter().map(directory).collect(),

@@ -7,7 +7,6 @@ mod queued_requests;
 mod reassignment;
 mod replica_deletion;
 mod replica_events;
-mod state_invariants;
 
 use std::collections::BTreeMap;
 
@@ -484,7 +483,7 @@ impl ControlledPartition {
         reason: StateWriteReason,
     ) -> PartitionDecision {
         let before = self.stored.as_ref().map(|stored| &stored.state);
-        state_invariants::assert_valid(before, &state, &self.assignment.replicas);
+        crate::partition_invariants::assert_valid(before, &state, &self.assignment.replicas);
         self.write = Some(InFlightStateWrite {
             attempt,
             state: state.clone(),

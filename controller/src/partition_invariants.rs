@@ -1,34 +1,55 @@
-//! The invariants of every state of a partition that this controller writes.
+//! The invariants of the leader and ISR that a controller decides, with ZooKeeper or standalone.
 //!
 //! A failed assertion ends the process, so it covers only the decision. Kafka or an operator may have left any
-//! state in ZooKeeper, and the next one may inherit its faults.
+//! state in ZooKeeper or in the metadata log, and the next one may inherit its faults.
+
+use std::fmt::Debug;
 
 use protocol::ids::BrokerId;
 
+use crate::standalone_partition_change::TargetPartitionState;
 use crate::zookeeper::PartitionState;
 
+pub(crate) trait HasLeaderAndIsr: Debug {
+    fn leader_and_isr(&self) -> (Option<BrokerId>, &[BrokerId]);
+}
+
+impl HasLeaderAndIsr for PartitionState {
+    fn leader_and_isr(&self) -> (Option<BrokerId>, &[BrokerId]) {
+        (self.leader, &self.isr)
+    }
+}
+
+impl HasLeaderAndIsr for TargetPartitionState {
+    fn leader_and_isr(&self) -> (Option<BrokerId>, &[BrokerId]) {
+        (self.leader, &self.isr)
+    }
+}
+
 /// Panics if `next` loses the ISR or has its leader outside, or if it elects a broker that is not one of `replicas`.
-pub(super) fn assert_valid(
-    before: Option<&PartitionState>,
-    next: &PartitionState,
+pub(crate) fn assert_valid<S: HasLeaderAndIsr>(
+    before: Option<&S>,
+    next: &S,
     replicas: &[BrokerId],
 ) {
     assert!(
         has_valid_isr(next) || before.is_some_and(|before| !has_valid_isr(before)),
         "the ISR is empty or lacks the leader: {next:?} after {before:?}"
     );
-    if let Some(elected) = next.leader
-        && before.is_none_or(|before| before.leader != next.leader)
+    let (leader, isr) = next.leader_and_isr();
+    if let Some(elected) = leader
+        && before.is_none_or(|before| before.leader_and_isr().0 != leader)
     {
         assert!(
-            replicas.contains(&elected) && next.isr.contains(&elected),
+            replicas.contains(&elected) && isr.contains(&elected),
             "the elected leader is not an in-sync replica of {replicas:?}: {next:?} after {before:?}"
         );
     }
 }
 
-fn has_valid_isr(state: &PartitionState) -> bool {
-    !state.isr.is_empty() && state.leader.is_none_or(|id| state.isr.contains(&id))
+fn has_valid_isr(state: &impl HasLeaderAndIsr) -> bool {
+    let (leader, isr) = state.leader_and_isr();
+    !isr.is_empty() && leader.is_none_or(|id| isr.contains(&id))
 }
 
 #[cfg(test)]
