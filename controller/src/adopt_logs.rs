@@ -15,8 +15,8 @@ use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, Uuid};
 use crate::decision::draw_uuid;
 use crate::image::{ConfigResourceType, MetadataImage};
 use crate::record::{
-    ConfigRecord, MetadataRecord, PartitionRecord, ProducerIdsRecord, RemoveTopicRecord,
-    TopicRecord,
+    MetadataRecord, PartitionRecord, RemoveTopicRecord, config_record, next_producer_id_record,
+    topic_record,
 };
 use crate::topics::internal::{self, InternalTopicSettings};
 use crate::{RandomSource, topic_name};
@@ -71,9 +71,8 @@ pub fn adopt(
         if !still.is_some_and(|replicas| replicas.iter().all(same)) {
             let topic_id = topic.id;
             removed.insert(topic_id);
-            adoption
-                .records
-                .push(MetadataRecord::RemoveTopic(RemoveTopicRecord { topic_id }));
+            let removal = MetadataRecord::RemoveTopic(RemoveTopicRecord { topic_id });
+            adoption.records.push(removal);
             adoption.notes.push(format!(
                 "topic {} with id {topic_id} is no longer in the log directories and is removed from the metadata",
                 topic.name
@@ -83,30 +82,14 @@ pub fn adopt(
     for (name, replicas) in topics {
         let known = image.topic(name).map(|topic| topic.id);
         let known = known.filter(|id| !removed.contains(id));
-        if known.is_none() {
-            new_topic(name, &replicas, internal, draw, &mut adoption);
-        }
-        let id = known.unwrap_or_else(|| newest_topic_id(&adoption.records));
+        let id = known.unwrap_or_else(|| new_topic(name, &replicas, internal, draw, &mut adoption));
         partitions(image, node, id, &replicas, &mut adoption);
     }
     if image.next_producer_id().0 < PRODUCER_IDS_FROM {
-        adoption
-            .records
-            .push(MetadataRecord::ProducerIds(ProducerIdsRecord {
-                broker_id: -1,
-                broker_epoch: -1,
-                next_producer_id: PRODUCER_IDS_FROM,
-            }));
+        let record = next_producer_id_record(PRODUCER_IDS_FROM);
+        adoption.records.push(record);
     }
     adoption
-}
-
-fn newest_topic_id(records: &[MetadataRecord]) -> Uuid {
-    let topic = records.iter().rev().find_map(|record| match record {
-        MetadataRecord::Topic(topic) => Some(topic.topic_id),
-        _ => None,
-    });
-    topic.expect("the topic was just created")
 }
 
 fn new_topic(
@@ -115,13 +98,10 @@ fn new_topic(
     internal: &InternalTopicSettings,
     draw: &mut dyn RandomSource,
     adoption: &mut LogAdoption,
-) {
+) -> Uuid {
     let known = replicas.iter().find_map(|replica| replica.topic_id);
     let topic_id = known.unwrap_or_else(|| draw_uuid(draw));
-    adoption.records.push(MetadataRecord::Topic(TopicRecord {
-        name: name.to_owned().into(),
-        topic_id,
-    }));
+    adoption.records.push(topic_record(name, topic_id));
     let compacted = replicas.iter().any(|replica| replica.compacted);
     let configs: Vec<(String, Option<String>)> = if topic_name::is_internal(name) {
         internal::new_topic(name, internal).configs
@@ -143,13 +123,10 @@ fn new_topic(
         settings.join(", ")
     ));
     for (key, value) in configs {
-        adoption.records.push(MetadataRecord::Config(ConfigRecord {
-            resource_type: ConfigResourceType::Topic as i8,
-            resource_name: name.to_owned().into(),
-            name: key.into(),
-            value: value.map(Into::into),
-        }));
+        let record = config_record((ConfigResourceType::Topic, name), &key, value.as_deref());
+        adoption.records.push(record);
     }
+    topic_id
 }
 
 /// Records for new partitions and for those whose log has a later leader epoch. Indexes without a

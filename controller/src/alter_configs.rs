@@ -9,7 +9,7 @@ use crate::config_key::{ConfigKey, ConfigType};
 use crate::config_source::BrokerConfigSources;
 use crate::decision::ApiError;
 use crate::image::{ConfigOverrides, ConfigResourceType, MetadataImage};
-use crate::record::{ConfigRecord, MetadataRecord};
+use crate::record::{MetadataRecord, config_record};
 use crate::{topic_config, topic_name};
 
 /// The change of one key.
@@ -44,13 +44,11 @@ pub fn alter_topic(
     let none = ConfigOverrides::new();
     topic_config::validate(&after, |row| sources.effective_value(row, &none))
         .map_err(|invalid| ApiError::new(ErrorCode::InvalidConfig, invalid.message))?;
-    match image.topic(topic) {
-        Some(_) => Ok(records),
-        None => Err(ApiError::new(
-            ErrorCode::UnknownTopicOrPartition,
-            format!("The topic '{topic}' does not exist."),
-        )),
+    if image.topic(topic).is_none() {
+        let text = format!("The topic '{topic}' does not exist.");
+        return Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, text));
     }
+    Ok(records)
 }
 
 /// The caller's rules for broker keys.
@@ -87,13 +85,8 @@ pub fn alter_client_metrics(
     let before = image.overrides(ConfigResourceType::ClientMetrics, subscription);
     let resource = (ConfigResourceType::ClientMetrics, subscription);
     let (after, records) = apply(&before, resource, changes, |before, name, change| {
-        let is_list = client_metrics::is_list(name);
-        listed(
-            before.get(name).map_or("", |text| text),
-            name,
-            is_list,
-            change,
-        )
+        let now = before.get(name).map_or("", |text| text);
+        listed(now, name, client_metrics::is_list(name), change)
     })?;
     client_metrics::validate(subscription, &after)?;
     Ok(records)
@@ -102,7 +95,7 @@ pub fn alter_client_metrics(
 /// Returns the overrides after the changes, and the records that make them.
 fn apply(
     before: &ConfigOverrides,
-    (kind, name): (ConfigResourceType, &str),
+    resource: (ConfigResourceType, &str),
     changes: &[(String, AlterConfigOp)],
     changed: impl Fn(&ConfigOverrides, &str, &AlterConfigOp) -> Result<Option<String>, ApiError>,
 ) -> Result<(ConfigOverrides, Vec<MetadataRecord>), ApiError> {
@@ -115,12 +108,7 @@ fn apply(
             None => after.remove(key),
         };
         if before.get(key) != value.as_ref() {
-            records.push(MetadataRecord::Config(ConfigRecord {
-                resource_type: kind as i8,
-                resource_name: name.to_owned().into(),
-                name: key.clone().into(),
-                value: value.map(Into::into),
-            }));
+            records.push(config_record(resource, key, value.as_deref()));
         }
     }
     Ok((after, records))
@@ -178,21 +166,17 @@ fn listed(
         AlterConfigOp::Subtract(words) => ("SUBTRACT", words),
     };
     if !is_list {
-        return Err(ApiError::new(
-            ErrorCode::InvalidConfig,
-            format!("Can't {verb} to key {name} because its type is not LIST."),
-        ));
+        let text = format!("Can't {verb} to key {name} because its type is not LIST.");
+        return Err(ApiError::new(ErrorCode::InvalidConfig, text));
     }
     let mut list: Vec<&str> = now.split(',').filter(|word| !word.is_empty()).collect();
     for word in words.split(',') {
-        match change {
-            AlterConfigOp::Append(_) if list.contains(&word) => {}
-            AlterConfigOp::Append(_) => list.push(word),
-            _ => {
-                if let Some(at) = list.iter().position(|each| *each == word) {
-                    list.remove(at);
-                }
+        match (change, list.iter().position(|each| *each == word)) {
+            (AlterConfigOp::Append(_), None) => list.push(word),
+            (AlterConfigOp::Subtract(_), Some(at)) => {
+                list.remove(at);
             }
+            _ => {}
         }
     }
     Ok(Some(list.join(",")))

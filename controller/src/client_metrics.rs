@@ -22,12 +22,10 @@ const MATCHED: [&str; 6] = [
     "client_source_port",
 ];
 
-/// Whether the key's value is a list.
 pub fn is_list(name: &str) -> bool {
     [MATCH, METRICS].contains(&name)
 }
 
-/// Validates the settings of a subscription.
 pub fn validate(subscription: &str, settings: &ConfigOverrides) -> Result<(), ApiError> {
     let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidRequest, text));
     if subscription.is_empty() {
@@ -49,11 +47,8 @@ pub fn validate(subscription: &str, settings: &ConfigOverrides) -> Result<(), Ap
             ));
         }
     }
-    let patterns = settings
-        .get(MATCH)
-        .into_iter()
-        .flat_map(|text| text.split(','));
-    for pattern in patterns {
+    let patterns = settings.get(MATCH).into_iter();
+    for pattern in patterns.flat_map(|text| text.split(',')) {
         let parts: Vec<&str> = pattern.split('=').collect();
         let is_legal = matches!(&parts[..], [what, value]
             if MATCHED.contains(&what.trim()) && !value.is_empty());

@@ -13,7 +13,7 @@ use crate::metadata_version::MetadataVersion;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigType {
     /// `true` or `false`, in any case.
-    Boolean,
+    Boolean = 1,
     /// Text, trimmed.
     String,
     /// 32 bits, signed.
@@ -35,17 +35,7 @@ pub enum ConfigType {
 impl ConfigType {
     /// The number in a DescribeConfigs response.
     pub fn wire_id(self) -> i8 {
-        match self {
-            Self::Boolean => 1,
-            Self::String => 2,
-            Self::Int => 3,
-            Self::Short => 4,
-            Self::Long => 5,
-            Self::Double => 6,
-            Self::List => 7,
-            Self::Class => 8,
-            Self::Password => 9,
-        }
+        self as i8
     }
 
     /// The name in Kafka's error messages.
@@ -193,16 +183,14 @@ pub struct InvalidConfig {
 impl InvalidConfig {
     /// `Invalid value <value> for configuration <name>: <reason>`.
     pub fn value(name: &str, value: impl fmt::Display, reason: impl fmt::Display) -> Self {
-        Self {
-            message: format!("Invalid value {value} for configuration {name}: {reason}"),
-        }
+        let message = format!("Invalid value {value} for configuration {name}: {reason}");
+        Self { message }
     }
 
     /// An error with this message.
     pub fn other(message: impl Into<String>) -> Self {
-        Self {
-            message: message.into(),
-        }
+        let message = message.into();
+        Self { message }
     }
 }
 
@@ -225,25 +213,20 @@ impl ConfigKey {
     ///
     /// If the default is invalid; a test verifies this for all keys.
     pub fn default_value(&self) -> ConfigValue {
-        match self.default {
-            None => ConfigValue::Absent,
-            Some(text) => self
-                .parse_type(text)
-                .expect("a key's default is of the key's type"),
-        }
+        let parsed = self
+            .default
+            .map_or(Ok(ConfigValue::Absent), |text| self.parse_type(text));
+        parsed.expect("a key's default is of the key's type")
     }
 
     fn parse_type(&self, text: &str) -> Result<ConfigValue, InvalidConfig> {
         let trimmed = text.trim();
         let reject = |reason: &str| Err(InvalidConfig::value(self.name, text, reason));
         match self.kind {
-            ConfigType::Boolean if trimmed.eq_ignore_ascii_case("true") => {
-                Ok(ConfigValue::Boolean(true))
-            }
-            ConfigType::Boolean if trimmed.eq_ignore_ascii_case("false") => {
-                Ok(ConfigValue::Boolean(false))
-            }
-            ConfigType::Boolean => reject("Expected value to be either true or false"),
+            ConfigType::Boolean => match trimmed.to_ascii_lowercase().parse() {
+                Ok(flag) => Ok(ConfigValue::Boolean(flag)),
+                Err(_) => reject("Expected value to be either true or false"),
+            },
             ConfigType::String | ConfigType::Class | ConfigType::Password => {
                 Ok(ConfigValue::Text(trimmed.into()))
             }
@@ -265,75 +248,53 @@ impl ConfigKey {
     }
 
     fn ensure(&self, value: &ConfigValue) -> Result<(), InvalidConfig> {
-        let reject = |reason: String| Err(InvalidConfig::value(self.name, value, reason));
-        match (self.check, value) {
-            (ConfigValidator::Any, _) => Ok(()),
-            (ConfigValidator::AtLeast(least), _) if number(value) < least as f64 => {
-                reject(format!("Value must be at least {least}"))
+        use ConfigValidator as Check;
+        use ConfigValue::{List, Text, Whole};
+        let one_of = |words: &[&str]| format!("String must be one of: {}", words.join(", "));
+        let reason = match (self.check, value) {
+            (Check::AtLeast(least), _) if number(value) < least as f64 => {
+                format!("Value must be at least {least}")
             }
-            (ConfigValidator::Between(least, _), _) if number(value) < least => {
-                reject(format!("Value must be at least {least}"))
+            (Check::Between(least, _), _) if number(value) < least => {
+                format!("Value must be at least {least}")
             }
-            (ConfigValidator::Between(_, most), _) if number(value) > most => {
-                reject(format!("Value must be no more than {most}"))
+            (Check::Between(_, most), _) if number(value) > most => {
+                format!("Value must be no more than {most}")
             }
-            (ConfigValidator::BetweenOr(least, most, or), ConfigValue::Whole(given))
+            (Check::BetweenOr(least, most, or), Whole(given))
                 if given != &or && !(least..=most).contains(given) =>
             {
-                reject(format!(
-                    "Value must be between {least} and {most} or equal to {or}"
-                ))
+                format!("Value must be between {least} and {most} or equal to {or}")
             }
-            (ConfigValidator::OneOf(words), ConfigValue::Text(given))
-                if !words.contains(&&**given) =>
-            {
-                reject(format!("String must be one of: {}", words.join(", ")))
-            }
-            (ConfigValidator::OneOfAnyCase(words), ConfigValue::Text(given))
+            (Check::OneOf(words), Text(given)) if !words.contains(&&**given) => one_of(words),
+            (Check::OneOfAnyCase(words), Text(given))
                 if !words.iter().any(|word| word.eq_ignore_ascii_case(given)) =>
             {
                 let allowed = words.join(", ");
-                reject(format!(
-                    "String must be one of (case insensitive): {allowed}"
-                ))
+                format!("String must be one of (case insensitive): {allowed}")
             }
-            (ConfigValidator::ClassOf(names), ConfigValue::Text(given))
-                if !names.contains(&&**given) =>
-            {
-                let allowed = names.join(", ");
-                reject(format!(
-                    "Class {given} could not be found. Java classes cannot be loaded; allowed: {allowed}"
-                ))
-            }
-            (ConfigValidator::ListOf(words), ConfigValue::List(given)) => {
-                match given.iter().find(|word| !words.contains(&&***word)) {
+            (Check::ClassOf(names), Text(given)) if !names.contains(&&**given) => format!(
+                "Class {given} could not be found. Java classes cannot be loaded; allowed: {}",
+                names.join(", ")
+            ),
+            (Check::ListOf(words), List(given)) => {
+                return match given.iter().find(|word| !words.contains(&&***word)) {
                     None => Ok(()),
-                    Some(word) => Err(InvalidConfig::value(
-                        self.name,
-                        word,
-                        format!("String must be one of: {}", words.join(", ")),
-                    )),
-                }
+                    Some(word) => Err(InvalidConfig::value(self.name, word, one_of(words))),
+                };
             }
-            (ConfigValidator::NonEmpty, ConfigValue::Text(given)) if given.is_empty() => {
-                reject("String must be non-empty".into())
+            (Check::NonEmpty, Text(given)) if given.is_empty() => "String must be non-empty".into(),
+            (Check::MetadataVersion, Text(given)) if MetadataVersion::parse(given).is_none() => {
+                format!("Version {given} is not a valid version")
             }
-            (ConfigValidator::MetadataVersion, ConfigValue::Text(given))
-                if MetadataVersion::parse(given).is_none() =>
-            {
-                reject(format!("Version {given} is not a valid version"))
-            }
-            (ConfigValidator::ThrottledReplicas, ConfigValue::List(given))
-                if !is_throttle(given) =>
-            {
-                reject(format!(
-                    "{} must be the literal '*' or a list of replicas in the following format: \
-                     [partitionId]:[brokerId],[partitionId]:[brokerId],...",
-                    self.name
-                ))
-            }
-            _ => Ok(()),
-        }
+            (Check::ThrottledReplicas, List(given)) if !is_throttle(given) => format!(
+                "{} must be the literal '*' or a list of replicas in the following format: \
+                 [partitionId]:[brokerId],[partitionId]:[brokerId],...",
+                self.name
+            ),
+            _ => return Ok(()),
+        };
+        Err(InvalidConfig::value(self.name, value, reason))
     }
 }
 
@@ -355,13 +316,10 @@ fn number(value: &ConfigValue) -> f64 {
 }
 
 fn is_throttle(entries: &[String]) -> bool {
-    let is_pair = |entry: &String| {
-        entry.is_empty()
-            || entry.split_once(':').is_some_and(|(partition, broker)| {
-                let digits =
-                    |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-                digits(partition) && digits(broker)
-            })
+    let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    let is_pair = |entry: &String| match entry.split_once(':') {
+        Some((partition, broker)) => digits(partition) && digits(broker),
+        None => entry.is_empty(),
     };
     entries.iter().all(is_pair) || entries.concat() == "*"
 }

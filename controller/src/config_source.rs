@@ -5,6 +5,7 @@
 //! The table of broker keys is the caller's; `BrokerConfigSources` gives access to its defaults.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use protocol::ids::BrokerId;
 
@@ -91,10 +92,7 @@ pub struct BrokerConfigSources<'a> {
 pub fn dynamic_overrides(
     image: &MetadataImage,
     broker: BrokerId,
-) -> (
-    std::sync::Arc<ConfigOverrides>,
-    std::sync::Arc<ConfigOverrides>,
-) {
+) -> (Arc<ConfigOverrides>, Arc<ConfigOverrides>) {
     let own = image.overrides(ConfigResourceType::Broker, &broker.0.to_string());
     (own, image.overrides(ConfigResourceType::Broker, ""))
 }
@@ -124,10 +122,8 @@ impl BrokerConfigSources<'_> {
                 }
             }
         }
-        (
-            row.key.default.unwrap_or_default().into(),
-            ConfigSource::Default,
-        )
+        let default = row.key.default.unwrap_or_default();
+        (default.into(), ConfigSource::Default)
     }
 
     /// The effective value of a topic key. A stored value that cannot be parsed is replaced by the
@@ -158,23 +154,14 @@ impl BrokerConfigSources<'_> {
         let entries = TOPIC_KEYS.iter().map(|row| {
             let value = self.effective_value(row, overrides);
             let text = value_text(&value);
-            let mut synonyms = match row.synonyms.first() {
-                Some(first) => {
-                    let names: Vec<&str> = row.synonyms.iter().map(|each| each.name).collect();
-                    self.synonyms(first.name, &names, false)
-                }
-                None => Vec::new(),
-            };
-            if overrides.contains_key(row.key.name) {
-                let (name, source) = (row.key.name.into(), ConfigSource::Topic);
-                synonyms.insert(
-                    0,
-                    ConfigSynonym {
-                        name,
-                        value: text.clone(),
-                        source,
-                    },
-                );
+            let names: Vec<&str> = row.synonyms.iter().map(|each| each.name).collect();
+            let mut synonyms = Vec::from_iter(overrides.get(row.key.name).map(|_| ConfigSynonym {
+                name: row.key.name.into(),
+                value: text.clone(),
+                source: ConfigSource::Topic,
+            }));
+            if let Some(first) = names.first() {
+                synonyms.extend(self.synonyms(first, &names, false));
             }
             let source = synonyms
                 .first()
@@ -187,29 +174,19 @@ impl BrokerConfigSources<'_> {
     /// The sources in which a broker key or its synonyms are set, in order of precedence. As in
     /// Kafka, the list begins with the first source that sets the key itself.
     pub fn synonyms(&self, name: &str, names: &[&str], sensitive: bool) -> Vec<ConfigSynonym> {
+        let synonym = |name: &str, text: &str, source| ConfigSynonym {
+            name: name.into(),
+            value: (!sensitive).then(|| text.into()),
+            source,
+        };
         let mut found = Vec::new();
         for (values, source) in self.by_precedence() {
-            for name in names {
-                if let Some(text) = values.get(*name) {
-                    let value = (!sensitive).then(|| text.clone());
-                    found.push(ConfigSynonym {
-                        name: (*name).into(),
-                        value,
-                        source,
-                    });
-                }
-            }
+            let set = |name: &&str| Some(synonym(name, values.get(*name)?, source));
+            found.extend(names.iter().filter_map(set));
         }
         for name in names {
-            if let Some(text) = (self.default)(name) {
-                let (value, source) =
-                    ((!sensitive).then(|| text.to_owned()), ConfigSource::Default);
-                found.push(ConfigSynonym {
-                    name: (*name).into(),
-                    value,
-                    source,
-                });
-            }
+            let default = (self.default)(name);
+            found.extend(default.map(|text| synonym(name, text, ConfigSource::Default)));
         }
         let start = found.iter().position(|synonym| synonym.name == name);
         found.split_off(start.unwrap_or(found.len()))
@@ -219,10 +196,8 @@ impl BrokerConfigSources<'_> {
 /// The synonyms of a broker key in order of precedence, including the key itself.
 pub fn broker_synonyms(name: &str) -> Vec<&str> {
     for row in TOPIC_KEYS {
-        let converts = row
-            .synonyms
-            .iter()
-            .any(|each| each.convert != ConfigUnitConversion::Same);
+        let mut conversions = row.synonyms.iter().map(|each| each.convert);
+        let converts = conversions.any(|convert| convert != ConfigUnitConversion::Same);
         let is_flush = name == "log.flush.interval.ms" && row.key.name == "flush.ms";
         if (converts || is_flush) && row.synonyms.iter().any(|each| each.name == name) {
             return row.synonyms.iter().map(|each| each.name).collect();

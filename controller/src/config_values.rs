@@ -43,10 +43,8 @@ impl ConfigValues {
 
     /// The keys that are in no table.
     pub fn unknown(&self) -> impl Iterator<Item = &str> {
-        self.given
-            .keys()
-            .map(|name| &**name)
-            .filter(|name| (self.find)(name).is_none())
+        let names = self.given.keys().map(String::as_str);
+        names.filter(|name| (self.find)(name).is_none())
     }
 
     /// The value of a key, or its default.

@@ -4,6 +4,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 
 use crate::record::MetadataRecord;
+use crate::topics::ExecutionMode;
 
 /// Records to commit as one atomic batch, and the response that is valid once they are committed.
 #[derive(Clone, Debug, PartialEq)]
@@ -13,6 +14,20 @@ pub struct MetadataDecision<T> {
     pub records: Vec<MetadataRecord>,
     /// The response for the client, sent after the records are committed and applied.
     pub outcome: T,
+}
+
+impl<T> MetadataDecision<T> {
+    /// Without the records if the request is only validated.
+    pub(crate) fn in_mode(
+        mode: ExecutionMode,
+        mut records: Vec<MetadataRecord>,
+        outcome: T,
+    ) -> Self {
+        if mode == ExecutionMode::ValidateOnly {
+            records.clear();
+        }
+        Self { records, outcome }
+    }
 }
 
 /// The error of a request or of one of its items, in Kafka's words.
@@ -27,10 +42,8 @@ pub struct ApiError {
 impl ApiError {
     /// An error with this message.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self {
-            code,
-            message: Some(message.into()),
-        }
+        let message = Some(message.into());
+        Self { code, message }
     }
 
     /// An error with the code's standard message.
@@ -49,26 +62,21 @@ impl ApiError {
 
 /// Limits the size of a response's error messages to 1 MiB. A message may be many times as long as
 /// the item it is about, so messages beyond the limit are omitted.
+#[derive(Default)]
 pub struct ErrorMessageBudget {
-    left_bytes: usize,
-}
-
-impl Default for ErrorMessageBudget {
-    fn default() -> Self {
-        Self {
-            left_bytes: 1024 * 1024,
-        }
-    }
+    used_bytes: usize,
 }
 
 impl ErrorMessageBudget {
+    const BYTES_MAX: usize = 1024 * 1024;
+
     /// Returns `result`, without its message if the limit is reached.
     pub fn admit<T>(&mut self, result: Result<T, ApiError>) -> Result<T, ApiError> {
         result.map_err(|mut rejection| {
             let bytes = rejection.message.as_ref().map_or(0, String::len);
-            match self.left_bytes.checked_sub(bytes) {
-                Some(left) => self.left_bytes = left,
-                None => rejection.message = None,
+            match self.used_bytes + bytes {
+                used @ ..=Self::BYTES_MAX => self.used_bytes = used,
+                _ => rejection.message = None,
             }
             rejection
         })

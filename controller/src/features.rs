@@ -6,7 +6,7 @@ use protocol::ids::BrokerId;
 
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
 use crate::image::{KRAFT_VERSION, METADATA_VERSION, MetadataImage};
-use crate::record::{FeatureLevelRecord, MetadataRecord};
+use crate::record::feature_record;
 use crate::standalone_bootstrap::{METADATA_VERSION_LEVEL, METADATA_VERSION_LEVEL_MIN};
 use crate::topics::ExecutionMode;
 
@@ -79,67 +79,54 @@ pub fn update(
         .map(|update| {
             let result = check(image, me, update);
             if result.is_ok() && update.feature != KRAFT_VERSION {
-                records.push(MetadataRecord::FeatureLevel(FeatureLevelRecord {
-                    name: update.feature.clone().into(),
-                    feature_level: update.level,
-                }));
+                records.push(feature_record(&update.feature, update.level));
             }
             (update.feature.clone(), messages.admit(result))
         })
         .collect();
     outcome.sort_by(|one, other| one.0.cmp(&other.0));
-    if mode == ExecutionMode::ValidateOnly {
-        records.clear();
-    }
-    MetadataDecision { records, outcome }
+    MetadataDecision::in_mode(mode, records, outcome)
 }
 
 fn check(image: &MetadataImage, me: BrokerId, update: &FeatureUpdate) -> Result<(), ApiError> {
-    let FeatureUpdate {
-        feature,
-        level,
-        upgrade_type,
-    } = update;
+    let (feature, level, upgrade_type) = (&update.feature, update.level, update.upgrade_type);
     let reject = |reason: String| {
         let text = format!("Invalid update version {level} for feature {feature}. {reason}");
         Err(ApiError::new(ErrorCode::InvalidUpdateVersion, text))
     };
-    if *upgrade_type == FeatureUpgradeType::Unknown {
+    if upgrade_type == FeatureUpgradeType::Unknown {
         return reject("The controller does not support the given upgrade type.".into());
     }
-    if *level < 0 {
+    if level < 0 {
         return reject("A feature version cannot be less than 0.".into());
     }
     let known = SUPPORTED.iter().find(|(name, ..)| name == feature);
     match known {
-        None if *level != 0 => {
-            return reject(format!(
-                "Local controller {me} does not support this feature."
-            ));
+        None if level != 0 => {
+            let reason = format!("Local controller {me} does not support this feature.");
+            return reject(reason);
         }
-        Some((_, min, max)) if !(min..=max).contains(&level) => {
-            let versions = format!("{min}-{max}");
-            return reject(format!(
-                "Local controller {me} only supports versions {versions}"
-            ));
+        Some((_, min, max)) if !(*min..=*max).contains(&level) => {
+            let reason = format!("Local controller {me} only supports versions {min}-{max}");
+            return reject(reason);
         }
         _ => {}
     }
     let now = image.feature(feature).unwrap_or(0);
-    let is_upgrade = *upgrade_type == FeatureUpgradeType::Upgrade;
-    if *level < now && is_upgrade {
+    let is_upgrade = upgrade_type == FeatureUpgradeType::Upgrade;
+    if level < now && is_upgrade {
         return reject(
             "Can't downgrade the version of this feature without setting the upgrade type to \
              either safe or unsafe downgrade."
                 .into(),
         );
     }
-    if *level > now && !is_upgrade {
+    if level > now && !is_upgrade {
         return reject("Can't downgrade to a newer version.".into());
     }
     match feature.as_str() {
         METADATA_VERSION => check_metadata_version(image, now, update),
-        KRAFT_VERSION if *level != now => reject(format!(
+        KRAFT_VERSION if level != now => reject(format!(
             "The quorum has level {now}, which is chosen when its storage is formatted."
         )),
         _ => Ok(()),
@@ -164,9 +151,7 @@ fn check_metadata_version(
     if level < METADATA_VERSION_SET_MIN {
         return reject("Unable to set a metadata.version less than 3.3-IV0");
     }
-    let is_lossy = METADATA_CHANGES
-        .iter()
-        .any(|change| level < *change && *change <= now);
+    let is_lossy = METADATA_CHANGES.iter().any(|at| level < *at && *at <= now);
     match update.upgrade_type {
         _ if !is_lossy => Ok(()),
         FeatureUpgradeType::UnsafeDowngrade => {

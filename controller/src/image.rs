@@ -25,7 +25,7 @@ use protocol::ids::{BrokerId, ProducerId, Uuid};
 
 pub use brokers::{
     AdvertisedEndpoint, DIRECTORY_LOST, DIRECTORY_MIGRATING, DIRECTORY_UNASSIGNED,
-    RegisteredBroker, RegisteredController, SupportedFeature,
+    RegisteredBroker, SupportedFeature,
 };
 pub use delta::MetadataDelta;
 pub use loader::MetadataLoader;
@@ -34,8 +34,8 @@ pub use shared_map::{SharedMap, SharedMapDifference};
 pub(crate) use snapshot::{broker_record, partition_record};
 pub use topics::{LeaderRecoveryState, PartitionEpoch, PartitionImage, TopicImage};
 
-use crate::record::UserScramCredentialRecord;
-use crate::scram_formatter::ScramMechanism;
+use crate::record::RegisterControllerRecord;
+use crate::topic_name;
 
 /// The type of a resource that has a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -76,7 +76,7 @@ pub struct MetadataImage {
     cluster_id: Arc<str>,
     features: Arc<BTreeMap<String, i16>>,
     brokers: Arc<SharedMap<BrokerId, Arc<RegisteredBroker>>>,
-    controllers: Arc<BTreeMap<i32, Arc<RegisteredController>>>,
+    controllers: Arc<BTreeMap<i32, RegisterControllerRecord<'static>>>,
     topics: Arc<topics::TopicsImage>,
     configs: Arc<SharedMap<(ConfigResourceType, String), Arc<ConfigOverrides>>>,
     next_producer_id: Option<ProducerId>,
@@ -124,6 +124,17 @@ impl MetadataImage {
         self.features.iter().map(|(name, level)| (&**name, *level))
     }
 
+    /// Whether a broker can lead partitions.
+    pub(crate) fn is_active(&self, id: BrokerId) -> bool {
+        self.broker(id).is_some_and(|broker| broker.is_active())
+    }
+
+    /// The directory to record for a new replica on a broker.
+    pub(crate) fn default_directory(&self, id: BrokerId) -> Uuid {
+        self.broker(id)
+            .map_or(DIRECTORY_UNASSIGNED, |broker| broker.default_directory())
+    }
+
     /// A registered broker.
     pub fn broker(&self, id: BrokerId) -> Option<&Arc<RegisteredBroker>> {
         self.brokers.get(&id)
@@ -135,36 +146,35 @@ impl MetadataImage {
     }
 
     /// All registered controllers, sorted by id.
-    pub fn controllers(&self) -> impl ExactSizeIterator<Item = &Arc<RegisteredController>> {
+    pub fn controllers(&self) -> impl ExactSizeIterator<Item = &RegisterControllerRecord<'static>> {
         self.controllers.values()
     }
 
     /// A topic by name.
     pub fn topic(&self, name: &str) -> Option<&Arc<TopicImage>> {
-        self.topics.by_name(name)
+        self.topics.by_name.get(name)
     }
 
     /// A topic by id.
     pub fn topic_by_id(&self, id: Uuid) -> Option<&Arc<TopicImage>> {
-        self.topics.by_id(id)
+        self.topic(self.topics.names.get(&id)?)
     }
 
     /// All topics, sorted by name.
     pub fn topics(&self) -> impl ExactSizeIterator<Item = &Arc<TopicImage>> {
-        self.topics.all().values()
+        self.topics.by_name.values()
     }
 
     /// A topic whose name gives the same metric names as `name`.
-    pub fn colliding_topic(&self, name: &str) -> Option<&str> {
-        self.topics.colliding(name)
+    pub(crate) fn colliding_topic(&self, name: &str) -> Option<&str> {
+        let key = topic_name::collision_key(name)?;
+        self.topics.collisions.get(&key)?.first().map(|it| &**it)
     }
 
     /// The overrides of one resource; empty if it has none.
     pub fn overrides(&self, kind: ConfigResourceType, name: &str) -> Arc<ConfigOverrides> {
-        self.configs
-            .get(&(kind, name.into()))
-            .cloned()
-            .unwrap_or_default()
+        let overrides = self.configs.get(&(kind, name.into()));
+        overrides.cloned().unwrap_or_default()
     }
 
     /// The overrides of one topic.
@@ -177,36 +187,6 @@ impl MetadataImage {
         let all = self.configs.iter_from(&(kind, String::new()));
         let own = all.take_while(move |((other, _), _)| *other == kind);
         own.map(|((_, name), _)| name.as_str())
-    }
-
-    /// All quotas, grouped by entity: the entity (types with names, sorted; a missing name is the
-    /// default), the key and the value.
-    pub fn quotas(&self) -> impl Iterator<Item = (&[(String, Option<String>)], &str, f64)> {
-        self.preserved.quota_values()
-    }
-
-    /// The quotas of an entity, which must be sorted by type: keys and values.
-    pub fn quotas_of(&self, entity: &[(String, Option<String>)]) -> Vec<(&str, f64)> {
-        self.preserved.quotas_of(entity).collect()
-    }
-
-    /// All SCRAM credentials, sorted by user: user, mechanism as Kafka numbers it, iterations.
-    pub fn scram_credentials(&self) -> impl Iterator<Item = (&str, i8, i32)> {
-        self.preserved.scram()
-    }
-
-    /// The SCRAM credentials of one user: mechanism, iterations.
-    pub fn scram_credentials_of(&self, user: &str) -> Vec<(i8, i32)> {
-        self.preserved.scram_of(user).collect()
-    }
-
-    /// The SCRAM credential of a user for one mechanism.
-    pub fn scram_credential(
-        &self,
-        user: &str,
-        mechanism: ScramMechanism,
-    ) -> Option<&UserScramCredentialRecord<'static>> {
-        self.preserved.credential(user, mechanism)
     }
 
     /// The first producer id that is in no allocated block.

@@ -50,16 +50,14 @@ impl MetadataVersion {
     pub fn parse(text: &str) -> Option<Self> {
         let parts = if text.starts_with("0.") { 3 } else { 2 };
         let named = text.split('.').take(parts).collect::<Vec<_>>().join(".");
-        RELEASES
-            .iter()
-            .enumerate()
-            .find_map(|(release, (name, steps))| {
-                let step = match named.strip_prefix(name)? {
-                    "" => steps.saturating_sub(1),
-                    given => (0..*steps).find(|number| given == format!("-IV{number}"))?,
-                };
-                Some(Self { release, step })
-            })
+        let mut releases = RELEASES.iter().enumerate();
+        releases.find_map(|(release, (name, steps))| {
+            let step = match named.strip_prefix(name)? {
+                "" => steps.saturating_sub(1),
+                given => (0..*steps).find(|number| given == format!("-IV{number}"))?,
+            };
+            Some(Self { release, step })
+        })
     }
 }
 

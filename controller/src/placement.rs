@@ -6,6 +6,7 @@
 
 mod zk_planner;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use protocol::ids::BrokerId;
@@ -47,11 +48,8 @@ pub fn place(
         let others = order().filter(|id| *id != first);
         let unfenced = others.clone().filter(is_unfenced);
         let fenced = others.filter(|id| !is_unfenced(id));
-        std::iter::once(first)
-            .chain(unfenced)
-            .chain(fenced)
-            .take(count)
-            .collect()
+        let replicas = std::iter::once(first).chain(unfenced).chain(fenced);
+        replicas.take(count).collect()
     });
     Ok(placed.collect())
 }
@@ -60,21 +58,12 @@ pub fn place(
 fn by_turns<'a>(
     brokers: impl Iterator<Item = &'a Arc<RegisteredBroker>>,
 ) -> Vec<&'a RegisteredBroker> {
-    let mut racks: std::collections::BTreeMap<Option<&str>, Vec<&RegisteredBroker>> =
-        Default::default();
+    let mut racks: BTreeMap<Option<&str>, Vec<&RegisteredBroker>> = BTreeMap::new();
     for broker in brokers {
-        racks
-            .entry(broker.rack.as_deref())
-            .or_default()
-            .push(broker);
+        let rack = racks.entry(broker.rack.as_deref()).or_default();
+        rack.push(broker);
     }
     let deepest = racks.values().map(Vec::len).max().unwrap_or(0);
-    (0..deepest)
-        .flat_map(|turn| {
-            racks
-                .values()
-                .filter_map(move |rack| rack.get(turn))
-                .copied()
-        })
-        .collect()
+    let of_turn = |turn: usize| racks.values().filter_map(move |rack| rack.get(turn));
+    (0..deepest).flat_map(of_turn).copied().collect()
 }

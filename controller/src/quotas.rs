@@ -67,8 +67,7 @@ pub fn alter(
         entity.sort();
         if let Some(first) = seen.insert(entity.clone(), outcome.len()) {
             let text = format!("Ignoring duplicate entity {}", entity_text(&entity));
-            let rejected = Err(ApiError::new(ErrorCode::InvalidRequest, text));
-            outcome[first].1 = messages.admit(rejected);
+            outcome[first].1 = messages.admit(invalid(text));
             seen.insert(entity, first);
             continue;
         }
@@ -78,10 +77,7 @@ pub fn alter(
             return Err(too_large());
         }
     }
-    if mode == ExecutionMode::ValidateOnly {
-        records.clear();
-    }
-    Ok(MetadataDecision { records, outcome })
+    Ok(MetadataDecision::in_mode(mode, records, outcome))
 }
 
 fn alter_one(
@@ -89,7 +85,6 @@ fn alter_one(
     entity: &ClientQuotaEntity,
     ops: &[(String, Option<f64>)],
 ) -> Result<Vec<MetadataRecord>, ApiError> {
-    let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidRequest, text));
     let mut seen = BTreeSet::new();
     if !ops.iter().all(|(key, _)| seen.insert(key)) {
         return invalid(format!("Ignoring duplicate entity {}", entity_text(entity)));
@@ -99,19 +94,12 @@ fn alter_one(
     let now = image.quotas_of(entity);
     let mut records = Vec::new();
     for (key, value) in ops {
-        let before = now
-            .iter()
-            .find(|(known, _)| *known == key)
-            .map(|(_, value)| *value);
-        match value {
-            None if before.is_some() => records.push(quota_record(entity, key, None)),
-            None => {}
-            Some(value) => {
-                check_value(is_ip, key, *value)?;
-                if before != Some(*value) {
-                    records.push(quota_record(entity, key, Some(*value)));
-                }
-            }
+        if let Some(value) = value {
+            check_value(is_ip, key, *value)?;
+        }
+        let before = now.iter().find(|(known, _)| *known == key);
+        if before.map(|(_, before)| *before) != *value {
+            records.push(quota_record(entity, key, *value));
         }
     }
     Ok(records)
@@ -136,9 +124,8 @@ pub(crate) fn quota_record(
 }
 
 fn check_entity(entity: &ClientQuotaEntity) -> Result<(), ApiError> {
-    let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidRequest, text));
     if entity.is_empty() {
-        return invalid("Invalid empty client quota entity".to_owned());
+        return invalid("Invalid empty client quota entity");
     }
     for (at, (entity_type, name)) in entity.iter().enumerate() {
         if entity[..at].iter().any(|(other, _)| other == entity_type) {
@@ -157,8 +144,7 @@ fn check_entity(entity: &ClientQuotaEntity) -> Result<(), ApiError> {
     };
     if entity.len() > 1 {
         return invalid(
-            "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId"
-                .to_owned(),
+            "Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId",
         );
     }
     match ip {
@@ -180,7 +166,6 @@ pub(crate) fn value_type(is_ip: bool, key: &str) -> Option<ConfigType> {
 }
 
 fn check_value(is_ip: bool, key: &str, value: f64) -> Result<(), ApiError> {
-    let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidRequest, text));
     let Some(kind) = value_type(is_ip, key) else {
         return invalid(format!("Invalid configuration key {key}"));
     };
@@ -222,17 +207,14 @@ pub fn describe<'a>(
 ) -> Result<Vec<DescribedQuotaEntity<'a>>, ApiError> {
     check_filter(filter)?;
     let passes = |entity: &[(String, Option<String>)]| {
-        let all = filter.iter().all(|component| {
-            let mut parts = entity.iter();
-            parts.any(|(entity_type, name)| {
-                *entity_type == component.entity_type
-                    && match &component.names {
-                        QuotaNameFilter::Any => true,
-                        QuotaNameFilter::Exactly(wanted) => name == wanted,
-                    }
+        let is_met = |component: &QuotaFilterComponent| {
+            let mut parts = entity.iter().filter(|it| it.0 == component.entity_type);
+            parts.any(|(_, name)| match &component.names {
+                QuotaNameFilter::Any => true,
+                QuotaNameFilter::Exactly(wanted) => name == wanted,
             })
-        });
-        all && (!strict || entity.len() == filter.len())
+        };
+        filter.iter().all(is_met) && (!strict || entity.len() == filter.len())
     };
     let mut found: Vec<DescribedQuotaEntity<'a>> = Vec::new();
     for (entity, key, value) in image.quotas().filter(|(entity, ..)| passes(entity)) {
@@ -245,15 +227,11 @@ pub fn describe<'a>(
 }
 
 fn check_filter(filter: &[QuotaFilterComponent]) -> Result<(), ApiError> {
-    let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidRequest, text));
     for (at, QuotaFilterComponent { entity_type, .. }) in filter.iter().enumerate() {
         if entity_type.is_empty() {
-            return invalid("Invalid empty entity type.".to_owned());
+            return invalid("Invalid empty entity type.");
         }
-        if filter[..at]
-            .iter()
-            .any(|other| other.entity_type == *entity_type)
-        {
+        if filter[..at].iter().any(|it| it.entity_type == *entity_type) {
             return invalid(format!(
                 "Entity type {entity_type} cannot appear more than once in the filter."
             ));
@@ -266,11 +244,14 @@ fn check_filter(filter: &[QuotaFilterComponent]) -> Result<(), ApiError> {
     match filter.len() > 1 && filter.iter().any(|component| component.entity_type == IP) {
         true => invalid(
             "Invalid entity filter component combination. IP filter component should not be used \
-             with user or clientId filter component."
-                .to_owned(),
+             with user or clientId filter component.",
         ),
         false => Ok(()),
     }
+}
+
+fn invalid<T>(text: impl Into<String>) -> Result<T, ApiError> {
+    Err(ApiError::new(ErrorCode::InvalidRequest, text))
 }
 
 #[cfg(test)]

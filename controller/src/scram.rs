@@ -50,18 +50,13 @@ pub struct ScramAlterationError {
     text: Option<&'static str>,
 }
 
-const NO_USER: ScramAlterationError = rejected(
-    ErrorCode::UnacceptableCredential,
-    "Username must not be empty",
-);
+const NO_USER: ScramAlterationError = unacceptable("Username must not be empty");
+const TOO_FEW: ScramAlterationError = unacceptable("Too few iterations");
+const TOO_MANY: ScramAlterationError = unacceptable("Too many iterations");
 const NO_MECHANISM: ScramAlterationError = rejected(
     ErrorCode::UnsupportedSaslMechanism,
     "Unknown SCRAM mechanism",
 );
-const TOO_FEW: ScramAlterationError =
-    rejected(ErrorCode::UnacceptableCredential, "Too few iterations");
-const TOO_MANY: ScramAlterationError =
-    rejected(ErrorCode::UnacceptableCredential, "Too many iterations");
 /// Java rejects empty keys; Kafka returns no message for this.
 const NO_PASSWORD: ScramAlterationError = ScramAlterationError {
     code: ErrorCode::UnknownServerError,
@@ -76,11 +71,13 @@ const DUPLICATE: ScramAlterationError = rejected(
     "A user credential cannot be altered twice in the same request",
 );
 
+const fn unacceptable(text: &'static str) -> ScramAlterationError {
+    rejected(ErrorCode::UnacceptableCredential, text)
+}
+
 const fn rejected(code: ErrorCode, text: &'static str) -> ScramAlterationError {
-    ScramAlterationError {
-        code,
-        text: Some(text),
-    }
+    let text = Some(text);
+    ScramAlterationError { code, text }
 }
 
 impl From<ScramAlterationError> for ApiError {
@@ -204,17 +201,12 @@ impl ScramAlteration {
 }
 
 fn check(image: &MetadataImage, alteration: &ScramAlteration) -> Result<(), ScramAlterationError> {
-    let (user, mechanism) = match alteration {
-        ScramAlteration::Set(_, credential) => {
-            return credential.as_ref().map(drop).map_err(|it| *it);
+    match alteration {
+        ScramAlteration::Set(_, credential) => credential.as_ref().map(drop).map_err(|it| *it),
+        ScramAlteration::Remove(user, mechanism) => {
+            let stored = image.scram_credential(user, check_name(user, *mechanism)?);
+            stored.map(drop).ok_or(NOT_FOUND)
         }
-        ScramAlteration::Remove(user, mechanism) => (user, *mechanism),
-    };
-    check_name(user, mechanism)?;
-    let credentials = image.scram_credentials_of(user);
-    match credentials.iter().any(|(known, _)| *known == mechanism) {
-        true => Ok(()),
-        false => Err(NOT_FOUND),
     }
 }
 

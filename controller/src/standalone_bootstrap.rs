@@ -3,11 +3,12 @@
 
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
+use crate::features::SUPPORTED;
 use crate::image::{AdvertisedEndpoint, METADATA_VERSION, MetadataImage};
 use crate::record::{
-    BeginTransactionRecord, BrokerEndpoint, BrokerFeature, BrokerRegistrationChangeRecord,
-    EndTransactionRecord, FeatureLevelRecord, MetadataRecord, PartitionChangeRecord,
-    RegisterBrokerRecord, ZkMigrationStateRecord,
+    BeginTransactionRecord, BrokerFeature, BrokerRegistrationChangeRecord, EndTransactionRecord,
+    MetadataRecord, PartitionChangeRecord, RegisterBrokerRecord, ZkMigrationStateRecord,
+    feature_record,
 };
 
 /// The metadata.version in whose format records are written: 3.9-IV0.
@@ -42,10 +43,7 @@ pub fn first_records(image: &MetadataImage) -> Vec<MetadataRecord> {
     let name = Some("Bootstrap records".into());
     vec![
         MetadataRecord::BeginTransaction(BeginTransactionRecord { name }),
-        MetadataRecord::FeatureLevel(FeatureLevelRecord {
-            name: METADATA_VERSION.into(),
-            feature_level: METADATA_VERSION_LEVEL,
-        }),
+        feature_record(METADATA_VERSION, METADATA_VERSION_LEVEL),
         MetadataRecord::ZkMigrationState(ZkMigrationStateRecord {
             zk_migration_state: 0,
         }),
@@ -55,42 +53,24 @@ pub fn first_records(image: &MetadataImage) -> Vec<MetadataRecord> {
 
 /// The registration of a starting node, which is fenced until it is ready.
 pub fn register(registration: &NodeRegistration) -> MetadataRecord {
-    let endpoints = registration
-        .endpoints
-        .iter()
-        .map(|endpoint| BrokerEndpoint {
-            name: endpoint.name.clone().into(),
-            host: endpoint.host.clone().into(),
-            port: endpoint.port,
-            security_protocol: endpoint.security_protocol,
-        });
+    let endpoints = registration.endpoints.iter().map(|it| it.record());
+    let features = SUPPORTED.map(|(name, min, max)| BrokerFeature {
+        name: name.into(),
+        min_supported_version: min,
+        max_supported_version: max,
+    });
     MetadataRecord::RegisterBroker(RegisterBrokerRecord {
         broker_id: registration.id.0,
         is_migrating_zk_broker: false,
         incarnation_id: registration.incarnation,
         broker_epoch: registration.epoch.0,
         end_points: endpoints.collect(),
-        features: vec![
-            feature("kraft.version", 0, 1),
-            feature(
-                METADATA_VERSION,
-                METADATA_VERSION_LEVEL_MIN,
-                METADATA_VERSION_LEVEL,
-            ),
-        ],
+        features: features.into(),
         rack: registration.rack.clone().map(Into::into),
         fenced: true,
         in_controlled_shutdown: false,
         log_dirs: registration.log_dirs.clone(),
     })
-}
-
-fn feature(name: &'static str, min: i16, max: i16) -> BrokerFeature<'static> {
-    BrokerFeature {
-        name: name.into(),
-        min_supported_version: min,
-        max_supported_version: max,
-    }
 }
 
 /// The stages of a registered node.
@@ -123,23 +103,20 @@ pub fn advance(id: BrokerId, epoch: BrokerEpoch, stage: NodeLifecycleStage) -> M
 /// Makes an active node the leader of all partitions that have none and have the node in their ISR,
 /// as Kafka's controllers do when a broker is unfenced.
 pub fn elect(image: &MetadataImage, id: BrokerId) -> Vec<MetadataRecord> {
-    let partitions = image.topics().flat_map(|topic| {
-        topic
-            .partitions
-            .iter()
-            .map(move |(index, p)| (topic.id, *index, p))
-    });
-    partitions
-        .filter(|(_, _, partition)| partition.leader.is_none() && partition.isr.contains(&id))
-        .map(|(topic_id, index, _)| {
-            MetadataRecord::PartitionChange(PartitionChangeRecord {
-                partition_id: index.0,
-                topic_id,
-                leader: id.0,
-                ..Default::default()
-            })
-        })
-        .collect()
+    let mut records = Vec::new();
+    for topic in image.topics() {
+        for (index, partition) in &topic.partitions {
+            if partition.leader.is_none() && partition.isr.contains(&id) {
+                records.push(MetadataRecord::PartitionChange(PartitionChangeRecord {
+                    partition_id: index.0,
+                    topic_id: topic.id,
+                    leader: id.0,
+                    ..Default::default()
+                }));
+            }
+        }
+    }
+    records
 }
 
 #[cfg(test)]

@@ -2,13 +2,13 @@
 //! KIP-460). In ZooKeeper mode, [`crate::zk_control`] elects leaders.
 
 use protocol::error::ErrorCode;
-use protocol::ids::PartitionIndex;
+use protocol::ids::{BrokerId, PartitionIndex};
 
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
-use crate::image::{LeaderRecoveryState, MetadataImage, TopicImage};
+use crate::image::{LeaderRecoveryState, MetadataImage};
 use crate::record::MetadataRecord;
-use crate::standalone_partition_change::{TargetPartitionState, TopicIdPartition, is_active};
-use crate::topics::{RECORDS_PER_REQUEST_MAX, too_large};
+use crate::standalone_partition_change::TargetPartitionState;
+use crate::topics::within_limit;
 
 /// The type of an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,60 +37,38 @@ pub fn elect(
         for topic in image.topics() {
             let mut needed = Vec::new();
             for index in topic.partitions.keys() {
-                let result = elect_one(
-                    image,
-                    election,
-                    Some(topic),
-                    &topic.name,
-                    index.0,
-                    &mut records,
-                );
-                let is_needed =
-                    |rejection: &ApiError| rejection.code != ErrorCode::ElectionNotNeeded;
-                if result.as_ref().err().is_none_or(is_needed) {
-                    needed.push((index.0, result));
+                match elect_one(image, election, &topic.name, *index, &mut records) {
+                    Err(rejection) if rejection.code == ErrorCode::ElectionNotNeeded => {}
+                    result => needed.push((index.0, result)),
                 }
             }
             results.push((topic.name.to_string(), needed));
         }
-        return decided(records, results);
+        return within_limit(records, results);
     };
     let mut messages = ErrorMessageBudget::default();
     for (name, partitions) in requested {
-        let topic = image.topic(name).map(|topic| &**topic);
         let elected = partitions.iter().map(|index| {
-            let result = elect_one(image, election, topic, name, *index, &mut records);
+            let result = elect_one(image, election, name, PartitionIndex(*index), &mut records);
             (*index, messages.admit(result))
         });
         results.push((name.clone(), elected.collect()));
     }
-    decided(records, results)
-}
-
-fn decided(
-    records: Vec<MetadataRecord>,
-    outcome: ElectLeadersResults,
-) -> Result<MetadataDecision<ElectLeadersResults>, ApiError> {
-    match records.len() > RECORDS_PER_REQUEST_MAX {
-        true => Err(too_large()),
-        false => Ok(MetadataDecision { records, outcome }),
-    }
+    within_limit(records, results)
 }
 
 fn elect_one(
     image: &MetadataImage,
     election: ElectLeadersType,
-    topic: Option<&TopicImage>,
     name: &str,
-    index: i32,
+    index: PartitionIndex,
     records: &mut Vec<MetadataRecord>,
 ) -> Result<(), ApiError> {
     let unknown = |text: String| ApiError::new(ErrorCode::UnknownTopicOrPartition, text);
+    let topic = image.topic(name);
     let topic = topic.ok_or_else(|| unknown(format!("No such topic as {name}")))?;
-    let index = PartitionIndex(index);
-    let partition = topic
-        .partition(index)
-        .ok_or_else(|| unknown(format!("No such partition as {name}-{}", index.0)))?;
+    let missing = || unknown(format!("No such partition as {name}-{index}"));
+    let partition = topic.partition(index).ok_or_else(missing)?;
     let preferred = partition.replicas.first().copied();
     let is_needed = match election {
         ElectLeadersType::Preferred => partition.leader != preferred,
@@ -100,15 +78,12 @@ fn elect_one(
         return Err(ApiError::silent(ErrorCode::ElectionNotNeeded));
     }
     let mut target = TargetPartitionState::unchanged(partition);
-    let in_sync = |id: &protocol::ids::BrokerId| partition.isr.contains(id);
-    let mut active = partition
-        .replicas
-        .iter()
-        .copied()
-        .filter(|id| is_active(image, *id));
+    let in_sync = |id: &BrokerId| partition.isr.contains(id);
+    let replicas = partition.replicas.iter().copied();
+    let mut active = replicas.filter(|id| image.is_active(*id));
     match election {
         ElectLeadersType::Preferred => {
-            target.leader = preferred.filter(|id| in_sync(id) && is_active(image, *id));
+            target.leader = preferred.filter(|id| in_sync(id) && image.is_active(*id));
             if target.leader.is_none() {
                 return Err(ApiError::silent(ErrorCode::PreferredLeaderNotAvailable));
             }
@@ -124,11 +99,7 @@ fn elect_one(
             }
         }
     }
-    let of = TopicIdPartition {
-        topic: topic.id,
-        index,
-    };
-    records.extend(target.record(image, of, partition));
+    records.extend(target.record(image, topic.id, index, partition));
     Ok(())
 }
 

@@ -7,9 +7,9 @@
 
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
-use crate::image::{DIRECTORY_UNASSIGNED, LeaderRecoveryState, MetadataImage, PartitionImage};
+use crate::image::{LeaderRecoveryState, MetadataImage, PartitionImage};
 use crate::partition_invariants::assert_valid;
-use crate::record::{MetadataRecord, PartitionChangeRecord};
+use crate::record::{MetadataRecord, PartitionChangeRecord, raw_ids};
 
 /// A partition of a topic, by topic id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,20 +25,16 @@ pub struct TopicIdPartition {
 pub(crate) struct TargetPartitionState {
     /// All replicas, the preferred leader first.
     pub replicas: Vec<BrokerId>,
-    /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
     /// Replicas to remove once the others are in sync.
     pub removing: Vec<BrokerId>,
     /// Replicas that are not in sync yet.
     pub adding: Vec<BrokerId>,
-    /// The leader, if there is one.
     pub leader: Option<BrokerId>,
-    /// Whether the leader has to recover.
     pub recovery: LeaderRecoveryState,
 }
 
 impl TargetPartitionState {
-    /// The current state of a partition.
     pub fn unchanged(partition: &PartitionImage) -> TargetPartitionState {
         TargetPartitionState {
             replicas: partition.replicas.clone(),
@@ -52,10 +48,9 @@ impl TargetPartitionState {
 
     /// Keeps the leader if it is eligible; otherwise elects the first eligible replica.
     pub fn elect(&mut self, image: &MetadataImage) {
-        let may_lead = |id: &BrokerId| self.isr.contains(id) && is_active(image, *id);
-        let stays = self
-            .leader
-            .filter(|id| self.replicas.contains(id) && may_lead(id));
+        let may_lead = |id: &BrokerId| self.isr.contains(id) && image.is_active(*id);
+        let is_replica = |id: &BrokerId| self.replicas.contains(id);
+        let stays = self.leader.filter(is_replica).filter(may_lead);
         self.leader = stays.or_else(|| self.replicas.iter().copied().find(may_lead));
     }
 
@@ -63,7 +58,8 @@ impl TargetPartitionState {
     pub fn record(
         self,
         image: &MetadataImage,
-        of: TopicIdPartition,
+        topic_id: Uuid,
+        index: PartitionIndex,
         now: &PartitionImage,
     ) -> Option<MetadataRecord> {
         let before = Self::unchanged(now);
@@ -71,8 +67,7 @@ impl TargetPartitionState {
             return None;
         }
         assert_valid(Some(&before), &self, &self.replicas);
-        let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
-        let changed = |next: &[BrokerId], now: &[BrokerId]| (next != now).then(|| raw(next));
+        let changed = |next: &[BrokerId], now: &[BrokerId]| (next != now).then(|| raw_ids(next));
         // The epoch also rises when a replica is removed, since that replica may believe it is the
         // leader.
         let removes_replica = now.replicas.iter().any(|id| !self.replicas.contains(id));
@@ -80,8 +75,8 @@ impl TargetPartitionState {
         let directories =
             (self.replicas != now.replicas).then(|| directories(image, &self.replicas, now));
         let mut record = PartitionChangeRecord {
-            partition_id: of.index.0,
-            topic_id: of.topic,
+            partition_id: index.0,
+            topic_id,
             isr: changed(&self.isr, &now.isr),
             replicas: changed(&self.replicas, &now.replicas),
             removing_replicas: changed(&self.removing, &now.removing),
@@ -99,21 +94,12 @@ impl TargetPartitionState {
     }
 }
 
-/// Whether a broker can lead partitions.
-pub fn is_active(image: &MetadataImage, id: BrokerId) -> bool {
-    image.broker(id).is_some_and(|broker| broker.is_active())
-}
-
 /// The directories of all replicas; new replicas get their broker's default.
 fn directories(image: &MetadataImage, replicas: &[BrokerId], now: &PartitionImage) -> Vec<Uuid> {
     let directory = |id: &BrokerId| {
-        let before = now.replicas.iter().zip(&now.directories);
-        match before.into_iter().find(|(replica, _)| *replica == id) {
-            Some((_, directory)) => *directory,
-            None => image
-                .broker(*id)
-                .map_or(DIRECTORY_UNASSIGNED, |broker| broker.default_directory()),
-        }
+        let mut before = now.replicas.iter().zip(&now.directories);
+        let known = before.find(|(replica, _)| *replica == id);
+        known.map_or_else(|| image.default_directory(*id), |(_, known)| *known)
     };
     replicas.iter().map(directory).collect()
 }
@@ -183,6 +169,6 @@ mod tests {
         let now = image.topic("t").unwrap().partition(index).unwrap();
         let mut target = TargetPartitionState::unchanged(now);
         target.leader = Some(BrokerId(1));
-        target.record(&image, TopicIdPartition { topic, index }, now);
+        target.record(&image, topic, index, now);
     }
 }

@@ -7,8 +7,8 @@ use protocol::ids::{BrokerId, PartitionIndex};
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
 use crate::image::{MetadataImage, PartitionImage};
 use crate::record::MetadataRecord;
-use crate::standalone_partition_change::{TargetPartitionState, TopicIdPartition};
-use crate::topics::{RECORDS_PER_REQUEST_MAX, check_assignment, too_large};
+use crate::standalone_partition_change::TargetPartitionState;
+use crate::topics::{check_assignment, within_limit};
 
 /// The index of a partition and its new replicas; `None` cancels the reassignment in progress.
 pub type RequestedReplicas = (i32, Option<Vec<BrokerId>>);
@@ -32,10 +32,7 @@ pub fn reassign(
         });
         outcome.push((name.clone(), results.collect()));
     }
-    match records.len() > RECORDS_PER_REQUEST_MAX {
-        true => Err(too_large()),
-        false => Ok(MetadataDecision { records, outcome }),
-    }
+    within_limit(records, outcome)
 }
 
 fn reassign_one(
@@ -60,22 +57,15 @@ fn reassign_one(
     };
     complete(&mut target);
     target.elect(image);
-    let of = TopicIdPartition {
-        topic: topic.id,
-        index: PartitionIndex(index),
-    };
-    Ok(target.record(image, of, now))
+    Ok(target.record(image, topic.id, PartitionIndex(index), now))
 }
 
 /// The state during a reassignment. Replicas to remove come last and stay until the others are in
 /// sync.
 fn changed(now: &PartitionImage, replicas: &[BrokerId]) -> TargetPartitionState {
     let without = |all: &[BrokerId], some: &[BrokerId]| {
-        let mut rest: Vec<_> = all
-            .iter()
-            .copied()
-            .filter(|id| !some.contains(id))
-            .collect();
+        let mut rest = all.to_vec();
+        rest.retain(|id| !some.contains(id));
         rest.sort_unstable();
         rest
     };
@@ -95,7 +85,7 @@ fn reverted(
     name: &str,
     index: i32,
 ) -> Result<TargetPartitionState, ApiError> {
-    if now.removing.is_empty() && now.adding.is_empty() {
+    if !now.is_reassigning() {
         return Err(ApiError::silent(ErrorCode::NoReassignmentInProgress));
     }
     let mut target = TargetPartitionState::unchanged(now);
@@ -131,32 +121,21 @@ pub fn in_progress<'a>(
     image: &'a MetadataImage,
     requested: Option<&'a [(String, Vec<i32>)]>,
 ) -> Vec<(&'a str, Vec<(i32, &'a PartitionImage)>)> {
-    let is_in_progress = |partition: &&PartitionImage| {
-        !partition.removing.is_empty() || !partition.adding.is_empty()
-    };
-    let mut found = Vec::new();
-    match requested {
-        None => {
-            for topic in image.topics() {
-                let all = topic.partitions.iter();
-                let all = all.map(|(index, partition)| (index.0, partition));
-                let some: Vec<_> = all
-                    .filter(|(_, partition)| is_in_progress(partition))
-                    .collect();
-                found.push((&*topic.name, some));
-            }
+    let is_reassigning = |(_, partition): &(i32, &PartitionImage)| partition.is_reassigning();
+    let mut found: Vec<(&str, Vec<_>)> = Vec::new();
+    if let Some(requested) = requested {
+        for (name, indexes) in requested {
+            let Some(topic) = image.topic(name) else {
+                continue;
+            };
+            let partition = |index: &i32| Some((*index, topic.partition(PartitionIndex(*index))?));
+            let known = indexes.iter().filter_map(partition);
+            found.push((&topic.name, known.filter(is_reassigning).collect()));
         }
-        Some(requested) => {
-            for (name, indexes) in requested {
-                let Some(topic) = image.topic(name) else {
-                    continue;
-                };
-                let some = indexes.iter().filter_map(|index| {
-                    let partition = topic.partition(PartitionIndex(*index))?;
-                    is_in_progress(&partition).then_some((*index, partition))
-                });
-                found.push((&*topic.name, some.collect()));
-            }
+    } else {
+        for topic in image.topics() {
+            let all = topic.partitions.iter().map(|(index, it)| (index.0, it));
+            found.push((&topic.name, all.filter(is_reassigning).collect()));
         }
     }
     found.retain(|(_, partitions)| !partitions.is_empty());

@@ -6,7 +6,7 @@ use protocol::ids::BrokerId;
 use crate::decision::{ApiError, MetadataDecision};
 use crate::image::MetadataImage;
 use crate::record::{MetadataRecord, UnregisterBrokerRecord};
-use crate::standalone_partition_change::{TargetPartitionState, TopicIdPartition};
+use crate::standalone_partition_change::TargetPartitionState;
 
 /// Removes `broker` from the metadata and from every ISR, and elects other leaders.
 pub fn unregister(
@@ -32,11 +32,7 @@ pub fn unregister(
                 others.elect(image);
                 target.leader = others.leader;
             }
-            let of = TopicIdPartition {
-                topic: topic.id,
-                index: *index,
-            };
-            records.extend(target.record(image, of, now));
+            records.extend(target.record(image, topic.id, *index, now));
         }
     }
     records.push(MetadataRecord::UnregisterBroker(UnregisterBrokerRecord {

@@ -59,32 +59,12 @@ pub struct TopicConfigKey {
     pub synonyms: &'static [BrokerKeySynonym],
 }
 
+const fn synonym(name: &'static str, convert: ConfigUnitConversion) -> BrokerKeySynonym {
+    BrokerKeySynonym { name, convert }
+}
+
 const fn same(name: &'static str) -> BrokerKeySynonym {
-    BrokerKeySynonym {
-        name,
-        convert: ConfigUnitConversion::Same,
-    }
-}
-
-const fn hours(name: &'static str) -> BrokerKeySynonym {
-    BrokerKeySynonym {
-        name,
-        convert: ConfigUnitConversion::Hours,
-    }
-}
-
-const fn minutes(name: &'static str) -> BrokerKeySynonym {
-    BrokerKeySynonym {
-        name,
-        convert: ConfigUnitConversion::Minutes,
-    }
-}
-
-const fn milliseconds(name: &'static str) -> BrokerKeySynonym {
-    BrokerKeySynonym {
-        name,
-        convert: ConfigUnitConversion::Milliseconds,
-    }
+    synonym(name, ConfigUnitConversion::Same)
 }
 
 const fn row(
@@ -110,6 +90,7 @@ const fn row(
 }
 
 use ConfigType::{Boolean, Double, Int, List, Long, String as Text};
+use ConfigUnitConversion::{Hours, Milliseconds, Minutes};
 use ConfigValidator::{Any, AtLeast, Between, BetweenOr, ListOf, OneOf, ThrottledReplicas};
 
 const FOREVER_MS: &str = "9223372036854775807";
@@ -178,15 +159,15 @@ pub const TOPIC_KEYS: &[TopicConfigKey] = &[
         "Tiered storage; `true` is refused."),
     row("retention.bytes", Long, "-1", Any, &[same("log.retention.bytes")],
         "Size of a partition beyond which its oldest segments are deleted; -1 is without limit."),
-    row("retention.ms", Long, "604800000", AtLeast(-1), &[milliseconds("log.retention.ms"), minutes("log.retention.minutes"), hours("log.retention.hours")],
+    row("retention.ms", Long, "604800000", AtLeast(-1), &[synonym("log.retention.ms", Milliseconds), synonym("log.retention.minutes", Minutes), synonym("log.retention.hours", Hours)],
         "Age beyond which a segment is deleted; -1 is without limit."),
     row("segment.bytes", Int, "1073741824", AtLeast(14), &[same("log.segment.bytes")],
         "Size at which a segment is closed and the next one is created."),
     row("segment.index.bytes", Int, "10485760", AtLeast(4), &[same("log.index.size.max.bytes")],
         "Size of a segment's offset index; a full index closes the segment."),
-    row("segment.jitter.ms", Long, "0", AtLeast(0), &[same("log.roll.jitter.ms"), hours("log.roll.jitter.hours")],
+    row("segment.jitter.ms", Long, "0", AtLeast(0), &[same("log.roll.jitter.ms"), synonym("log.roll.jitter.hours", Hours)],
         "Time by which a segment may be closed earlier, at random, so that not all are closed at once."),
-    row("segment.ms", Long, "604800000", AtLeast(1), &[same("log.roll.ms"), hours("log.roll.hours")],
+    row("segment.ms", Long, "604800000", AtLeast(1), &[same("log.roll.ms"), synonym("log.roll.hours", Hours)],
         "Age at which a segment is closed although it is not full."),
     row("unclean.leader.election.enable", Boolean, "false", Any, &[same("unclean.leader.election.enable")],
         "In a cluster: whether a replica that is not in sync may lead as the last resort, which loses records."),
@@ -194,10 +175,8 @@ pub const TOPIC_KEYS: &[TopicConfigKey] = &[
 
 /// The row of a key; `None` if the key is unknown.
 pub fn topic_key(name: &str) -> Option<&'static TopicConfigKey> {
-    let at = TOPIC_KEYS
-        .binary_search_by(|row| row.key.name.cmp(name))
-        .ok()?;
-    Some(&TOPIC_KEYS[at])
+    let at = TOPIC_KEYS.binary_search_by(|row| row.key.name.cmp(name));
+    Some(&TOPIC_KEYS[at.ok()?])
 }
 
 /// Validates all overrides of a topic, for CreateTopics and AlterConfigs. `configured` returns the
@@ -207,12 +186,8 @@ pub fn validate(
     configured: impl Fn(&TopicConfigKey) -> ConfigValue,
 ) -> Result<(), InvalidConfig> {
     for (name, text) in overrides {
-        let Some(row) = topic_key(name) else {
-            return Err(InvalidConfig::other(format!(
-                "Unknown topic config name: {name}"
-            )));
-        };
-        row.key.parse(text)?;
+        let unknown = || InvalidConfig::other(format!("Unknown topic config name: {name}"));
+        topic_key(name).ok_or_else(unknown)?.key.parse(text)?;
     }
     let effective = |name: &str| {
         let row = topic_key(name)?;
@@ -221,34 +196,21 @@ pub fn validate(
             None => Some(configured(row)),
         }
     };
-    check_compaction_lags(&effective)?;
-    check_remote_storage(&effective)
-}
-
-fn check_compaction_lags(
-    effective: &impl Fn(&str) -> Option<ConfigValue>,
-) -> Result<(), InvalidConfig> {
     let (least, most) = ("min.compaction.lag.ms", "max.compaction.lag.ms");
-    match (effective(least), effective(most)) {
-        (Some(ConfigValue::Whole(min)), Some(ConfigValue::Whole(max))) if min > max => {
-            Err(InvalidConfig::other(format!(
-                "conflict topic config setting {least} ({min}) > {most} ({max})"
-            )))
-        }
-        _ => Ok(()),
+    if let (Some(ConfigValue::Whole(min)), Some(ConfigValue::Whole(max))) =
+        (effective(least), effective(most))
+        && min > max
+    {
+        let text = format!("conflict topic config setting {least} ({min}) > {most} ({max})");
+        return Err(InvalidConfig::other(text));
     }
-}
-
-fn check_remote_storage(
-    effective: &impl Fn(&str) -> Option<ConfigValue>,
-) -> Result<(), InvalidConfig> {
-    match effective("remote.storage.enable") {
-        Some(ConfigValue::Boolean(true)) => Err(InvalidConfig::other(
+    if effective("remote.storage.enable") == Some(ConfigValue::Boolean(true)) {
+        return Err(InvalidConfig::other(
             "Tiered Storage functionality is disabled in the broker. \
              Topic cannot be configured with remote log storage.",
-        )),
-        _ => Ok(()),
+        ));
     }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -9,13 +9,15 @@ pub mod internal;
 mod tests;
 mod zk_assignment;
 
+use std::collections::BTreeSet;
+
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Uuid};
 
-use crate::decision::ApiError;
+use crate::decision::{ApiError, MetadataDecision};
 use crate::image::MetadataImage;
 use crate::partition_invariants::assert_valid;
-use crate::record::{MetadataRecord, PartitionRecord};
+use crate::record::{MetadataRecord, PartitionRecord, raw_ids};
 use crate::standalone_partition_change::TargetPartitionState;
 
 /// The maximum number of records of a request; larger requests are rejected.
@@ -49,19 +51,12 @@ fn new_partition(
         };
         assert_valid(None, &state, replicas);
     }
-    let raw = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<i32>>();
-    let directory = |id: &BrokerId| {
-        image
-            .broker(*id)
-            .map_or(crate::image::DIRECTORY_UNASSIGNED, |broker| {
-                broker.default_directory()
-            })
-    };
+    let directory = |id: &BrokerId| image.default_directory(*id);
     MetadataRecord::Partition(PartitionRecord {
         partition_id: index,
         topic_id: topic,
-        replicas: raw(replicas),
-        isr: raw(isr),
+        replicas: raw_ids(replicas),
+        isr: raw_ids(isr),
         leader: leader.map_or(-1, |id| id.0),
         leader_epoch: 0,
         partition_epoch: 0,
@@ -72,7 +67,7 @@ fn new_partition(
 
 /// The replicas that are in sync from the start: those on active brokers.
 fn active(image: &MetadataImage, replicas: &[BrokerId]) -> Vec<BrokerId> {
-    let is_active = |id: &&BrokerId| image.broker(**id).is_some_and(|broker| broker.is_active());
+    let is_active = |id: &&BrokerId| image.is_active(**id);
     replicas.iter().filter(is_active).copied().collect()
 }
 
@@ -83,10 +78,8 @@ pub(crate) fn check_assignment(
     replication_factor: Option<usize>,
 ) -> Result<(), ApiError> {
     let reject = |text: String| {
-        Err(ApiError::new(
-            ErrorCode::InvalidReplicaAssignment,
-            format!("The manual partition assignment includes {text}"),
-        ))
+        let text = format!("The manual partition assignment includes {text}");
+        Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, text))
     };
     if replicas.is_empty() {
         return reject("an empty replica list.".into());
@@ -111,14 +104,57 @@ pub(crate) fn check_assignment(
     }
 }
 
-fn all_fenced(replication_factor: i16) -> ApiError {
-    ApiError::new(
-        ErrorCode::InvalidReplicationFactor,
-        format!(
+/// Validates the replicas that a client chose for a new partition, and returns its ISR.
+fn isr_of_assigned(
+    image: &MetadataImage,
+    index: i32,
+    replicas: &[BrokerId],
+    replication_factor: Option<usize>,
+) -> Result<Vec<BrokerId>, ApiError> {
+    check_assignment(image, replicas, replication_factor)?;
+    let isr = active(image, replicas);
+    if isr.is_empty() {
+        let text = format!(
+            "All brokers specified in the manual partition assignment for partition {index} \
+             are fenced or in controlled shutdown."
+        );
+        return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, text));
+    }
+    Ok(isr)
+}
+
+/// The ISR of a new partition whose replicas the controller chose.
+fn isr_of_placed(
+    image: &MetadataImage,
+    replicas: &[BrokerId],
+    replication_factor: i16,
+) -> Result<Vec<BrokerId>, ApiError> {
+    let isr = active(image, replicas);
+    if isr.is_empty() {
+        let text = format!(
             "Unable to replicate the partition {replication_factor} time(s): \
              All brokers are currently fenced or in controlled shutdown."
-        ),
-    )
+        );
+        return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, text));
+    }
+    Ok(isr)
+}
+
+/// The items that occur more than once.
+fn duplicates<T: Ord + Copy>(items: impl Iterator<Item = T>) -> BTreeSet<T> {
+    let mut seen = BTreeSet::new();
+    items.filter(|item| !seen.insert(*item)).collect()
+}
+
+/// The decision, unless it has more than [`RECORDS_PER_REQUEST_MAX`] records.
+pub(crate) fn within_limit<T>(
+    records: Vec<MetadataRecord>,
+    outcome: T,
+) -> Result<MetadataDecision<T>, ApiError> {
+    match records.len() > RECORDS_PER_REQUEST_MAX {
+        true => Err(too_large()),
+        false => Ok(MetadataDecision { records, outcome }),
+    }
 }
 
 /// The error of a request with too many records.

@@ -2,6 +2,8 @@
 
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
 
+use crate::record::{BrokerEndpoint, BrokerFeature};
+
 /// An advertised listener of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AdvertisedEndpoint {
@@ -15,6 +17,17 @@ pub struct AdvertisedEndpoint {
     pub security_protocol: i16,
 }
 
+impl AdvertisedEndpoint {
+    pub(crate) fn record(&self) -> BrokerEndpoint<'static> {
+        BrokerEndpoint {
+            name: self.name.clone().into(),
+            host: self.host.clone().into(),
+            port: self.port,
+            security_protocol: self.security_protocol,
+        }
+    }
+}
+
 /// The levels of a feature that a node supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SupportedFeature {
@@ -24,6 +37,16 @@ pub struct SupportedFeature {
     pub min: i16,
     /// The highest level.
     pub max: i16,
+}
+
+impl SupportedFeature {
+    pub(crate) fn record(&self) -> BrokerFeature<'static> {
+        BrokerFeature {
+            name: self.name.clone().into(),
+            min_supported_version: self.min,
+            max_supported_version: self.max,
+        }
+    }
 }
 
 /// A broker as its registration records in the metadata log describe it.
@@ -59,9 +82,7 @@ impl RegisteredBroker {
 
     /// The endpoint of a listener.
     pub fn endpoint(&self, listener: &str) -> Option<&AdvertisedEndpoint> {
-        self.endpoints
-            .iter()
-            .find(|endpoint| endpoint.name == listener)
+        self.endpoints.iter().find(|it| it.name == listener)
     }
 
     /// The directory to record for a new replica: the only one, or a reserved id if there are
@@ -83,18 +104,3 @@ pub const DIRECTORY_UNASSIGNED: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
 
 /// The reserved id of a lost directory.
 pub const DIRECTORY_LOST: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]);
-
-/// A KRaft controller as its registration record describes it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RegisteredController {
-    /// The configured id.
-    pub id: i32,
-    /// A random id of the process.
-    pub incarnation: Uuid,
-    /// Whether it can take part in a migration from ZooKeeper.
-    pub zk_migration_ready: bool,
-    /// The advertised listeners.
-    pub endpoints: Vec<AdvertisedEndpoint>,
-    /// The supported features.
-    pub features: Vec<SupportedFeature>,
-}

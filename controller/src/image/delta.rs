@@ -30,7 +30,7 @@ impl MetadataImage {
     /// Returns the changes since an earlier image.
     pub fn differences<'a>(&'a self, before: &'a MetadataImage) -> MetadataDelta<'a> {
         MetadataDelta {
-            topics: self.topics.all().differences(before.topics.all()),
+            topics: self.topics.by_name.differences(&before.topics.by_name),
             configs: self.configs.differences(&before.configs),
             brokers: self.brokers.differences(&before.brokers),
             image: self,

@@ -25,26 +25,23 @@ impl MetadataLoader {
     /// Applies a record. After an error the image is unchanged.
     pub fn apply(&mut self, record: &MetadataRecord) -> Result<(), ImageReplayError> {
         match record {
-            MetadataRecord::BeginTransaction(_) if self.before_transaction.is_some() => {
-                Err(ImageReplayError::NestedTransaction)
+            MetadataRecord::BeginTransaction(_) if self.in_transaction() => {
+                return Err(ImageReplayError::NestedTransaction);
             }
             MetadataRecord::BeginTransaction(_) => {
-                self.before_transaction = Some(self.image.clone());
-                Ok(())
+                self.before_transaction = Some(self.image.clone())
             }
-            MetadataRecord::EndTransaction(_) => match self.before_transaction.take() {
-                Some(_) => Ok(()),
-                None => Err(ImageReplayError::NoTransaction),
-            },
-            MetadataRecord::AbortTransaction(_) => match self.before_transaction.take() {
-                Some(before) => {
-                    self.image = before;
-                    Ok(())
-                }
-                None => Err(ImageReplayError::NoTransaction),
-            },
-            record => self.image.apply(record),
+            MetadataRecord::EndTransaction(_) => drop(self.end_transaction()?),
+            MetadataRecord::AbortTransaction(_) => self.image = self.end_transaction()?,
+            record => self.image.apply(record)?,
         }
+        Ok(())
+    }
+
+    /// Returns the image from before the transaction.
+    fn end_transaction(&mut self) -> Result<MetadataImage, ImageReplayError> {
+        let before = self.before_transaction.take();
+        before.ok_or(ImageReplayError::NoTransaction)
     }
 
     /// Applies the control record with the level of `kraft.version`, which no transaction takes back.

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use protocol::ids::Uuid;
 
+use super::MetadataImage;
 use crate::record::{
     AccessControlEntryRecord, ClientQuotaRecord, DelegationTokenRecord, MetadataRecord,
     UserScramCredentialRecord,
@@ -62,78 +63,69 @@ impl PreservedRecords {
         }
     }
 
-    /// All quotas, grouped by entity: entity, key, value.
-    pub(super) fn quota_values(
-        &self,
-    ) -> impl Iterator<Item = (&[(String, Option<String>)], &str, f64)> {
-        let quotas = self.quotas.iter();
-        quotas.map(|((entity, key), record)| (&**entity, &**key, record.value))
-    }
-
-    /// The quotas of an entity, which must be sorted by type.
-    pub(super) fn quotas_of(
-        &self,
-        entity: &[(String, Option<String>)],
-    ) -> impl Iterator<Item = (&str, f64)> {
-        let first = (entity.to_vec(), String::new());
-        let from_first = self.quotas.range(first..);
-        let own = from_first.take_while(move |((other, _), _)| *other == entity);
-        own.map(|((_, key), record)| (&**key, record.value))
-    }
-
-    /// All SCRAM credentials: user, mechanism, iterations.
-    pub(super) fn scram(&self) -> impl Iterator<Item = (&str, i8, i32)> {
-        let credentials = self.scram.iter();
-        credentials.map(|((user, mechanism), record)| (&**user, *mechanism, record.iterations))
-    }
-
-    /// The SCRAM credentials of one user: mechanism, iterations.
-    pub(super) fn scram_of(&self, user: &str) -> impl Iterator<Item = (i8, i32)> {
-        let all = (user.to_owned(), i8::MIN)..=(user.to_owned(), i8::MAX);
-        let credentials = self.scram.range(all);
-        credentials.map(|((_, mechanism), record)| (*mechanism, record.iterations))
-    }
-
-    /// The SCRAM credential of one user for one mechanism.
-    pub(super) fn credential(
-        &self,
-        user: &str,
-        mechanism: ScramMechanism,
-    ) -> Option<&UserScramCredentialRecord<'static>> {
-        self.scram.get(&(user.to_owned(), mechanism as i8))
-    }
-
     /// The records of all quotas.
     pub(super) fn quotas(&self) -> impl Iterator<Item = MetadataRecord> {
-        self.quotas
-            .values()
-            .cloned()
-            .map(MetadataRecord::ClientQuota)
+        let quotas = self.quotas.values().cloned();
+        quotas.map(MetadataRecord::ClientQuota)
     }
 
     /// The records of ACLs, SCRAM credentials and delegation tokens.
     pub(super) fn security(&self) -> impl Iterator<Item = MetadataRecord> {
-        let acls = self
-            .acls
-            .values()
-            .cloned()
-            .map(MetadataRecord::AccessControlEntry);
+        let acls = self.acls.values().cloned();
         let scram = self.scram.values().cloned();
         let tokens = self.tokens.values().cloned();
-        acls.chain(scram.map(MetadataRecord::UserScramCredential))
+        acls.map(MetadataRecord::AccessControlEntry)
+            .chain(scram.map(MetadataRecord::UserScramCredential))
             .chain(tokens.map(MetadataRecord::DelegationToken))
     }
 }
 
+impl MetadataImage {
+    /// All quotas, grouped by entity: the entity (types with names, sorted; a missing name is the
+    /// default), the key and the value.
+    pub fn quotas(&self) -> impl Iterator<Item = (&[(String, Option<String>)], &str, f64)> {
+        let quotas = self.preserved.quotas.iter();
+        quotas.map(|((entity, key), record)| (&**entity, &**key, record.value))
+    }
+
+    /// The quotas of an entity, which must be sorted by type: keys and values.
+    pub fn quotas_of(&self, entity: &[(String, Option<String>)]) -> Vec<(&str, f64)> {
+        let first = (entity.to_vec(), String::new());
+        let from_first = self.preserved.quotas.range(first..);
+        let own = from_first.take_while(|((other, _), _)| *other == entity);
+        own.map(|((_, key), it)| (&**key, it.value)).collect()
+    }
+
+    /// All SCRAM credentials, sorted by user: user, mechanism as Kafka numbers it, iterations.
+    pub fn scram_credentials(&self) -> impl Iterator<Item = (&str, i8, i32)> {
+        let credentials = self.preserved.scram.iter();
+        credentials.map(|((user, mechanism), record)| (&**user, *mechanism, record.iterations))
+    }
+
+    /// The SCRAM credentials of one user: mechanism, iterations.
+    pub fn scram_credentials_of(&self, user: &str) -> Vec<(i8, i32)> {
+        let all = (user.to_owned(), i8::MIN)..=(user.to_owned(), i8::MAX);
+        let records = self.preserved.scram.range(all).map(|(_, record)| record);
+        records.map(|it| (it.mechanism, it.iterations)).collect()
+    }
+
+    pub(crate) fn scram_credential(
+        &self,
+        user: &str,
+        mechanism: ScramMechanism,
+    ) -> Option<&UserScramCredentialRecord<'static>> {
+        self.preserved
+            .scram
+            .get(&(user.to_owned(), mechanism as i8))
+    }
+}
+
 fn quota_key(record: &ClientQuotaRecord<'_>) -> QuotaKey {
-    let mut entity: Vec<_> = record
-        .entity
-        .iter()
-        .map(|part| {
-            let name = part.entity_name.as_deref().map(str::to_owned);
-            (part.entity_type.to_string(), name)
-        })
-        .collect();
+    let parts = record.entity.iter().map(|part| {
+        let name = part.entity_name.as_deref().map(str::to_owned);
+        (part.entity_type.to_string(), name)
+    });
+    let mut entity: Vec<_> = parts.collect();
     entity.sort();
     (entity, record.key.to_string())
 }

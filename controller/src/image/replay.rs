@@ -10,12 +10,11 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, Producer
 use super::brokers::DIRECTORY_MIGRATING;
 use super::{
     AdvertisedEndpoint, ConfigResourceType, LeaderRecoveryState, MetadataImage, PartitionEpoch,
-    PartitionImage, RegisteredBroker, RegisteredController, SharedMap, SupportedFeature,
-    TopicImage,
+    PartitionImage, RegisteredBroker, SharedMap, SupportedFeature, TopicImage,
 };
 use crate::record::{
     BrokerRegistrationChangeRecord, ConfigRecord, MetadataRecord, PartitionChangeRecord,
-    PartitionRecord, RegisterBrokerRecord, RegisterControllerRecord,
+    PartitionRecord, RegisterBrokerRecord, broker_ids,
 };
 
 /// The reason why a record does not fit the image.
@@ -87,12 +86,13 @@ impl MetadataImage {
                 self.change_broker(record.id, record.epoch, |broker| broker.fenced = false)?;
             }
             MetadataRecord::BrokerRegistrationChange(record) => self.change_registration(record)?,
-            MetadataRecord::RegisterController(record) => self.register_controller(record),
+            MetadataRecord::RegisterController(record) => {
+                Arc::make_mut(&mut self.controllers).insert(record.controller_id, record.clone());
+            }
             MetadataRecord::Topic(record) => {
-                let (name, id) = (Arc::from(&*record.name), record.topic_id);
                 let topic = TopicImage {
-                    name,
-                    id,
+                    name: Arc::from(&*record.name),
+                    id: record.topic_id,
                     partitions: SharedMap::default(),
                 };
                 Arc::make_mut(&mut self.topics).insert(topic);
@@ -161,43 +161,20 @@ impl MetadataImage {
         Arc::make_mut(&mut self.brokers).insert(broker.id, Arc::new(broker));
     }
 
-    fn register_controller(&mut self, record: &RegisterControllerRecord) {
-        let endpoints = record.end_points.iter().map(|given| AdvertisedEndpoint {
-            name: given.name.to_string(),
-            host: given.host.to_string(),
-            port: given.port,
-            security_protocol: given.security_protocol,
-        });
-        let features = record.features.iter().map(|given| SupportedFeature {
-            name: given.name.to_string(),
-            min: given.min_supported_version,
-            max: given.max_supported_version,
-        });
-        let controller = RegisteredController {
-            id: record.controller_id,
-            incarnation: record.incarnation_id,
-            zk_migration_ready: record.zk_migration_ready,
-            endpoints: endpoints.collect(),
-            features: features.collect(),
-        };
-        Arc::make_mut(&mut self.controllers).insert(controller.id, Arc::new(controller));
-    }
-
     fn registered(
         &self,
         id: BrokerId,
         epoch: BrokerEpoch,
     ) -> Result<&Arc<RegisteredBroker>, ImageReplayError> {
         let broker = self.broker(id).ok_or(ImageReplayError::UnknownBroker(id))?;
-        if broker.epoch == epoch {
-            Ok(broker)
-        } else {
-            Err(ImageReplayError::BrokerEpoch {
+        if broker.epoch != epoch {
+            return Err(ImageReplayError::BrokerEpoch {
                 broker: id,
                 registered: broker.epoch,
                 given: epoch,
-            })
+            });
         }
+        Ok(broker)
     }
 
     fn change_broker(
@@ -216,14 +193,7 @@ impl MetadataImage {
         &mut self,
         record: &BrokerRegistrationChangeRecord,
     ) -> Result<(), ImageReplayError> {
-        let name = "BrokerRegistrationChangeRecord";
-        let reject = |field, value: i8| {
-            Err(ImageReplayError::Field {
-                record: name,
-                field,
-                value: value.into(),
-            })
-        };
+        let reject = |field, value| Err(unknown("BrokerRegistrationChangeRecord", field, value));
         let fenced = match record.fenced {
             0 => None,
             1 => Some(true),
@@ -245,45 +215,32 @@ impl MetadataImage {
     }
 
     fn set_partition(&mut self, record: &PartitionRecord) -> Result<(), ImageReplayError> {
-        let recovery = LeaderRecoveryState::from_wire(record.leader_recovery_state).ok_or({
-            ImageReplayError::Field {
-                record: "PartitionRecord",
-                field: "leaderRecoveryState",
-                value: record.leader_recovery_state.into(),
-            }
-        })?;
         let partition = PartitionImage {
-            replicas: brokers(&record.replicas),
+            replicas: broker_ids(&record.replicas),
             directories: per_replica(&record.directories, record.replicas.len()),
-            isr: brokers(&record.isr),
-            removing: brokers(&record.removing_replicas),
-            adding: brokers(&record.adding_replicas),
+            isr: broker_ids(&record.isr),
+            removing: broker_ids(&record.removing_replicas),
+            adding: broker_ids(&record.adding_replicas),
             leader: leader(record.leader),
-            recovery,
+            recovery: recovery("PartitionRecord", record.leader_recovery_state)?,
             leader_epoch: LeaderEpoch(record.leader_epoch),
             partition_epoch: PartitionEpoch(record.partition_epoch),
-            eligible_leaders: brokers(record.eligible_leader_replicas.as_deref().unwrap_or(&[])),
-            last_eligible_leaders: brokers(record.last_known_elr.as_deref().unwrap_or(&[])),
+            eligible_leaders: broker_ids(record.eligible_leader_replicas.as_deref().unwrap_or(&[])),
+            last_eligible_leaders: broker_ids(record.last_known_elr.as_deref().unwrap_or(&[])),
         };
-        self.put_partition(
-            record.topic_id,
-            PartitionIndex(record.partition_id),
-            partition,
-        )
+        let index = PartitionIndex(record.partition_id);
+        self.put_partition(record.topic_id, index, partition)
     }
 
     fn change_partition(&mut self, record: &PartitionChangeRecord) -> Result<(), ImageReplayError> {
         let (id, index) = (record.topic_id, PartitionIndex(record.partition_id));
-        let topic = self
-            .topic_by_id(id)
-            .ok_or(ImageReplayError::UnknownTopic(id))?;
-        let mut next = topic
-            .partition(index)
-            .ok_or(ImageReplayError::UnknownPartition(id, index))?
-            .clone();
+        let topic = self.topic_by_id(id);
+        let topic = topic.ok_or(ImageReplayError::UnknownTopic(id))?;
+        let unknown = ImageReplayError::UnknownPartition(id, index);
+        let mut next = topic.partition(index).ok_or(unknown)?.clone();
         let change = |list: &mut Vec<BrokerId>, to: &Option<Vec<i32>>| {
             if let Some(to) = to {
-                *list = brokers(to);
+                *list = broker_ids(to);
             }
         };
         change(&mut next.replicas, &record.replicas);
@@ -299,14 +256,7 @@ impl MetadataImage {
             next.leader_epoch = LeaderEpoch(next.leader_epoch.0.wrapping_add(1));
         }
         if record.leader_recovery_state != -1 {
-            next.recovery =
-                LeaderRecoveryState::from_wire(record.leader_recovery_state).ok_or({
-                    ImageReplayError::Field {
-                        record: "PartitionChangeRecord",
-                        field: "leaderRecoveryState",
-                        value: record.leader_recovery_state.into(),
-                    }
-                })?;
+            next.recovery = recovery("PartitionChangeRecord", record.leader_recovery_state)?;
         }
         next.partition_epoch = PartitionEpoch(next.partition_epoch.0.wrapping_add(1));
         self.put_partition(id, index, next)
@@ -318,10 +268,10 @@ impl MetadataImage {
         index: PartitionIndex,
         partition: PartitionImage,
     ) -> Result<(), ImageReplayError> {
-        match Arc::make_mut(&mut self.topics).set_partition(id, index, partition) {
-            true => Ok(()),
-            false => Err(ImageReplayError::UnknownTopic(id)),
-        }
+        let topic = Arc::make_mut(&mut self.topics).by_id_mut(id);
+        let topic = topic.ok_or(ImageReplayError::UnknownTopic(id))?;
+        topic.partitions.insert(index, partition);
+        Ok(())
     }
 
     fn remove_topic(&mut self, id: Uuid) -> Result<(), ImageReplayError> {
@@ -336,24 +286,19 @@ impl MetadataImage {
     }
 
     fn set_config(&mut self, record: &ConfigRecord) -> Result<(), ImageReplayError> {
-        let kind =
-            ConfigResourceType::from_wire(record.resource_type).ok_or(ImageReplayError::Field {
-                record: "ConfigRecord",
-                field: "resourceType",
-                value: record.resource_type.into(),
-            })?;
+        let kind = ConfigResourceType::from_wire(record.resource_type).ok_or(unknown(
+            "ConfigRecord",
+            "resourceType",
+            record.resource_type,
+        ))?;
         let resource = (kind, record.resource_name.to_string());
         let configs = Arc::make_mut(&mut self.configs);
         let mut overrides = configs.get(&resource).cloned().unwrap_or_default();
         let changed = Arc::make_mut(&mut overrides);
         match &record.value {
-            Some(value) => {
-                changed.insert(record.name.to_string(), value.to_string());
-            }
-            None => {
-                changed.remove(&*record.name);
-            }
-        }
+            Some(value) => changed.insert(record.name.to_string(), value.to_string()),
+            None => changed.remove(&*record.name),
+        };
         match overrides.is_empty() {
             true => drop(configs.remove(&resource)),
             false => configs.insert(resource, overrides),
@@ -370,8 +315,16 @@ impl MetadataImage {
     }
 }
 
-fn brokers(ids: &[i32]) -> Vec<BrokerId> {
-    ids.iter().copied().map(BrokerId).collect()
+fn unknown(record: &'static str, field: &'static str, value: i8) -> ImageReplayError {
+    ImageReplayError::Field {
+        record,
+        field,
+        value: value.into(),
+    }
+}
+
+fn recovery(record: &'static str, value: i8) -> Result<LeaderRecoveryState, ImageReplayError> {
+    LeaderRecoveryState::from_wire(value).ok_or(unknown(record, "leaderRecoveryState", value))
 }
 
 fn leader(id: i32) -> Option<BrokerId> {

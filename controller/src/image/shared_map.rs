@@ -45,8 +45,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
             self.len = 1;
             return;
         };
-        let place = chunk.binary_search_by(|(other, _)| other.cmp(&key));
-        let slot = match place {
+        let slot = match chunk.binary_search_by(|(other, _)| other.cmp(&key)) {
             Ok(slot) => {
                 Arc::make_mut(chunk)[slot].1 = value;
                 return;
@@ -192,10 +191,8 @@ impl<K: Ord, V> SharedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let after = self
-            .chunks
-            .partition_point(|chunk| chunk[0].0.borrow() <= key);
-        after.saturating_sub(1)
+        let is_reached = |chunk: &Arc<SharedMapChunk<K, V>>| chunk[0].0.borrow() <= key;
+        self.chunks.partition_point(is_reached).saturating_sub(1)
     }
 
     fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Option<(usize, usize)>

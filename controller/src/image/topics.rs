@@ -59,6 +59,10 @@ pub struct PartitionImage {
 }
 
 impl PartitionImage {
+    pub(crate) fn is_reassigning(&self) -> bool {
+        !self.removing.is_empty() || !self.adding.is_empty()
+    }
+
     /// The replicas whose log directory is lost.
     pub fn offline_replicas(&self) -> impl Iterator<Item = BrokerId> {
         let replicas = self.replicas.iter().zip(&self.directories);
@@ -89,32 +93,15 @@ impl TopicImage {
 /// All topics, by name and by id.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct TopicsImage {
-    by_name: SharedMap<Arc<str>, Arc<TopicImage>>,
-    names: SharedMap<Uuid, Arc<str>>,
-    collisions: SharedMap<String, BTreeSet<Arc<str>>>,
+    pub by_name: SharedMap<Arc<str>, Arc<TopicImage>>,
+    pub names: SharedMap<Uuid, Arc<str>>,
+    pub collisions: SharedMap<String, BTreeSet<Arc<str>>>,
 }
 
 impl TopicsImage {
-    pub(super) fn by_name(&self, name: &str) -> Option<&Arc<TopicImage>> {
-        self.by_name.get(name)
-    }
-
-    pub(super) fn by_id(&self, id: Uuid) -> Option<&Arc<TopicImage>> {
-        self.by_name.get(self.names.get(&id)?)
-    }
-
-    pub(super) fn all(&self) -> &SharedMap<Arc<str>, Arc<TopicImage>> {
-        &self.by_name
-    }
-
-    pub(super) fn colliding(&self, name: &str) -> Option<&str> {
-        let key = topic_name::collision_key(name)?;
-        self.collisions.get(&key)?.first().map(|other| &**other)
-    }
-
     /// Inserts a topic, and removes an existing one of the same name.
     pub(super) fn insert(&mut self, topic: TopicImage) {
-        if let Some(id) = self.by_name(&topic.name).map(|former| former.id) {
+        if let Some(id) = self.by_name.get(&topic.name).map(|former| former.id) {
             self.remove(id);
         }
         if let Some(key) = topic_name::collision_key(&topic.name) {
@@ -139,18 +126,8 @@ impl TopicsImage {
         Some(topic)
     }
 
-    /// Sets a partition of a topic. Returns whether the topic exists.
-    pub(super) fn set_partition(
-        &mut self,
-        id: Uuid,
-        index: PartitionIndex,
-        partition: PartitionImage,
-    ) -> bool {
-        let name = self.names.get(&id);
-        let Some(topic) = name.and_then(|name| self.by_name.get_mut(name)) else {
-            return false;
-        };
-        Arc::make_mut(topic).partitions.insert(index, partition);
-        true
+    pub(super) fn by_id_mut(&mut self, id: Uuid) -> Option<&mut TopicImage> {
+        let name = self.names.get(&id)?;
+        self.by_name.get_mut(name).map(Arc::make_mut)
     }
 }

@@ -63,11 +63,8 @@ impl<'a> ZkReplicaPlanner<'a> {
 
     /// The replicas of more partitions of a topic whose partition 0 prefers the broker `first`.
     pub fn extend(&self, partitions: Range<usize>, first: BrokerId) -> Vec<Vec<BrokerId>> {
-        let later = self
-            .brokers
-            .iter()
-            .enumerate()
-            .filter(|(_, it)| it.id >= first);
+        let brokers = self.brokers.iter().enumerate();
+        let later = brokers.filter(|(_, it)| it.id >= first);
         let start = later.min_by_key(|(_, it)| it.id).map_or(0, |(at, _)| at);
         self.place(partitions, start, start)
     }
@@ -77,10 +74,8 @@ impl<'a> ZkReplicaPlanner<'a> {
         // Kafka counts only the rounds that begin among the new partitions.
         let earlier_rounds = partitions.start.saturating_sub(1) / count;
         let replicas = |index| {
-            self.replicas(
-                (start + index) % count,
-                shift + index / count - earlier_rounds,
-            )
+            let round = shift + index / count - earlier_rounds;
+            self.replicas((start + index) % count, round)
         };
         partitions.map(replicas).collect()
     }

@@ -1,19 +1,19 @@
 //! CreateTopics: validates new topics and places their replicas.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Uuid};
 
 use super::{
-    ExecutionMode, RECORDS_PER_REQUEST_MAX, active, all_fenced, check_assignment, new_partition,
-    too_large, zk_assignment,
+    ExecutionMode, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, isr_of_placed,
+    new_partition, too_large, zk_assignment,
 };
 use crate::config_source::{BrokerConfigSources, ConfigEntry};
 use crate::decision::{ApiError, MetadataDecision, RandomSource, draw_uuid};
 use crate::image::{ConfigOverrides, ConfigResourceType, MetadataImage};
 use crate::placement::place;
-use crate::record::{ConfigRecord, MetadataRecord, TopicRecord};
+use crate::record::{MetadataRecord, config_record, topic_record};
 use crate::{topic_config, topic_name};
 
 /// A topic to create. The partition count and replication factor are -1 for the broker's default,
@@ -68,6 +68,16 @@ pub struct NewTopicDefaults<'a> {
     pub sources: BrokerConfigSources<'a>,
 }
 
+impl NewTopicDefaults<'_> {
+    /// The partition count and replication factor of a topic, with the defaults for -1.
+    pub(super) fn counts_of(&self, topic: &NewTopic) -> (i32, i16) {
+        let partitions = Some(topic.partitions).filter(|count| *count != -1);
+        let factor = Some(topic.replication_factor).filter(|factor| *factor != -1);
+        let factor = factor.unwrap_or(self.replication_factor);
+        (partitions.unwrap_or(self.partitions), factor)
+    }
+}
+
 /// One result for each topic, in the order of the request; duplicate names follow once each.
 pub type CreateTopicsResults = Vec<(String, Result<CreatedTopic, ApiError>)>;
 
@@ -80,12 +90,7 @@ pub fn create(
     draw: &mut dyn RandomSource,
 ) -> Result<MetadataDecision<CreateTopicsResults>, ApiError> {
     check_total(defaults, topics)?;
-    let (mut seen, mut twice) = (BTreeSet::new(), BTreeSet::new());
-    for topic in topics {
-        if !seen.insert(&*topic.name) {
-            twice.insert(&*topic.name);
-        }
-    }
+    let twice = duplicates(topics.iter().map(|topic| &*topic.name));
     let mut records = Vec::new();
     let mut results = CreateTopicsResults::new();
     for topic in topics.iter().filter(|topic| !twice.contains(&*topic.name)) {
@@ -102,13 +107,7 @@ pub fn create(
         let rejection = ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name.");
         results.push((name.into(), Err(rejection)));
     }
-    if mode == ExecutionMode::ValidateOnly {
-        records.clear();
-    }
-    Ok(MetadataDecision {
-        records,
-        outcome: results,
-    })
+    Ok(MetadataDecision::in_mode(mode, records, results))
 }
 
 /// Checked before anything is allocated for the partitions.
@@ -145,18 +144,11 @@ fn create_one(
         assigned_partitions(image, topic)?
     };
     let id = draw_uuid(draw);
-    let mut records = vec![MetadataRecord::Topic(TopicRecord {
-        name: topic.name.clone().into(),
-        topic_id: id,
-    })];
+    let mut records = vec![topic_record(&topic.name, id)];
     // Kafka writes overrides between the topic and its partitions.
     for (name, value) in &overrides {
-        records.push(MetadataRecord::Config(ConfigRecord {
-            resource_type: ConfigResourceType::Topic as i8,
-            resource_name: topic.name.clone().into(),
-            name: name.clone().into(),
-            value: Some(value.clone().into()),
-        }));
+        let resource = (ConfigResourceType::Topic, &*topic.name);
+        records.push(config_record(resource, name, Some(value)));
     }
     for (index, (replicas, isr)) in (0..).zip(&partitions) {
         records.push(new_partition(image, id, index, replicas, isr));
@@ -172,10 +164,8 @@ fn create_one(
 
 fn check_name(image: &MetadataImage, name: &str) -> Result<(), ApiError> {
     if name == topic_name::CLUSTER_METADATA {
-        return Err(ApiError::new(
-            ErrorCode::InvalidRequest,
-            format!("Creation of internal topic {name} is prohibited."),
-        ));
+        let text = format!("Creation of internal topic {name} is prohibited.");
+        return Err(ApiError::new(ErrorCode::InvalidRequest, text));
     }
     if image.topic(name).is_some() {
         let text = format!("Topic '{name}' already exists.");
@@ -183,13 +173,11 @@ fn check_name(image: &MetadataImage, name: &str) -> Result<(), ApiError> {
     }
     topic_name::validate(name)
         .map_err(|text| ApiError::new(ErrorCode::InvalidTopicException, text))?;
-    match image.colliding_topic(name) {
-        Some(other) => {
-            let text = format!("Topic '{name}' collides with existing topic: {other}");
-            Err(ApiError::new(ErrorCode::InvalidTopicException, text))
-        }
-        None => Ok(()),
+    if let Some(other) = image.colliding_topic(name) {
+        let text = format!("Topic '{name}' collides with existing topic: {other}");
+        return Err(ApiError::new(ErrorCode::InvalidTopicException, text));
     }
+    Ok(())
 }
 
 fn check_configs(
@@ -200,24 +188,19 @@ fn check_configs(
     let mut nulls = Vec::new();
     for (name, value) in configs {
         match value {
-            Some(value) => {
-                overrides.insert(name.clone(), value.clone());
-            }
+            Some(value) => drop(overrides.insert(name.clone(), value.clone())),
             None => nulls.push(&**name),
         }
     }
     if !nulls.is_empty() {
-        let text = format!(
-            "Null value not supported for topic configs: {}",
-            nulls.join(",")
-        );
+        let nulls = nulls.join(",");
+        let text = format!("Null value not supported for topic configs: {nulls}");
         return Err(ApiError::new(ErrorCode::InvalidConfig, text));
     }
     let none = ConfigOverrides::new();
-    topic_config::validate(&overrides, |row| {
-        defaults.sources.effective_value(row, &none)
-    })
-    .map_err(|invalid| ApiError::new(ErrorCode::InvalidConfig, invalid.message))?;
+    let configured = |row: &_| defaults.sources.effective_value(row, &none);
+    topic_config::validate(&overrides, configured)
+        .map_err(|invalid| ApiError::new(ErrorCode::InvalidConfig, invalid.message))?;
     Ok(overrides)
 }
 
@@ -241,26 +224,14 @@ fn place_partitions(
             "Number of partitions was set to an invalid non-positive value.",
         ));
     }
-    let or_default =
-        |requested: i32, default: i32| if requested == -1 { default } else { requested };
-    let partitions = or_default(topic.partitions, defaults.partitions);
-    let factor = match topic.replication_factor {
-        -1 => defaults.replication_factor,
-        requested => requested,
-    };
+    let (partitions, factor) = defaults.counts_of(topic);
     let placed = place(image, partitions, factor, draw).map_err(|reason| {
-        ApiError::new(
-            ErrorCode::InvalidReplicationFactor,
-            format!("Unable to replicate the partition {factor} time(s): {reason}"),
-        )
+        let text = format!("Unable to replicate the partition {factor} time(s): {reason}");
+        ApiError::new(ErrorCode::InvalidReplicationFactor, text)
     })?;
     let with_isr = placed.into_iter().map(|replicas| {
-        let isr = active(image, &replicas);
-        if isr.is_empty() {
-            Err(all_fenced(factor))
-        } else {
-            Ok((replicas, isr))
-        }
+        let isr = isr_of_placed(image, &replicas, factor)?;
+        Ok((replicas, isr))
     });
     with_isr.collect()
 }
@@ -290,24 +261,13 @@ fn assigned_partitions(
                 "Found multiple manual partition assignments for partition {index}"
             )));
         }
-        check_assignment(image, replicas, factor)?;
+        let isr = isr_of_assigned(image, *index, replicas, factor)?;
         factor = Some(replicas.len());
-        let isr = active(image, replicas);
-        if isr.is_empty() {
-            return Err(reject(format!(
-                "All brokers specified in the manual partition assignment for partition {index} \
-                 are fenced or in controlled shutdown."
-            )));
-        }
         by_index.insert(*index, (replicas.clone(), isr));
     }
-    if (0..)
-        .zip(by_index.keys())
-        .any(|(expected, index)| expected != *index)
-    {
-        return Err(reject(
-            "partitions should be a consecutive 0-based integer sequence".into(),
-        ));
+    if !by_index.keys().copied().eq(0..by_index.len() as i32) {
+        let text = "partitions should be a consecutive 0-based integer sequence";
+        return Err(reject(text.into()));
     }
     Ok(by_index.into_values().collect())
 }

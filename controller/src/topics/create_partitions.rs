@@ -1,16 +1,14 @@
 //! CreatePartitions: adds partitions to existing topics.
 
-use std::collections::BTreeSet;
-
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use super::{
-    ExecutionMode, RECORDS_PER_REQUEST_MAX, active, all_fenced, check_assignment, new_partition,
-    too_large, zk_assignment,
+    ExecutionMode, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, isr_of_placed,
+    new_partition, too_large, zk_assignment,
 };
 use crate::decision::{ApiError, MetadataDecision, RandomSource};
-use crate::image::{MetadataImage, TopicImage};
+use crate::image::MetadataImage;
 use crate::placement::place;
 use crate::record::MetadataRecord;
 use crate::topic_name::{CONSUMER_OFFSETS, TRANSACTION_STATE};
@@ -36,12 +34,7 @@ pub fn grow(
     mode: ExecutionMode,
     draw: &mut dyn RandomSource,
 ) -> Result<MetadataDecision<CreatePartitionsResults>, ApiError> {
-    let (mut seen, mut twice) = (BTreeSet::new(), BTreeSet::new());
-    for topic in topics {
-        if !seen.insert(&*topic.name) {
-            twice.insert(&*topic.name);
-        }
-    }
+    let twice = duplicates(topics.iter().map(|topic| &*topic.name));
     let mut results = CreatePartitionsResults::new();
     for name in &twice {
         let rejection = ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic name.");
@@ -55,13 +48,7 @@ pub fn grow(
         }
         results.push((topic.name.clone(), result));
     }
-    if mode == ExecutionMode::ValidateOnly {
-        records.clear();
-    }
-    Ok(MetadataDecision {
-        records,
-        outcome: results,
-    })
+    Ok(MetadataDecision::in_mode(mode, records, results))
 }
 
 fn grow_one(
@@ -81,29 +68,32 @@ fn grow_one(
     if let Some(assignments) = &increase.assignments
         && assignments.len() != additional
     {
-        return Err(ApiError::new(
-            ErrorCode::InvalidReplicaAssignment,
-            format!(
-                "Attempted to add {additional} additional partition(s), but only {} \
-                 assignment(s) were specified.",
-                assignments.len()
-            ),
-        ));
+        let text = format!(
+            "Attempted to add {additional} additional partition(s), but only {} \
+             assignment(s) were specified.",
+            assignments.len()
+        );
+        return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, text));
     }
     if additional > RECORDS_PER_REQUEST_MAX {
         return Err(too_large());
     }
-    let factor = replication_factor(topic)?;
+    let Some(first) = topic.partitions.values().next() else {
+        let name = &topic.name;
+        let text = format!("Invalid state: topic {name} appears to have no partitions.");
+        return Err(ApiError::new(ErrorCode::UnknownServerError, text));
+    };
+    let factor = first.replicas.len();
     let placed = match &increase.assignments {
-        Some(assignments) => assigned(image, assignments, factor, present)?,
+        Some(assignments) => assignments.clone(),
         None => place(image, additional as i32, factor as i16, draw)
             .map_err(|reason| ApiError::new(ErrorCode::InvalidReplicationFactor, reason))?,
     };
     let records = (present as i32..).zip(placed).map(|(index, replicas)| {
-        let isr = active(image, &replicas);
-        if isr.is_empty() {
-            return Err(all_fenced(factor as i16));
-        }
+        let isr = match increase.assignments {
+            Some(_) => isr_of_assigned(image, index, &replicas, Some(factor))?,
+            None => isr_of_placed(image, &replicas, factor as i16)?,
+        };
         Ok(new_partition(image, topic.id, index, &replicas, &isr))
     });
     records.collect()
@@ -133,11 +123,10 @@ fn grow_with_zookeeper(
         return Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, text));
     };
     let placed = zk_assignment::of_increase(image, topic, increase)?;
-    let records = (topic.partitions.len() as i32..)
-        .zip(placed)
-        .map(|(index, replicas)| {
-            new_partition(image, topic.id, index, &replicas, &active(image, &replicas))
-        });
+    let indexes = topic.partitions.len() as i32..;
+    let records = indexes.zip(placed).map(|(index, replicas)| {
+        new_partition(image, topic.id, index, &replicas, &active(image, &replicas))
+    });
     Ok(records.collect())
 }
 
@@ -154,38 +143,4 @@ fn check_count(increase: &PartitionIncrease, present: usize) -> Result<usize, Ap
             increase.name, increase.count
         )),
     }
-}
-
-fn replication_factor(topic: &TopicImage) -> Result<usize, ApiError> {
-    match topic.partitions.values().next() {
-        Some(first) => Ok(first.replicas.len()),
-        None => Err(ApiError::new(
-            ErrorCode::UnknownServerError,
-            format!(
-                "Invalid state: topic {} appears to have no partitions.",
-                topic.name
-            ),
-        )),
-    }
-}
-
-fn assigned(
-    image: &MetadataImage,
-    assignments: &[Vec<BrokerId>],
-    factor: usize,
-    present: usize,
-) -> Result<Vec<Vec<BrokerId>>, ApiError> {
-    for (index, replicas) in (present..).zip(assignments) {
-        check_assignment(image, replicas, Some(factor))?;
-        if active(image, replicas).is_empty() {
-            return Err(ApiError::new(
-                ErrorCode::InvalidReplicaAssignment,
-                format!(
-                    "All brokers specified in the manual partition assignment for partition \
-                     {index} are fenced or in controlled shutdown."
-                ),
-            ));
-        }
-    }
-    Ok(assignments.to_vec())
 }

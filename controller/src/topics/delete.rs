@@ -53,11 +53,10 @@ pub fn delete(
             Some(topic) => {
                 found.insert(id, topic.name.to_string());
             }
-            None => outcome.push(rejected(
-                None,
-                id,
-                ApiError::silent(ErrorCode::UnknownTopicId),
-            )),
+            None => {
+                let rejection = ApiError::silent(ErrorCode::UnknownTopicId);
+                outcome.push(rejected(None, id, rejection));
+            }
         }
     }
     for name in requested.names.once {
@@ -79,9 +78,8 @@ pub fn delete(
     }
     let mut records = Vec::new();
     for (id, name) in found {
-        records.push(MetadataRecord::RemoveTopic(RemoveTopicRecord {
-            topic_id: id,
-        }));
+        let record = RemoveTopicRecord { topic_id: id };
+        records.push(MetadataRecord::RemoveTopic(record));
         outcome.push(TopicDeletionResult {
             name: Some(name),
             id,
@@ -92,6 +90,7 @@ pub fn delete(
 }
 
 /// The unique items of a request, and its duplicates.
+#[derive(Default)]
 struct DeduplicatedItems<T> {
     once: BTreeSet<T>,
     twice: BTreeSet<T>,
@@ -102,15 +101,6 @@ impl<T: Ord + Clone> DeduplicatedItems<T> {
         if self.twice.contains(&item) || !self.once.insert(item.clone()) {
             self.once.remove(&item);
             self.twice.insert(item);
-        }
-    }
-}
-
-impl<T> Default for DeduplicatedItems<T> {
-    fn default() -> Self {
-        Self {
-            once: BTreeSet::new(),
-            twice: BTreeSet::new(),
         }
     }
 }

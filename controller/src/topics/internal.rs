@@ -24,45 +24,28 @@ pub struct InternalTopicSettings {
 
 /// The topic to create when a client requests one that does not exist.
 pub fn new_topic(name: &str, settings: &InternalTopicSettings) -> NewTopic {
-    let (partitions, replication_factor, configs) = match name {
-        CONSUMER_OFFSETS => (
-            settings.offsets_partitions,
-            settings.offsets_replication_factor,
-            vec![
-                ("cleanup.policy", "compact".to_owned()),
-                ("compression.type", "producer".to_owned()),
-                ("segment.bytes", settings.offsets_segment_bytes.to_string()),
-            ],
-        ),
-        TRANSACTION_STATE => (
-            settings.transaction_partitions,
-            settings.transaction_replication_factor,
-            vec![
-                ("cleanup.policy", "compact".to_owned()),
-                ("compression.type", "uncompressed".to_owned()),
-                (
-                    "min.insync.replicas",
-                    settings.transaction_min_isr.to_string(),
-                ),
-                (
-                    "segment.bytes",
-                    settings.transaction_segment_bytes.to_string(),
-                ),
-                ("unclean.leader.election.enable", "false".to_owned()),
-            ],
-        ),
-        _ => return NewTopic::with_defaults(name),
+    let mut topic = NewTopic::with_defaults(name);
+    let mut set = |key: &str, value: &dyn ToString| {
+        topic.configs.push((key.into(), Some(value.to_string())));
     };
-    let configs = configs
-        .into_iter()
-        .map(|(key, value)| (key.to_owned(), Some(value)))
-        .collect();
-    let name = name.to_owned();
-    NewTopic {
-        name,
-        partitions,
-        replication_factor,
-        assignments: Vec::new(),
-        configs,
+    match name {
+        CONSUMER_OFFSETS => {
+            topic.partitions = settings.offsets_partitions;
+            topic.replication_factor = settings.offsets_replication_factor;
+            set("cleanup.policy", &"compact");
+            set("compression.type", &"producer");
+            set("segment.bytes", &settings.offsets_segment_bytes);
+        }
+        TRANSACTION_STATE => {
+            topic.partitions = settings.transaction_partitions;
+            topic.replication_factor = settings.transaction_replication_factor;
+            set("cleanup.policy", &"compact");
+            set("compression.type", &"uncompressed");
+            set("min.insync.replicas", &settings.transaction_min_isr);
+            set("segment.bytes", &settings.transaction_segment_bytes);
+            set("unclean.leader.election.enable", &"false");
+        }
+        _ => {}
     }
+    topic
 }

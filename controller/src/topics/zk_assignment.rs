@@ -25,14 +25,7 @@ pub(super) fn of_new_topic(
     if !topic.assignments.is_empty() {
         return chosen_for_topic(topic);
     }
-    let partitions = match topic.partitions {
-        -1 => defaults.partitions,
-        requested => requested,
-    };
-    let factor = match topic.replication_factor {
-        -1 => defaults.replication_factor,
-        requested => requested,
-    };
+    let (partitions, factor) = defaults.counts_of(topic);
     let Ok(partitions @ 1..) = usize::try_from(partitions) else {
         let text = "Number of partitions must be larger than 0.";
         return Err(ApiError::new(ErrorCode::InvalidPartitions, text));
@@ -51,13 +44,8 @@ fn chosen_for_topic(topic: &NewTopic) -> ReplicaPlacementResult {
         ));
     }
     let by_index: BTreeMap<_, _> = topic.assignments.iter().cloned().collect();
-    if by_index
-        .values()
-        .map(Vec::len)
-        .collect::<BTreeSet<_>>()
-        .len()
-        > 1
-    {
+    let factors: BTreeSet<_> = by_index.values().map(Vec::len).collect();
+    if factors.len() > 1 {
         return invalid("All partitions should have the same number of replicas");
     }
     for (index, replicas) in &by_index {

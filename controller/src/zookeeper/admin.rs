@@ -3,8 +3,9 @@
 use protocol::ids::{BrokerId, PartitionIndex};
 use serde::{Deserialize, Serialize};
 
-use super::content::{InvalidZnodeContent, ZnodeContent, broker_ids, from_json, raw_ids, to_json};
+use super::content::{InvalidZnodeContent, ZnodeContent, from_json, to_json};
 use super::notifications::{partitions, partitions_json};
+use crate::record::{broker_ids, raw_ids};
 
 /// Partitions whose preferred replicas become leaders: `/admin/preferred_replica_election`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

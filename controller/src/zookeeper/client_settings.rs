@@ -44,12 +44,7 @@ pub fn credential(
     let parts = text.split(',').map(|part| part.split_once('='));
     let parts: Option<Vec<(&str, &str)>> = parts.collect();
     let parts = parts.filter(|parts| parts.len() == 4).unwrap_or_default();
-    let part = |name: &str| {
-        let mut parts = parts.iter();
-        parts
-            .find(|(other, _)| *other == name)
-            .map(|(_, text)| *text)
-    };
+    let part = |name: &str| Some(parts.iter().find(|(other, _)| *other == name)?.1);
     let bytes = |name: &str| part(name).and_then(base64::decode);
     let iterations = part("iterations").and_then(|text| text.parse().ok());
     let keys = (bytes("salt"), bytes("stored_key"), bytes("server_key"));

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use protocol::ids::{BrokerId, TimestampMs};
+use protocol::ids::TimestampMs;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde::ser::{Serialize, Serializer};
 
@@ -55,7 +55,6 @@ impl<C: ZnodeContent> ZnodeContent for Option<C> {
     }
 }
 
-/// Returns an error with this text.
 pub(super) fn invalid<T>(problem: impl Into<String>) -> Result<T, InvalidZnodeContent> {
     Err(InvalidZnodeContent(problem.into()))
 }
@@ -80,16 +79,6 @@ pub(super) fn to_json(value: &impl Serialize) -> Vec<u8> {
 pub(super) fn timestamp(text: Option<&str>) -> TimestampMs {
     let ms = text.and_then(|text| text.parse().ok());
     TimestampMs(ms.unwrap_or(-1))
-}
-
-/// Broker ids from JSON.
-pub(super) fn broker_ids(ids: &[i32]) -> Vec<BrokerId> {
-    ids.iter().copied().map(BrokerId).collect()
-}
-
-/// Broker ids for JSON.
-pub(super) fn raw_ids(ids: &[BrokerId]) -> Vec<i32> {
-    ids.iter().map(|id| id.0).collect()
 }
 
 /// The members of a JSON object whose names are data. They keep their order.

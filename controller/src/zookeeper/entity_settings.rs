@@ -13,10 +13,8 @@ pub struct EntitySettings(pub Vec<(String, String)>);
 impl EntitySettings {
     /// The value of a setting.
     pub fn value(&self, key: &str) -> Option<&str> {
-        let mut settings = self.0.iter();
-        settings
-            .find(|(other, _)| other == key)
-            .map(|(_, value)| value.as_str())
+        let (_, value) = self.0.iter().find(|(other, _)| other == key)?;
+        Some(value)
     }
 }
 

@@ -10,14 +10,14 @@ use super::ProducerIdBlock;
 use super::broker_registration::ZkBrokerRegistration;
 use super::client_settings::{credential, quotas};
 use super::config_entity::ConfigEntity;
-use super::content::{InvalidZnodeContent, raw_ids};
+use super::content::InvalidZnodeContent;
 use super::entity_settings::EntitySettings;
 use super::topic_assignment::TopicAssignment;
 use crate::image::{ConfigResourceType, MetadataImage};
 use crate::quotas::{CLIENT_ID, ClientQuotaEntity, IP, USER, quota_record};
 use crate::record::{
-    BrokerEndpoint, BrokerFeature, ConfigRecord, MetadataRecord, PartitionRecord,
-    ProducerIdsRecord, RegisterBrokerRecord, RemoveUserScramCredentialRecord, TopicRecord,
+    MetadataRecord, PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord,
+    RemoveUserScramCredentialRecord, config_record, raw_ids, topic_record,
 };
 use crate::scram_formatter::ScramMechanism;
 
@@ -27,19 +27,8 @@ pub fn broker_record(
     epoch: BrokerEpoch,
     registration: ZkBrokerRegistration,
 ) -> MetadataRecord {
-    let endpoints = registration.endpoints.into_iter();
-    let endpoints = endpoints.map(|endpoint| BrokerEndpoint {
-        name: endpoint.name.into(),
-        host: endpoint.host.into(),
-        port: endpoint.port,
-        security_protocol: endpoint.security_protocol,
-    });
-    let features = registration.features.into_iter();
-    let features = features.map(|feature| BrokerFeature {
-        name: feature.name.into(),
-        min_supported_version: feature.min,
-        max_supported_version: feature.max,
-    });
+    let endpoints = registration.endpoints.iter().map(|it| it.record());
+    let features = registration.features.iter().map(|it| it.record());
     MetadataRecord::RegisterBroker(RegisterBrokerRecord {
         broker_id: id.0,
         broker_epoch: epoch.0,
@@ -63,10 +52,7 @@ pub fn topic_records(name: &str, id: Uuid, topic: &TopicAssignment) -> Vec<Metad
             ..PartitionRecord::default()
         })
     });
-    let topic = MetadataRecord::Topic(TopicRecord {
-        name: name.to_owned().into(),
-        topic_id: id,
-    });
+    let topic = topic_record(name, id);
     std::iter::once(topic).chain(partitions).collect()
 }
 
@@ -97,14 +83,7 @@ pub fn setting_records(
         let removed = removed.map(|key| (&**key, None));
         let changed = after.iter().map(|(key, value)| (*key, Some(*value)));
         let changed = changed.filter(|(key, value)| before.get(*key).map(|it| &**it) != *value);
-        let record = |(key, value): (&str, Option<&str>)| {
-            MetadataRecord::Config(ConfigRecord {
-                resource_type: kind as i8,
-                resource_name: name.clone().into(),
-                name: key.to_owned().into(),
-                value: value.map(|value| value.to_owned().into()),
-            })
-        };
+        let record = |(key, value)| config_record((kind, &name), key, value);
         return Ok(removed.chain(changed).map(record).collect());
     }
     let client = client(entity).expect("an entity is a resource or a client");

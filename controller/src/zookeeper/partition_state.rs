@@ -4,11 +4,10 @@
 use protocol::ids::{BrokerId, LeaderEpoch};
 use serde::{Deserialize, Serialize};
 
-use super::content::{
-    InvalidZnodeContent, ZnodeContent, broker_ids, from_json, invalid, raw_ids, to_json,
-};
+use super::content::{InvalidZnodeContent, ZnodeContent, from_json, invalid, to_json};
 use super::election::ControllerEpoch;
 use crate::image::LeaderRecoveryState;
+use crate::record::{broker_ids, raw_ids};
 
 /// The leader and the in-sync replicas of a partition. The partition's epoch is the version of the
 /// znode.

@@ -6,9 +6,9 @@ use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 use serde::{Deserialize, Serialize};
 
 use super::content::{
-    InvalidZnodeContent, OrderedJsonObject, ZnodeContent, broker_ids, from_json, invalid, raw_ids,
-    to_json,
+    InvalidZnodeContent, OrderedJsonObject, ZnodeContent, from_json, invalid, to_json,
 };
+use crate::record::{broker_ids, raw_ids};
 
 /// The partitions of a topic and their replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -74,10 +74,8 @@ impl ReplicaAssignment {
 }
 
 fn except(all: &[BrokerId], some: &[BrokerId]) -> Vec<BrokerId> {
-    all.iter()
-        .copied()
-        .filter(|id| !some.contains(id))
-        .collect()
+    let others = all.iter().filter(|id| !some.contains(id));
+    others.copied().collect()
 }
 
 /// Broker ids by partition.
@@ -116,9 +114,7 @@ impl ZnodeContent for TopicAssignment {
                 return invalid(format!("{partition:?} is not a partition"));
             };
             let of_partition = |replicas: &HashMap<String, Vec<i32>>| {
-                replicas
-                    .get(&partition)
-                    .map_or(Vec::new(), |ids| broker_ids(ids))
+                broker_ids(replicas.get(&partition).map_or(&[], Vec::as_slice))
             };
             let replicas = ReplicaAssignment {
                 replicas: broker_ids(&replicas),
