@@ -1,9 +1,10 @@
-//! The records of the metadata log, with one variant for each type.
+//! The records of the metadata log, and the construction of those that several decisions write.
 //!
 //! Some types (ACLs, delegation tokens) are not used by this node. They are decoded and preserved,
 //! so that nothing is lost from a log that another node wrote.
 
 use protocol::ids::{BrokerId, Uuid};
+use protocol::records::any::AnyMetadataRecord;
 pub use protocol::records::metadata::{
     AbortTransactionRecord, AccessControlEntryRecord, BeginTransactionRecord, BrokerEndpoint,
     BrokerFeature, BrokerRegistrationChangeRecord, ClientQuotaRecord, ConfigRecord,
@@ -18,59 +19,7 @@ pub use protocol::records::metadata::{
 use crate::image::ConfigResourceType;
 
 /// One record of the metadata log.
-#[derive(Clone, Debug, PartialEq)]
-pub enum MetadataRecord {
-    /// A broker registered.
-    RegisterBroker(RegisterBrokerRecord<'static>),
-    /// A broker was removed from the cluster.
-    UnregisterBroker(UnregisterBrokerRecord),
-    /// A topic was created; its partitions follow.
-    Topic(TopicRecord<'static>),
-    /// A partition was created.
-    Partition(PartitionRecord),
-    /// An override was set or removed.
-    Config(ConfigRecord<'static>),
-    /// A partition changed.
-    PartitionChange(PartitionChangeRecord),
-    /// A broker was fenced.
-    FenceBroker(FenceBrokerRecord),
-    /// A broker was unfenced.
-    UnfenceBroker(UnfenceBrokerRecord),
-    /// A topic was deleted, with its partitions and overrides.
-    RemoveTopic(RemoveTopicRecord),
-    /// The finalized level of a feature changed.
-    FeatureLevel(FeatureLevelRecord<'static>),
-    /// A block of producer ids was allocated.
-    ProducerIds(ProducerIdsRecord),
-    /// A broker's registration changed.
-    BrokerRegistrationChange(BrokerRegistrationChangeRecord),
-    /// No change; shows that the controller is active.
-    NoOp(NoOpRecord),
-    /// The state of a migration from ZooKeeper.
-    ZkMigrationState(ZkMigrationStateRecord),
-    /// A metadata transaction begins.
-    BeginTransaction(BeginTransactionRecord<'static>),
-    /// The metadata transaction is committed.
-    EndTransaction(EndTransactionRecord),
-    /// The metadata transaction is aborted.
-    AbortTransaction(AbortTransactionRecord<'static>),
-    /// A controller registered.
-    RegisterController(RegisterControllerRecord<'static>),
-    /// A delegation token was created or changed.
-    DelegationToken(DelegationTokenRecord<'static>),
-    /// A delegation token was deleted.
-    RemoveDelegationToken(RemoveDelegationTokenRecord<'static>),
-    /// A SCRAM credential was set.
-    UserScramCredential(UserScramCredentialRecord<'static>),
-    /// A SCRAM credential was deleted.
-    RemoveUserScramCredential(RemoveUserScramCredentialRecord<'static>),
-    /// A quota was set or removed.
-    ClientQuota(ClientQuotaRecord<'static>),
-    /// An ACL was created.
-    AccessControlEntry(AccessControlEntryRecord<'static>),
-    /// An ACL was deleted.
-    RemoveAccessControlEntry(RemoveAccessControlEntryRecord),
-}
+pub type MetadataRecord = AnyMetadataRecord<'static>;
 
 pub(crate) fn topic_record(name: &str, topic_id: Uuid) -> MetadataRecord {
     let name = name.to_owned().into();

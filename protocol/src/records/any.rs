@@ -7,56 +7,56 @@ use crate::wire::{DecodeError, Decoder, EncodeError, Encoder};
 /// A record of the cluster's metadata, of whatever kind.
 #[derive(Clone, PartialEq, Debug)]
 pub enum AnyMetadataRecord<'a> {
-    /// `RegisterBrokerRecord`.
-    RegisterBrokerRecord(metadata::RegisterBrokerRecord<'a>),
-    /// `UnregisterBrokerRecord`.
-    UnregisterBrokerRecord(metadata::UnregisterBrokerRecord),
-    /// `TopicRecord`.
-    TopicRecord(metadata::TopicRecord<'a>),
-    /// `PartitionRecord`.
-    PartitionRecord(metadata::PartitionRecord),
-    /// `ConfigRecord`.
-    ConfigRecord(metadata::ConfigRecord<'a>),
-    /// `PartitionChangeRecord`.
-    PartitionChangeRecord(metadata::PartitionChangeRecord),
-    /// `FenceBrokerRecord`.
-    FenceBrokerRecord(metadata::FenceBrokerRecord),
-    /// `UnfenceBrokerRecord`.
-    UnfenceBrokerRecord(metadata::UnfenceBrokerRecord),
-    /// `RemoveTopicRecord`.
-    RemoveTopicRecord(metadata::RemoveTopicRecord),
-    /// `DelegationTokenRecord`.
-    DelegationTokenRecord(metadata::DelegationTokenRecord<'a>),
-    /// `UserScramCredentialRecord`.
-    UserScramCredentialRecord(metadata::UserScramCredentialRecord<'a>),
-    /// `FeatureLevelRecord`.
-    FeatureLevelRecord(metadata::FeatureLevelRecord<'a>),
-    /// `ClientQuotaRecord`.
-    ClientQuotaRecord(metadata::ClientQuotaRecord<'a>),
-    /// `ProducerIdsRecord`.
-    ProducerIdsRecord(metadata::ProducerIdsRecord),
-    /// `BrokerRegistrationChangeRecord`.
-    BrokerRegistrationChangeRecord(metadata::BrokerRegistrationChangeRecord),
-    /// `AccessControlEntryRecord`.
-    AccessControlEntryRecord(metadata::AccessControlEntryRecord<'a>),
-    /// `RemoveAccessControlEntryRecord`.
-    RemoveAccessControlEntryRecord(metadata::RemoveAccessControlEntryRecord),
-    /// `NoOpRecord`.
-    NoOpRecord(metadata::NoOpRecord),
-    /// `ZkMigrationStateRecord`.
-    ZkMigrationStateRecord(metadata::ZkMigrationStateRecord),
-    /// `RemoveUserScramCredentialRecord`.
-    RemoveUserScramCredentialRecord(metadata::RemoveUserScramCredentialRecord<'a>),
-    /// `BeginTransactionRecord`.
-    BeginTransactionRecord(metadata::BeginTransactionRecord<'a>),
-    /// `EndTransactionRecord`.
-    EndTransactionRecord(metadata::EndTransactionRecord),
-    /// `AbortTransactionRecord`.
-    AbortTransactionRecord(metadata::AbortTransactionRecord<'a>),
-    /// `RemoveDelegationTokenRecord`.
-    RemoveDelegationTokenRecord(metadata::RemoveDelegationTokenRecord<'a>),
-    /// `RegisterControllerRecord`.
-    RegisterControllerRecord(metadata::RegisterControllerRecord<'a>),
+    /// `RegisterBroker`.
+    RegisterBroker(metadata::RegisterBrokerRecord<'a>),
+    /// `UnregisterBroker`.
+    UnregisterBroker(metadata::UnregisterBrokerRecord),
+    /// `Topic`.
+    Topic(metadata::TopicRecord<'a>),
+    /// `Partition`.
+    Partition(metadata::PartitionRecord),
+    /// `Config`.
+    Config(metadata::ConfigRecord<'a>),
+    /// `PartitionChange`.
+    PartitionChange(metadata::PartitionChangeRecord),
+    /// `FenceBroker`.
+    FenceBroker(metadata::FenceBrokerRecord),
+    /// `UnfenceBroker`.
+    UnfenceBroker(metadata::UnfenceBrokerRecord),
+    /// `RemoveTopic`.
+    RemoveTopic(metadata::RemoveTopicRecord),
+    /// `DelegationToken`.
+    DelegationToken(metadata::DelegationTokenRecord<'a>),
+    /// `UserScramCredential`.
+    UserScramCredential(metadata::UserScramCredentialRecord<'a>),
+    /// `FeatureLevel`.
+    FeatureLevel(metadata::FeatureLevelRecord<'a>),
+    /// `ClientQuota`.
+    ClientQuota(metadata::ClientQuotaRecord<'a>),
+    /// `ProducerIds`.
+    ProducerIds(metadata::ProducerIdsRecord),
+    /// `BrokerRegistrationChange`.
+    BrokerRegistrationChange(metadata::BrokerRegistrationChangeRecord),
+    /// `AccessControlEntry`.
+    AccessControlEntry(metadata::AccessControlEntryRecord<'a>),
+    /// `RemoveAccessControlEntry`.
+    RemoveAccessControlEntry(metadata::RemoveAccessControlEntryRecord),
+    /// `NoOp`.
+    NoOp(metadata::NoOpRecord),
+    /// `ZkMigrationState`.
+    ZkMigrationState(metadata::ZkMigrationStateRecord),
+    /// `RemoveUserScramCredential`.
+    RemoveUserScramCredential(metadata::RemoveUserScramCredentialRecord<'a>),
+    /// `BeginTransaction`.
+    BeginTransaction(metadata::BeginTransactionRecord<'a>),
+    /// `EndTransaction`.
+    EndTransaction(metadata::EndTransactionRecord),
+    /// `AbortTransaction`.
+    AbortTransaction(metadata::AbortTransactionRecord<'a>),
+    /// `RemoveDelegationToken`.
+    RemoveDelegationToken(metadata::RemoveDelegationTokenRecord<'a>),
+    /// `RegisterController`.
+    RegisterController(metadata::RegisterControllerRecord<'a>),
 }
 
 impl<'a> AnyMetadataRecord<'a> {
@@ -64,52 +64,55 @@ impl<'a> AnyMetadataRecord<'a> {
     pub fn decode(key: i16, d: &mut Decoder<'a>, version: i16) -> Result<Self, DecodeError> {
         match key {
             0 => metadata::RegisterBrokerRecord::decode(d, version)
-                .map(AnyMetadataRecord::RegisterBrokerRecord),
+                .map(AnyMetadataRecord::RegisterBroker),
             1 => metadata::UnregisterBrokerRecord::decode(d, version)
-                .map(AnyMetadataRecord::UnregisterBrokerRecord),
-            2 => metadata::TopicRecord::decode(d, version).map(AnyMetadataRecord::TopicRecord),
-            3 => metadata::PartitionRecord::decode(d, version)
-                .map(AnyMetadataRecord::PartitionRecord),
-            4 => metadata::ConfigRecord::decode(d, version).map(AnyMetadataRecord::ConfigRecord),
+                .map(AnyMetadataRecord::UnregisterBroker),
+            2 => metadata::TopicRecord::decode(d, version).map(AnyMetadataRecord::Topic),
+            3 => metadata::PartitionRecord::decode(d, version).map(AnyMetadataRecord::Partition),
+            4 => metadata::ConfigRecord::decode(d, version).map(AnyMetadataRecord::Config),
             5 => metadata::PartitionChangeRecord::decode(d, version)
-                .map(AnyMetadataRecord::PartitionChangeRecord),
-            7 => metadata::FenceBrokerRecord::decode(d, version)
-                .map(AnyMetadataRecord::FenceBrokerRecord),
+                .map(AnyMetadataRecord::PartitionChange),
+            7 => {
+                metadata::FenceBrokerRecord::decode(d, version).map(AnyMetadataRecord::FenceBroker)
+            }
             8 => metadata::UnfenceBrokerRecord::decode(d, version)
-                .map(AnyMetadataRecord::UnfenceBrokerRecord),
-            9 => metadata::RemoveTopicRecord::decode(d, version)
-                .map(AnyMetadataRecord::RemoveTopicRecord),
+                .map(AnyMetadataRecord::UnfenceBroker),
+            9 => {
+                metadata::RemoveTopicRecord::decode(d, version).map(AnyMetadataRecord::RemoveTopic)
+            }
             10 => metadata::DelegationTokenRecord::decode(d, version)
-                .map(AnyMetadataRecord::DelegationTokenRecord),
+                .map(AnyMetadataRecord::DelegationToken),
             11 => metadata::UserScramCredentialRecord::decode(d, version)
-                .map(AnyMetadataRecord::UserScramCredentialRecord),
+                .map(AnyMetadataRecord::UserScramCredential),
             12 => metadata::FeatureLevelRecord::decode(d, version)
-                .map(AnyMetadataRecord::FeatureLevelRecord),
-            14 => metadata::ClientQuotaRecord::decode(d, version)
-                .map(AnyMetadataRecord::ClientQuotaRecord),
-            15 => metadata::ProducerIdsRecord::decode(d, version)
-                .map(AnyMetadataRecord::ProducerIdsRecord),
+                .map(AnyMetadataRecord::FeatureLevel),
+            14 => {
+                metadata::ClientQuotaRecord::decode(d, version).map(AnyMetadataRecord::ClientQuota)
+            }
+            15 => {
+                metadata::ProducerIdsRecord::decode(d, version).map(AnyMetadataRecord::ProducerIds)
+            }
             17 => metadata::BrokerRegistrationChangeRecord::decode(d, version)
-                .map(AnyMetadataRecord::BrokerRegistrationChangeRecord),
+                .map(AnyMetadataRecord::BrokerRegistrationChange),
             18 => metadata::AccessControlEntryRecord::decode(d, version)
-                .map(AnyMetadataRecord::AccessControlEntryRecord),
+                .map(AnyMetadataRecord::AccessControlEntry),
             19 => metadata::RemoveAccessControlEntryRecord::decode(d, version)
-                .map(AnyMetadataRecord::RemoveAccessControlEntryRecord),
-            20 => metadata::NoOpRecord::decode(d, version).map(AnyMetadataRecord::NoOpRecord),
+                .map(AnyMetadataRecord::RemoveAccessControlEntry),
+            20 => metadata::NoOpRecord::decode(d, version).map(AnyMetadataRecord::NoOp),
             21 => metadata::ZkMigrationStateRecord::decode(d, version)
-                .map(AnyMetadataRecord::ZkMigrationStateRecord),
+                .map(AnyMetadataRecord::ZkMigrationState),
             22 => metadata::RemoveUserScramCredentialRecord::decode(d, version)
-                .map(AnyMetadataRecord::RemoveUserScramCredentialRecord),
+                .map(AnyMetadataRecord::RemoveUserScramCredential),
             23 => metadata::BeginTransactionRecord::decode(d, version)
-                .map(AnyMetadataRecord::BeginTransactionRecord),
+                .map(AnyMetadataRecord::BeginTransaction),
             24 => metadata::EndTransactionRecord::decode(d, version)
-                .map(AnyMetadataRecord::EndTransactionRecord),
+                .map(AnyMetadataRecord::EndTransaction),
             25 => metadata::AbortTransactionRecord::decode(d, version)
-                .map(AnyMetadataRecord::AbortTransactionRecord),
+                .map(AnyMetadataRecord::AbortTransaction),
             26 => metadata::RemoveDelegationTokenRecord::decode(d, version)
-                .map(AnyMetadataRecord::RemoveDelegationTokenRecord),
+                .map(AnyMetadataRecord::RemoveDelegationToken),
             27 => metadata::RegisterControllerRecord::decode(d, version)
-                .map(AnyMetadataRecord::RegisterControllerRecord),
+                .map(AnyMetadataRecord::RegisterController),
             _ => Err(DecodeError::UnknownKey(key)),
         }
     }
@@ -117,146 +120,126 @@ impl<'a> AnyMetadataRecord<'a> {
     /// Writes the message as this version.
     pub fn encode(&self, e: &mut Encoder, version: i16) -> Result<(), EncodeError> {
         match self {
-            AnyMetadataRecord::RegisterBrokerRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::UnregisterBrokerRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::TopicRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::PartitionRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::ConfigRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::PartitionChangeRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::FenceBrokerRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::UnfenceBrokerRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::RemoveTopicRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::DelegationTokenRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::UserScramCredentialRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::FeatureLevelRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::ClientQuotaRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::ProducerIdsRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::BrokerRegistrationChangeRecord(message) => {
-                message.encode(e, version)
-            }
-            AnyMetadataRecord::AccessControlEntryRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::RemoveAccessControlEntryRecord(message) => {
-                message.encode(e, version)
-            }
-            AnyMetadataRecord::NoOpRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::ZkMigrationStateRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::RemoveUserScramCredentialRecord(message) => {
-                message.encode(e, version)
-            }
-            AnyMetadataRecord::BeginTransactionRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::EndTransactionRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::AbortTransactionRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::RemoveDelegationTokenRecord(message) => message.encode(e, version),
-            AnyMetadataRecord::RegisterControllerRecord(message) => message.encode(e, version),
+            AnyMetadataRecord::RegisterBroker(message) => message.encode(e, version),
+            AnyMetadataRecord::UnregisterBroker(message) => message.encode(e, version),
+            AnyMetadataRecord::Topic(message) => message.encode(e, version),
+            AnyMetadataRecord::Partition(message) => message.encode(e, version),
+            AnyMetadataRecord::Config(message) => message.encode(e, version),
+            AnyMetadataRecord::PartitionChange(message) => message.encode(e, version),
+            AnyMetadataRecord::FenceBroker(message) => message.encode(e, version),
+            AnyMetadataRecord::UnfenceBroker(message) => message.encode(e, version),
+            AnyMetadataRecord::RemoveTopic(message) => message.encode(e, version),
+            AnyMetadataRecord::DelegationToken(message) => message.encode(e, version),
+            AnyMetadataRecord::UserScramCredential(message) => message.encode(e, version),
+            AnyMetadataRecord::FeatureLevel(message) => message.encode(e, version),
+            AnyMetadataRecord::ClientQuota(message) => message.encode(e, version),
+            AnyMetadataRecord::ProducerIds(message) => message.encode(e, version),
+            AnyMetadataRecord::BrokerRegistrationChange(message) => message.encode(e, version),
+            AnyMetadataRecord::AccessControlEntry(message) => message.encode(e, version),
+            AnyMetadataRecord::RemoveAccessControlEntry(message) => message.encode(e, version),
+            AnyMetadataRecord::NoOp(message) => message.encode(e, version),
+            AnyMetadataRecord::ZkMigrationState(message) => message.encode(e, version),
+            AnyMetadataRecord::RemoveUserScramCredential(message) => message.encode(e, version),
+            AnyMetadataRecord::BeginTransaction(message) => message.encode(e, version),
+            AnyMetadataRecord::EndTransaction(message) => message.encode(e, version),
+            AnyMetadataRecord::AbortTransaction(message) => message.encode(e, version),
+            AnyMetadataRecord::RemoveDelegationToken(message) => message.encode(e, version),
+            AnyMetadataRecord::RegisterController(message) => message.encode(e, version),
         }
     }
 
     /// The key of the message.
     pub fn key(&self) -> i16 {
         match self {
-            AnyMetadataRecord::RegisterBrokerRecord(_) => 0,
-            AnyMetadataRecord::UnregisterBrokerRecord(_) => 1,
-            AnyMetadataRecord::TopicRecord(_) => 2,
-            AnyMetadataRecord::PartitionRecord(_) => 3,
-            AnyMetadataRecord::ConfigRecord(_) => 4,
-            AnyMetadataRecord::PartitionChangeRecord(_) => 5,
-            AnyMetadataRecord::FenceBrokerRecord(_) => 7,
-            AnyMetadataRecord::UnfenceBrokerRecord(_) => 8,
-            AnyMetadataRecord::RemoveTopicRecord(_) => 9,
-            AnyMetadataRecord::DelegationTokenRecord(_) => 10,
-            AnyMetadataRecord::UserScramCredentialRecord(_) => 11,
-            AnyMetadataRecord::FeatureLevelRecord(_) => 12,
-            AnyMetadataRecord::ClientQuotaRecord(_) => 14,
-            AnyMetadataRecord::ProducerIdsRecord(_) => 15,
-            AnyMetadataRecord::BrokerRegistrationChangeRecord(_) => 17,
-            AnyMetadataRecord::AccessControlEntryRecord(_) => 18,
-            AnyMetadataRecord::RemoveAccessControlEntryRecord(_) => 19,
-            AnyMetadataRecord::NoOpRecord(_) => 20,
-            AnyMetadataRecord::ZkMigrationStateRecord(_) => 21,
-            AnyMetadataRecord::RemoveUserScramCredentialRecord(_) => 22,
-            AnyMetadataRecord::BeginTransactionRecord(_) => 23,
-            AnyMetadataRecord::EndTransactionRecord(_) => 24,
-            AnyMetadataRecord::AbortTransactionRecord(_) => 25,
-            AnyMetadataRecord::RemoveDelegationTokenRecord(_) => 26,
-            AnyMetadataRecord::RegisterControllerRecord(_) => 27,
+            AnyMetadataRecord::RegisterBroker(_) => 0,
+            AnyMetadataRecord::UnregisterBroker(_) => 1,
+            AnyMetadataRecord::Topic(_) => 2,
+            AnyMetadataRecord::Partition(_) => 3,
+            AnyMetadataRecord::Config(_) => 4,
+            AnyMetadataRecord::PartitionChange(_) => 5,
+            AnyMetadataRecord::FenceBroker(_) => 7,
+            AnyMetadataRecord::UnfenceBroker(_) => 8,
+            AnyMetadataRecord::RemoveTopic(_) => 9,
+            AnyMetadataRecord::DelegationToken(_) => 10,
+            AnyMetadataRecord::UserScramCredential(_) => 11,
+            AnyMetadataRecord::FeatureLevel(_) => 12,
+            AnyMetadataRecord::ClientQuota(_) => 14,
+            AnyMetadataRecord::ProducerIds(_) => 15,
+            AnyMetadataRecord::BrokerRegistrationChange(_) => 17,
+            AnyMetadataRecord::AccessControlEntry(_) => 18,
+            AnyMetadataRecord::RemoveAccessControlEntry(_) => 19,
+            AnyMetadataRecord::NoOp(_) => 20,
+            AnyMetadataRecord::ZkMigrationState(_) => 21,
+            AnyMetadataRecord::RemoveUserScramCredential(_) => 22,
+            AnyMetadataRecord::BeginTransaction(_) => 23,
+            AnyMetadataRecord::EndTransaction(_) => 24,
+            AnyMetadataRecord::AbortTransaction(_) => 25,
+            AnyMetadataRecord::RemoveDelegationToken(_) => 26,
+            AnyMetadataRecord::RegisterController(_) => 27,
         }
     }
 
     /// The same, not borrowed from the frame.
     pub fn into_owned(self) -> AnyMetadataRecord<'static> {
         match self {
-            AnyMetadataRecord::RegisterBrokerRecord(message) => {
-                AnyMetadataRecord::RegisterBrokerRecord(message.into_owned())
+            AnyMetadataRecord::RegisterBroker(message) => {
+                AnyMetadataRecord::RegisterBroker(message.into_owned())
             }
-            AnyMetadataRecord::UnregisterBrokerRecord(message) => {
-                AnyMetadataRecord::UnregisterBrokerRecord(message)
+            AnyMetadataRecord::UnregisterBroker(message) => {
+                AnyMetadataRecord::UnregisterBroker(message)
             }
-            AnyMetadataRecord::TopicRecord(message) => {
-                AnyMetadataRecord::TopicRecord(message.into_owned())
+            AnyMetadataRecord::Topic(message) => AnyMetadataRecord::Topic(message.into_owned()),
+            AnyMetadataRecord::Partition(message) => AnyMetadataRecord::Partition(message),
+            AnyMetadataRecord::Config(message) => AnyMetadataRecord::Config(message.into_owned()),
+            AnyMetadataRecord::PartitionChange(message) => {
+                AnyMetadataRecord::PartitionChange(message)
             }
-            AnyMetadataRecord::PartitionRecord(message) => {
-                AnyMetadataRecord::PartitionRecord(message)
+            AnyMetadataRecord::FenceBroker(message) => AnyMetadataRecord::FenceBroker(message),
+            AnyMetadataRecord::UnfenceBroker(message) => AnyMetadataRecord::UnfenceBroker(message),
+            AnyMetadataRecord::RemoveTopic(message) => AnyMetadataRecord::RemoveTopic(message),
+            AnyMetadataRecord::DelegationToken(message) => {
+                AnyMetadataRecord::DelegationToken(message.into_owned())
             }
-            AnyMetadataRecord::ConfigRecord(message) => {
-                AnyMetadataRecord::ConfigRecord(message.into_owned())
+            AnyMetadataRecord::UserScramCredential(message) => {
+                AnyMetadataRecord::UserScramCredential(message.into_owned())
             }
-            AnyMetadataRecord::PartitionChangeRecord(message) => {
-                AnyMetadataRecord::PartitionChangeRecord(message)
+            AnyMetadataRecord::FeatureLevel(message) => {
+                AnyMetadataRecord::FeatureLevel(message.into_owned())
             }
-            AnyMetadataRecord::FenceBrokerRecord(message) => {
-                AnyMetadataRecord::FenceBrokerRecord(message)
+            AnyMetadataRecord::ClientQuota(message) => {
+                AnyMetadataRecord::ClientQuota(message.into_owned())
             }
-            AnyMetadataRecord::UnfenceBrokerRecord(message) => {
-                AnyMetadataRecord::UnfenceBrokerRecord(message)
+            AnyMetadataRecord::ProducerIds(message) => AnyMetadataRecord::ProducerIds(message),
+            AnyMetadataRecord::BrokerRegistrationChange(message) => {
+                AnyMetadataRecord::BrokerRegistrationChange(message)
             }
-            AnyMetadataRecord::RemoveTopicRecord(message) => {
-                AnyMetadataRecord::RemoveTopicRecord(message)
+            AnyMetadataRecord::AccessControlEntry(message) => {
+                AnyMetadataRecord::AccessControlEntry(message.into_owned())
             }
-            AnyMetadataRecord::DelegationTokenRecord(message) => {
-                AnyMetadataRecord::DelegationTokenRecord(message.into_owned())
+            AnyMetadataRecord::RemoveAccessControlEntry(message) => {
+                AnyMetadataRecord::RemoveAccessControlEntry(message)
             }
-            AnyMetadataRecord::UserScramCredentialRecord(message) => {
-                AnyMetadataRecord::UserScramCredentialRecord(message.into_owned())
+            AnyMetadataRecord::NoOp(message) => AnyMetadataRecord::NoOp(message),
+            AnyMetadataRecord::ZkMigrationState(message) => {
+                AnyMetadataRecord::ZkMigrationState(message)
             }
-            AnyMetadataRecord::FeatureLevelRecord(message) => {
-                AnyMetadataRecord::FeatureLevelRecord(message.into_owned())
+            AnyMetadataRecord::RemoveUserScramCredential(message) => {
+                AnyMetadataRecord::RemoveUserScramCredential(message.into_owned())
             }
-            AnyMetadataRecord::ClientQuotaRecord(message) => {
-                AnyMetadataRecord::ClientQuotaRecord(message.into_owned())
+            AnyMetadataRecord::BeginTransaction(message) => {
+                AnyMetadataRecord::BeginTransaction(message.into_owned())
             }
-            AnyMetadataRecord::ProducerIdsRecord(message) => {
-                AnyMetadataRecord::ProducerIdsRecord(message)
+            AnyMetadataRecord::EndTransaction(message) => {
+                AnyMetadataRecord::EndTransaction(message)
             }
-            AnyMetadataRecord::BrokerRegistrationChangeRecord(message) => {
-                AnyMetadataRecord::BrokerRegistrationChangeRecord(message)
+            AnyMetadataRecord::AbortTransaction(message) => {
+                AnyMetadataRecord::AbortTransaction(message.into_owned())
             }
-            AnyMetadataRecord::AccessControlEntryRecord(message) => {
-                AnyMetadataRecord::AccessControlEntryRecord(message.into_owned())
+            AnyMetadataRecord::RemoveDelegationToken(message) => {
+                AnyMetadataRecord::RemoveDelegationToken(message.into_owned())
             }
-            AnyMetadataRecord::RemoveAccessControlEntryRecord(message) => {
-                AnyMetadataRecord::RemoveAccessControlEntryRecord(message)
-            }
-            AnyMetadataRecord::NoOpRecord(message) => AnyMetadataRecord::NoOpRecord(message),
-            AnyMetadataRecord::ZkMigrationStateRecord(message) => {
-                AnyMetadataRecord::ZkMigrationStateRecord(message)
-            }
-            AnyMetadataRecord::RemoveUserScramCredentialRecord(message) => {
-                AnyMetadataRecord::RemoveUserScramCredentialRecord(message.into_owned())
-            }
-            AnyMetadataRecord::BeginTransactionRecord(message) => {
-                AnyMetadataRecord::BeginTransactionRecord(message.into_owned())
-            }
-            AnyMetadataRecord::EndTransactionRecord(message) => {
-                AnyMetadataRecord::EndTransactionRecord(message)
-            }
-            AnyMetadataRecord::AbortTransactionRecord(message) => {
-                AnyMetadataRecord::AbortTransactionRecord(message.into_owned())
-            }
-            AnyMetadataRecord::RemoveDelegationTokenRecord(message) => {
-                AnyMetadataRecord::RemoveDelegationTokenRecord(message.into_owned())
-            }
-            AnyMetadataRecord::RegisterControllerRecord(message) => {
-                AnyMetadataRecord::RegisterControllerRecord(message.into_owned())
+            AnyMetadataRecord::RegisterController(message) => {
+                AnyMetadataRecord::RegisterController(message.into_owned())
             }
         }
     }

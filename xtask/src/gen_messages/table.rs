@@ -178,7 +178,7 @@ fn any_record(modules: &[GeneratedModule]) -> String {
         .filter(|message| message.kind == SchemaMessageKind::Metadata);
     let variants: Vec<GeneratedEnumVariant> = records
         .map(|message| GeneratedEnumVariant {
-            name: message.name.clone(),
+            name: message.name.trim_end_matches("Record").to_owned(),
             ty: format!("metadata::{}", message.name),
             borrows: super::emit::message_borrows(message),
             key: message
