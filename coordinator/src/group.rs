@@ -48,17 +48,18 @@ use crate::state_machine::{
 use crate::time::{CoordinatorTime, ElapsedMs};
 use alarm::{GroupAlarm, GroupAlarmQueue};
 use context::{GroupEventContext, GroupTimerKey, InFlightGroupWrites};
+use heartbeat_and_leave::on_session_alarm;
 use large_commit::LargeCommits;
 use membership::ConsumerGroup;
 use pending_write::PendingGroupWrite;
-use rebalance::{on_join_alarm, on_sync_alarm};
+use rebalance::{complete_if_all_joined, on_join_alarm, on_sync_alarm};
 use request::{GroupRequest, GroupResponse};
 pub use settings::GroupCoordinatorSettings;
 
 /// The state of the coordinator.
 pub struct GroupCoordinator {
     settings: GroupCoordinatorSettings,
-    groups: BTreeMap<Rc<str>, ConsumerGroup>,
+    groups: GroupsById,
     /// For each producer, the groups in which it has offsets in an open transaction.
     transactions: BTreeMap<ProducerId, BTreeSet<Rc<str>>>,
     writes: InFlightGroupWrites,
@@ -70,6 +71,7 @@ pub struct GroupCoordinator {
     retention_at: Option<delete_and_expire::OffsetRetentionCursor>,
 }
 
+type GroupsById = BTreeMap<Rc<str>, ConsumerGroup>;
 type GroupActions = Vec<CoordinatorAction<GroupCoordinator>>;
 
 impl GroupCoordinator {
@@ -92,10 +94,7 @@ impl GroupCoordinator {
         &'a mut self,
         now: CoordinatorTime,
         out: &'a mut GroupActions,
-    ) -> (
-        &'a mut BTreeMap<Rc<str>, ConsumerGroup>,
-        GroupEventContext<'a>,
-    ) {
+    ) -> (&'a mut GroupsById, GroupEventContext<'a>) {
         let context = GroupEventContext {
             now,
             settings: &self.settings,
@@ -107,63 +106,51 @@ impl GroupCoordinator {
         (&mut self.groups, context)
     }
 
-    fn on_timer(
-        &mut self,
-        due_at: ElapsedMs,
-        now: CoordinatorTime,
-        timer: GroupTimerKey,
-        out: &mut GroupActions,
-    ) {
-        match timer {
+    /// Whether the alarm of a popped entry still exists and is due.
+    fn is_due(&mut self, timer: &GroupTimerKey, entry: ElapsedMs, now: ElapsedMs) -> bool {
+        let alarm = match timer {
             GroupTimerKey::Session(id, member) => {
-                self.on_session_alarm(due_at, now, (id, member), out)
+                let member = self.groups.get_mut(id).and_then(|it| it.member_mut(member));
+                member.map(|member| &mut member.session)
             }
             GroupTimerKey::Pending(id, member) => {
-                self.on_pending_alarm(due_at, now, (id, member), out)
+                let group = self.groups.get_mut(id);
+                group.and_then(|group| group.pending.get_mut(member))
             }
-            GroupTimerKey::Join(id) => {
-                let (groups, mut context) = self.with_context(now, out);
-                if let Some(group) = groups.get_mut(&id) {
-                    let timer = GroupTimerKey::Join(id.clone());
-                    if context
-                        .alarms
-                        .is_due(&mut group.join_alarm, due_at, now.elapsed, timer)
-                    {
-                        on_join_alarm(&id, group, &mut context);
-                    }
-                }
+            GroupTimerKey::Join(id) => self.groups.get_mut(id).map(|it| &mut it.join_alarm),
+            GroupTimerKey::Sync(id) => self.groups.get_mut(id).map(|it| &mut it.sync_alarm),
+            GroupTimerKey::Retention => Some(&mut self.retention),
+            GroupTimerKey::LargeCommit => Some(&mut self.large_commits.alarm),
+        };
+        alarm.is_some_and(|alarm| self.alarms.is_due(alarm, entry, now, timer.clone()))
+    }
+
+    fn on_alarm(&mut self, now: CoordinatorTime, timer: GroupTimerKey, out: &mut GroupActions) {
+        let (groups, mut context) = self.with_context(now, out);
+        let context = &mut context;
+        match timer {
+            GroupTimerKey::Session(id, member) => {
+                on_session_alarm(&id, existing(groups, &id), &member, context)
             }
-            GroupTimerKey::Sync(id) => {
-                let (groups, mut context) = self.with_context(now, out);
-                if let Some(group) = groups.get_mut(&id) {
-                    let timer = GroupTimerKey::Sync(id.clone());
-                    if context
-                        .alarms
-                        .is_due(&mut group.sync_alarm, due_at, now.elapsed, timer)
-                    {
-                        on_sync_alarm(&id, group, &mut context);
-                    }
-                }
+            GroupTimerKey::Pending(id, member) => {
+                let group = existing(groups, &id);
+                group.pending.remove(&member);
+                complete_if_all_joined(&id, group, context);
             }
-            GroupTimerKey::Retention => {
-                let alarm = &mut self.retention;
-                if self
-                    .alarms
-                    .is_due(alarm, due_at, now.elapsed, GroupTimerKey::Retention)
-                {
-                    self.remove_expired(now, out);
-                }
-            }
-            GroupTimerKey::LargeCommit => self.on_large_commit_alarm(due_at, now, out),
+            GroupTimerKey::Join(id) => on_join_alarm(&id, existing(groups, &id), context),
+            GroupTimerKey::Sync(id) => on_sync_alarm(&id, existing(groups, &id), context),
+            GroupTimerKey::Retention => self.remove_expired(now, out),
+            GroupTimerKey::LargeCommit => self.next_portion(now, out),
         }
     }
 }
 
+fn existing<'a>(groups: &'a mut GroupsById, id: &str) -> &'a mut ConsumerGroup {
+    groups.get_mut(id).expect("an existing group")
+}
+
 /// A group and its id.
-fn entry<'a>(
-    groups: &'a mut BTreeMap<Rc<str>, ConsumerGroup>,
-    id: &str,
-) -> Option<(Rc<str>, &'a mut ConsumerGroup)> {
+fn entry<'a>(groups: &'a mut GroupsById, id: &str) -> Option<(Rc<str>, &'a mut ConsumerGroup)> {
     let id = groups.get_key_value(id)?.0.clone();
     let group = groups.get_mut(&id)?;
     Some((id, group))
@@ -260,7 +247,9 @@ impl CoordinatorStateMachine for GroupCoordinator {
 
     fn on_time(&mut self, now: CoordinatorTime, out: &mut GroupActions) {
         while let Some((due_at, timer)) = self.alarms.pop(now.elapsed) {
-            self.on_timer(due_at, now, timer, out);
+            if self.is_due(&timer, due_at, now.elapsed) {
+                self.on_alarm(now, timer, out);
+            }
         }
     }
 
@@ -277,7 +266,7 @@ impl CoordinatorStateMachine for GroupCoordinator {
                 if let Some(token) = group.set_join_request(&member, None) {
                     context.reject_join(token, &member, ErrorCode::NotCoordinator);
                 }
-                let state = group.member_mut(&member).expect("an existing member");
+                let state = group.existing_mut(&member);
                 if let Some(token) = state.syncing.take() {
                     context.reject_sync(token, ErrorCode::NotCoordinator);
                 }

@@ -12,7 +12,7 @@
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
-use protocol::wire::DecodeError;
+use protocol::wire::{DecodeError, EncodeError, Encoder};
 
 use crate::time::{CoordinatorTime, ElapsedMs};
 
@@ -31,6 +31,17 @@ pub struct CoordinatorRecord {
     pub key: Vec<u8>,
     /// The new value; `None` deletes the key.
     pub value: Option<Vec<u8>>,
+}
+
+/// A key or value of a record: its version, then the body that `encode` writes in that version.
+pub(crate) fn encoded(
+    version: i16,
+    encode: impl FnOnce(&mut Encoder, i16) -> Result<(), EncodeError>,
+) -> Vec<u8> {
+    let mut encoder = Encoder::new();
+    encoder.i16(version);
+    encode(&mut encoder, version).expect("values from requests fit into a record");
+    encoder.finish().bytes
 }
 
 /// The producer of a transactional batch.

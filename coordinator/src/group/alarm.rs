@@ -16,7 +16,6 @@ pub struct GroupAlarm {
 }
 
 impl GroupAlarm {
-    /// Disables the alarm.
     pub fn clear(&mut self) {
         self.due = None;
     }
@@ -85,17 +84,11 @@ impl<K: Ord + Clone> GroupAlarmQueue<K> {
             return false;
         }
         alarm.entry = None;
-        match alarm.due {
-            None => false,
-            Some(due) if due <= now => {
-                alarm.due = None;
-                true
-            }
-            Some(due) => {
-                self.set(alarm, due, key);
-                false
-            }
+        let is_due = alarm.due.take_if(|due| *due <= now).is_some();
+        if let Some(postponed) = alarm.due {
+            self.set(alarm, postponed, key);
         }
+        is_due
     }
 }
 

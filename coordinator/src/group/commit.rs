@@ -11,12 +11,13 @@ use protocol::messages::offset_commit::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 use protocol::messages::txn_offset_commit::{
-    TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
+    TxnOffsetCommitResponseTopic,
 };
 
 use super::context::GroupEventContext;
 use super::heartbeat_and_leave::renew;
-use super::join::validate_member;
+use super::join::validate_generation;
 use super::large_commit::{CommitPartitionCursor, batch_bytes};
 use super::membership::ConsumerGroup;
 use super::offsets::CommittedOffset;
@@ -78,12 +79,8 @@ impl GroupCoordinator {
         request: &OffsetCommitRequest<'static>,
         out: &mut GroupActions,
     ) {
-        let topics = topics_of(
-            request,
-            &mut CommitPartitionCursor::default(),
-            usize::MAX,
-            now,
-        );
+        let mut start = CommitPartitionCursor::default();
+        let topics = topics_of(request, &mut start, usize::MAX, now);
         self.commit_topics(now, (token, OffsetCommitScope::Whole), request, topics, out);
     }
 
@@ -144,26 +141,20 @@ impl GroupCoordinator {
             Ok(()) if is_too_large => LargeCommitDecision::TooLarge,
             Ok(()) => LargeCommitDecision::Accepted,
         };
+        let committed = |partition: &TxnOffsetCommitRequestPartition<'_>| CommitPartition {
+            index: partition.partition_index,
+            error: ErrorCode::None,
+            offset: CommittedOffset {
+                offset: Offset(partition.committed_offset),
+                leader_epoch: LeaderEpoch(partition.committed_leader_epoch),
+                metadata: partition.committed_metadata.as_deref().unwrap_or("").into(),
+                commit_timestamp: now.stamp(),
+                expire_timestamp: None,
+            },
+        };
         let topics = request.topics.iter().map(|topic| CommitTopic {
             name: topic.name.to_string(),
-            partitions: topic
-                .partitions
-                .iter()
-                .map(|partition| {
-                    let metadata = partition.committed_metadata.as_deref();
-                    CommitPartition {
-                        index: partition.partition_index,
-                        error: ErrorCode::None,
-                        offset: CommittedOffset {
-                            offset: Offset(partition.committed_offset),
-                            leader_epoch: LeaderEpoch(partition.committed_leader_epoch),
-                            metadata: metadata.unwrap_or_default().into(),
-                            commit_timestamp: now.stamp(),
-                            expire_timestamp: None,
-                        },
-                    }
-                })
-                .collect(),
+            partitions: topic.partitions.iter().map(committed).collect(),
         });
         let commit = OffsetCommitWrite {
             token,
@@ -261,10 +252,8 @@ impl GroupCoordinator {
             // A partition may occur twice; each record has its own offset in the log.
             for (number, (topic, partition)) in accepted(&commit).enumerate() {
                 let (offsets, index) = (&mut group.offsets, partition.index);
-                let stored = result.ok().map(|first| {
-                    let at = Offset(first.0 + number as i64);
-                    (at, partition.offset.clone())
-                });
+                let at = result.ok().map(|first| first + number as i64);
+                let stored = at.map(|at| (at, partition.offset.clone()));
                 match commit.producer {
                     None => offsets.finish(topic, index, write, stored),
                     Some(producer) => {
@@ -314,10 +303,7 @@ pub(super) fn topics_of(
         left -= partitions.len();
         at.partition += partitions.len();
         if at.partition == topic.partitions.len() {
-            *at = CommitPartitionCursor {
-                topic: at.topic + 1,
-                partition: 0,
-            };
+            (at.topic, at.partition) = (at.topic + 1, 0);
         }
         topics.push(CommitTopic {
             name: topic.name.to_string(),
@@ -382,38 +368,28 @@ fn respond(commit: OffsetCommitWrite, context: &mut GroupEventContext<'_>) {
 
 /// The response for each partition.
 pub(super) fn response_topics(topics: Vec<CommitTopic>) -> Vec<OffsetCommitResponseTopic<'static>> {
-    let topics = topics.into_iter();
-    topics
-        .map(|topic| OffsetCommitResponseTopic {
-            name: Cow::Owned(topic.name),
-            partitions: topic
-                .partitions
-                .iter()
-                .map(|partition| OffsetCommitResponsePartition {
-                    partition_index: partition.index,
-                    error_code: partition.error.code(),
-                })
-                .collect(),
-        })
-        .collect()
+    let partition = |partition: &CommitPartition| OffsetCommitResponsePartition {
+        partition_index: partition.index,
+        error_code: partition.error.code(),
+    };
+    let topic = |topic: CommitTopic| OffsetCommitResponseTopic {
+        name: Cow::Owned(topic.name),
+        partitions: topic.partitions.iter().map(partition).collect(),
+    };
+    topics.into_iter().map(topic).collect()
 }
 
 fn respond_in_transaction(commit: OffsetCommitWrite, context: &mut GroupEventContext<'_>) {
-    let topics = commit.topics.into_iter();
+    let partition = |partition: &CommitPartition| TxnOffsetCommitResponsePartition {
+        partition_index: partition.index,
+        error_code: partition.error.code(),
+    };
+    let topic = |topic: CommitTopic| TxnOffsetCommitResponseTopic {
+        name: Cow::Owned(topic.name),
+        partitions: topic.partitions.iter().map(partition).collect(),
+    };
     let response = TxnOffsetCommitResponse {
-        topics: topics
-            .map(|topic| TxnOffsetCommitResponseTopic {
-                name: Cow::Owned(topic.name),
-                partitions: topic
-                    .partitions
-                    .iter()
-                    .map(|partition| TxnOffsetCommitResponsePartition {
-                        partition_index: partition.index,
-                        error_code: partition.error.code(),
-                    })
-                    .collect(),
-            })
-            .collect(),
+        topics: commit.topics.into_iter().map(topic).collect(),
         ..Default::default()
     };
     context.respond(commit.token, GroupResponse::TxnCommit(response));
@@ -432,10 +408,8 @@ fn may_commit(group: &ConsumerGroup, committer: &OffsetCommitSender<'_>) -> Resu
         return Ok(());
     }
     if is_identified {
-        validate_member(group, committer.member, committer.instance)?;
-        if committer.generation != group.generation {
-            return Err(ErrorCode::IllegalGeneration);
-        }
+        let (member, instance) = (committer.member, committer.instance);
+        validate_generation(group, member, instance, committer.generation)?;
     } else if !is_transactional && group.state() != GroupState::Empty {
         return Err(ErrorCode::UnknownMemberId);
     }

@@ -40,7 +40,6 @@ pub enum GroupTimerKey {
     LargeCommit,
 }
 
-/// The appends in flight.
 #[derive(Default)]
 pub struct InFlightGroupWrites {
     under_way: HashMap<CoordinatorWriteId, PendingGroupWrite>,
@@ -48,7 +47,6 @@ pub struct InFlightGroupWrites {
 }
 
 impl InFlightGroupWrites {
-    /// Returns a new id for an append.
     pub fn next_id(&mut self) -> CoordinatorWriteId {
         self.last += 1;
         CoordinatorWriteId(self.last)
@@ -66,20 +64,15 @@ impl InFlightGroupWrites {
         writes.any(|write| matches!(write, PendingGroupWrite::Removal(removal) if *removal.group == *group))
     }
 
-    /// Whether no append is in flight.
     pub fn is_empty(&self) -> bool {
         self.under_way.is_empty()
     }
 }
 
-/// The context of one event.
 pub struct GroupEventContext<'a> {
-    /// Time of the event.
     pub now: CoordinatorTime,
     pub settings: &'a GroupCoordinatorSettings,
-    /// All deadlines.
     pub alarms: &'a mut GroupAlarmQueue<GroupTimerKey>,
-    /// The appends in flight.
     pub writes: &'a mut InFlightGroupWrites,
     /// The commits that are processed in portions.
     pub large_commits: &'a mut LargeCommits,
@@ -87,12 +80,10 @@ pub struct GroupEventContext<'a> {
 }
 
 impl GroupEventContext<'_> {
-    /// Responds to a request.
     pub fn respond(&mut self, token: CoordinatorRequestId, response: GroupResponse) {
         self.out.push(CoordinatorAction::Response(token, response));
     }
 
-    /// Reports what happened to a group.
     pub fn report(&mut self, id: &Rc<str>, group: &ConsumerGroup, event: RebalanceEvent) {
         self.out.push(CoordinatorAction::Effect(GroupLogEvent {
             group: id.clone(),
@@ -112,7 +103,6 @@ impl GroupEventContext<'_> {
         self.respond(token, GroupResponse::Join(response));
     }
 
-    /// Responds to a SyncGroup with an error.
     pub fn reject_sync(&mut self, token: CoordinatorRequestId, error: ErrorCode) {
         let response = SyncGroupResponse {
             error_code: error.code(),
@@ -121,13 +111,11 @@ impl GroupEventContext<'_> {
         self.respond(token, GroupResponse::Sync(response));
     }
 
-    /// Renews a member's session.
     pub fn renew_session(&mut self, group: &Rc<str>, id: &Rc<str>, member: &mut GroupMember) {
         let timeout = i64::from(member.session_timeout_ms.max(1));
         self.expire_session_in(group, id, &mut member.session, timeout);
     }
 
-    /// Removes a member's session.
     pub fn forget_session(&mut self, group: &Rc<str>, id: &Rc<str>, session: &mut GroupAlarm) {
         let timer = GroupTimerKey::Session(group.clone(), id.clone());
         self.alarms.forget(session, timer);
@@ -148,8 +136,14 @@ impl GroupEventContext<'_> {
         timeout_ms: i64,
     ) {
         let timer = GroupTimerKey::Session(group.clone(), id.clone());
-        self.alarms
-            .set(session, self.now.elapsed + timeout_ms, timer);
+        let until = self.now.elapsed + timeout_ms;
+        self.alarms.set(session, until, timer);
+    }
+
+    /// Appends records outside a transaction, under a new id.
+    pub fn append_plain(&mut self, records: Vec<CoordinatorRecord>, purpose: PendingGroupWrite) {
+        let write = self.writes.next_id();
+        self.append(write, records, None, purpose);
     }
 
     pub fn append(

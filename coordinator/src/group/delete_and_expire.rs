@@ -4,7 +4,6 @@
 //! Tombstones are appended first, and the state in memory is removed when they are in the log. So a
 //! removal whose append fails has no effect.
 
-use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::rc::Rc;
 
@@ -23,9 +22,9 @@ use super::record::{self, group_key, offset_key};
 use super::request::GroupResponse;
 use super::retention_extension::extend;
 use super::state::GroupState;
-use super::{GroupActions, GroupCoordinator};
+use super::{GroupActions, GroupCoordinator, GroupsById};
 use crate::state_machine::{CoordinatorRecord, CoordinatorRequestId};
-use crate::time::{CoordinatorTime, ElapsedVerdict, PastEventTime};
+use crate::time::{CoordinatorTime, ElapsedMs, ElapsedVerdict, PastEventTime};
 
 /// The position of the check for expired offsets.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -40,7 +39,6 @@ pub(super) enum OffsetRetentionCursor {
 pub(super) const BATCH_BYTES_MAX: usize = 256 << 10;
 
 impl GroupCoordinator {
-    /// Handles the deletion of a group.
     pub(super) fn delete(
         &mut self,
         now: CoordinatorTime,
@@ -90,10 +88,10 @@ impl GroupCoordinator {
         };
         let mut offsets = Vec::new();
         for topic in &request.topics {
-            let in_use = group.state() != GroupState::Empty
-                && group
-                    .subscribed()
-                    .is_none_or(|topics| topics.contains(&*topic.name));
+            let is_subscribed = group
+                .subscribed()
+                .is_none_or(|it| it.contains(&*topic.name));
+            let in_use = group.state() != GroupState::Empty && is_subscribed;
             let error = match in_use {
                 true => ErrorCode::GroupSubscribedToTopic,
                 false => ErrorCode::None,
@@ -115,16 +113,10 @@ impl GroupCoordinator {
             });
         }
         if offsets.is_empty() {
-            context.respond(token, GroupResponse::DeleteOffsets(response));
-        } else {
-            write_tombstones(
-                &id,
-                offsets,
-                None,
-                AfterTombstoneWrite::Respond(token, response),
-                &mut context,
-            );
+            return context.respond(token, GroupResponse::DeleteOffsets(response));
         }
+        let then = AfterTombstoneWrite::Respond(token, response);
+        write_tombstones(&id, offsets, None, then, &mut context);
     }
 
     /// Removes the offsets of deleted topics.
@@ -142,13 +134,8 @@ impl GroupCoordinator {
             });
             let offsets: Vec<_> = known.collect();
             if !offsets.is_empty() {
-                write_tombstones(
-                    id,
-                    offsets,
-                    None,
-                    AfterTombstoneWrite::Nothing,
-                    &mut context,
-                );
+                let then = AfterTombstoneWrite::Nothing;
+                write_tombstones(id, offsets, None, then, &mut context);
             }
         }
     }
@@ -162,24 +149,16 @@ impl GroupCoordinator {
         while left > 0 {
             let Some((id, (topic, partition))) = next_group(&self.groups, at.as_ref()) else {
                 let interval_ms = millis(self.settings.offsets_retention_check_interval).max(1);
-                let timer = GroupTimerKey::Retention;
-                return self
-                    .alarms
-                    .set(&mut self.retention, now.elapsed + interval_ms, timer);
+                return self.check_retention_at(now.elapsed + interval_ms);
             };
             let (groups, mut context) = self.with_context(now, out);
             let group = groups.get_mut(&id).expect("just seen");
             let scan = scan_offsets(group, (&topic, partition), left, (now, retention_ms));
             extend(&id, group, scan.doubtful, &mut context);
+            let then = AfterTombstoneWrite::Nothing;
             match scan.expired.is_empty() {
                 true => self.remove_if_idle(now, &id, out),
-                false => write_tombstones(
-                    &id,
-                    scan.expired,
-                    None,
-                    AfterTombstoneWrite::Nothing,
-                    &mut context,
-                ),
+                false => write_tombstones(&id, scan.expired, None, then, &mut context),
             }
             // A group without offsets counts as one step.
             left -= scan.steps.clamp(1, left);
@@ -189,11 +168,12 @@ impl GroupCoordinator {
             });
         }
         self.retention_at = at;
-        self.alarms.set(
-            &mut self.retention,
-            now.elapsed + 1,
-            GroupTimerKey::Retention,
-        );
+        self.check_retention_at(now.elapsed + 1);
+    }
+
+    pub(super) fn check_retention_at(&mut self, at: ElapsedMs) {
+        let timer = GroupTimerKey::Retention;
+        self.alarms.set(&mut self.retention, at, timer);
     }
 
     /// Finishes a removal, whose append succeeded or failed.
@@ -304,24 +284,14 @@ fn remove_from(
     let count_max = context.settings.steps_max;
     let (offsets, next) = group.offsets.known_from(&topic, partition, count_max);
     if let Some(next) = next {
-        return write_tombstones(
-            id,
-            offsets,
-            None,
-            AfterTombstoneWrite::RemoveMore(token, next),
-            context,
-        );
+        let then = AfterTombstoneWrite::RemoveMore(token, next);
+        return write_tombstones(id, offsets, None, then, context);
     }
     // A group without generations has no record in the log. A tombstone is appended anyway, since
     // the group is removed when an append has finished.
     let last = (group.generation > 0 || offsets.is_empty()).then(|| group_key(id));
-    write_tombstones(
-        id,
-        offsets,
-        last,
-        AfterTombstoneWrite::RemoveGroup(token),
-        context,
-    );
+    let then = AfterTombstoneWrite::RemoveGroup(token);
+    write_tombstones(id, offsets, last, then, context);
 }
 
 /// Appends tombstones for these offsets and finally for the key `last`.
@@ -343,9 +313,8 @@ fn write_tombstones(
                 offsets: std::mem::take(&mut batch),
                 then: AfterTombstoneWrite::Nothing,
             };
-            let write = context.writes.next_id();
             let full = std::mem::take(&mut records);
-            context.append(write, full, None, PendingGroupWrite::Removal(removal));
+            context.append_plain(full, PendingGroupWrite::Removal(removal));
             bytes = 0;
         }
         bytes += key.len();
@@ -358,13 +327,12 @@ fn write_tombstones(
         offsets: batch,
         then,
     };
-    let write = context.writes.next_id();
-    context.append(write, records, None, PendingGroupWrite::Removal(removal));
+    context.append_plain(records, PendingGroupWrite::Removal(removal));
 }
 
 /// The next group to check, and its first topic and partition.
 fn next_group(
-    groups: &BTreeMap<Rc<str>, ConsumerGroup>,
+    groups: &GroupsById,
     at: Option<&OffsetRetentionCursor>,
 ) -> Option<(Rc<str>, (String, i32))> {
     let first = match at {
@@ -381,6 +349,7 @@ fn next_group(
 }
 
 /// The result of checking some of a group's offsets.
+#[derive(Default)]
 struct OffsetExpiryScan {
     expired: Vec<(String, i32)>,
     /// Expired only by the wall clock, which may be wrong.
@@ -397,24 +366,15 @@ fn scan_offsets(
     steps_max: usize,
     (now, retention_ms): (CoordinatorTime, i64),
 ) -> OffsetExpiryScan {
-    let mut scan = OffsetExpiryScan {
-        expired: Vec::new(),
-        doubtful: Vec::new(),
-        steps: 0,
-        next: None,
-    };
+    let mut scan = OffsetExpiryScan::default();
     let since_empty = match (&group.protocol_type, group.state()) {
         (Some(_), GroupState::Empty) => group.state_since,
         (Some(_), GroupState::Stable) if group.subscribed().is_some() => None,
         (None, _) => None,
         (Some(_), _) => return scan,
     };
-    let in_use = |topic: &str| {
-        group.state() == GroupState::Stable
-            && group
-                .subscribed()
-                .is_some_and(|topics| topics.contains(topic))
-    };
+    let is_stable = group.state() == GroupState::Stable;
+    let in_use = |topic: &str| is_stable && group.subscribed().is_some_and(|it| it.contains(topic));
     for (topic, partition, committed) in group.offsets.all_from(topic, partition) {
         if scan.steps == steps_max {
             scan.next = Some((topic.to_owned(), partition));

@@ -15,7 +15,6 @@ use super::state::GroupState;
 const NO_OFFSET: i64 = -1;
 
 impl GroupCoordinator {
-    /// Returns the requested offsets.
     pub(super) fn fetch_offsets(
         &self,
         request: &OffsetFetchInput,
@@ -24,18 +23,18 @@ impl GroupCoordinator {
         let group = group.filter(|group| group.state() != GroupState::Dead);
         let offsets = group.map(|group| &group.offsets);
         let topics = match &request.topics {
-            Some(topics) => topics
-                .iter()
-                .filter(|topic| !topic.partition_indexes.is_empty())
-                .map(|topic| OffsetFetchResponseTopics {
-                    name: topic.name.clone(),
-                    partitions: topic
-                        .partition_indexes
-                        .iter()
-                        .map(|index| one(offsets, &topic.name, *index, request.require_stable))
-                        .collect(),
-                })
-                .collect(),
+            Some(topics) => {
+                let topics = topics.iter().filter(|it| !it.partition_indexes.is_empty());
+                let responses = topics.map(|topic| {
+                    let fetch =
+                        |index: &i32| one(offsets, &topic.name, *index, request.require_stable);
+                    OffsetFetchResponseTopics {
+                        name: topic.name.clone(),
+                        partitions: topic.partition_indexes.iter().map(fetch).collect(),
+                    }
+                });
+                responses.collect()
+            }
             None => all(offsets, request.require_stable),
         };
         OffsetFetchResponseGroup {
@@ -73,13 +72,12 @@ fn one(
 ) -> OffsetFetchResponsePartitions<'static> {
     let unstable =
         require_stable && offsets.is_some_and(|offsets| offsets.is_unstable(topic, partition));
-    let (error, committed) = match unstable {
-        true => (ErrorCode::UnstableOffsetCommit, None),
-        false => (
-            ErrorCode::None,
-            offsets.and_then(|offsets| offsets.committed(topic, partition)),
-        ),
+    let error = match unstable {
+        true => ErrorCode::UnstableOffsetCommit,
+        false => ErrorCode::None,
     };
+    let stable = offsets.filter(|_| !unstable);
+    let committed = stable.and_then(|offsets| offsets.committed(topic, partition));
     let metadata = committed.map_or("", |committed: &CommittedOffset| &committed.metadata);
     OffsetFetchResponsePartitions {
         partition_index: partition,

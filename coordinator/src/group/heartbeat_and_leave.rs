@@ -1,6 +1,5 @@
 //! Heartbeat, LeaveGroup, and the expiry of members.
 
-use std::borrow::Cow;
 use std::rc::Rc;
 
 use protocol::error::ErrorCode;
@@ -9,8 +8,8 @@ use protocol::messages::leave_group::{
     LeaveGroupRequest, LeaveGroupResponse, MemberIdentity, MemberResponse,
 };
 
-use super::context::{GroupEventContext, GroupTimerKey};
-use super::join::validate_member;
+use super::context::GroupEventContext;
+use super::join::{validate_generation, validate_member};
 use super::log_events::RebalanceCauseKind;
 use super::membership::ConsumerGroup;
 use super::rebalance::{complete_if_all_joined, leave};
@@ -18,7 +17,7 @@ use super::request::GroupResponse;
 use super::state::GroupState;
 use super::{GroupActions, GroupCoordinator};
 use crate::state_machine::CoordinatorRequestId;
-use crate::time::{CoordinatorTime, ElapsedMs};
+use crate::time::CoordinatorTime;
 
 impl GroupCoordinator {
     pub(super) fn heartbeat(
@@ -31,15 +30,9 @@ impl GroupCoordinator {
         let Some((id, group)) = super::entry(groups, &request.group_id) else {
             return ErrorCode::UnknownMemberId;
         };
-        if group.state() == GroupState::Dead {
-            return ErrorCode::CoordinatorNotAvailable;
-        }
-        let instance = request.group_instance_id.as_deref();
-        if let Err(error) = validate_member(group, &request.member_id, instance) {
+        let (member, instance) = (&request.member_id, request.group_instance_id.as_deref());
+        if let Err(error) = validate_generation(group, member, instance, request.generation_id) {
             return error;
-        }
-        if request.generation_id != group.generation {
-            return ErrorCode::IllegalGeneration;
         }
         renew(&id, group, &request.member_id, &mut context);
         match group.state() {
@@ -75,10 +68,7 @@ impl GroupCoordinator {
             };
             members.push(MemberResponse {
                 member_id: leaving.member_id,
-                group_instance_id: leaving
-                    .group_instance_id
-                    .map(Cow::into_owned)
-                    .map(Cow::Owned),
+                group_instance_id: leaving.group_instance_id,
                 error_code: error.code(),
             });
         }
@@ -88,56 +78,18 @@ impl GroupCoordinator {
         };
         context.respond(token, GroupResponse::Leave(response));
     }
+}
 
-    /// Removes a member whose session has expired.
-    pub(super) fn on_session_alarm(
-        &mut self,
-        entry: ElapsedMs,
-        now: CoordinatorTime,
-        (id, member): (Rc<str>, Rc<str>),
-        out: &mut GroupActions,
-    ) {
-        let (groups, mut context) = self.with_context(now, out);
-        let Some(group) = groups.get_mut(&id) else {
-            return;
-        };
-        let Some(state) = group.member_mut(&member) else {
-            return;
-        };
-        let timer = GroupTimerKey::Session(id.clone(), member.clone());
-        let is_due = context
-            .alarms
-            .is_due(&mut state.session, entry, now.elapsed, timer);
-        if is_due && !state.is_waiting() {
-            leave(
-                &id,
-                group,
-                RebalanceCauseKind::SessionExpired.by(&member),
-                &mut context,
-            );
-        }
-    }
-
-    /// Removes the id of a client that did not rejoin in time.
-    pub(super) fn on_pending_alarm(
-        &mut self,
-        entry: ElapsedMs,
-        now: CoordinatorTime,
-        (id, member): (Rc<str>, Rc<str>),
-        out: &mut GroupActions,
-    ) {
-        let (groups, mut context) = self.with_context(now, out);
-        let Some(group) = groups.get_mut(&id) else {
-            return;
-        };
-        let Some(alarm) = group.pending.get_mut(&member) else {
-            return;
-        };
-        let timer = GroupTimerKey::Pending(id.clone(), member.clone());
-        if context.alarms.is_due(alarm, entry, now.elapsed, timer) {
-            group.pending.remove(&member);
-            complete_if_all_joined(&id, group, &mut context);
-        }
+/// Removes a member whose session has expired.
+pub fn on_session_alarm(
+    id: &Rc<str>,
+    group: &mut ConsumerGroup,
+    member: &str,
+    context: &mut GroupEventContext<'_>,
+) {
+    if group.member(member).is_some_and(|it| !it.is_waiting()) {
+        let cause = RebalanceCauseKind::SessionExpired.by(member);
+        leave(id, group, cause, context);
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::rc::Rc;
 
 use protocol::error::ErrorCode;
-use protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
+use protocol::messages::join_group::JoinGroupRequest;
 
 use super::context::{GroupEventContext, GroupTimerKey, millis};
 use super::log_events::{RebalanceCause, RebalanceCauseKind, RebalanceEvent};
@@ -50,17 +50,15 @@ impl JoiningMember {
 }
 
 impl GroupCoordinator {
-    /// Handles a JoinGroup request.
     pub(super) fn join(
         &mut self,
         now: CoordinatorTime,
         token: CoordinatorRequestId,
-        join: JoinGroupInput,
+        mut join: JoinGroupInput,
         out: &mut GroupActions,
     ) {
         let (groups, mut context) = self.with_context(now, out);
         let context = &mut context;
-        let mut join = join;
         let protocols = take_protocols(&mut join.request);
         let joiner = JoiningMember {
             token,
@@ -106,17 +104,14 @@ impl GroupCoordinator {
         let Some(group) = groups.get_mut(&change.group) else {
             return;
         };
-        let waits = group
-            .member(&change.member)
-            .is_some_and(|member| member.join_request == Some(change.token));
+        let member = group.member(&change.member);
+        let waits = member.is_some_and(|member| member.join_request == Some(change.token));
         if !waits || group.state() != GroupState::Stable || group.generation != change.generation {
             return; // Another event has completed it meanwhile.
         }
         group.set_join_request(&change.member, None);
         // Its session may have expired while it waited, which had no effect.
-        let member = group
-            .member_mut(&change.member)
-            .expect("an existing member");
+        let member = group.existing_mut(&change.member);
         context.renew_session(&change.group, &change.member, member);
         let mut response = join_response(group, &change.member);
         match result {
@@ -144,11 +139,8 @@ impl GroupCoordinator {
 fn take_protocols(request: &mut JoinGroupRequest<'static>) -> Vec<(String, Vec<u8>)> {
     let mut seen = HashSet::new();
     let protocols = std::mem::take(&mut request.protocols).into_iter();
-    let owned = |protocol: JoinGroupRequestProtocol<'static>| {
-        (protocol.name.into_owned(), protocol.metadata.into_owned())
-    };
-    protocols
-        .map(owned)
+    let owned = protocols.map(|it| (it.name.into_owned(), it.metadata.into_owned()));
+    owned
         .filter(|(name, _)| seen.insert(name.clone()))
         .collect()
 }
@@ -219,9 +211,7 @@ fn join_with_id(
     if let Err(error) = validate_member(group, member, joiner.instance()) {
         return context.reject_join(joiner.token, member, error);
     }
-    let same = group
-        .member(member)
-        .is_some_and(|known| known.protocols == joiner.protocols);
+    let same = group.member(member).map(|it| &it.protocols) == Some(&joiner.protocols);
     let rebalances = match group.state() {
         GroupState::PreparingRebalance => true,
         // It may have missed the response to its first JoinGroup.
@@ -277,6 +267,23 @@ pub fn validate_member(
     }
 }
 
+/// Checks that a request comes from a member of the group's current generation.
+pub fn validate_generation(
+    group: &ConsumerGroup,
+    member: &str,
+    instance: Option<&str>,
+    generation: i32,
+) -> Result<(), ErrorCode> {
+    if group.state() == GroupState::Dead {
+        return Err(ErrorCode::CoordinatorNotAvailable);
+    }
+    validate_member(group, member, instance)?;
+    match generation == group.generation {
+        true => Ok(()),
+        false => Err(ErrorCode::IllegalGeneration),
+    }
+}
+
 fn new_member_id(join: &JoinGroupInput) -> Rc<str> {
     let prefix = join.request.group_instance_id.as_deref();
     let prefix = prefix.unwrap_or(&join.client_id);
@@ -298,17 +305,8 @@ fn add(
     context: &mut GroupEventContext<'_>,
 ) {
     let cause = joiner.cause(RebalanceCauseKind::Joined, &member_id);
-    let JoiningMember {
-        token,
-        request:
-            JoinGroupInput {
-                request,
-                client_id,
-                client_host,
-                ..
-            },
-        protocols,
-    } = joiner;
+    let input = joiner.request;
+    let request = input.request;
     if group.state() == GroupState::PreparingRebalance && group.generation == 0 {
         group.new_member_added = true;
     }
@@ -317,16 +315,14 @@ fn add(
     }
     let mut member = GroupMember {
         instance: request.group_instance_id.map(Cow::into_owned),
-        client_id,
-        client_host,
+        client_id: input.client_id,
+        client_host: input.client_host,
         session_timeout_ms: request.session_timeout_ms,
         rebalance_timeout_ms: request.rebalance_timeout_ms,
-        protocols,
-        assignment: Vec::new(),
-        join_request: Some(token),
-        syncing: None,
+        protocols: joiner.protocols,
+        join_request: Some(joiner.token),
         is_new: true,
-        session: Default::default(),
+        ..GroupMember::default()
     };
     let timeout_ms = NEW_MEMBER_JOIN_TIMEOUT_MS;
     context.expire_session_in(id, &member_id, &mut member.session, timeout_ms);
@@ -344,17 +340,11 @@ fn update(
     joiner: JoiningMember,
     context: &mut GroupEventContext<'_>,
 ) {
-    let (session_ms, rebalance_ms) = {
-        let join_request = joiner.join_request();
-        (
-            join_request.session_timeout_ms,
-            join_request.rebalance_timeout_ms,
-        )
-    };
+    let request = &joiner.request.request;
     group.set_protocols(member, joiner.protocols);
-    let state = group.member_mut(member).expect("an existing member");
-    state.session_timeout_ms = session_ms;
-    state.rebalance_timeout_ms = rebalance_ms;
+    let state = group.existing_mut(member);
+    state.session_timeout_ms = request.session_timeout_ms;
+    state.rebalance_timeout_ms = request.rebalance_timeout_ms;
     if let Some(before) = group.set_join_request(member, Some(joiner.token)) {
         // The client has abandoned its first request, since it sent another one.
         context.reject_join(before, member, ErrorCode::RebalanceInProgress);
@@ -374,7 +364,7 @@ fn replace_static(
     if let Some(token) = group.set_join_request(&old_id, None) {
         context.reject_join(token, &old_id, ErrorCode::FencedInstanceId);
     }
-    let member = group.member_mut(&old_id).expect("an existing member");
+    let member = group.existing_mut(&old_id);
     if let Some(token) = member.syncing.take() {
         context.reject_sync(token, ErrorCode::FencedInstanceId);
     }
@@ -383,7 +373,7 @@ fn replace_static(
     let (token, may_skip_assignment) = (joiner.token, joiner.request.may_skip_assignment);
     let cause = joiner.cause(RebalanceCauseKind::Restarted, &new_id);
     update(group, &new_id, joiner, context);
-    let member = group.member_mut(&new_id).expect("an existing member");
+    let member = group.existing_mut(&new_id);
     context.renew_session(id, &new_id, member);
     match group.state() {
         GroupState::Stable if group.choose_protocol() == group.protocol => {
@@ -401,13 +391,8 @@ fn replace_static(
                 leader_before,
                 may_skip_assignment,
             };
-            let write = context.writes.next_id();
-            context.append(
-                write,
-                vec![record],
-                None,
-                PendingGroupWrite::StaticMember(Box::new(change)),
-            );
+            let purpose = PendingGroupWrite::StaticMember(Box::new(change));
+            context.append_plain(vec![record], purpose);
         }
         GroupState::Stable => prepare_if_possible(id, group, cause, context),
         // The leader may be creating an assignment for the old id.

@@ -25,7 +25,7 @@ use super::record::{BATCH_OVERHEAD_BYTES, offset_record_bytes};
 use super::request::{GroupResponse, OffsetCommitInput};
 use super::{GroupActions, GroupCoordinator};
 use crate::state_machine::{CoordinatorAction, CoordinatorRequestId};
-use crate::time::{CoordinatorTime, ElapsedMs};
+use crate::time::CoordinatorTime;
 
 /// The large commits in progress.
 #[derive(Default)]
@@ -33,7 +33,7 @@ pub struct LargeCommits {
     open: HashMap<CoordinatorRequestId, LargeCommit>,
     coming: VecDeque<CoordinatorRequestId>,
     /// Deadline of the next portion.
-    alarm: GroupAlarm,
+    pub alarm: GroupAlarm,
 }
 
 struct LargeCommit {
@@ -141,23 +141,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// Starts the next portion if it is due.
-    pub(super) fn on_large_commit_alarm(
-        &mut self,
-        entry: ElapsedMs,
-        now: CoordinatorTime,
-        out: &mut GroupActions,
-    ) {
-        let alarm = &mut self.large_commits.alarm;
-        if self
-            .alarms
-            .is_due(alarm, entry, now.elapsed, GroupTimerKey::LargeCommit)
-        {
-            self.next_portion(now, out);
-        }
-    }
-
-    fn next_portion(&mut self, now: CoordinatorTime, out: &mut GroupActions) {
+    pub(super) fn next_portion(&mut self, now: CoordinatorTime, out: &mut GroupActions) {
         let Some(portion) = self.large_commits.next(now, self.settings.steps_max) else {
             return;
         };
@@ -180,17 +164,14 @@ impl GroupCoordinator {
         while let Some(mut portion) = large_commits.next(CoordinatorTime::default(), usize::MAX) {
             fail(&mut portion.topics, ErrorCode::NotCoordinator);
             let (token, number) = (portion.token, portion.number);
-            if let Some(topics) =
-                large_commits.done((token, number), response_topics(portion.topics))
-            {
+            let topics = response_topics(portion.topics);
+            if let Some(topics) = large_commits.done((token, number), topics) {
                 let response = OffsetCommitResponse {
                     topics,
                     ..Default::default()
                 };
-                out.push(CoordinatorAction::Response(
-                    token,
-                    GroupResponse::Commit(response),
-                ));
+                let response = GroupResponse::Commit(response);
+                out.push(CoordinatorAction::Response(token, response));
             }
         }
     }

@@ -4,12 +4,10 @@ use crate::state_machine::CoordinatorRequestId;
 
 use super::alarm::GroupAlarm;
 
-/// The state of a member.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct GroupMember {
     /// `group.instance.id` of a static member (KIP-345).
     pub instance: Option<String>,
-    /// The client's `client.id`.
     pub client_id: String,
     /// The client's address.
     pub client_host: String,

@@ -15,6 +15,7 @@ use super::alarm::GroupAlarm;
 use super::member::GroupMember;
 use super::offsets::GroupOffsets;
 use super::state::GroupState;
+use crate::state_machine::CoordinatorRequestId;
 use crate::time::{CoordinatorTime, PastEventTime};
 
 /// The protocol type of consumers.
@@ -72,7 +73,6 @@ pub struct ConsumerGroup {
 }
 
 impl ConsumerGroup {
-    /// Creates a group from a record.
     pub fn of_record(value: &GroupMetadataValue<'_>, members: Vec<(Rc<str>, GroupMember)>) -> Self {
         let mut group = ConsumerGroup {
             state: match members.is_empty() {
@@ -90,10 +90,8 @@ impl ConsumerGroup {
         for (id, member) in members {
             group.add(id, member);
         }
-        let leader = group.leader.take();
-        group.leader = leader
-            .filter(|id| group.has(id))
-            .or_else(|| group.first_member());
+        let leader = group.leader.take().filter(|id| group.has(id));
+        group.leader = leader.or_else(|| group.first_member());
         group.subscribed = group.compute_subscribed();
         group
     }
@@ -102,7 +100,6 @@ impl ConsumerGroup {
         self.state
     }
 
-    /// Changes the state.
     pub fn become_state(&mut self, next: GroupState, now: CoordinatorTime) {
         let from = self.state;
         assert!(
@@ -158,7 +155,6 @@ impl ConsumerGroup {
         self.members.insert(to, member);
     }
 
-    /// Changes a member's protocols.
     pub fn set_protocols(&mut self, id: &str, protocols: Vec<(String, Vec<u8>)>) {
         let mut member = self.members.remove_entry(id).expect("an existing member");
         self.forget_protocols(&member.1);
@@ -173,8 +169,8 @@ impl ConsumerGroup {
     pub fn set_join_request(
         &mut self,
         id: &str,
-        token: Option<crate::state_machine::CoordinatorRequestId>,
-    ) -> Option<crate::state_machine::CoordinatorRequestId> {
+        token: Option<CoordinatorRequestId>,
+    ) -> Option<CoordinatorRequestId> {
         let member = self.members.get_mut(id)?;
         self.joining_count += usize::from(token.is_some());
         let before = std::mem::replace(&mut member.join_request, token);
@@ -205,13 +201,11 @@ impl ConsumerGroup {
             return true;
         }
         let mut members = self.members.iter();
-        match members.find(|(_, member)| member.join_request.is_some()) {
-            Some((id, _)) => {
-                self.leader = Some(id.clone());
-                true
-            }
-            None => false,
-        }
+        let Some((id, _)) = members.find(|(_, member)| member.join_request.is_some()) else {
+            return false;
+        };
+        self.leader = Some(id.clone());
+        true
     }
 
     /// Whether a client with these protocols can join.
@@ -251,22 +245,23 @@ impl ConsumerGroup {
         self.members.get_mut(id)
     }
 
+    pub fn existing_mut(&mut self, id: &str) -> &mut GroupMember {
+        self.member_mut(id).expect("an existing member")
+    }
+
     /// All members, ordered by id.
     pub fn members(&self) -> impl Iterator<Item = (&Rc<str>, &GroupMember)> {
         self.members.iter()
     }
 
-    /// The ids of all members.
     pub fn member_ids(&self) -> Vec<Rc<str>> {
         self.members.keys().cloned().collect()
     }
 
-    /// The member with an instance id.
     pub fn member_of_instance(&self, instance: &str) -> Option<&Rc<str>> {
         self.statics.get(instance)
     }
 
-    /// Whether a member exists.
     pub fn has(&self, id: &str) -> bool {
         self.members.contains_key(id)
     }
@@ -280,12 +275,10 @@ impl ConsumerGroup {
         self.joining_count
     }
 
-    /// Whether all members have joined.
     pub fn have_all_joined(&self) -> bool {
         self.members.len() == self.joining_count && self.pending.is_empty()
     }
 
-    /// Whether a member is the leader.
     pub fn is_leader(&self, id: &str) -> bool {
         self.leader.as_deref() == Some(id)
     }
@@ -302,7 +295,6 @@ impl ConsumerGroup {
         self.subscribed = self.compute_subscribed();
     }
 
-    /// Whether the members are consumers.
     pub fn is_of_consumers(&self) -> bool {
         self.protocol_type.as_deref() == Some(CONSUMER)
     }
@@ -323,10 +315,8 @@ impl ConsumerGroup {
 
     fn forget_protocols(&mut self, member: &GroupMember) {
         for (name, _) in &member.protocols {
-            let count = self
-                .supported
-                .get_mut(name)
-                .expect("supported protocols are counted");
+            let count = self.supported.get_mut(name);
+            let count = count.expect("supported protocols are counted");
             *count -= 1;
             if *count == 0 {
                 self.supported.remove(name);

@@ -13,10 +13,8 @@ use super::partition_map::TopicPartitionMap;
 use crate::state_machine::CoordinatorWriteId;
 use crate::time::PastEventTime;
 
-/// A topic and partition.
 type OwnedTopicPartition = (String, i32);
 
-/// A committed offset of a partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CommittedOffset {
     /// Offset of the next record to consume.
@@ -25,7 +23,6 @@ pub struct CommittedOffset {
     pub leader_epoch: LeaderEpoch,
     /// The client's metadata.
     pub metadata: Box<str>,
-    /// When it was committed.
     pub commit_timestamp: PastEventTime,
     /// When it expires, if set by the client (OffsetCommit versions 2 to 4).
     pub expire_timestamp: Option<TimestampMs>,
@@ -52,7 +49,6 @@ impl PendingTxnOffset {
     }
 }
 
-/// The offsets of one group.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct GroupOffsets {
     committed: TopicPartitionMap<AppendedOffset>,
@@ -204,7 +200,6 @@ impl GroupOffsets {
         self.transactions.keys().copied().collect()
     }
 
-    /// The committed offset of a partition.
     pub fn committed(&self, topic: &str, partition: i32) -> Option<&CommittedOffset> {
         let known = self.committed.get(topic, partition);
         known.map(|known| &known.value)

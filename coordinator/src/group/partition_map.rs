@@ -38,7 +38,6 @@ impl<T> TopicPartitionMap<T> {
         value
     }
 
-    /// A mutable reference to a partition's value.
     pub fn get_mut(&mut self, topic: &str, partition: i32) -> Option<&mut T> {
         self.topics.get_mut(topic)?.get_mut(&partition)
     }
@@ -47,19 +46,10 @@ impl<T> TopicPartitionMap<T> {
         self.topics.get(topic)?.get(&partition)
     }
 
-    /// Whether the map is empty.
     pub fn is_empty(&self) -> bool {
         self.topics.is_empty()
     }
 
-    /// All topics, ordered by name.
-    pub fn topics(&self) -> impl Iterator<Item = (&str, &BTreeMap<i32, T>)> {
-        self.topics
-            .iter()
-            .map(|(topic, partitions)| (&**topic, partitions))
-    }
-
-    /// The partitions of a topic.
     pub fn of_topic(&self, topic: &str) -> impl Iterator<Item = i32> {
         let partitions = self.topics.get(topic).into_iter();
         partitions.flat_map(BTreeMap::keys).copied()
@@ -85,9 +75,6 @@ impl<T> TopicPartitionMap<T> {
 
     /// All values, in order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, i32, &T)> {
-        self.topics().flat_map(|(topic, partitions)| {
-            let each = partitions.iter();
-            each.map(move |(partition, value)| (topic, *partition, value))
-        })
+        self.iter_from("", i32::MIN)
     }
 }

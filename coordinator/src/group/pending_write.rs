@@ -21,7 +21,6 @@ pub enum PendingGroupWrite {
     EmptyGeneration,
     /// A static member's new id.
     StaticMember(Box<StaticMemberWrite>),
-    /// Tombstones.
     Removal(TombstoneWrite),
     /// Extended retention of offsets.
     Extension(RetentionExtensionWrite),
@@ -31,9 +30,7 @@ pub enum PendingGroupWrite {
 pub struct OffsetCommitWrite {
     /// The waiting request.
     pub token: CoordinatorRequestId,
-    /// The part of the request.
     pub part: OffsetCommitScope,
-    /// Id of the group.
     pub group: Rc<str>,
     /// The producer, if the commit is transactional.
     pub producer: Option<ProducerId>,
@@ -44,11 +41,9 @@ pub struct OffsetCommitWrite {
 /// The part of a request that a commit covers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OffsetCommitScope {
-    /// The whole request.
     Whole,
     /// Some of its partitions.
     Portion {
-        /// Index of the portion.
         number: usize,
         /// The decision on the whole request.
         decision: LargeCommitDecision,
@@ -60,25 +55,18 @@ pub enum OffsetCommitScope {
 pub enum LargeCommitDecision {
     /// Each portion is appended if it is still allowed.
     Accepted,
-    /// The commit is rejected.
     Rejected(ErrorCode),
     /// The log would reject the batch, so nothing is appended.
     TooLarge,
 }
 
-/// One topic of a commit.
 pub struct CommitTopic {
-    /// Name of the topic.
     pub name: String,
-    /// Partitions of the topic.
     pub partitions: Vec<CommitPartition>,
 }
 
-/// One partition of a commit.
 pub struct CommitPartition {
-    /// Index of the partition.
     pub index: i32,
-    /// The offset to commit.
     pub offset: CommittedOffset,
     /// NONE, or the reason for a rejection.
     pub error: ErrorCode,
@@ -86,9 +74,7 @@ pub struct CommitPartition {
 
 /// The assignments of a generation.
 pub struct GroupAssignmentWrite {
-    /// Id of the group.
     pub group: Rc<str>,
-    /// Number of the generation.
     pub generation: i32,
     /// Assignment of each member, by member id.
     pub assignments: HashMap<String, Vec<u8>>,
@@ -98,13 +84,10 @@ pub struct GroupAssignmentWrite {
 pub struct StaticMemberWrite {
     /// Its waiting JoinGroup request.
     pub token: CoordinatorRequestId,
-    /// Id of the group.
     pub group: Rc<str>,
-    /// The group's generation.
     pub generation: i32,
     /// The new member id.
     pub member: Rc<str>,
-    /// The previous leader.
     pub leader_before: String,
     /// The client supports leaders that skip the assignment.
     pub may_skip_assignment: bool,
@@ -112,7 +95,6 @@ pub struct StaticMemberWrite {
 
 /// Tombstones for offsets, and possibly for the group itself.
 pub struct TombstoneWrite {
-    /// Id of the group.
     pub group: Rc<str>,
     /// Topics and partitions.
     pub offsets: Vec<(String, i32)>,
@@ -121,7 +103,6 @@ pub struct TombstoneWrite {
 
 /// Offsets with extended retention.
 pub struct RetentionExtensionWrite {
-    /// Id of the group.
     pub group: Rc<str>,
     /// Topics and partitions with the recorded values.
     pub offsets: Vec<(String, i32, CommittedOffset)>,
@@ -131,7 +112,6 @@ pub struct RetentionExtensionWrite {
 pub enum AfterTombstoneWrite {
     /// No request waits for the tombstones.
     Nothing,
-    /// Respond to a request.
     Respond(CoordinatorRequestId, OffsetDeleteResponse<'static>),
     /// Remove the group, and respond to a waiting request.
     RemoveGroup(Option<CoordinatorRequestId>),

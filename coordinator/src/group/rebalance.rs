@@ -16,7 +16,7 @@ use super::pending_write::PendingGroupWrite;
 use super::record;
 use super::request::GroupResponse;
 use super::state::GroupState;
-use crate::state_machine::CoordinatorRecord;
+use crate::state_machine::{CoordinatorRecord, CoordinatorRequestId};
 
 /// Minimum wait before a group without joined members is checked again.
 const WAIT_AGAIN_MS_MIN: i64 = 100;
@@ -72,9 +72,8 @@ fn wait_for_members(
 ) {
     group.join_wait = join_wait;
     let timer = GroupTimerKey::Join(id.clone());
-    context
-        .alarms
-        .set(&mut group.join_alarm, context.now.elapsed + wait_ms, timer);
+    let until = context.now.elapsed + wait_ms;
+    context.alarms.set(&mut group.join_alarm, until, timer);
 }
 
 /// Starts the next generation if all members have joined. A new group still waits for its initial
@@ -116,19 +115,11 @@ pub fn on_join_alarm(id: &Rc<str>, group: &mut ConsumerGroup, context: &mut Grou
 
 /// Starts the next generation with the joined members and all static ones.
 fn complete(id: &Rc<str>, group: &mut ConsumerGroup, context: &mut GroupEventContext<'_>) {
-    let missing = |group: &ConsumerGroup| -> Vec<Rc<str>> {
-        let members = group.members();
-        members
-            .filter(|(_, member)| member.join_request.is_none() && member.instance.is_none())
-            .map(|(id, _)| id.clone())
-            .collect()
-    };
-    for removed in missing(group) {
-        context.report(
-            id,
-            group,
-            RebalanceEvent::Removed(RebalanceCauseKind::JoinMissed.by(&removed)),
-        );
+    let members = group.members();
+    let missing = members.filter(|(_, it)| it.join_request.is_none() && it.instance.is_none());
+    for removed in missing.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
+        let cause = RebalanceCauseKind::JoinMissed.by(&removed);
+        context.report(id, group, RebalanceEvent::Removed(cause));
         remove_member(id, group, &removed, ErrorCode::UnknownMemberId, context);
     }
     if !group.elect_joined_leader() && group.len() > 0 {
@@ -142,21 +133,14 @@ fn complete(id: &Rc<str>, group: &mut ConsumerGroup, context: &mut GroupEventCon
     if group.state() == GroupState::Empty {
         context.report(id, group, RebalanceEvent::Empty);
         let record = generation_record(id, group, |_| &[]);
-        let write = context.writes.next_id();
-        context.append(
-            write,
-            vec![record],
-            None,
-            PendingGroupWrite::EmptyGeneration,
-        );
-        return;
+        return context.append_plain(vec![record], PendingGroupWrite::EmptyGeneration);
     }
     for member in group.member_ids() {
         if let Some(token) = group.set_join_request(&member, None) {
             let response = join_response(group, &member);
             context.respond(token, GroupResponse::Join(response));
         }
-        let state = group.member_mut(&member).expect("an existing member");
+        let state = group.existing_mut(&member);
         state.is_new = false;
         context.renew_session(id, &member, state);
         group.pending_sync.insert(member);
@@ -186,17 +170,14 @@ pub fn on_sync_alarm(id: &Rc<str>, group: &mut ConsumerGroup, context: &mut Grou
 /// members.
 pub fn join_response(group: &ConsumerGroup, member: &str) -> JoinGroupResponse<'static> {
     let protocol = group.protocol.as_deref().unwrap_or_default();
-    let members = match group.is_leader(member) {
-        true => group
-            .members()
-            .map(|(id, member)| JoinGroupResponseMember {
-                member_id: Cow::Owned(id.to_string()),
-                group_instance_id: member.instance.clone().map(Cow::Owned),
-                metadata: Cow::Owned(member.metadata(protocol).to_vec()),
-            })
-            .collect(),
-        false => Vec::new(),
-    };
+    let mut members = Vec::new();
+    if group.is_leader(member) {
+        members.extend(group.members().map(|(id, member)| JoinGroupResponseMember {
+            member_id: Cow::Owned(id.to_string()),
+            group_instance_id: member.instance.clone().map(Cow::Owned),
+            metadata: Cow::Owned(member.metadata(protocol).to_vec()),
+        }));
+    }
     JoinGroupResponse {
         error_code: ErrorCode::None.code(),
         generation_id: group.generation,
@@ -210,27 +191,22 @@ pub fn join_response(group: &ConsumerGroup, member: &str) -> JoinGroupResponse<'
     }
 }
 
-/// Sends the assignments to all waiting members.
-pub fn send_assignments(
+/// Responds to a member's SyncGroup with its assignment.
+pub fn send_assignment(
     id: &Rc<str>,
     group: &mut ConsumerGroup,
+    member: &Rc<str>,
+    token: CoordinatorRequestId,
     context: &mut GroupEventContext<'_>,
 ) {
-    for member in group.member_ids() {
-        let (protocol_type, protocol_name) = (group.protocol_type.clone(), group.protocol.clone());
-        let state = group.member_mut(&member).expect("an existing member");
-        if let Some(token) = state.syncing.take() {
-            let response = SyncGroupResponse {
-                error_code: ErrorCode::None.code(),
-                protocol_type: protocol_type.map(Cow::Owned),
-                protocol_name: protocol_name.map(Cow::Owned),
-                assignment: Cow::Owned(state.assignment.clone()),
-                ..Default::default()
-            };
-            context.respond(token, GroupResponse::Sync(response));
-            context.renew_session(id, &member, state);
-        }
-    }
+    let response = SyncGroupResponse {
+        protocol_type: group.protocol_type.clone().map(Cow::Owned),
+        protocol_name: group.protocol.clone().map(Cow::Owned),
+        assignment: Cow::Owned(group.existing_mut(member).assignment.clone()),
+        ..Default::default()
+    };
+    context.respond(token, GroupResponse::Sync(response));
+    context.renew_session(id, member, group.existing_mut(member));
 }
 
 /// Completes all waiting SyncGroup requests with an error.
@@ -241,7 +217,7 @@ pub fn reject_syncs(
     context: &mut GroupEventContext<'_>,
 ) {
     for member in group.member_ids() {
-        let state = group.member_mut(&member).expect("an existing member");
+        let state = group.existing_mut(&member);
         state.assignment.clear();
         if let Some(token) = state.syncing.take() {
             context.reject_sync(token, error);
@@ -281,13 +257,8 @@ pub fn leave(
     cause: RebalanceCause,
     context: &mut GroupEventContext<'_>,
 ) {
-    remove_member(
-        id,
-        group,
-        &cause.member,
-        ErrorCode::UnknownMemberId,
-        context,
-    );
+    let member = &cause.member;
+    remove_member(id, group, member, ErrorCode::UnknownMemberId, context);
     match group.state() {
         GroupState::Stable | GroupState::CompletingRebalance => prepare(id, group, cause, context),
         GroupState::PreparingRebalance => {

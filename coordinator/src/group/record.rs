@@ -9,10 +9,10 @@ use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use protocol::records::group::{
     GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue,
 };
-use protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
+use protocol::wire::{DecodeError, Decoder};
 
 use super::offsets::CommittedOffset;
-use crate::state_machine::{CoordinatorRecord, CoordinatorReplayError};
+use crate::state_machine::{CoordinatorRecord, CoordinatorReplayError, encoded};
 use crate::time::PastEventTime;
 
 const OFFSET_KEY_VERSION: i16 = OffsetCommitKey::VERSION_MAX;
@@ -23,7 +23,6 @@ const OFFSET_VALUE_VERSION_WITH_EXPIRY: i16 = 1;
 const OFFSET_VALUE_VERSION: i16 = 3;
 const GROUP_VALUE_VERSION: i16 = 3;
 
-/// The key of a record.
 #[derive(Clone, PartialEq, Debug)]
 pub enum GroupRecordKey<'a> {
     /// A partition's offset in a group.
@@ -33,33 +32,26 @@ pub enum GroupRecordKey<'a> {
 }
 
 impl<'a> GroupRecordKey<'a> {
-    /// Decodes a key.
     pub fn decode(bytes: &'a [u8]) -> Result<GroupRecordKey<'a>, CoordinatorReplayError> {
         let mut decoder = Decoder::new(bytes);
         let version = version_of(&mut decoder)?;
-        match version {
-            OffsetCommitKey::VERSION_MIN..=OffsetCommitKey::VERSION_MAX => Ok(
-                GroupRecordKey::Offset(OffsetCommitKey::decode(&mut decoder, version)?),
-            ),
-            GROUP_KEY_VERSION => Ok(GroupRecordKey::Group(GroupMetadataKey::decode(
-                &mut decoder,
-                version,
-            )?)),
-            _ => Err(CoordinatorReplayError::UnknownVersion(version)),
-        }
+        Ok(match version {
+            OffsetCommitKey::VERSION_MIN..=OffsetCommitKey::VERSION_MAX => {
+                Self::Offset(OffsetCommitKey::decode(&mut decoder, version)?)
+            }
+            GROUP_KEY_VERSION => Self::Group(GroupMetadataKey::decode(&mut decoder, version)?),
+            _ => return Err(CoordinatorReplayError::UnknownVersion(version)),
+        })
     }
 }
 
-/// The key of a partition's offset.
 pub fn offset_key(group: &str, topic: &str, partition: i32) -> Vec<u8> {
     let key = OffsetCommitKey {
         group: Cow::Borrowed(group),
         topic: Cow::Borrowed(topic),
         partition,
     };
-    encoded(OFFSET_KEY_VERSION, |encoder| {
-        key.encode(encoder, OFFSET_KEY_VERSION)
-    })
+    encoded(OFFSET_KEY_VERSION, |to, version| key.encode(to, version))
 }
 
 /// The record of a committed offset.
@@ -82,7 +74,7 @@ pub fn offset(
     };
     CoordinatorRecord {
         key: offset_key(group, topic, partition),
-        value: Some(encoded(version, |encoder| value.encode(encoder, version))),
+        value: Some(encoded(version, |to, version| value.encode(to, version))),
     }
 }
 
@@ -109,14 +101,10 @@ fn varint_bytes(number: usize) -> usize {
     bits.div_ceil(7) as usize
 }
 
-/// The key of a group.
 pub fn group_key(group: &str) -> Vec<u8> {
-    let key = GroupMetadataKey {
-        group: Cow::Borrowed(group),
-    };
-    encoded(GROUP_KEY_VERSION, |encoder| {
-        key.encode(encoder, GROUP_KEY_VERSION)
-    })
+    let group = Cow::Borrowed(group);
+    let key = GroupMetadataKey { group };
+    encoded(GROUP_KEY_VERSION, |to, version| key.encode(to, version))
 }
 
 /// The record of a group's generation.
@@ -124,7 +112,7 @@ pub fn group(group: &str, value: &GroupMetadataValue<'_>) -> CoordinatorRecord {
     let version = GROUP_VALUE_VERSION;
     CoordinatorRecord {
         key: group_key(group),
-        value: Some(encoded(version, |encoder| value.encode(encoder, version))),
+        value: Some(encoded(version, |to, version| value.encode(to, version))),
     }
 }
 
@@ -141,7 +129,6 @@ pub fn decode_group(bytes: &[u8]) -> Result<(GroupMetadataValue<'_>, i16), Coord
     Ok((value, version))
 }
 
-/// Decodes a committed offset.
 pub fn decode_offset(bytes: &[u8]) -> Result<CommittedOffset, CoordinatorReplayError> {
     let mut decoder = Decoder::new(bytes);
     let version = version_of(&mut decoder)?;
@@ -166,13 +153,6 @@ fn known_version(error: DecodeError) -> CoordinatorReplayError {
         DecodeError::UnsupportedVersion(version) => CoordinatorReplayError::UnknownVersion(version),
         error => CoordinatorReplayError::Malformed(error),
     }
-}
-
-fn encoded(version: i16, encode: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>) -> Vec<u8> {
-    let mut encoder = Encoder::new();
-    encoder.i16(version);
-    encode(&mut encoder).expect("values from requests fit into a record");
-    encoder.finish().bytes
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ use protocol::batch::control::TransactionResult;
 use protocol::ids::{Offset, ProducerId};
 use protocol::records::group::{GroupMetadataValue, MemberMetadata};
 
-use super::context::GroupTimerKey;
 use super::log_events::RebalanceCauseKind;
 use super::member::GroupMember;
 use super::membership::ConsumerGroup;
@@ -81,7 +80,7 @@ impl GroupCoordinator {
         let (groups, mut context) = self.with_context(now, out);
         for (id, group) in groups.iter_mut() {
             for member in group.member_ids() {
-                let state = group.member_mut(&member).expect("an existing member");
+                let state = group.existing_mut(&member);
                 context.renew_session(id, &member, state);
             }
             if group.state() == GroupState::Stable && group.len() > context.settings.members_max {
@@ -90,8 +89,7 @@ impl GroupCoordinator {
                 prepare(id, group, cause, &mut context);
             }
         }
-        self.alarms
-            .set(&mut self.retention, now.elapsed, GroupTimerKey::Retention);
+        self.check_retention_at(now.elapsed);
     }
 }
 
@@ -106,10 +104,8 @@ fn members(value: &GroupMetadataValue<'_>, version: i16) -> Vec<(Rc<str>, GroupM
         {
             ids.insert(&*recorded.member_id);
             let protocol = value.protocol.as_deref().unwrap_or_default();
-            members.push((
-                (&*recorded.member_id).into(),
-                member(recorded, protocol, version),
-            ));
+            let id = Rc::from(&*recorded.member_id);
+            members.push((id, member(recorded, protocol, version)));
         }
     }
     members
@@ -127,9 +123,6 @@ fn member(recorded: &MemberMetadata<'_>, protocol: &str, version: i16) -> GroupM
         },
         protocols: vec![(protocol.to_owned(), recorded.subscription.to_vec())],
         assignment: recorded.assignment.to_vec(),
-        join_request: None,
-        syncing: None,
-        is_new: false,
-        session: Default::default(),
+        ..GroupMember::default()
     }
 }

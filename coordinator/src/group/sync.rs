@@ -5,14 +5,13 @@ use std::collections::HashMap;
 use std::rc::Rc;
 
 use protocol::error::ErrorCode;
-use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
+use protocol::messages::sync_group::SyncGroupRequest;
 
-use super::join::validate_member;
+use super::join::validate_generation;
 use super::log_events::{RebalanceCauseKind, RebalanceEvent};
 use super::membership::ConsumerGroup;
 use super::pending_write::{GroupAssignmentWrite, PendingGroupWrite, generation_error};
-use super::rebalance::{generation_record, prepare_if_possible, reject_syncs, send_assignments};
-use super::request::GroupResponse;
+use super::rebalance::{generation_record, prepare_if_possible, reject_syncs, send_assignment};
 use super::state::GroupState;
 use super::{GroupActions, GroupCoordinator};
 use crate::state_machine::CoordinatorRequestId;
@@ -49,42 +48,24 @@ impl GroupCoordinator {
                 }
                 group.pending_sync.remove(&member_id);
                 if group.is_leader(&member_id) {
-                    let assignments: HashMap<String, Vec<u8>> = request
-                        .assignments
-                        .into_iter()
+                    let given = request.assignments.into_iter();
+                    let assignments: HashMap<String, Vec<u8>> = given
                         .map(|one| (one.member_id.into_owned(), one.assignment.into_owned()))
                         .collect();
                     let record = generation_record(&id, group, |member| {
                         assignments.get(member).map_or(&[], |bytes| &**bytes)
                     });
-                    let write = context.writes.next_id();
                     let assignment = GroupAssignmentWrite {
                         group: id,
                         generation: group.generation,
                         assignments,
                     };
-                    context.append(
-                        write,
-                        vec![record],
-                        None,
-                        PendingGroupWrite::Assignment(assignment),
-                    );
+                    context.append_plain(vec![record], PendingGroupWrite::Assignment(assignment));
                 }
             }
             GroupState::Stable => {
                 group.pending_sync.remove(&member_id);
-                let (protocol_type, protocol) =
-                    (group.protocol_type.clone(), group.protocol.clone());
-                let member = group.member_mut(&member_id).expect("a validated member");
-                let response = SyncGroupResponse {
-                    error_code: ErrorCode::None.code(),
-                    protocol_type: protocol_type.map(Cow::Owned),
-                    protocol_name: protocol.map(Cow::Owned),
-                    assignment: Cow::Owned(member.assignment.clone()),
-                    ..Default::default()
-                };
-                context.respond(token, GroupResponse::Sync(response));
-                context.renew_session(&id, &member_id, member);
+                send_assignment(&id, group, &member_id, token, &mut context);
             }
         }
     }
@@ -111,10 +92,12 @@ impl GroupCoordinator {
             Ok(()) => {
                 for member in group.member_ids() {
                     let given = assignment.assignments.remove(&*member);
-                    let state = group.member_mut(&member).expect("an existing member");
+                    let state = group.existing_mut(&member);
                     state.assignment = given.unwrap_or_default();
+                    if let Some(token) = state.syncing.take() {
+                        send_assignment(&id, group, &member, token, &mut context);
+                    }
                 }
-                send_assignments(&id, group, &mut context);
                 group.become_state(GroupState::Stable, now);
                 let members = group.len();
                 context.report(&id, group, RebalanceEvent::Stable { members });
@@ -130,14 +113,8 @@ impl GroupCoordinator {
 }
 
 fn validate(group: &ConsumerGroup, request: &SyncGroupRequest<'_>) -> Result<(), ErrorCode> {
-    if group.state() == GroupState::Dead {
-        return Err(ErrorCode::CoordinatorNotAvailable);
-    }
     let instance = request.group_instance_id.as_deref();
-    validate_member(group, &request.member_id, instance)?;
-    if request.generation_id != group.generation {
-        return Err(ErrorCode::IllegalGeneration);
-    }
+    validate_generation(group, &request.member_id, instance, request.generation_id)?;
     let differs = |said: &Option<Cow<'_, str>>, known: &Option<String>| {
         said.is_some() && said.as_deref() != known.as_deref()
     };

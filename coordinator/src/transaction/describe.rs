@@ -38,9 +38,7 @@ impl ListTransactionsFilter {
         for name in states {
             let known: &mut BTreeSet<TransactionState> = known.get_or_insert_default();
             match TransactionState::of_name(name) {
-                Some(state) => {
-                    known.insert(state);
-                }
+                Some(state) => known.extend([state]),
                 None => unknown.push(name),
             }
         }
@@ -72,10 +70,7 @@ impl TransactionCoordinator {
         let metadata = &transaction.metadata;
         let mut topics: Vec<describe_transactions::TopicData<'static>> = Vec::new();
         for partition in &metadata.partitions {
-            if topics
-                .last()
-                .is_none_or(|last| last.topic != *partition.topic)
-            {
+            if topics.last().is_none_or(|it| it.topic != *partition.topic) {
                 topics.push(describe_transactions::TopicData {
                     topic: Cow::Owned(partition.topic.to_string()),
                     partitions: Vec::new(),

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use protocol::error::ErrorCode;
 
 use super::metadata::PendingTxnChange;
-use super::transactional_ids::{
-    AfterTxnTransition, TransactionCoordinator, TxnActions, TxnTransition,
-};
+use super::transactional_ids::{AfterTxnTransition, TransactionCoordinator, TxnActions};
 use super::{TxnCoordinatorEffect, TxnMarkers, TxnMarkersId, TxnTopicPartition};
 use crate::state_machine::CoordinatorAction;
 use crate::time::CoordinatorTime;
@@ -35,12 +33,8 @@ impl TransactionCoordinator {
         let metadata = &transaction.metadata;
         let result = metadata.result().expect("a decided transaction");
         if metadata.partitions.is_empty() {
-            let to_make = TxnTransition {
-                to: metadata.completed(now),
-                transactional_id: id.clone(),
-                then: AfterTxnTransition::Completed,
-            };
-            return self.record(to_make, out);
+            let to = metadata.completed(now);
+            return self.record(id.clone(), to, AfterTxnTransition::Completed, out);
         }
         transaction.pending = Some(PendingTxnChange::Markers);
         self.marking.insert(markers, id.clone());

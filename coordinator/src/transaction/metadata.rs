@@ -17,10 +17,8 @@ use crate::time::{CoordinatorTime, ElapsedVerdict, PastEventTime};
 
 /// The last epoch assigned to a client. One more is reserved to fence it.
 const EPOCH_GIVEN_MAX: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
-/// The largest epoch.
 const EPOCH_MAX: ProducerEpoch = ProducerEpoch(i16::MAX);
 
-/// The metadata of a transactional id.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct TransactionMetadata {
     pub(super) producer: TxnBatchProducer,
@@ -143,31 +141,22 @@ impl TransactionMetadata {
         let epoch = self.producer.epoch;
         let expected_epoch = expected.map(|expected| expected.epoch);
         let uses_epoch = expected_epoch.is_none_or(|expected| expected == epoch);
-        let (producer, last_epoch) = if uses_epoch && is_exhausted(epoch) {
+        let (id, (epoch, last_epoch)) = if uses_epoch && is_exhausted(epoch) {
             let Some(id) = fresh else {
                 return Ok(InitProducerIdOutcome::NeedsProducerId);
             };
-            let producer = TxnBatchProducer {
-                id,
-                epoch: ProducerEpoch(0),
-            };
-            (producer, expected_epoch.unwrap_or(ProducerEpoch::NONE))
+            let last_epoch = expected_epoch.unwrap_or(ProducerEpoch::NONE);
+            (id, (ProducerEpoch(0), last_epoch))
         } else {
-            let (epoch, last_epoch) = self.next_epoch(expected_epoch)?;
-            let producer = TxnBatchProducer {
-                epoch,
-                ..self.producer
-            };
-            (producer, last_epoch)
+            (self.producer.id, self.next_epoch(expected_epoch)?)
         };
         Ok(InitProducerIdOutcome::Next(TransactionMetadata {
-            producer,
+            producer: TxnBatchProducer { id, epoch },
             last_producer_id: self.producer.id,
             last_epoch,
             timeout_ms,
             partitions: BTreeSet::new(),
-            updated: now.stamp(),
-            ..self.moved(TransactionState::Empty)
+            ..self.moved(TransactionState::Empty, now)
         }))
     }
 
@@ -186,8 +175,7 @@ impl TransactionMetadata {
         TransactionMetadata {
             partitions,
             started,
-            updated: now.stamp(),
-            ..self.moved(TransactionState::Ongoing)
+            ..self.moved(TransactionState::Ongoing, now)
         }
     }
 
@@ -201,10 +189,7 @@ impl TransactionMetadata {
             TransactionResult::Commit => TransactionState::PrepareCommit,
             TransactionResult::Abort => TransactionState::PrepareAbort,
         };
-        TransactionMetadata {
-            updated: now.stamp(),
-            ..self.moved(state)
-        }
+        self.moved(state, now)
     }
 
     /// Completes the transaction after every partition got its marker.
@@ -215,8 +200,7 @@ impl TransactionMetadata {
         };
         TransactionMetadata {
             partitions: BTreeSet::new(),
-            updated: now.stamp(),
-            ..self.moved(state)
+            ..self.moved(state, now)
         }
     }
 
@@ -267,7 +251,7 @@ impl TransactionMetadata {
         }
     }
 
-    fn moved(&self, to: TransactionState) -> TransactionMetadata {
+    fn moved(&self, to: TransactionState, now: CoordinatorTime) -> TransactionMetadata {
         assert!(
             to.may_follow(self.state),
             "invalid transition of a transaction from {:?} to {to:?}",
@@ -275,6 +259,7 @@ impl TransactionMetadata {
         );
         TransactionMetadata {
             state: to,
+            updated: now.stamp(),
             ..self.clone()
         }
     }

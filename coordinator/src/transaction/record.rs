@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 use protocol::records::transaction::{PartitionsSchema, TransactionLogKey, TransactionLogValue};
-use protocol::wire::{DecodeError, Decoder, Encoder};
+use protocol::wire::{DecodeError, Decoder};
 
 use super::TxnTopicPartition;
 use super::metadata::{TransactionMetadata, TransactionalIdEntry};
 use super::state::TransactionState;
-use crate::state_machine::{CoordinatorRecord, CoordinatorReplayError, TxnBatchProducer};
+use crate::state_machine::{CoordinatorRecord, CoordinatorReplayError, TxnBatchProducer, encoded};
 use crate::time::PastEventTime;
 
 const KEY_VERSION: i16 = 0;
@@ -27,12 +27,11 @@ pub(super) fn of(id: &str, metadata: &TransactionMetadata) -> CoordinatorRecord 
         let of_topic = topics.entry(&partition.topic).or_default();
         of_topic.push(partition.partition.0);
     }
-    let topics = topics
-        .into_iter()
-        .map(|(topic, partition_ids)| PartitionsSchema {
-            topic: Cow::Borrowed(topic),
-            partition_ids,
-        });
+    let topics = topics.into_iter();
+    let topics = topics.map(|(topic, partition_ids)| PartitionsSchema {
+        topic: Cow::Borrowed(topic),
+        partition_ids,
+    });
     let value = TransactionLogValue {
         producer_id: metadata.producer.id.0,
         producer_epoch: metadata.producer.epoch.0,
@@ -46,14 +45,11 @@ pub(super) fn of(id: &str, metadata: &TransactionMetadata) -> CoordinatorRecord 
             _ => metadata.started.wall.0,
         },
     };
-    let mut encoder = Encoder::new();
-    encoder.i16(VALUE_VERSION);
-    value
-        .encode(&mut encoder, VALUE_VERSION)
-        .expect("ids and topic names from requests fit into a record");
     CoordinatorRecord {
         key: key(id),
-        value: Some(encoder.finish().bytes),
+        value: Some(encoded(VALUE_VERSION, |to, version| {
+            value.encode(to, version)
+        })),
     }
 }
 
@@ -66,14 +62,9 @@ pub(super) fn tombstone(id: &str) -> CoordinatorRecord {
 }
 
 fn key(id: &str) -> Vec<u8> {
-    let mut encoder = Encoder::new();
-    encoder.i16(KEY_VERSION);
-    let key = TransactionLogKey {
-        transactional_id: Cow::Borrowed(id),
-    };
-    key.encode(&mut encoder, KEY_VERSION)
-        .expect("ids from requests fit into a record");
-    encoder.finish().bytes
+    let transactional_id = Cow::Borrowed(id);
+    let key = TransactionLogKey { transactional_id };
+    encoded(KEY_VERSION, |to, version| key.encode(to, version))
 }
 
 /// Decodes a record: the transactional id and its metadata, or `None` for a tombstone.
@@ -86,10 +77,7 @@ pub(super) fn decode(
         return Err(CoordinatorReplayError::UnknownVersion(version));
     }
     let key = TransactionLogKey::decode(&mut Decoder::new(key), version)?;
-    let transaction = match value {
-        None => None,
-        Some(value) => Some(decode_value(value)?),
-    };
+    let transaction = value.map(decode_value).transpose()?;
     Ok((key.transactional_id.as_ref().into(), transaction))
 }
 
@@ -99,16 +87,13 @@ fn decode_value(value: &[u8]) -> Result<TransactionalIdEntry, CoordinatorReplayE
         return Err(CoordinatorReplayError::UnknownVersion(version));
     }
     let value = TransactionLogValue::decode(&mut Decoder::from_peer(value), version)?;
-    let state = TransactionState::of_id(value.transaction_status)
-        .filter(|state| {
-            !matches!(
-                state,
-                TransactionState::Dead | TransactionState::PrepareEpochFence
-            )
-        })
-        .ok_or(CoordinatorReplayError::Impossible(
-            "the state is never recorded",
-        ))?;
+    let state = match TransactionState::of_id(value.transaction_status) {
+        None | Some(TransactionState::Dead | TransactionState::PrepareEpochFence) => {
+            let reason = "the state is never recorded";
+            return Err(CoordinatorReplayError::Impossible(reason));
+        }
+        Some(state) => state,
+    };
     let mut partitions = BTreeSet::new();
     for topic in value.transaction_partitions.into_iter().flatten() {
         let name: Arc<str> = topic.topic.as_ref().into();

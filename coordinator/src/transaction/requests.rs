@@ -10,7 +10,7 @@ use protocol::ids::ProducerId;
 use super::metadata::{InitProducerIdOutcome, PendingTxnChange, TransactionalIdEntry};
 use super::state::TransactionState;
 use super::transactional_ids::{
-    AfterTxnTransition, TransactionCoordinator, TxnActions, TxnEndCause, TxnTransition, reject,
+    AfterTxnTransition, TransactionCoordinator, TxnActions, TxnEndCause, reject, respond,
 };
 use super::{TxnCoordinatorEffect, TxnRequest, TxnResponse, TxnTopicPartition};
 use crate::state_machine::{CoordinatorAction, CoordinatorRequestId, TxnBatchProducer};
@@ -62,22 +62,17 @@ impl TransactionCoordinator {
                     Ok(verified) => TxnResponse::Verified(verified),
                     Err(error) => TxnResponse::Rejected(error),
                 };
-                out.push(CoordinatorAction::Response(token, response));
+                respond(token, response, out);
             }
             TxnRequest::EndTransaction {
                 transactional_id,
                 producer,
                 result,
             } => self.end(now, token, (transactional_id, producer), result, out),
-            TxnRequest::Describe(id) => {
-                out.push(CoordinatorAction::Response(token, self.describe(&id)))
-            }
+            TxnRequest::Describe(id) => respond(token, self.describe(&id), out),
             TxnRequest::List(filter, after) => {
                 let page = self.list(now, &filter, after.as_deref());
-                out.push(CoordinatorAction::Response(
-                    token,
-                    TxnResponse::Listed(page),
-                ));
+                respond(token, TxnResponse::Listed(page), out);
             }
         }
     }
@@ -127,19 +122,11 @@ impl TransactionCoordinator {
             }
             Ok(InitProducerIdOutcome::Next(to)) => (to, AfterTxnTransition::Initialised(token)),
             Ok(InitProducerIdOutcome::Fences) => {
-                let to = transaction.fence(now);
-                (
-                    to,
-                    AfterTxnTransition::Decided(TxnEndCause::Successor(token)),
-                )
+                let cause = TxnEndCause::Successor(token);
+                (transaction.fence(now), AfterTxnTransition::Decided(cause))
             }
         };
-        let to_make = TxnTransition {
-            transactional_id: id,
-            to,
-            then,
-        };
-        self.record(to_make, out);
+        self.record(id, to, then, out);
     }
 
     fn request_producer_id(
@@ -149,9 +136,8 @@ impl TransactionCoordinator {
         out: &mut TxnActions,
     ) {
         self.initialising.insert(token, pending_init);
-        out.push(CoordinatorAction::Effect(TxnCoordinatorEffect::ProducerId(
-            token,
-        )));
+        let effect = TxnCoordinatorEffect::ProducerId(token);
+        out.push(CoordinatorAction::Effect(effect));
     }
 
     fn add_partitions(
@@ -172,14 +158,10 @@ impl TransactionCoordinator {
         }
         if metadata.state == TransactionState::Ongoing && partitions.is_subset(&metadata.partitions)
         {
-            return out.push(CoordinatorAction::Response(token, TxnResponse::Done));
+            return respond(token, TxnResponse::Done, out);
         }
-        let to_make = TxnTransition {
-            to: metadata.with_partitions(partitions, now),
-            transactional_id: id,
-            then: AfterTxnTransition::Added(token),
-        };
-        self.record(to_make, out);
+        let to = metadata.with_partitions(partitions, now);
+        self.record(id, to, AfterTxnTransition::Added(token), out);
     }
 
     /// Ignores a pending change, since the partition's log checks again.
@@ -224,12 +206,9 @@ impl TransactionCoordinator {
         };
         let response = match transaction.metadata.state {
             TransactionState::Ongoing => {
-                let to_make = TxnTransition {
-                    to: transaction.metadata.decided(result, now),
-                    transactional_id: id,
-                    then: AfterTxnTransition::Decided(TxnEndCause::Producer(token)),
-                };
-                return self.record(to_make, out);
+                let to = transaction.metadata.decided(result, now);
+                let then = AfterTxnTransition::Decided(TxnEndCause::Producer(token));
+                return self.record(id, to, then, out);
             }
             TransactionState::CompleteCommit => same(TransactionResult::Commit),
             TransactionState::CompleteAbort => same(TransactionResult::Abort),
@@ -241,7 +220,7 @@ impl TransactionCoordinator {
                 unreachable!("these states are never stored")
             }
         };
-        out.push(CoordinatorAction::Response(token, response));
+        respond(token, response, out);
     }
 
     /// Returns a transactional id if it belongs to this producer.
@@ -269,14 +248,10 @@ impl TransactionCoordinator {
     ) {
         let transaction = self.transactions.get_mut(id).expect("an existing id");
         assert_eq!(transaction.pending, None::<PendingTxnChange>);
-        let to_make = TxnTransition {
-            to: transaction.fence(now),
-            transactional_id: id.clone(),
-            then: AfterTxnTransition::Decided(TxnEndCause::Timeout),
-        };
-        out.push(CoordinatorAction::Effect(TxnCoordinatorEffect::TimedOut(
-            id.clone(),
-        )));
-        self.record(to_make, out);
+        let to = transaction.fence(now);
+        let effect = TxnCoordinatorEffect::TimedOut(id.clone());
+        out.push(CoordinatorAction::Effect(effect));
+        let then = AfterTxnTransition::Decided(TxnEndCause::Timeout);
+        self.record(id.clone(), to, then, out);
     }
 }

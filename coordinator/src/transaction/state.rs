@@ -41,10 +41,7 @@ impl TransactionState {
     /// The state with this number, if it exists.
     #[must_use]
     pub fn of_id(id: i8) -> Option<TransactionState> {
-        usize::try_from(id)
-            .ok()
-            .and_then(|at| TransactionState::ALL.get(at))
-            .copied()
+        Self::ALL.into_iter().find(|state| state.id() == id)
     }
 
     /// The number used in records.
@@ -71,9 +68,7 @@ impl TransactionState {
     /// The state with this name, if it exists.
     #[must_use]
     pub fn of_name(name: &str) -> Option<TransactionState> {
-        TransactionState::ALL
-            .into_iter()
-            .find(|state| state.name() == name)
+        Self::ALL.into_iter().find(|state| state.name() == name)
     }
 
     /// Whether this state may directly follow `before`.

@@ -56,10 +56,7 @@ impl TxnTimers {
     }
 
     fn take_retry(&mut self, now: CoordinatorTime) -> Option<TxnRetry> {
-        let (at, _) = self.retries.front()?;
-        if *at > now.elapsed {
-            return None;
-        }
+        self.retries.front().filter(|(at, _)| *at <= now.elapsed)?;
         self.retries.pop_front().map(|(_, retry)| retry)
     }
 }
@@ -72,20 +69,13 @@ impl TransactionCoordinator {
                 TxnRetry::Markers(id) => self.send_markers(now, &id, out),
             }
         }
-        if self
-            .timers
-            .timed_out_check
-            .is_some_and(|at| at <= now.elapsed)
-        {
+        let is_due = |at: ElapsedMs| at <= now.elapsed;
+        if self.timers.timed_out_check.is_some_and(is_due) {
             let next = now.elapsed + self.settings.timed_out_check_interval_ms;
             self.timers.timed_out_check = Some(next);
             self.abort_all_timed_out(now, out);
         }
-        if self
-            .timers
-            .expired_check
-            .is_some_and(|at| at <= now.elapsed)
-        {
+        if self.timers.expired_check.is_some_and(is_due) {
             let next = now.elapsed + self.settings.expired_check_interval_ms;
             self.timers.expired_check = Some(next);
             self.forget_all_expired(now, out);

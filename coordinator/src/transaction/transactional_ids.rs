@@ -24,7 +24,6 @@ use crate::state_machine::{
 };
 use crate::time::{CoordinatorTime, ElapsedMs};
 
-/// The resulting actions.
 pub(super) type TxnActions = Vec<CoordinatorAction<TransactionCoordinator>>;
 
 /// The transaction coordinator of one partition. Created for each load.
@@ -109,14 +108,25 @@ impl TransactionCoordinator {
     }
 
     /// Starts to record a change.
-    pub(super) fn record(&mut self, to_make: TxnTransition, out: &mut TxnActions) {
-        let id = &to_make.transactional_id;
-        let transaction = self
-            .transactions
-            .get_mut(id)
-            .expect("only existing ids change");
-        transaction.pending = Some(PendingTxnChange::Write);
-        self.append(PendingTxnWrite::TransactionMetadata(to_make), out);
+    pub(super) fn record(
+        &mut self,
+        transactional_id: Arc<str>,
+        to: TransactionMetadata,
+        then: AfterTxnTransition,
+        out: &mut TxnActions,
+    ) {
+        self.existing(&transactional_id).pending = Some(PendingTxnChange::Write);
+        let transition = TxnTransition {
+            transactional_id,
+            to,
+            then,
+        };
+        self.append(PendingTxnWrite::TransactionMetadata(transition), out);
+    }
+
+    fn existing(&mut self, id: &str) -> &mut TransactionalIdEntry {
+        let transaction = self.transactions.get_mut(id);
+        transaction.expect("only existing ids change")
     }
 
     pub(super) fn append(&mut self, makes: PendingTxnWrite, out: &mut TxnActions) {
@@ -136,37 +146,24 @@ impl TransactionCoordinator {
     }
 
     fn recorded(&mut self, now: CoordinatorTime, made: TxnTransition, out: &mut TxnActions) {
-        let TxnTransition {
-            transactional_id: id,
-            to,
-            then,
-        } = made;
-        let transaction = self
-            .transactions
-            .get_mut(&id)
-            .expect("an id with a pending change");
-        let producer = to.producer;
-        transaction.metadata = to;
-        transaction.pending = None;
-        match transaction.metadata.state {
+        let (id, producer) = (made.transactional_id, made.to.producer);
+        match made.to.state {
             TransactionState::Ongoing => self.ongoing.insert(id.clone()),
             _ => self.ongoing.remove(&id),
         };
-        match then {
-            AfterTxnTransition::Initialised(token) => out.push(CoordinatorAction::Response(
-                token,
-                TxnResponse::Producer(producer),
-            )),
-            AfterTxnTransition::Added(token) => {
-                out.push(CoordinatorAction::Response(token, TxnResponse::Done))
+        let transaction = self.existing(&id);
+        transaction.metadata = made.to;
+        transaction.pending = None;
+        match made.then {
+            AfterTxnTransition::Initialised(token) => {
+                respond(token, TxnResponse::Producer(producer), out)
             }
+            AfterTxnTransition::Added(token) => respond(token, TxnResponse::Done, out),
             AfterTxnTransition::Completed => transaction.failed_fence = false,
             AfterTxnTransition::Nothing => {}
             AfterTxnTransition::Decided(by) => {
                 match by {
-                    TxnEndCause::Producer(token) => {
-                        out.push(CoordinatorAction::Response(token, TxnResponse::Done))
-                    }
+                    TxnEndCause::Producer(token) => respond(token, TxnResponse::Done, out),
                     TxnEndCause::Successor(token) => {
                         reject(token, ErrorCode::ConcurrentTransactions, out);
                     }
@@ -195,15 +192,10 @@ impl TransactionCoordinator {
                 AfterTxnTransition::Decided(_) => AfterTxnTransition::Decided(TxnEndCause::Retry),
                 AfterTxnTransition::Completed => AfterTxnTransition::Completed,
             };
-            return self
-                .timers
-                .write_later(now, PendingTxnWrite::TransactionMetadata(failed));
+            let write = PendingTxnWrite::TransactionMetadata(failed);
+            return self.timers.write_later(now, write);
         }
-        let id = &failed.transactional_id;
-        let transaction = self
-            .transactions
-            .get_mut(id)
-            .expect("an id with a pending change");
+        let transaction = self.existing(&failed.transactional_id);
         transaction.pending = None;
         if let AfterTxnTransition::Decided(by) = failed.then {
             transaction.failed_fence |= by.fences();
@@ -241,13 +233,7 @@ impl CoordinatorStateMachine for TransactionCoordinator {
     }
 
     /// This log has no transactional records.
-    fn replay_marker(
-        &mut self,
-        _producer: TxnBatchProducer,
-        _result: TransactionResult,
-        _offset: Offset,
-    ) {
-    }
+    fn replay_marker(&mut self, _: TxnBatchProducer, _: TransactionResult, _: Offset) {}
 
     fn on_loaded(&mut self, now: CoordinatorTime, out: &mut TxnActions) {
         self.timers.start(now, &self.settings);
@@ -280,29 +266,16 @@ impl CoordinatorStateMachine for TransactionCoordinator {
         result: Result<Offset, ErrorCode>,
         out: &mut TxnActions,
     ) {
-        let write = self
-            .writes
-            .remove(&write)
-            .expect("each append is finished once");
-        match (write, result) {
-            (PendingTxnWrite::TransactionMetadata(made), Ok(_)) => self.recorded(now, made, out),
-            (PendingTxnWrite::TransactionMetadata(failed), Err(error)) => {
-                self.not_recorded(now, failed, error, out)
+        use PendingTxnWrite::{Tombstones, TombstonesInDoubt, TransactionMetadata};
+        let write = self.writes.remove(&write);
+        match (write.expect("each append is finished once"), result) {
+            (TransactionMetadata(made), Ok(_)) => self.recorded(now, made, out),
+            (TransactionMetadata(failed), Err(error)) => self.not_recorded(now, failed, error, out),
+            (Tombstones(ids), Err(error)) if may_be_stored(error) => {
+                self.timers.write_later(now, TombstonesInDoubt(ids))
             }
-            (PendingTxnWrite::Tombstones(ids), Err(error)) if may_be_stored(error) => {
-                self.timers
-                    .write_later(now, PendingTxnWrite::TombstonesInDoubt(ids));
-            }
-            (PendingTxnWrite::TombstonesInDoubt(ids), Err(_)) => {
-                self.timers
-                    .write_later(now, PendingTxnWrite::TombstonesInDoubt(ids));
-            }
-            (
-                PendingTxnWrite::Tombstones(ids) | PendingTxnWrite::TombstonesInDoubt(ids),
-                result,
-            ) => {
-                self.forgotten(&ids, result);
-            }
+            (write @ TombstonesInDoubt(_), Err(_)) => self.timers.write_later(now, write),
+            (Tombstones(ids) | TombstonesInDoubt(ids), result) => self.forgotten(&ids, result),
         }
     }
 
@@ -331,10 +304,10 @@ impl CoordinatorStateMachine for TransactionCoordinator {
 impl PendingTxnWrite {
     fn records(&self) -> Vec<CoordinatorRecord> {
         match self {
-            PendingTxnWrite::TransactionMetadata(to_make) => {
+            Self::TransactionMetadata(to_make) => {
                 vec![record::of(&to_make.transactional_id, &to_make.to)]
             }
-            PendingTxnWrite::Tombstones(ids) | PendingTxnWrite::TombstonesInDoubt(ids) => {
+            Self::Tombstones(ids) | Self::TombstonesInDoubt(ids) => {
                 ids.iter().map(|id| record::tombstone(id)).collect()
             }
         }
@@ -345,14 +318,14 @@ impl AfterTxnTransition {
     /// The waiting request.
     fn token(self) -> Option<CoordinatorRequestId> {
         match self {
-            AfterTxnTransition::Initialised(token)
-            | AfterTxnTransition::Added(token)
-            | AfterTxnTransition::Decided(
-                TxnEndCause::Producer(token) | TxnEndCause::Successor(token),
-            ) => Some(token),
-            AfterTxnTransition::Decided(TxnEndCause::Retry | TxnEndCause::Timeout)
-            | AfterTxnTransition::Completed
-            | AfterTxnTransition::Nothing => None,
+            Self::Initialised(token)
+            | Self::Added(token)
+            | Self::Decided(TxnEndCause::Producer(token) | TxnEndCause::Successor(token)) => {
+                Some(token)
+            }
+            Self::Decided(TxnEndCause::Retry | TxnEndCause::Timeout)
+            | Self::Completed
+            | Self::Nothing => None,
         }
     }
 
@@ -361,9 +334,7 @@ impl AfterTxnTransition {
     fn is_certain(self) -> bool {
         matches!(
             self,
-            AfterTxnTransition::Completed
-                | AfterTxnTransition::Nothing
-                | AfterTxnTransition::Decided(TxnEndCause::Retry)
+            Self::Completed | Self::Nothing | Self::Decided(TxnEndCause::Retry)
         )
     }
 }
@@ -376,10 +347,11 @@ impl TxnEndCause {
 }
 
 pub(super) fn reject(token: CoordinatorRequestId, error: ErrorCode, out: &mut TxnActions) {
-    out.push(CoordinatorAction::Response(
-        token,
-        TxnResponse::Rejected(error),
-    ));
+    respond(token, TxnResponse::Rejected(error), out);
+}
+
+pub(super) fn respond(token: CoordinatorRequestId, response: TxnResponse, out: &mut TxnActions) {
+    out.push(CoordinatorAction::Response(token, response));
 }
 
 /// Whether the records may be in the log, now or later, although the append failed.
