@@ -224,10 +224,7 @@ mod tests {
     #[test]
     fn kraft_version_is_never_a_metadata_record() {
         let mut loader = MetadataLoader::new(MetadataImage::new("c"));
-        let written_earlier = MetadataRecord::FeatureLevel(FeatureLevelRecord {
-            name: KRAFT_VERSION.into(),
-            feature_level: 1,
-        });
+        let written_earlier = feature_record(KRAFT_VERSION, 1);
         loader.apply(&written_earlier).unwrap();
         let is_accepted = |image: &MetadataImage, level, upgrade_type| {
             let feature = KRAFT_VERSION.to_owned();

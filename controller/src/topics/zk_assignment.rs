@@ -62,10 +62,7 @@ fn chosen_for_topic(topic: &NewTopic) -> ReplicaPlacementResult {
             ));
         }
     }
-    if (0..)
-        .zip(by_index.keys())
-        .any(|(expected, index)| expected != *index)
-    {
+    if !by_index.keys().copied().eq(0..by_index.len() as i32) {
         return invalid("partitions should be a consecutive 0-based integer sequence");
     }
     Ok(by_index.into_values().collect())

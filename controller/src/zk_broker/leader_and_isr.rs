@@ -6,6 +6,7 @@ use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, Uuid};
 use protocol::messages::leader_and_isr::{LeaderAndIsrPartitionState, LeaderAndIsrRequest};
 
 use crate::image::{DIRECTORY_MIGRATING, LeaderRecoveryState, PartitionEpoch, PartitionImage};
+use crate::record::broker_ids;
 
 /// A topic with partitions in the request.
 #[derive(Clone, Debug, PartialEq)]
@@ -34,10 +35,7 @@ pub fn assigned_topics(request: &LeaderAndIsrRequest<'_>) -> Vec<AssignedTopic> 
     let mut topics: Vec<AssignedTopic> = Vec::new();
     // Versions 0 and 1 name the topic of each partition.
     for state in &request.ungrouped_partition_states {
-        if topics
-            .last()
-            .is_none_or(|topic| *topic.name != *state.topic_name)
-        {
+        if topics.last().is_none_or(|it| *it.name != *state.topic_name) {
             topics.push(AssignedTopic {
                 name: Arc::from(&*state.topic_name),
                 id: None,
@@ -47,17 +45,14 @@ pub fn assigned_topics(request: &LeaderAndIsrRequest<'_>) -> Vec<AssignedTopic> 
         let topic = topics.last_mut().expect("it was added");
         topic.partitions.push(assigned_partition(state));
     }
-    topics.extend(request.topic_states.iter().map(|topic| {
-        AssignedTopic {
+    for topic in &request.topic_states {
+        let partitions = topic.partition_states.iter().map(assigned_partition);
+        topics.push(AssignedTopic {
             name: Arc::from(&*topic.topic_name),
             id: (!topic.topic_id.is_zero()).then_some(topic.topic_id),
-            partitions: topic
-                .partition_states
-                .iter()
-                .map(assigned_partition)
-                .collect(),
-        }
-    }));
+            partitions: partitions.collect(),
+        });
+    }
     topics
 }
 
@@ -65,11 +60,11 @@ fn assigned_partition(state: &LeaderAndIsrPartitionState<'_>) -> AssignedPartiti
     AssignedPartition {
         index: PartitionIndex(state.partition_index),
         state: PartitionImage {
-            replicas: brokers(&state.replicas),
+            replicas: broker_ids(&state.replicas),
             directories: vec![DIRECTORY_MIGRATING; state.replicas.len()],
-            isr: brokers(&state.isr),
-            removing: brokers(&state.removing_replicas),
-            adding: brokers(&state.adding_replicas),
+            isr: broker_ids(&state.isr),
+            removing: broker_ids(&state.removing_replicas),
+            adding: broker_ids(&state.adding_replicas),
             leader: (state.leader >= 0).then_some(BrokerId(state.leader)),
             // As Kafka's leaders do: what follows an unclean election is repaired at once.
             recovery: LeaderRecoveryState::Recovered,
@@ -80,10 +75,6 @@ fn assigned_partition(state: &LeaderAndIsrPartitionState<'_>) -> AssignedPartiti
         },
         is_new: state.is_new,
     }
-}
-
-pub(super) fn brokers(ids: &[i32]) -> Vec<BrokerId> {
-    ids.iter().copied().map(BrokerId).collect()
 }
 
 #[cfg(test)]

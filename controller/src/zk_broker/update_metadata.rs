@@ -10,14 +10,15 @@ use protocol::messages::update_metadata::{
     UpdateMetadataBroker, UpdateMetadataPartitionState, UpdateMetadataRequest,
 };
 
-use super::leader_and_isr::{AssignedTopic, brokers};
+use super::leader_and_isr::AssignedTopic;
 use super::substitute_topic_id::{substitute_id, wire_topic_id};
 use crate::image::{
     AdvertisedEndpoint, DIRECTORY_LOST, DIRECTORY_MIGRATING, LeaderRecoveryState, MetadataImage,
     PartitionEpoch, PartitionImage, RegisteredBroker, TopicImage, broker_record, partition_record,
 };
 use crate::record::{
-    FenceBrokerRecord, MetadataRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
+    FenceBrokerRecord, MetadataRecord, RemoveTopicRecord, UnregisterBrokerRecord, broker_ids,
+    topic_record,
 };
 use crate::zookeeper::SECURITY_PROTOCOLS;
 
@@ -185,18 +186,14 @@ fn published(state: &UpdateMetadataPartitionState<'_>) -> Option<PartitionImage>
     if state.leader == DELETED {
         return None;
     }
-    let directories =
-        state
-            .replicas
-            .iter()
-            .map(|replica| match state.offline_replicas.contains(replica) {
-                true => DIRECTORY_LOST,
-                false => DIRECTORY_MIGRATING,
-            });
+    let directory = |replica| match state.offline_replicas.contains(replica) {
+        true => DIRECTORY_LOST,
+        false => DIRECTORY_MIGRATING,
+    };
     Some(PartitionImage {
-        replicas: brokers(&state.replicas),
-        directories: directories.collect(),
-        isr: brokers(&state.isr),
+        replicas: broker_ids(&state.replicas),
+        directories: state.replicas.iter().map(directory).collect(),
+        isr: broker_ids(&state.isr),
         removing: Vec::new(),
         adding: Vec::new(),
         leader: (state.leader >= 0).then_some(BrokerId(state.leader)),
@@ -224,16 +221,12 @@ fn topic_records(
     let same = known.filter(|topic| topic.id == id || wire_topic_id(topic.id).is_zero());
     let of_same = |index| same.and_then(|topic: &Arc<TopicImage>| topic.partition(index));
     let is_removed = |index| matches!(changed.get(&index), Some(None));
-    let removes = changed
-        .keys()
-        .any(|index| is_removed(*index) && of_same(*index).is_some());
+    let mut indexes = changed.keys().copied();
+    let removes = indexes.any(|index| is_removed(index) && of_same(index).is_some());
     let is_begun_again = removes || known.is_none_or(|topic| topic.id != id);
     let mut remaining = BTreeMap::new();
     if is_begun_again && let Some(same) = same {
-        let kept = same
-            .partitions
-            .iter()
-            .filter(|(index, _)| !is_removed(**index));
+        let kept = same.partitions.iter().filter(|(at, _)| !is_removed(**at));
         remaining.extend(kept.map(|(index, state)| (*index, Cow::Borrowed(state))));
     }
     for (index, state) in changed {
@@ -249,10 +242,7 @@ fn topic_records(
             records.extend(removed.map(MetadataRecord::RemoveTopic));
             return;
         }
-        records.push(MetadataRecord::Topic(TopicRecord {
-            name: name.to_owned().into(),
-            topic_id: id,
-        }));
+        records.push(topic_record(name, id));
     }
     let partitions = remaining.iter();
     records.extend(partitions.map(|(index, state)| partition_record(id, *index, state)));

@@ -59,13 +59,9 @@ impl LeaderIsrProposal {
         if self.partition_epoch < now.epoch {
             return IsrProposalVerdict::Rejected(ErrorCode::InvalidUpdateVersion);
         }
-        let recovers_again = (state.recovery, self.recovery)
-            == (
-                LeaderRecoveryState::Recovered,
-                LeaderRecoveryState::Recovering,
-            );
-        let recovers_with_followers =
-            self.recovery == LeaderRecoveryState::Recovering && isr.len() > 1;
+        let is_recovering = self.recovery == LeaderRecoveryState::Recovering;
+        let recovers_again = is_recovering && state.recovery == LeaderRecoveryState::Recovered;
+        let recovers_with_followers = is_recovering && isr.len() > 1;
         if !is_leader || !isr.contains(&from) || recovers_again || recovers_with_followers {
             return IsrProposalVerdict::Rejected(ErrorCode::InvalidRequest);
         }

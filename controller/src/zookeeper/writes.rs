@@ -9,13 +9,12 @@ use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 use super::client_settings::{credential_text, quota_text};
 use super::cluster_and_producer_ids::ProducerIdBlock;
 use super::config_entity::ConfigEntity;
-use super::content::broker_ids;
 use super::entity_settings::EntitySettings;
 use super::image_records::of_client;
 use super::topic_assignment::{ReplicaAssignment, TopicAssignment};
 use crate::decision::ApiError;
 use crate::image::{ConfigResourceType, MetadataImage};
-use crate::record::{MetadataRecord, PartitionChangeRecord};
+use crate::record::{MetadataRecord, PartitionChangeRecord, broker_ids};
 use crate::scram_formatter::ScramMechanism;
 
 /// New values of settings by key; `None` removes a setting.

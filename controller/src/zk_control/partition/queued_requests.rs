@@ -75,20 +75,15 @@ impl ControlledPartition {
 
     /// Ends all requests, because the topic is deleted. Returns the places of their results.
     pub fn end_requests(&mut self) -> AbortedPartitionRequests {
-        let QueuedPartitionRequests {
-            proposals,
-            elections,
-        } = std::mem::take(&mut self.waiting);
+        let waiting = std::mem::take(&mut self.waiting);
         let written = self
             .write
-            .as_ref()
-            .and_then(InFlightStateWrite::result_position);
-        let proposals = proposals
-            .into_iter()
-            .map(|proposed| proposed.result_position);
+            .iter()
+            .filter_map(InFlightStateWrite::result_position);
+        let proposals = waiting.proposals.iter().map(|it| it.result_position);
         AbortedPartitionRequests {
-            proposals: written.into_iter().chain(proposals).collect(),
-            elections: elections.into_iter().filter_map(|it| it.1).collect(),
+            proposals: written.chain(proposals).collect(),
+            elections: waiting.elections.iter().filter_map(|it| it.1).collect(),
         }
     }
 }
