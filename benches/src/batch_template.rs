@@ -55,12 +55,12 @@ pub struct BatchTemplate {
     /// The end of each record, relative to the first one's start; `ends[0]` is 0.
     ends: Vec<usize>,
     /// Indexed by the number of records minus one.
-    sizes: Vec<OnceLock<BatchSizing>>,
+    sizes: Vec<OnceLock<PrecomputedBatch>>,
     plain: Arc<[u8]>,
 }
 
 /// Precomputed values for batches with a certain number of records.
-struct BatchSizing {
+struct PrecomputedBatch {
     header: [u8; BATCH_OVERHEAD],
     records: Arc<[u8]>,
     records_bytes: usize,
@@ -78,14 +78,14 @@ pub(crate) struct ProducerSequencer {
 }
 
 /// A batch to send: its header, and a prefix of shared records.
-pub(crate) struct ReadyBatch {
+pub(crate) struct OutgoingBatch {
     pub header: [u8; BATCH_OVERHEAD],
     /// The shared bytes, of which the batch contains the first `records_bytes`.
     pub records: Arc<[u8]>,
     pub records_bytes: usize,
 }
 
-impl ReadyBatch {
+impl OutgoingBatch {
     /// The size of the batch in bytes.
     pub fn bytes(&self) -> usize {
         BATCH_OVERHEAD + self.records_bytes
@@ -166,7 +166,7 @@ impl BatchTemplate {
         records: u32,
         sender: &mut ProducerSequencer,
         partition: usize,
-    ) -> ReadyBatch {
+    ) -> OutgoingBatch {
         if self.shape.keys > 0 {
             return self.keyed_batch(records, sender, partition);
         }
@@ -179,7 +179,7 @@ impl BatchTemplate {
             None => crc32c_append(crc32c(covered), &sized.records[..sized.records_bytes]),
         };
         header[CRC_AT..][..4].copy_from_slice(&crc.to_be_bytes());
-        ReadyBatch {
+        OutgoingBatch {
             header,
             records: sized.records.clone(),
             records_bytes: sized.records_bytes,
@@ -194,7 +194,7 @@ impl BatchTemplate {
         sender: &mut ProducerSequencer,
         partition: usize,
         stamp: impl Fn(u64) -> Nanos,
-    ) -> ReadyBatch {
+    ) -> OutgoingBatch {
         self.patched_batch(records, sender, partition, |bytes, record, value_at| {
             bytes[value_at..][..8].copy_from_slice(&stamp(record).0.to_be_bytes());
         })
@@ -206,7 +206,7 @@ impl BatchTemplate {
         records: u32,
         sender: &mut ProducerSequencer,
         partition: usize,
-    ) -> ReadyBatch {
+    ) -> OutgoingBatch {
         let first = sender.records_keyed;
         sender.records_keyed += u64::from(records);
         let length_bytes = varint_bytes(self.shape.record_bytes);
@@ -225,7 +225,7 @@ impl BatchTemplate {
         sender: &mut ProducerSequencer,
         partition: usize,
         change: impl Fn(&mut [u8], u64, usize),
-    ) -> ReadyBatch {
+    ) -> OutgoingBatch {
         let mut header = self.sized(records).header;
         patch(&mut header, sender.next(partition, records));
         let records_bytes = self.ends[records as usize];
@@ -237,18 +237,18 @@ impl BatchTemplate {
         }
         let crc = crc32c_append(crc32c(&header[CRC_COVERS_FROM..]), &bytes);
         header[CRC_AT..][..4].copy_from_slice(&crc.to_be_bytes());
-        ReadyBatch {
+        OutgoingBatch {
             header,
             records: bytes.into(),
             records_bytes,
         }
     }
 
-    fn sized(&self, records: u32) -> &BatchSizing {
+    fn sized(&self, records: u32) -> &PrecomputedBatch {
         self.sizes[records as usize - 1].get_or_init(|| self.size(records as usize))
     }
 
-    fn size(&self, records: usize) -> BatchSizing {
+    fn size(&self, records: usize) -> PrecomputedBatch {
         let shape = &self.shape;
         let batch = build(&self.values[..records], shape.keys, shape.compression);
         let (header, payload) = batch.split_at(BATCH_OVERHEAD);
@@ -261,7 +261,7 @@ impl BatchTemplate {
             _ => payload.into(),
         };
         let header_bits = (payload.len() >= COMBINE_FROM_BYTES).then(|| header_bits(payload.len()));
-        BatchSizing {
+        PrecomputedBatch {
             header: header.try_into().expect("a header has a fixed size"),
             records: shared,
             records_bytes: payload.len(),
@@ -334,7 +334,7 @@ mod tests {
         })
     }
 
-    fn whole(batch: &ReadyBatch) -> Vec<u8> {
+    fn whole(batch: &OutgoingBatch) -> Vec<u8> {
         [&batch.header[..], &batch.records[..batch.records_bytes]].concat()
     }
 

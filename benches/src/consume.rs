@@ -17,12 +17,12 @@ use protocol::api::ApiKey;
 pub use options::ConsumeBenchOptions;
 pub use report::ConsumeReport;
 
+use crate::admin_client::{BenchAdminClient, BenchOffsetSpec};
 use crate::clock::Nanos;
-use crate::cluster::{BenchAdminClient, BenchOffsetSpec};
 use crate::measurement_window::MeasurementWindow;
 use crate::{BenchError, Result};
 use load::{ConsumeRunContext, ConsumeThreadStats, ConsumerThread};
-use request::{ConsumerFetchSession, ConsumerPosition, FetchRequestFormat};
+use request::{BenchFetchSettings, ConsumerFetchSession, ConsumerPosition};
 
 /// Runs `bench consume`.
 pub fn run(options: ConsumeBenchOptions) -> Result<ConsumeReport> {
@@ -36,7 +36,7 @@ pub fn run(options: ConsumeBenchOptions) -> Result<ConsumeReport> {
     }
     let from = BenchAdminClient::offsets(&topic, BenchOffsetSpec::Earliest)?;
     let to = BenchAdminClient::offsets(&topic, BenchOffsetSpec::Latest)?;
-    let wire = FetchRequestFormat {
+    let wire = BenchFetchSettings {
         api,
         topic,
         max_bytes: options.max_bytes,
@@ -65,7 +65,7 @@ pub fn run(options: ConsumeBenchOptions) -> Result<ConsumeReport> {
 /// Reads all records once.
 fn pass(
     options: &ConsumeBenchOptions,
-    wire: &FetchRequestFormat,
+    wire: &BenchFetchSettings,
     window: &MeasurementWindow,
     from: &[i64],
     to: &[i64],

@@ -6,9 +6,9 @@
 #![forbid(unsafe_code)]
 
 mod acknowledged_offsets;
+pub mod admin_client;
 pub mod batch_template;
 pub mod clock;
-pub mod cluster;
 mod connection;
 pub mod consume;
 mod error;

@@ -7,7 +7,7 @@ use std::io;
 use std::sync::OnceLock;
 
 use crate::clock::Nanos;
-use crate::process_cost::{ProcessCost, WorkCost};
+use crate::process_cost::{ProcessResourceUsage, WorkCost};
 use crate::{BenchError, IoContext, Result};
 
 /// The start of the measurement, and the costs of the processes at that time.
@@ -20,8 +20,8 @@ pub struct MeasurementWindow {
 #[derive(Clone, Copy)]
 struct WindowStartSnapshot {
     at: Nanos,
-    brokers: ProcessCost,
-    own: ProcessCost,
+    brokers: ProcessResourceUsage,
+    own: ProcessResourceUsage,
 }
 
 /// The costs of the measured part.
@@ -81,8 +81,8 @@ impl MeasurementWindow {
     fn read(&self, at: Nanos) -> io::Result<WindowStartSnapshot> {
         Ok(WindowStartSnapshot {
             at,
-            brokers: ProcessCost::of_all(&self.broker_pids)?,
-            own: ProcessCost::of_self()?,
+            brokers: ProcessResourceUsage::of_all(&self.broker_pids)?,
+            own: ProcessResourceUsage::of_self()?,
         })
     }
 }

@@ -16,7 +16,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The resource usage of a process at one time.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub struct ProcessCost {
+pub struct ProcessResourceUsage {
     /// The user and system time since the start of the process, in seconds.
     pub cpu_seconds: f64,
     /// The maximum resident memory in KiB.
@@ -27,7 +27,7 @@ pub struct ProcessCost {
     pub threads: u64,
 }
 
-impl ProcessCost {
+impl ProcessResourceUsage {
     /// Reads the process with this id.
     pub fn of(pid: u32) -> io::Result<Self> {
         Self::at(&format!("/proc/{pid}"))
@@ -85,8 +85,8 @@ pub struct WorkCost {
 impl WorkCost {
     /// The usage between two readings, `seconds` apart, for `records` with `payload_bytes`.
     pub fn between(
-        before: ProcessCost,
-        after: ProcessCost,
+        before: ProcessResourceUsage,
+        after: ProcessResourceUsage,
         seconds: f64,
         records: u64,
         payload_bytes: u64,
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn the_own_process_can_be_read() {
-        let cost = ProcessCost::of_self().expect("own process");
+        let cost = ProcessResourceUsage::of_self().expect("own process");
         assert!(cost.rss_peak_kib >= cost.rss_kib && cost.threads >= 1);
     }
 }

@@ -21,9 +21,9 @@ pub use options::ProduceBenchOptions;
 pub use report::ProduceReport;
 
 use crate::acknowledged_offsets::AcknowledgedOffsets;
+use crate::admin_client::{BenchAdminClient, BenchOffsetSpec, BenchTopic, BenchTopicSpec};
 use crate::batch_template::{BatchTemplate, ProducerSequencer, RecordShape};
 use crate::clock::Nanos;
-use crate::cluster::{BenchAdminClient, BenchOffsetSpec, BenchTopic, BenchTopicSpec};
 use crate::connection::BenchConnection;
 use crate::consume::tail;
 use crate::latency::LatencyHistogram;
@@ -32,7 +32,7 @@ use crate::schedule::{OpenLoopSchedule, share_of};
 use crate::{BenchError, IoContext, Result};
 use feed::{LeaderPartitions, PacedFeed, ProduceRequestLimits, RecordFeed, UnthrottledFeed};
 use load::{BenchProducer, ProduceRunContext, ProduceThreadStats, ProducerThread};
-use request::ProduceRequestFormat;
+use request::BenchProduceSettings;
 
 /// The time between the start of the threads and the first record.
 const START_AFTER: Nanos = Nanos(20_000_000);
@@ -99,8 +99,8 @@ fn wire(
     cluster: &BenchAdminClient,
     options: &ProduceBenchOptions,
     topic: &BenchTopic,
-) -> Result<ProduceRequestFormat> {
-    Ok(ProduceRequestFormat {
+) -> Result<BenchProduceSettings> {
+    Ok(BenchProduceSettings {
         topic: topic.name.clone(),
         acks: options.acks()?,
         timeout_ms: (options.timeout * 1e3) as i32,
@@ -127,7 +127,7 @@ fn template(options: &ProduceBenchOptions) -> Result<BatchTemplate> {
 
 fn plan(
     options: &ProduceBenchOptions,
-    wire: ProduceRequestFormat,
+    wire: BenchProduceSettings,
     template: BatchTemplate,
     begin: Nanos,
     first_offsets: &[i64],

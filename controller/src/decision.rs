@@ -4,7 +4,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::Uuid;
 
 use crate::record::MetadataRecord;
-use crate::topics::ExecutionMode;
+use crate::topics::CommitOrValidate;
 
 /// Records to commit as one atomic batch, and the response that is valid once they are committed.
 #[derive(Clone, Debug, PartialEq)]
@@ -19,11 +19,11 @@ pub struct MetadataDecision<T> {
 impl<T> MetadataDecision<T> {
     /// Without the records if the request is only validated.
     pub(crate) fn in_mode(
-        mode: ExecutionMode,
+        mode: CommitOrValidate,
         mut records: Vec<MetadataRecord>,
         outcome: T,
     ) -> Self {
-        if mode == ExecutionMode::ValidateOnly {
+        if mode == CommitOrValidate::ValidateOnly {
             records.clear();
         }
         Self { records, outcome }

@@ -8,7 +8,7 @@ use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
 use crate::image::{KRAFT_VERSION, METADATA_VERSION, MetadataImage};
 use crate::record::feature_record;
 use crate::standalone_bootstrap::{METADATA_VERSION_LEVEL, METADATA_VERSION_LEVEL_MIN};
-use crate::topics::ExecutionMode;
+use crate::topics::CommitOrValidate;
 
 /// The features that a 3.9 node supports: name, lowest and highest level.
 pub const SUPPORTED: [(&str, i16, i16); 2] = [
@@ -70,7 +70,7 @@ pub fn update(
     image: &MetadataImage,
     me: BrokerId,
     updates: &[FeatureUpdate],
-    mode: ExecutionMode,
+    mode: CommitOrValidate,
 ) -> MetadataDecision<FeatureUpdateResults> {
     let mut records = Vec::new();
     let mut messages = ErrorMessageBudget::default();
@@ -183,7 +183,7 @@ mod tests {
                 level,
                 upgrade_type,
             };
-            let decision = update(image, BrokerId(1), &[update_one], ExecutionMode::Commit);
+            let decision = update(image, BrokerId(1), &[update_one], CommitOrValidate::Commit);
             match decision.outcome[0].1.clone() {
                 Ok(()) => Ok(decision.records),
                 Err(rejection) => Err(rejection.message.unwrap()),
@@ -233,7 +233,7 @@ mod tests {
                 level,
                 upgrade_type,
             }];
-            let decision = update(image, BrokerId(1), &updates, ExecutionMode::Commit);
+            let decision = update(image, BrokerId(1), &updates, CommitOrValidate::Commit);
             assert_eq!(decision.records, []);
             decision.outcome[0].1.is_ok()
         };
@@ -261,7 +261,7 @@ mod tests {
             &MetadataImage::new("c"),
             BrokerId(1),
             &[update_one],
-            ExecutionMode::Commit,
+            CommitOrValidate::Commit,
         );
         let rejection = decision.outcome[0].1.clone().unwrap_err();
         assert_eq!(rejection.code, ErrorCode::InvalidUpdateVersion);

@@ -13,7 +13,7 @@ use crate::config_key::ConfigType;
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
 use crate::image::MetadataImage;
 use crate::record::{ClientQuotaRecord, EntityData, MetadataRecord};
-use crate::topics::{ExecutionMode, RECORDS_PER_REQUEST_MAX, too_large};
+use crate::topics::{CommitOrValidate, RECORDS_PER_REQUEST_MAX, too_large};
 
 pub(crate) const USER: &str = "user";
 pub(crate) const CLIENT_ID: &str = "client-id";
@@ -56,7 +56,7 @@ pub enum QuotaNameFilter {
 pub fn alter(
     image: &MetadataImage,
     alterations: &[ClientQuotaAlteration],
-    mode: ExecutionMode,
+    mode: CommitOrValidate,
 ) -> Result<MetadataDecision<QuotaAlterationResults>, ApiError> {
     let mut records = Vec::new();
     let mut outcome = QuotaAlterationResults::new();
@@ -278,7 +278,7 @@ mod tests {
             ops: vec![(key.to_owned(), value)],
         };
         let MetadataDecision { records, outcome } =
-            alter(image, &[alteration], ExecutionMode::Commit).unwrap();
+            alter(image, &[alteration], CommitOrValidate::Commit).unwrap();
         apply(image, &records);
         outcome[0].1.clone().map(|()| records.len())
     }
@@ -410,7 +410,7 @@ mod tests {
             entity: entity(&user),
             ops: Vec::new(),
         };
-        let decision = alter(&image, &[twice.clone(), twice], ExecutionMode::Commit).unwrap();
+        let decision = alter(&image, &[twice.clone(), twice], CommitOrValidate::Commit).unwrap();
         let rejection = decision.outcome[0].1.clone().unwrap_err();
         assert_eq!(
             rejection.message.as_deref(),

@@ -11,7 +11,7 @@ use crate::standalone_partition_change::TargetPartitionState;
 use crate::topics::{check_assignment, within_limit};
 
 /// The index of a partition and its new replicas; `None` cancels the reassignment in progress.
-pub type RequestedReplicas = (i32, Option<Vec<BrokerId>>);
+pub type ReassignmentTarget = (i32, Option<Vec<BrokerId>>);
 
 /// One result for each requested partition.
 pub type ReassignmentResults = Vec<(String, Vec<(i32, Result<(), ApiError>)>)>;
@@ -19,7 +19,7 @@ pub type ReassignmentResults = Vec<(String, Vec<(i32, Result<(), ApiError>)>)>;
 /// Decides on all partitions of a request. An `Err` is the error of the whole request.
 pub fn reassign(
     image: &MetadataImage,
-    topics: &[(String, Vec<RequestedReplicas>)],
+    topics: &[(String, Vec<ReassignmentTarget>)],
 ) -> Result<MetadataDecision<ReassignmentResults>, ApiError> {
     let mut records = Vec::new();
     let mut outcome = ReassignmentResults::new();

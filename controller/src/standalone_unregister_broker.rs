@@ -49,7 +49,7 @@ pub fn unregister(
 mod tests {
     use super::*;
     use crate::testing::{apply, counted, image_with, topic, with_defaults};
-    use crate::topics::ExecutionMode;
+    use crate::topics::CommitOrValidate;
     use crate::topics::create::create;
     use protocol::ids::PartitionIndex;
 
@@ -62,7 +62,7 @@ mod tests {
                 &image,
                 defaults,
                 &both,
-                ExecutionMode::Commit,
+                CommitOrValidate::Commit,
                 &mut counted(),
             )
             .unwrap()

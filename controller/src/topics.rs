@@ -25,7 +25,7 @@ pub const RECORDS_PER_REQUEST_MAX: usize = 10_000;
 
 /// Whether a request is executed or only validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ExecutionMode {
+pub enum CommitOrValidate {
     /// Execute the request.
     Commit,
     /// Only return the result that the request would have.

@@ -14,7 +14,7 @@ mod zookeeper_identity;
 pub use epoch_fence::{ControlRequestEpochs, ControllerFence};
 pub use leader_and_isr::{AssignedPartition, AssignedTopic, assigned_topics};
 pub use startup_log_check::{LogAtStartup, StartupLogVerdict, is_older_copy};
-pub use stop_replica::{StoppedPartition, stopped_partitions};
+pub use stop_replica::{PartitionToStop, stopped_partitions};
 pub use substitute_topic_id::{substitute_id, wire_topic_id};
 pub use update_metadata::{assigned_records, epoch_records, published_records};
 pub use zookeeper_identity::{LastSeenZkState, ZkStateMismatch};

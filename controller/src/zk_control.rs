@@ -58,6 +58,6 @@ pub use state_machines::{
     PartitionPhase, PartitionTransitionEffect, ReplicaPhase, ReplicaTransitionEffect,
 };
 pub use term::{
-    ClusterSnapshot, ControllerLogEvent, ControllerTerm, ControllerTermSettings, LoggedStateChange,
-    StateChangeCause, UncleanElectionReason,
+    ClusterSnapshot, ControllerTerm, ControllerTermSettings, LoggedStateChange, StateChangeCause,
+    StateChangeLogEntry, UncleanElectionReason,
 };

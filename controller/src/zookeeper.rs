@@ -13,7 +13,8 @@
 //! ACLs (`/kafka-acl*`), delegation tokens (`/delegation_token`) and the state of a migration to KRaft
 //! (`/migration`) have no type here, and must be kept as they are.
 
-mod admin;
+mod active_controller;
+mod admin_znodes;
 mod adoptable_logs;
 mod broker_registration;
 mod change_count;
@@ -21,7 +22,6 @@ mod client_settings;
 mod cluster_and_producer_ids;
 mod config_entity;
 mod content;
-mod election;
 mod entity_settings;
 mod finalized_features;
 mod image_records;
@@ -29,14 +29,15 @@ mod log_conditions;
 mod log_report;
 mod notifications;
 mod partition_state;
-pub mod recovery;
+pub mod recover_from_logs;
 #[cfg(test)]
 mod tests;
 mod topic_assignment;
 mod writes;
 mod znode;
 
-pub use admin::{AdminPreferredElections, AdminReassignments, PartitionReassignment};
+pub use active_controller::{ActiveController, ControllerEpoch};
+pub use admin_znodes::{AdminPreferredElections, AdminReassignments, PartitionReassignment};
 pub use adoptable_logs::AdoptableLogs;
 pub(crate) use broker_registration::SECURITY_PROTOCOLS;
 pub use broker_registration::ZkBrokerRegistration;
@@ -45,8 +46,7 @@ pub use client_settings::{credential, credential_text, quota_text, quotas};
 pub use cluster_and_producer_ids::{ClusterId, ProducerIdBlock};
 pub use config_entity::{ConfigEntity, ConfigEntityGroup};
 pub use content::{InvalidZnode, InvalidZnodeContent, ZnodeContent, read};
-pub use election::{ActiveController, ControllerEpoch};
-pub use entity_settings::EntitySettings;
+pub use entity_settings::EntityConfigs;
 pub use finalized_features::{FeatureStatus, FeaturesFormat, FinalizedFeatures};
 pub use image_records::{
     broker_record, entities_with_settings, of_client, producer_ids_record, setting_records,

@@ -8,18 +8,18 @@
 //! current generation, and only its members are accepted; every waiting request is a member's
 //! JoinGroup or SyncGroup, or waits for an append.
 
-mod alarm;
+mod classic_group;
 mod commit;
 mod context;
+mod deadlines;
 mod delete_and_expire;
 mod describe;
 mod fetch_offsets;
 mod heartbeat_and_leave;
 mod join;
 mod large_commit;
-pub mod log_events;
+pub mod logged_events;
 mod member;
-mod membership;
 mod offsets;
 mod partition_map;
 mod pending_write;
@@ -46,11 +46,11 @@ use crate::state_machine::{
     CoordinatorWriteId, ReplayedBatchInfo, TxnBatchProducer,
 };
 use crate::time::{CoordinatorTime, ElapsedMs};
-use alarm::{GroupAlarm, GroupAlarmQueue};
+use classic_group::ClassicGroup;
 use context::{GroupEventContext, GroupTimerKey, InFlightGroupWrites};
+use deadlines::{DeadlineQueue, GroupDeadline};
 use heartbeat_and_leave::on_session_alarm;
-use large_commit::LargeCommits;
-use membership::ConsumerGroup;
+use large_commit::LargeOffsetCommits;
 use pending_write::PendingGroupWrite;
 use rebalance::{complete_if_all_joined, on_join_alarm, on_sync_alarm};
 use request::{GroupRequest, GroupResponse};
@@ -63,15 +63,15 @@ pub struct GroupCoordinator {
     /// For each producer, the groups in which it has offsets in an open transaction.
     transactions: BTreeMap<ProducerId, BTreeSet<Rc<str>>>,
     writes: InFlightGroupWrites,
-    alarms: GroupAlarmQueue<GroupTimerKey>,
-    large_commits: LargeCommits,
+    alarms: DeadlineQueue<GroupTimerKey>,
+    large_commits: LargeOffsetCommits,
     /// The next check for expired offsets.
-    retention: GroupAlarm,
+    retention: GroupDeadline,
     /// Where a check in progress continues.
     retention_at: Option<delete_and_expire::OffsetRetentionCursor>,
 }
 
-type GroupsById = BTreeMap<Rc<str>, ConsumerGroup>;
+type GroupsById = BTreeMap<Rc<str>, ClassicGroup>;
 type GroupActions = Vec<CoordinatorAction<GroupCoordinator>>;
 
 impl GroupCoordinator {
@@ -82,9 +82,9 @@ impl GroupCoordinator {
             groups: BTreeMap::new(),
             transactions: BTreeMap::new(),
             writes: InFlightGroupWrites::default(),
-            alarms: GroupAlarmQueue::default(),
-            large_commits: LargeCommits::default(),
-            retention: GroupAlarm::default(),
+            alarms: DeadlineQueue::default(),
+            large_commits: LargeOffsetCommits::default(),
+            retention: GroupDeadline::default(),
             retention_at: None,
         }
     }
@@ -145,12 +145,12 @@ impl GroupCoordinator {
     }
 }
 
-fn existing<'a>(groups: &'a mut GroupsById, id: &str) -> &'a mut ConsumerGroup {
+fn existing<'a>(groups: &'a mut GroupsById, id: &str) -> &'a mut ClassicGroup {
     groups.get_mut(id).expect("an existing group")
 }
 
 /// A group and its id.
-fn entry<'a>(groups: &'a mut GroupsById, id: &str) -> Option<(Rc<str>, &'a mut ConsumerGroup)> {
+fn entry<'a>(groups: &'a mut GroupsById, id: &str) -> Option<(Rc<str>, &'a mut ClassicGroup)> {
     let id = groups.get_key_value(id)?.0.clone();
     let group = groups.get_mut(&id)?;
     Some((id, group))
@@ -159,7 +159,7 @@ fn entry<'a>(groups: &'a mut GroupsById, id: &str) -> Option<(Rc<str>, &'a mut C
 impl CoordinatorStateMachine for GroupCoordinator {
     type Request = GroupRequest;
     type Response = GroupResponse;
-    type Effect = log_events::GroupLogEvent;
+    type Effect = logged_events::GroupLogEvent;
 
     fn replay(
         &mut self,

@@ -67,7 +67,7 @@ pub struct PastEventTime {
 
 /// Whether a duration has passed since an event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ElapsedVerdict {
+pub enum DurationPassed {
     /// The duration has not passed.
     No,
     /// It has passed by the wall clock, which may be or have been wrong.
@@ -88,15 +88,15 @@ impl PastEventTime {
 
     /// Whether `ms` milliseconds have passed since this time.
     #[must_use]
-    pub fn passed(self, ms: i64, now: CoordinatorTime) -> ElapsedVerdict {
+    pub fn passed(self, ms: i64, now: CoordinatorTime) -> DurationPassed {
         if now.elapsed - self.elapsed.unwrap_or_default() >= ms {
-            return ElapsedVerdict::Yes;
+            return DurationPassed::Yes;
         }
         // A client may have set any time.
         let by_wall_clock = now.wall.0.saturating_sub(self.wall.0) >= ms;
         match self.elapsed.is_none() && by_wall_clock {
-            true => ElapsedVerdict::ByWallClock,
-            false => ElapsedVerdict::No,
+            true => DurationPassed::ByWallClock,
+            false => DurationPassed::No,
         }
     }
 }
@@ -117,19 +117,19 @@ mod tests {
         let here = at(1_000, 10).stamp();
         let read = PastEventTime::recorded(TimestampMs(1_000));
         for (now, of_here, of_read) in [
-            (at(1_099, 109), ElapsedVerdict::No, ElapsedVerdict::Yes),
+            (at(1_099, 109), DurationPassed::No, DurationPassed::Yes),
             (
                 at(1_100, 50),
-                ElapsedVerdict::No,
-                ElapsedVerdict::ByWallClock,
+                DurationPassed::No,
+                DurationPassed::ByWallClock,
             ),
             (
                 at(9_000, 50),
-                ElapsedVerdict::No,
-                ElapsedVerdict::ByWallClock,
+                DurationPassed::No,
+                DurationPassed::ByWallClock,
             ),
-            (at(-9_000, 99), ElapsedVerdict::No, ElapsedVerdict::No),
-            (at(-9_000, 110), ElapsedVerdict::Yes, ElapsedVerdict::Yes),
+            (at(-9_000, 99), DurationPassed::No, DurationPassed::No),
+            (at(-9_000, 110), DurationPassed::Yes, DurationPassed::Yes),
         ] {
             assert_eq!(here.passed(100, now), of_here, "{now:?}");
             assert_eq!(read.passed(100, now), of_read, "{now:?}");

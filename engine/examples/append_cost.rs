@@ -20,7 +20,7 @@ use std::sync::Arc;
 const BYTES_A_ROUND: usize = 1 << 30;
 const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
 
-struct Load {
+struct AppendWorkload {
     directory: PathBuf,
     batch: Bytes,
     batches_a_write: usize,
@@ -40,7 +40,7 @@ fn main() -> Result<()> {
         "batches of {} bytes, {batches_a_write} a write",
         batch.len()
     );
-    let load = |validation| Load {
+    let load = |validation| AppendWorkload {
         directory: directory.clone(),
         batch: batch.clone(),
         batches_a_write,
@@ -95,7 +95,7 @@ fn batch_of(bytes: usize) -> Bytes {
     }
 }
 
-impl Load {
+impl AppendWorkload {
     fn writes(&self) -> usize {
         BYTES_A_ROUND / self.batch.len() / self.batches_a_write
     }

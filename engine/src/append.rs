@@ -3,7 +3,7 @@
 //! to a Kafka error code.
 //!
 //! Step by step: `check_and_enqueue` checks the batches and queues them; `validate_and_convert` checks or converts
-//! their records first, if that is necessary, with `record_check` and `up_conversion`; `assign_offsets`
+//! their records first, if that is necessary, with `record_rules` and `up_conversion`; `assign_offsets`
 //! sets offsets, leader epochs and times for all that is queued, and plans one write, with
 //! `write_buffers` and `roll`; `write` writes to the files; `finish` updates the log and returns the
 //! results. `flush` makes the result durable, `preallocate` allocates space ahead, and `blocking` does
@@ -15,7 +15,7 @@ pub(crate) mod check_and_enqueue;
 pub(crate) mod finish;
 pub(crate) mod flush;
 pub(crate) mod preallocate;
-pub(crate) mod record_check;
+pub(crate) mod record_rules;
 pub(crate) mod roll;
 pub(crate) mod up_conversion;
 pub(crate) mod validate_and_convert;

@@ -33,7 +33,9 @@ use std::io;
 pub(crate) use key_map::SLOT_BYTES as KEY_BYTES;
 
 pub use dirty_range::{CleanableRange, DirtyRangeCheck};
-pub use run::{CleanedSegmentGroup, Compaction, CompactionLimits, CompactionStats, CompactionStep};
+pub use run::{
+    CleanedSegmentGroup, CompactionLimits, CompactionProgress, CompactionStats, LogCompactionRun,
+};
 pub use swap::{CompletedSegmentSwap, SegmentSwap};
 pub use throttle::{CompactionStopSignal, CompactionThrottler};
 
@@ -48,14 +50,14 @@ pub enum CompactionFailure {
 
 /// The state of a log's compaction.
 #[derive(Debug, Default)]
-pub(crate) struct CompactionState {
+pub(crate) struct LogCleaningStatus {
     /// Everything below has been compacted: the cleaner checkpoint.
     cleaned_to: Option<Offset>,
     /// Compaction failed and is disabled until the next start.
     failed: bool,
 }
 
-impl CompactionState {
+impl LogCleaningStatus {
     /// The log was truncated to `target`: later records were never compacted.
     pub(crate) fn forget_from(&mut self, target: Offset) {
         self.cleaned_to = self.cleaned_to.map(|offset| offset.min(target));

@@ -11,7 +11,7 @@
 //!   one write of everything queued) → `append/write` (and `roll`) → `append/finish`.
 //! - A read: `read` → `read/recent_batches`, or an index (`index/active`, `index/mapped`) and
 //!   `read/search` → `read/log_slice`.
-//! - A start: `directory` → `open/load` → `open/leftover_files`, `repair`, `recovery`,
+//! - A start: `directory` → `open/load` → `open/leftover_files`, `recover_segments`, `recovery`,
 //!   `producers/load`.
 //! - A move into another log directory: `move_log/future_log` (the copy) → `move_log/exchange`
 //!   (replaces the log).
@@ -44,7 +44,7 @@ pub use append::flush::{CompletedFlush, FlushTarget, LogFlush};
 pub use append::validate_and_convert::UnvalidatedAppend;
 pub use append::write::{CompletedWrite, LogWrite};
 pub use close::ClosedLogCheckpoint;
-pub use directory::contents::{DirectoryContents, MetadataLogFiles, identity_file};
+pub use directory::contents::{DirectoryContents, MetadataLogStatus, identity_file};
 pub use directory::health::DirectoryHealth;
 pub use directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
 pub use directory::partition_name::{PartitionDirectoryKind, TopicPartition};
@@ -57,13 +57,15 @@ pub use index::transactions::{AbortedTransaction, TxnIndexLookup};
 pub use leader_epochs::LeaderEpochEnd;
 pub use metadata::quorum_state::QuorumState;
 pub use move_log::exchange::{CompletedFutureLogSwap, FutureLogSwap, FutureLogSwapError};
-pub use move_log::future_log::{FutureLog, FutureLogChunk, FutureLogCopyError, FutureLogRead};
+pub use move_log::future_log::{
+    FutureLogChunk, FutureLogCopyError, FutureLogOnDisk, FutureLogRead,
+};
 pub use open::error::LogOpenError;
 pub use producers::describe::ActiveProducer;
 pub use producers::verification::VerificationGuard;
 pub use read::log_slice::LogSlice;
 pub use read::offset_lookup::{ListOffsetsQuery, OffsetLookup, TimestampAndOffset};
-pub use read::segment_offsets::SegmentBaseOffsets;
+pub use read::segment_offsets::SegmentListView;
 pub use read::{LogRead, LogReadError, LogReadRange, PendingLogRead};
 pub use retention::{ExpiredRange, ExpiredSegments, RetentionCheck};
 pub use segment::open_files::set_open_segments_max;

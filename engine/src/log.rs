@@ -11,7 +11,7 @@
 use crate::append::assign_offsets::InFlightWrite;
 use crate::append::check_and_enqueue::{AppendCheckOutcome, AppendQueue, QueuedAppend};
 use crate::append::{AppendError, AppendRequest};
-use crate::compact::CompactionState;
+use crate::compact::LogCleaningStatus;
 use crate::config::LogConfig;
 use crate::directory::health::DirectoryHealth;
 use crate::directory::partition_files;
@@ -49,9 +49,9 @@ pub struct Log {
     pub(crate) in_flight: Option<InFlightWrite>,
     /// The last write's buffers, for reuse.
     pub(crate) spare: InFlightWrite,
-    pub(crate) flush: FlushState,
+    pub(crate) flush: UnflushedLogFiles,
     pub(crate) read_cursors: Arc<ReadCursors>,
-    pub(crate) compaction: CompactionState,
+    pub(crate) compaction: LogCleaningStatus,
     /// A timestamp in the future that prevents retention was logged.
     pub(crate) future_reported: Arc<AtomicBool>,
     /// Files that recovery removed from the log.
@@ -77,7 +77,7 @@ pub(crate) struct ProducerSnapshots {
 
 /// The state of unflushed files.
 #[derive(Debug, Default)]
-pub(crate) struct FlushState {
+pub(crate) struct UnflushedLogFiles {
     /// The recovery point after the flush in flight.
     pub(crate) in_flight: Option<Offset>,
     /// Segments closed since the last flush.

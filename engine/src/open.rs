@@ -4,6 +4,6 @@ pub(crate) mod error;
 pub(crate) mod leftover_files;
 pub(crate) mod load;
 pub(crate) mod progress;
+pub(crate) mod recover_segments;
 pub(crate) mod recovery;
-pub(crate) mod repair;
 pub(crate) mod replay;

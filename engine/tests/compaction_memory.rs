@@ -6,7 +6,7 @@ mod append;
 use bytes::Bytes;
 use engine::TopicPartition;
 use engine::compact::{
-    CleanableRange, CompactionLimits, CompactionStats, CompactionStep, CompactionStopSignal,
+    CleanableRange, CompactionLimits, CompactionProgress, CompactionStats, CompactionStopSignal,
     CompactionThrottler,
 };
 use engine::config::{CleanupPolicy, LogConfig};
@@ -119,12 +119,12 @@ fn compact(log: &mut Log, cleanable: CleanableRange) -> (CompactionStats, u64) {
         let mut compaction = compaction.unwrap();
         cleaned = loop {
             match compaction.step_blocking().unwrap() {
-                CompactionStep::Group(group) => {
+                CompactionProgress::Group(group) => {
                     let (swapped, removal) = log.start_swap(group).unwrap().run_blocking().unwrap();
                     log.finish_swap(swapped);
                     removal.run_blocking();
                 }
-                CompactionStep::Finished(cleaned) => break Some(cleaned),
+                CompactionProgress::Finished(cleaned) => break Some(cleaned),
             }
         };
     });

@@ -14,9 +14,9 @@ mod encode;
 pub(crate) mod owned;
 mod varint;
 
-pub use decode::{Decoder, Tags};
+pub use decode::{Decoder, TaggedFieldsReader};
 pub use elements::{ElementIter, Elements};
-pub use encode::{EncodedFrame, Encoder, FrameSplice, OpenTag, OpenTags};
+pub use encode::{EncodedFrame, Encoder, FrameSplice, OpenTaggedField, OpenTaggedFields};
 pub use varint::{unsigned_varint_len, varint_len, varlong_len};
 
 use std::borrow::Cow;

@@ -13,7 +13,7 @@ use std::ops::Range;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
-use crate::truncation::{EpochEnd, truncation};
+use crate::log_divergence::{EpochEnd, truncation};
 
 /// From where a follower fetches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub enum LeaderFetchResult {
 
 /// What a follower does after a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FollowerAction {
+pub enum FetchResultAction {
     /// Append the complete batches before the first one of an epoch above `epoch_max`, then report
     /// [`FollowerState::on_fetched`]. A leader that steps down while it responds may send records of its successor
     /// (KAFKA-18723).
@@ -145,7 +145,7 @@ impl FollowerState {
     }
 
     /// Whether a fetch from `present` would claim records that may not be the leader's. The next step is then
-    /// [`FollowerAction::RequestRange`].
+    /// [`FetchResultAction::RequestRange`].
     pub fn must_truncate(&self, present: &FetchPosition) -> bool {
         let has_uncommitted = present.start > self.high_watermark.max(present.log_start);
         !self.has_fetched && present.last_epoch == LeaderEpoch::NONE && has_uncommitted
@@ -159,29 +159,31 @@ impl FollowerState {
         response: LeaderFetchResult,
         present: &FetchPosition,
         own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
-    ) -> FollowerAction {
+    ) -> FetchResultAction {
         if requested != present && !cfg!(feature = "bug-stale-answer") {
-            return FollowerAction::Fetch; // The response is about an earlier state.
+            return FetchResultAction::Fetch; // The response is about an earlier state.
         }
         match response {
             LeaderFetchResult::Records if cfg!(feature = "bug-newer-batches") => {
-                FollowerAction::Append {
+                FetchResultAction::Append {
                     epoch_max: LeaderEpoch(i32::MAX),
                 }
             }
-            LeaderFetchResult::Records => FollowerAction::Append {
+            LeaderFetchResult::Records => FetchResultAction::Append {
                 epoch_max: requested.leader_epoch,
             },
             LeaderFetchResult::Diverging(leaders) => {
                 let end = truncation(leaders, own, self.high_watermark, present.start);
                 // What was deleted was committed.
-                FollowerAction::Truncate(end.max(present.log_start))
+                FetchResultAction::Truncate(end.max(present.log_start))
             }
             LeaderFetchResult::Rejected(ErrorCode::OffsetOutOfRange) => {
-                FollowerAction::RequestRange
+                FetchResultAction::RequestRange
             }
-            LeaderFetchResult::Rejected(ErrorCode::FencedLeaderEpoch) => FollowerAction::AwaitEpoch,
-            LeaderFetchResult::Rejected(_) => FollowerAction::Pause,
+            LeaderFetchResult::Rejected(ErrorCode::FencedLeaderEpoch) => {
+                FetchResultAction::AwaitEpoch
+            }
+            LeaderFetchResult::Rejected(_) => FetchResultAction::Pause,
         }
     }
 
@@ -192,19 +194,19 @@ impl FollowerState {
         requested: &FetchPosition,
         leaders: Range<Offset>,
         present: &FetchPosition,
-    ) -> FollowerAction {
+    ) -> FetchResultAction {
         let log_end = present.start;
         if requested != present {
             // The leader may have counted records since then that are beyond this range.
-            FollowerAction::Fetch
+            FetchResultAction::Fetch
         } else if self.must_truncate(present) {
-            FollowerAction::Truncate(self.high_watermark.max(present.log_start))
+            FetchResultAction::Truncate(self.high_watermark.max(present.log_start))
         } else if leaders.end < log_end {
-            FollowerAction::Truncate(leaders.end)
+            FetchResultAction::Truncate(leaders.end)
         } else if leaders.start > log_end {
-            FollowerAction::BeginAt(leaders.start)
+            FetchResultAction::BeginAt(leaders.start)
         } else {
-            FollowerAction::Fetch
+            FetchResultAction::Fetch
         }
     }
 
@@ -276,31 +278,31 @@ mod tests {
         let cases = [
             (
                 LeaderFetchResult::Records,
-                FollowerAction::Append { epoch_max },
+                FetchResultAction::Append { epoch_max },
             ),
             (
                 LeaderFetchResult::Diverging(leaders),
-                FollowerAction::Truncate(Offset(8)),
+                FetchResultAction::Truncate(Offset(8)),
             ),
             (
                 LeaderFetchResult::Diverging(deleted),
-                FollowerAction::Truncate(START),
+                FetchResultAction::Truncate(START),
             ),
             (
                 rejected(ErrorCode::OffsetOutOfRange),
-                FollowerAction::RequestRange,
+                FetchResultAction::RequestRange,
             ),
             (
                 rejected(ErrorCode::FencedLeaderEpoch),
-                FollowerAction::AwaitEpoch,
+                FetchResultAction::AwaitEpoch,
             ),
             (
                 rejected(ErrorCode::UnknownLeaderEpoch),
-                FollowerAction::Pause,
+                FetchResultAction::Pause,
             ),
             (
                 rejected(ErrorCode::NotLeaderOrFollower),
-                FollowerAction::Pause,
+                FetchResultAction::Pause,
             ),
         ];
         let later = [
@@ -313,7 +315,7 @@ mod tests {
             assert_eq!(next, expected, "{response:?}");
             for present in later {
                 let next = follower.after_fetch(&requested, response, &present, |_| None);
-                assert_eq!(next, FollowerAction::Fetch, "{response:?} {present:?}");
+                assert_eq!(next, FetchResultAction::Fetch, "{response:?} {present:?}");
             }
         }
     }
@@ -328,10 +330,10 @@ mod tests {
     #[test]
     fn a_fetch_out_of_range_continues_in_the_leaders_log() {
         let cases = [
-            (0..9, FollowerAction::Truncate(Offset(9))),
-            (4..10, FollowerAction::Fetch),
-            (10..20, FollowerAction::Fetch),
-            (11..20, FollowerAction::BeginAt(Offset(11))),
+            (0..9, FetchResultAction::Truncate(Offset(9))),
+            (4..10, FetchResultAction::Fetch),
+            (10..20, FetchResultAction::Fetch),
+            (11..20, FetchResultAction::BeginAt(Offset(11))),
         ];
         let follower = follower(2);
         let requested = follower.position(START..END, LeaderEpoch(1));
@@ -341,7 +343,7 @@ mod tests {
             let next = follower.on_leader_range(&requested, range.clone(), &requested);
             assert_eq!(next, expected, "{leaders:?}");
             let next = follower.on_leader_range(&requested, range, &later);
-            assert_eq!(next, FollowerAction::Fetch, "{leaders:?}");
+            assert_eq!(next, FetchResultAction::Fetch, "{leaders:?}");
         }
     }
 
@@ -353,7 +355,7 @@ mod tests {
         assert!(follower.must_truncate(&whole));
         assert!(!follower.must_truncate(&follower.position(START..END, LeaderEpoch(1))));
         let step = follower.on_leader_range(&whole, START..Offset(20), &whole);
-        assert_eq!(step, FollowerAction::Truncate(Offset(7)));
+        assert_eq!(step, FetchResultAction::Truncate(Offset(7)));
         follower.on_truncated(START..Offset(7));
         assert!(!follower.must_truncate(&position(&follower, START..Offset(7))));
         follower.on_fetched(Offset(8), START..END);

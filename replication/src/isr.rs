@@ -10,7 +10,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
 /// A proposal to the controller. It is repeated unchanged until there is a response: the controller
 /// recognizes it by the order of its replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct IsrChange {
+pub struct IsrProposal {
     /// The epoch of the leader that proposes it.
     pub leader_epoch: LeaderEpoch,
     /// The state of the partition that it changes.
@@ -39,13 +39,13 @@ pub struct CommittedIsr {
 enum IsrProposalState {
     None,
     /// The controller has not responded yet.
-    Sent(IsrChange),
+    Sent(IsrProposal),
     /// The controller knows another state of the partition than this change is based on, or another leader.
     /// Whether that includes the change is known when it arrives.
-    Outdated(IsrChange),
+    Outdated(IsrProposal),
     /// ZooKeeper has another state than the controller knows: it may already include this change.
     Conflicting {
-        change: IsrChange,
+        change: IsrProposal,
         /// No newer state arrived before the last check.
         is_late: bool,
     },
@@ -105,7 +105,7 @@ impl IsrState {
             self.committed
                 .retain(|it| isr.iter().any(|(id, _)| id == it));
         }
-        self.proposal = IsrProposalState::Sent(IsrChange {
+        self.proposal = IsrProposalState::Sent(IsrProposal {
             leader_epoch,
             partition_epoch: self.partition_epoch,
             isr,
@@ -116,7 +116,7 @@ impl IsrState {
     /// The controller responded to `change`.
     pub(crate) fn on_response(
         &mut self,
-        change: &IsrChange,
+        change: &IsrProposal,
         response: Result<CommittedIsr, ErrorCode>,
     ) {
         if self.in_flight() != Some(change) {
@@ -160,7 +160,7 @@ impl IsrState {
     }
 
     /// The proposal that has no response yet.
-    pub(crate) fn in_flight(&self) -> Option<&IsrChange> {
+    pub(crate) fn in_flight(&self) -> Option<&IsrProposal> {
         match &self.proposal {
             IsrProposalState::Sent(change) => Some(change),
             IsrProposalState::None
@@ -210,7 +210,7 @@ mod tests {
     const JOINING: BrokerId = BrokerId(2);
 
     /// Brokers 0 and 1 are in sync, and broker 2 is proposed.
-    fn joining() -> (IsrState, IsrChange) {
+    fn joining() -> (IsrState, IsrProposal) {
         let mut isr = IsrState::new(&ISR, PartitionEpoch(5));
         let members = [ISR[0], ISR[1], JOINING].map(|broker| (broker, BrokerEpoch(7)));
         isr.propose(EPOCH, members.to_vec());
@@ -267,7 +267,7 @@ mod tests {
         let (mut isr, change) = joining();
         isr.on_check();
         assert_eq!(isr.in_flight(), Some(&change));
-        let repeated = IsrChange {
+        let repeated = IsrProposal {
             needs_notification: true,
             ..change.clone()
         };

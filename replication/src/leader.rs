@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 
-use crate::follower_progress::{FollowerFetch, FollowerProgress};
+use crate::follower_progress::{FollowerProgress, ValidatedFetch};
 use crate::high_watermark::high_watermark;
-use crate::isr::{CommittedIsr, IsrChange, IsrState};
+use crate::isr::{CommittedIsr, IsrProposal, IsrState};
 
 /// The replicas of a partition, as the controller published them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub struct PublishedReplicas<'a> {
 
 /// The state with which a leader begins its epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LeaderEpochStart<'a> {
+pub struct MakeLeaderParams<'a> {
     /// The new leader epoch.
     pub epoch: LeaderEpoch,
     /// This broker, the new leader.
@@ -61,7 +61,7 @@ pub struct LeaderState {
 
 impl LeaderState {
     /// Starts leading.
-    pub fn new(election: &LeaderEpochStart<'_>) -> LeaderState {
+    pub fn new(election: &MakeLeaderParams<'_>) -> LeaderState {
         let PublishedReplicas {
             assigned,
             isr,
@@ -104,7 +104,7 @@ impl LeaderState {
     /// Returns the new high watermark if it changed.
     pub fn on_follower_fetch(
         &mut self,
-        fetch: &FollowerFetch,
+        fetch: &ValidatedFetch,
         log_start: Offset,
     ) -> Option<Offset> {
         let mut followers = self.followers.iter_mut();
@@ -166,7 +166,7 @@ impl LeaderState {
     /// The controller responded to `change`. Returns the new high watermark if it changed.
     pub fn on_isr_response(
         &mut self,
-        change: &IsrChange,
+        change: &IsrProposal,
         response: Result<CommittedIsr, ErrorCode>,
     ) -> Option<Offset> {
         self.isr.on_response(change, response);
@@ -247,7 +247,7 @@ impl LeaderState {
 
     /// The change of the in-sync replicas to which the controller has not responded yet. It must not be sent
     /// to an earlier controller than before, which may reject what was accepted.
-    pub fn isr_change(&self) -> Option<&IsrChange> {
+    pub fn isr_change(&self) -> Option<&IsrProposal> {
         self.isr.in_flight()
     }
 
@@ -392,7 +392,7 @@ mod tests {
     impl Partition {
         fn new(isr: &[BrokerId], min_insync_replicas: usize, committed: i64, end: i64) -> Self {
             let now = Instant::now();
-            let mut leader = LeaderState::new(&LeaderEpochStart {
+            let mut leader = LeaderState::new(&MakeLeaderParams {
                 epoch: LeaderEpoch(3),
                 me: ME,
                 replicas: replicas(isr, 0),
@@ -416,7 +416,7 @@ mod tests {
             broker: BrokerId,
             log_end: i64,
         ) -> Option<Offset> {
-            let fetch = FollowerFetch {
+            let fetch = ValidatedFetch {
                 broker,
                 broker_epoch: BrokerEpoch(7),
                 log_start: Offset::ZERO,
@@ -463,7 +463,7 @@ mod tests {
 
     #[test]
     fn a_single_replica_commits_every_append() {
-        let mut leader = LeaderState::new(&LeaderEpochStart {
+        let mut leader = LeaderState::new(&MakeLeaderParams {
             epoch: LeaderEpoch(0),
             me: ME,
             replicas: PublishedReplicas {
@@ -594,7 +594,7 @@ mod tests {
     fn the_low_watermark_is_that_of_the_slowest_replica() {
         let mut partition = Partition::new(&ALL, 1, 0, 9);
         let mut fetch = |broker, log_start| {
-            let fetch = FollowerFetch {
+            let fetch = ValidatedFetch {
                 broker,
                 broker_epoch: BrokerEpoch::NONE,
                 log_start: Offset(log_start),

@@ -17,7 +17,7 @@
 //! | What happened to a follower | Method of [`FollowerState`] |
 //! |---|---|
 //! | the last response is processed | `position`: what to fetch next |
-//! | the leader responded | `after_fetch`, and `on_leader_range` if that requires it: the [`FollowerAction`] |
+//! | the leader responded | `after_fetch`, and `on_leader_range` if that requires it: the [`FetchResultAction`] |
 //! | the response's records are appended | `on_fetched` |
 //! | the log was truncated | `on_truncated` |
 //!
@@ -32,17 +32,17 @@ pub mod follower_progress;
 pub mod high_watermark;
 pub mod isr;
 pub mod leader;
+pub mod log_divergence;
 pub mod role;
 pub mod role_transition;
 pub mod throttle;
-pub mod truncation;
 
-pub use follower::{FetchPosition, FollowerAction, FollowerState, LeaderFetchResult};
-pub use follower_progress::FollowerFetch;
-pub use isr::{CommittedIsr, IsrChange};
-pub use leader::{LeaderEpochStart, LeaderState, PublishedReplicas};
+pub use follower::{FetchPosition, FetchResultAction, FollowerState, LeaderFetchResult};
+pub use follower_progress::ValidatedFetch;
+pub use isr::{CommittedIsr, IsrProposal};
+pub use leader::{LeaderState, MakeLeaderParams, PublishedReplicas};
+pub use log_divergence::{EpochEnd, diverging_end};
 pub use role::ReplicaRole;
-pub use truncation::{EpochEnd, diverging_end};
 
 /// Whether one of the `bug-` features is enabled. They exist to test the tests.
 pub const IS_DEFECTIVE: bool = cfg!(feature = "defective");

@@ -136,11 +136,11 @@ mod tests {
     use protocol::ids::{BrokerId, PartitionEpoch};
 
     use super::*;
-    use crate::leader::{LeaderEpochStart, PublishedReplicas};
+    use crate::leader::{MakeLeaderParams, PublishedReplicas};
 
     fn roles(epoch: i32) -> [ReplicaRole; 3] {
         let (epoch, me, end) = (LeaderEpoch(epoch), BrokerId(0), Offset(5));
-        let election = LeaderEpochStart {
+        let election = MakeLeaderParams {
             epoch,
             me,
             replicas: PublishedReplicas {

@@ -18,7 +18,7 @@ use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub use crate::file_system::{FileWritePath, prefer_inline_writes};
+pub use crate::file_system::{FileWriteMode, prefer_inline_writes};
 
 /// Bytes per read in [`File::load_into_cache`], and number of concurrent reads.
 const LOAD_BYTES: u64 = 256 << 10;
@@ -28,7 +28,7 @@ const LOADS_MAX: usize = 4;
 #[derive(Clone, Debug)]
 pub struct File {
     pub(crate) descriptor: SharedFd,
-    pub(crate) write_path: FileWritePath,
+    pub(crate) write_path: FileWriteMode,
     reads_lock: bool,
     /// The page cache never contains the file's pages, not even after a read.
     never_cached: Arc<AtomicBool>,
@@ -64,7 +64,7 @@ impl File {
     }
 
     /// Overrides the write path chosen for the file system.
-    pub fn with_write_path(mut self, write_path: FileWritePath) -> Self {
+    pub fn with_write_path(mut self, write_path: FileWriteMode) -> Self {
         self.write_path = write_path;
         self
     }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// How a buffered write is issued.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FileWritePath {
+pub enum FileWriteMode {
     /// An operation of the ring. Never blocks the thread: a worker of the kernel makes the write.
     Ring,
     /// `pwritev(2)` on the thread, without a kernel worker. The thread waits if the disk stalls. While the page cache is throttled, the
@@ -80,7 +80,7 @@ fn row(magic: i64) -> &'static FileSystemProfile {
 /// How a file of one file system is accessed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FileAccessPolicy {
-    pub(crate) write_path: FileWritePath,
+    pub(crate) write_path: FileWriteMode,
     pub(crate) reads_lock: bool,
 }
 
@@ -100,11 +100,11 @@ pub(crate) fn of(descriptor: &SharedFd) -> FileAccessPolicy {
         &UNKNOWN
     };
     let write_path = match row.inline {
-        InlineWritePolicy::Always => FileWritePath::Inline,
+        InlineWritePolicy::Always => FileWriteMode::Inline,
         InlineWritePolicy::OnRequest if PREFERS_INLINE.load(Ordering::Relaxed) => {
-            FileWritePath::Inline
+            FileWriteMode::Inline
         }
-        InlineWritePolicy::OnRequest | InlineWritePolicy::Never => FileWritePath::Ring,
+        InlineWritePolicy::OnRequest | InlineWritePolicy::Never => FileWriteMode::Ring,
     };
     FileAccessPolicy {
         write_path,

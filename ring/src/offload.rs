@@ -52,24 +52,24 @@ pub(crate) struct HelperThreads {
     threads_max: usize,
     /// Called by each thread before its first job.
     prepare: fn(),
-    queue: Arc<JobQueue>,
+    queue: Arc<BlockingCallQueue>,
 }
 
 #[derive(Default)]
-struct JobQueue {
-    state: Mutex<JobQueueState>,
+struct BlockingCallQueue {
+    state: Mutex<QueuedBlockingCalls>,
     changed: Condvar,
 }
 
 #[derive(Default)]
-struct JobQueueState {
+struct QueuedBlockingCalls {
     jobs: VecDeque<BlockingJob>,
     threads: usize,
     idle_threads: usize,
     is_closed: bool,
 }
 
-struct JobResultSlot<T> {
+struct BlockingCallResultSlot<T> {
     outcome: Option<thread::Result<T>>,
     waker: Option<Waker>,
 }
@@ -148,7 +148,7 @@ impl HelperThreads {
         &self,
         call: F,
     ) -> impl Future<Output = T> + use<T, F> {
-        let shared = Arc::new(Mutex::new(JobResultSlot {
+        let shared = Arc::new(Mutex::new(BlockingCallResultSlot {
             outcome: None,
             waker: None,
         }));
@@ -229,7 +229,7 @@ impl std::fmt::Debug for HelperThreads {
     }
 }
 
-impl JobQueue {
+impl BlockingCallQueue {
     /// Waits for a job; `None` if the thread is to end.
     fn next(&self) -> Option<BlockingJob> {
         let mut state = self.lock();
@@ -241,7 +241,7 @@ impl JobQueue {
         state.jobs.pop_front()
     }
 
-    fn lock(&self) -> MutexGuard<'_, JobQueueState> {
+    fn lock(&self) -> MutexGuard<'_, QueuedBlockingCalls> {
         self.state.lock().expect("lock poisoned")
     }
 }

@@ -7,7 +7,7 @@
 
 use crate::driver::{IoOperation, Syscall};
 use crate::executor::yield_now;
-use crate::file::{File, FileWritePath, position_for_call};
+use crate::file::{File, FileWriteMode, position_for_call};
 use crate::in_flight::{OperationResources, VectoredBuffers};
 use bytes::Bytes;
 use std::cell::Cell;
@@ -40,7 +40,7 @@ impl File {
         let mut gather = VectoredBuffers::new(pieces);
         while !gather.is_done() {
             let written;
-            if self.write_path == FileWritePath::Inline && may_write_inline() {
+            if self.write_path == FileWriteMode::Inline && may_write_inline() {
                 written = self.write_inline(&mut gather, position);
             } else {
                 (written, gather) = self.write_in_ring(gather, position).await;
@@ -119,7 +119,7 @@ mod tests {
     fn inline_writes_pause_after_a_stall() {
         let file = tempfile::tempfile().expect("a file");
         let written = File::from_std(file.try_clone().expect("the same"));
-        let written = written.with_write_path(FileWritePath::Inline);
+        let written = written.with_write_path(FileWriteMode::Inline);
         Runtime::new(RuntimeOptions::default())
             .expect("a ring")
             .block_on(async {

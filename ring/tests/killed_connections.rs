@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use ring::buffer::{POISON, PooledBuffer, pool};
 use ring::event::oneshot;
-use ring::file::{File, FileWritePath};
+use ring::file::{File, FileWriteMode};
 use ring::net::{self, OutgoingChunk, TcpListener, TcpStream};
 use ring::{Runtime, RuntimeOptions, spawn, timer, yield_now};
 use std::fs::OpenOptions;
@@ -164,7 +164,7 @@ fn kill_after(polls: usize, kill: Kill) -> bool {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
         let file =
-            File::from_std(options.open(&path).unwrap()).with_write_path(FileWritePath::Ring);
+            File::from_std(options.open(&path).unwrap()).with_write_path(FileWriteMode::Ring);
         let local = "127.0.0.1:0".parse().unwrap();
         let listener = TcpListener::bind(local, 4).unwrap();
         let (finished, client_finished) = oneshot();

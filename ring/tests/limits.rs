@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use ring::buffer::PooledBuffer;
 use ring::event::{LocalNotify, oneshot};
-use ring::file::{File, FileWritePath};
+use ring::file::{File, FileWriteMode};
 use ring::net::{self, OutgoingChunk, TcpListener, TcpStream};
 use ring::{Runtime, RuntimeOptions, spawn, timer};
 use std::cell::Cell;
@@ -66,7 +66,7 @@ fn a_full_disk_is_reported() {
         let mut options = OpenOptions::new();
         options.write(true);
         let full = File::from_std(options.open("/dev/full").unwrap());
-        for write_path in [FileWritePath::Ring, FileWritePath::Inline] {
+        for write_path in [FileWriteMode::Ring, FileWriteMode::Inline] {
             let file = full.clone().with_write_path(write_path);
             let pieces = vec![Bytes::from_static(b"more"), Bytes::from_static(b"data")];
             let error = file.write_vectored_all_at(pieces, 0).await.unwrap_err();
@@ -81,7 +81,7 @@ fn writing_to_a_read_only_file_fails() {
     run(async {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
         let read_only = File::from_std(OpenOptions::new().read(true).open(path).unwrap());
-        for write_path in [FileWritePath::Ring, FileWritePath::Inline] {
+        for write_path in [FileWriteMode::Ring, FileWriteMode::Inline] {
             let file = read_only.clone().with_write_path(write_path);
             let error = file
                 .write_vectored_all_at(vec![Bytes::from_static(b"x")], 0)

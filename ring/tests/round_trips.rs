@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use ring::buffer::PooledBuffer;
-use ring::file::{FallocateMode, File, FileWritePath};
+use ring::file::{FallocateMode, File, FileWriteMode};
 use ring::net::{self, OutgoingChunk, TcpListener, TcpStream};
 use ring::{Runtime, RuntimeOptions, spawn};
 use std::fs::OpenOptions;
@@ -187,7 +187,7 @@ fn drop_cache(path: &std::path::Path) {
 fn files_work_with_both_write_paths() {
     run(async {
         let directory = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).unwrap();
-        for write_path in [FileWritePath::Ring, FileWritePath::Inline] {
+        for write_path in [FileWriteMode::Ring, FileWriteMode::Inline] {
             let path = directory.path().join(format!("{write_path:?}"));
             let mut options = OpenOptions::new();
             options.read(true).write(true).create_new(true);

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use ring::event::{LocalNotify, oneshot};
 use ring::net::{OutgoingChunk, TcpStream};
 
-use crate::connection::dispatch::RequestGuards;
+use crate::connection::dispatch::RequestAdmissionGuards;
 use crate::connection::response_queue::ResponseQueue;
 use crate::connection::shard_affinity::ShardAffinity;
 use crate::handle::RequestOrdering;
@@ -202,7 +202,7 @@ impl ClientConnection {
     async fn begin(self: &Rc<Self>, shard: &Rc<Shard>, frame: Bytes) {
         let weight = dispatch::weight_bytes(&frame);
         if weight < LARGE_REQUEST_BYTES {
-            let mut admitted = RequestGuards::default();
+            let mut admitted = RequestAdmissionGuards::default();
             let mut next_may_begin = None;
             let order = dispatch::order_of(&frame);
             match order {
@@ -239,7 +239,7 @@ impl ClientConnection {
         let permit = shard.admission.admit(weight).await;
         // Estimating the size took one pass over the frame, and decoding takes another.
         ring::yield_now().await;
-        let admitted = RequestGuards {
+        let admitted = RequestAdmissionGuards {
             permit: Some(permit),
             next: None,
         };

@@ -37,10 +37,10 @@ use transactions::Transactions;
 
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Partition, PartitionKey};
-use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::partition_observer::PartitionObserver;
+use crate::shard::role_change_hooks::RoleChangeHook;
+use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// The state machine's response, or the error that kept the request from reaching it.
 pub type CoordinatorResult<C> = Result<<C as CoordinatorStateMachine>::Response, ErrorCode>;
@@ -127,9 +127,9 @@ impl ShardCoordinators {
 }
 
 /// Starts and stops coordinators with the leadership of their partitions.
-pub struct CoordinatorStarter;
+pub struct CoordinatorRoleHook;
 
-impl PartitionObserver for CoordinatorStarter {
+impl RoleChangeHook for CoordinatorRoleHook {
     fn leadership_began(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
         let coordinators = ShardCoordinators::of(shard);
         match &*partition.topic {

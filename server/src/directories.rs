@@ -27,19 +27,19 @@ mod missing_directories;
 mod missing_logs;
 mod open_standalone;
 mod open_zk;
-mod path_state;
 mod replica_conditions;
 mod standalone_guard;
 mod standalone_period;
+mod state_by_path;
 
 use locate_metadata_log::DirectoryLayoutError;
-use missing_logs::MissingLogs;
+use missing_logs::LogsToRetry;
 pub use open_standalone::StandaloneDirectoryOpener;
 pub use open_zk::ZkDirectoryOpener;
-pub use path_state::{LogDirDescription, LogDirStatus};
 use replica_conditions::ReplicaConditions;
 pub use replica_conditions::StartingReplica;
 pub use standalone_period::{StandaloneMetadataLog, StandalonePeriod};
+pub use state_by_path::{LogDirDescription, LogDirStatus};
 
 /// Why the log directories cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -70,7 +70,7 @@ fn at(path: &Path) -> impl FnOnce(io::Error) -> LogDirectoriesError {
 
 /// The entries of a log in the checkpoint files.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LogCheckpoint {
+pub struct CheckpointOffsets {
     pub partition: TopicPartition,
     /// The id of its log directory.
     pub directory: Uuid,
@@ -100,7 +100,7 @@ pub struct LogDirectories {
     incomplete: bool,
     /// The ids of missing directories that have replicas.
     absent: Vec<Uuid>,
-    missing: MissingLogs,
+    missing: LogsToRetry,
     replicas: ReplicaConditions,
     /// The requested directories of partitions that do not exist yet.
     requested: Mutex<HashMap<TopicPartition, Uuid>>,
@@ -311,9 +311,9 @@ Ok(DirectoryLoadResult::default())
     }
 
     /// The checkpoint entries of a log at this time.
-    pub fn checkpoint_of(&self, log: &Log, high_watermark: Offset) -> LogCheckpoint {
+    pub fn checkpoint_of(&self, log: &Log, high_watermark: Offset) -> CheckpointOffsets {
         let log_start = log.log_start_offset();
-        LogCheckpoint {
+        CheckpointOffsets {
             partition: log.topic_partition().clone(),
             directory: self.id_of(log),
             recovery_point: log.recovery_point(),
@@ -344,20 +344,20 @@ Ok(DirectoryLoadResult::default())
     }
 
     /// Writes the checkpoint files of all directories.
-    pub fn write_checkpoints(&self, logs: &[LogCheckpoint]) -> io::Result<()> {
+    pub fn write_checkpoints(&self, logs: &[CheckpointOffsets]) -> io::Result<()> {
         let mut ids = self.ids.iter();
         ids.try_for_each(|id| self.write_checkpoints_in(*id, logs))
     }
 
     /// Writes the checkpoint files of the directory with the id `of`, unless it has failed.
-    pub fn write_checkpoints_in(&self, of: Uuid, logs: &[LogCheckpoint]) -> io::Result<()> {
+    pub fn write_checkpoints_in(&self, of: Uuid, logs: &[CheckpointOffsets]) -> io::Result<()> {
         let Some(n) = self.index_of(of).filter(|n| self.is_usable(*n)) else {
             return Ok(());
         };
         let (directory, unopened) = (&self.all[n], self.unopened_checkpoints(n)?);
-        let offsets = |offset: fn(&LogCheckpoint) -> Option<Offset>| -> Vec<_> {
+        let offsets = |offset: fn(&CheckpointOffsets) -> Option<Offset>| -> Vec<_> {
             let here = logs.iter().filter(|log| log.directory == of);
-            let entry = |log: &LogCheckpoint| Some((log.partition.clone(), offset(log)?));
+            let entry = |log: &CheckpointOffsets| Some((log.partition.clone(), offset(log)?));
             here.chain(&unopened).filter_map(entry).collect()
         };
         directory.write_recovery_points(&offsets(|log| Some(log.recovery_point)))?;
@@ -367,10 +367,10 @@ Ok(DirectoryLoadResult::default())
     }
 
     /// The unchanged checkpoints of logs that could not be opened.
-    fn unopened_checkpoints(&self, n: usize) -> io::Result<Vec<LogCheckpoint>> {
+    fn unopened_checkpoints(&self, n: usize) -> io::Result<Vec<CheckpointOffsets>> {
         let checkpoint = |partition: TopicPartition| {
             let found = self.all[n].initial_checkpoint(&partition)?;
-            Ok(LogCheckpoint {
+            Ok(CheckpointOffsets {
                 partition,
                 directory: self.ids[n],
                 recovery_point: found.recovery_point.unwrap_or(Offset::ZERO),

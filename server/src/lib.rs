@@ -1,9 +1,9 @@
 //! The node: one thread for each core, each with its own connections and partitions.
 //!
 //! - A produce request: `connection` → `request/frame` → `connection/dispatch` →
-//!   `handle/records/produce` → `routing/split_by_shard` (→ `shard/messaging` to the owning shard) →
-//!   `routing/append_records` → `partition` → engine, and back through `connection/response_queue`.
-//! - A fetch: `handle/records/fetch` → `routing/fetch_records` → log slices, which the connection sends from the
+//!   `handle/records/produce` → `shard_requests/split_by_shard` (→ `shard/messaging` to the owning shard) →
+//!   `shard_requests/append_records` → `partition` → engine, and back through `connection/response_queue`.
+//! - A fetch: `handle/records/fetch` → `shard_requests/fetch_records` → log slices, which the connection sends from the
 //!   files.
 //! - A change to topics: `handle/topics` → `metadata/change` → `metadata/install_image` on every shard.
 
@@ -26,8 +26,8 @@ mod metadata;
 mod node;
 mod partition;
 mod request;
-mod routing;
 mod shard;
+mod shard_requests;
 mod start;
 mod stop;
 #[cfg(test)]
@@ -36,7 +36,7 @@ mod zk;
 
 pub use start::recover_zookeeper::{RecoverZooKeeperError, recover_zookeeper};
 pub use start::{ServeError, serve};
-pub use zk::rebuild_from_logs::RecoveryProgress;
+pub use zk::rebuild_from_logs::ZkRecoveryProgress;
 
 const _: () = assert!(
     !replication::IS_DEFECTIVE || cfg!(all(feature = "bug-early-ack", debug_assertions)),

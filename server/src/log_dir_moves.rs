@@ -24,11 +24,11 @@ use ring::BackgroundThreadPool;
 use ring::event::LocalNotify;
 pub use start_move::{RequestedLogDir, StartLogDirMoves};
 
-use crate::directories::LogCheckpoint;
+use crate::directories::CheckpointOffsets;
 use crate::node::Node;
 use crate::partition::{Partition, PartitionKey};
 use crate::shard::Shard;
-use crate::shard::partition_observer::PartitionObserver;
+use crate::shard::role_change_hooks::RoleChangeHook;
 
 /// The moves of one shard.
 #[derive(Default)]
@@ -58,7 +58,7 @@ pub struct LogDirMove {
 #[derive(Clone)]
 pub struct FutureLogStatus {
     /// The entry for the copy in its directory's checkpoints.
-    pub checkpoint: LogCheckpoint,
+    pub checkpoint: CheckpointOffsets,
     pub bytes: u64,
     pub end: Offset,
 }
@@ -77,7 +77,7 @@ impl FutureLogStatus {
 /// Cancels the moves of deleted partitions.
 pub struct LogDirMoveCanceller;
 
-impl PartitionObserver for LogDirMoveCanceller {
+impl RoleChangeHook for LogDirMoveCanceller {
     fn release_log<'a>(
         &'a self,
         shard: &'a Rc<Shard>,

@@ -3,7 +3,7 @@
 
 pub(crate) mod checkpoints;
 pub(crate) mod cleaner;
-pub(crate) mod deadlines;
+pub(crate) mod expire_delayed_operations;
 pub(crate) mod failed_directories;
 pub(crate) mod producer_expiry;
 pub(crate) mod reopen_logs;

@@ -25,7 +25,7 @@ use crate::directories::LogDirectories;
 use crate::node::connection_limits::ConnectionLimits;
 use crate::node::listener_names::ListenerNames;
 use crate::node::memory_budget::MemoryBudget;
-use crate::node::metadata_mode::{MetadataMode, ZkBroker};
+use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::node::move_slots::LogDirMoveSlots;
 use crate::node::rejected_first_batches::RejectedFirstBatches;
 use crate::partition::offline::OfflinePartitions;
@@ -111,7 +111,7 @@ impl Node {
     }
 
     /// The node's state as a broker in ZooKeeper mode; `None` if it is standalone.
-    pub fn zk_broker(&self) -> Option<&ZkBroker> {
+    pub fn zk_broker(&self) -> Option<&ZkBrokerStatus> {
         match &self.metadata_mode {
             MetadataMode::Standalone => None,
             MetadataMode::ZooKeeper(member) => Some(member),
@@ -130,7 +130,7 @@ impl Node {
 
     /// Whether this node is the controller. A standalone node always is.
     pub fn is_controller(&self) -> bool {
-        self.zk_broker().is_none_or(ZkBroker::is_elected)
+        self.zk_broker().is_none_or(ZkBrokerStatus::is_elected)
     }
 
     /// The broker that is the controller, if it is known.

@@ -1,7 +1,7 @@
 //! One partition on the shard that owns it: its log, this node's role for it, and the requests that wait for
 //! it.
 //!
-//! The steps of a produce with acks=all, after `routing/append_records`:
+//! The steps of a produce with acks=all, after `shard_requests/append_records`:
 //! 1. `check_min_isr` rejects it unless enough replicas are in sync.
 //! 2. `append_as_leader` validates the batches and queues them.
 //! 3. `write_appends` writes them; with `flush.messages` they then wait for `flush_log`.
@@ -19,7 +19,6 @@ mod check_min_isr;
 mod compaction;
 pub(crate) mod delete_records;
 pub(crate) mod fetch_watcher;
-mod file_tasks;
 mod flush_log;
 pub(crate) mod kafka_error;
 pub(crate) mod offline;
@@ -31,6 +30,7 @@ pub(crate) mod result_collector;
 mod retention;
 mod role;
 mod stalled_disk;
+mod task_states;
 #[cfg(test)]
 mod tests;
 mod throttled_replicas;
@@ -59,17 +59,17 @@ use ring::event::LocalNotify;
 use crate::config::topic_log::{DownConversionSettings, TopicSettings};
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::unflushed_writes::UnflushedWrites;
-use append_as_leader::IncomingAppends;
+use append_as_leader::AppendBacklog;
 use check_min_isr::LastAppendRejection;
-use delete_records::PendingDeletions;
-use file_tasks::{CleanerTaskState, FlushTaskState, WriteTaskState};
-use partition_log::PartitionLog;
+use delete_records::DeleteRecordsPurgatory;
+use partition_log::PartitionLogSlot;
 use pending_appends::PendingAppends;
 use pending_fetches::PendingFetches;
 pub use replace_log::PartitionFilesGuard;
-use stalled_disk::DiskWaits;
+use stalled_disk::PendingDiskOperations;
+use task_states::{CleanerTaskState, FlushTaskState, WriteTaskState};
 use throttled_replicas::ReplicaThrottleFlags;
-use write_failures::WriteFailures;
+use write_failures::WriteFailurePeriod;
 
 /// Identifies a partition on all shards. A topic that is deleted and created again gets a new id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,7 +104,7 @@ impl PartitionKey {
     }
 }
 
-/// Hashed as one integer, for `shard/trusted_keys`: topic ids are random.
+/// Hashed as one integer, for `shard/integer_hash_map`: topic ids are random.
 impl Hash for PartitionKey {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let partition = self.partition.0 as u64;
@@ -193,18 +193,18 @@ pub struct Partition {
 }
 
 struct HostedPartitionState {
-    log: PartitionLog,
+    log: PartitionLogSlot,
     role: ReplicaRole,
     min_insync_replicas: usize,
     /// The brokers that may join the in-sync replicas, with the epochs of their registrations.
     live_brokers: Rc<[(BrokerId, BrokerEpoch)]>,
     /// `Some` while writes fail.
-    write_failures: Option<WriteFailures>,
-    disk_waits: DiskWaits,
+    write_failures: Option<WriteFailurePeriod>,
+    disk_waits: PendingDiskOperations,
     rejection: Option<LastAppendRejection>,
     conversion: DownConversionSettings,
     throttled: ReplicaThrottleFlags,
-    arriving: IncomingAppends,
+    arriving: AppendBacklog,
     writer: WriteTaskState,
     flusher: FlushTaskState,
     cleaner: CleanerTaskState,
@@ -217,7 +217,7 @@ struct HostedPartitionState {
     /// Writes whose appends are acknowledged after a flush.
     unflushed: UnflushedWrites,
     appends: PendingAppends,
-    deletions: PendingDeletions,
+    deletions: DeleteRecordsPurgatory,
     fetches: PendingFetches,
 }
 
@@ -241,16 +241,16 @@ impl Partition {
         let high_watermark = opening.high_watermark.unwrap_or(start).clamp(start, end);
         let min_insync_replicas = settings.min_insync_replicas;
         let state = HostedPartitionState {
-            log: PartitionLog::new(log),
+            log: PartitionLogSlot::new(log),
             role: role::role_of(me, metadata, high_watermark, end, min_insync_replicas),
             min_insync_replicas,
             live_brokers: Rc::default(),
             write_failures: None,
-            disk_waits: DiskWaits::default(),
+            disk_waits: PendingDiskOperations::default(),
             rejection: None,
             conversion: settings.conversion,
             throttled: ReplicaThrottleFlags::new(&settings.throttled, &key),
-            arriving: IncomingAppends::default(),
+            arriving: AppendBacklog::default(),
             writer: WriteTaskState::default(),
             flusher: FlushTaskState::default(),
             cleaner: CleanerTaskState::default(),
@@ -259,7 +259,7 @@ impl Partition {
             moving: false,
             unflushed: UnflushedWrites::default(),
             appends: PendingAppends::default(),
-            deletions: PendingDeletions::default(),
+            deletions: DeleteRecordsPurgatory::default(),
             fetches: PendingFetches::default(),
         };
         Rc::new(Partition {

@@ -5,14 +5,14 @@
 //!
 //! Invariant: a partition is on the shard that `owner` returns, and on no other.
 
+pub(crate) mod integer_hash_map;
 pub(crate) mod memory_admission;
 pub(crate) mod messaging;
 pub(crate) mod partition_lifecycle;
-pub(crate) mod partition_observer;
+pub(crate) mod role_change_hooks;
 pub(crate) mod services;
 pub(crate) mod task_lock;
 pub(crate) mod task_queue;
-pub(crate) mod trusted_keys;
 
 use std::any::type_name;
 use std::cell::{Cell, RefCell};
@@ -29,12 +29,12 @@ use crate::config::ServerConfig;
 use crate::node::Node;
 use crate::node::metadata_mode::MetadataMode;
 use crate::partition::{Partition, PartitionKey};
-use crate::shard::memory_admission::{MemoryAdmission, ReceivePriorityPermit};
-use crate::shard::messaging::Outbox;
-use crate::shard::partition_observer::PartitionObserver;
-use crate::shard::services::{Services, ShardService};
+use crate::shard::integer_hash_map::TrustedKeyMap;
+use crate::shard::memory_admission::{LargeRequestAdmission, OverLimitPermit};
+use crate::shard::messaging::ShardOutbox;
+use crate::shard::role_change_hooks::RoleChangeHook;
+use crate::shard::services::{ShardService, ShardServiceRegistry};
 use crate::shard::task_lock::TaskLock;
-use crate::shard::trusted_keys::TrustedKeyMap;
 
 /// The number of a shard, from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -59,9 +59,9 @@ pub struct Shard {
     pub node: Arc<Node>,
     /// The configuration at startup; [`Shard::live`] is the current one.
     pub config: Arc<ServerConfig>,
-    pub outbox: Rc<Outbox>,
+    pub outbox: Rc<ShardOutbox>,
     /// Admits large requests.
-    pub admission: MemoryAdmission,
+    pub admission: LargeRequestAdmission,
     /// Held while a task creates, opens or closes logs, so that a partition's directory is used by
     /// one task at a time.
     pub log_creation: TaskLock,
@@ -74,8 +74,8 @@ pub struct Shard {
     /// The brokers that are not fenced, with the epochs of their registrations.
     live_brokers: RefCell<Rc<[(BrokerId, BrokerEpoch)]>>,
     partitions: RefCell<TrustedKeyMap<PartitionKey, Rc<Partition>>>,
-    services: Services,
-    observers: &'static [&'static dyn PartitionObserver],
+    services: ShardServiceRegistry,
+    observers: &'static [&'static dyn RoleChangeHook],
     stopping: Cell<bool>,
 }
 
@@ -84,10 +84,10 @@ impl Shard {
     pub fn new(
         id: ShardId,
         node: Arc<Node>,
-        outbox: Rc<Outbox>,
+        outbox: Rc<ShardOutbox>,
         image: Arc<MetadataImage>,
-        services: Services,
-        observers: &'static [&'static dyn PartitionObserver],
+        services: ShardServiceRegistry,
+        observers: &'static [&'static dyn RoleChangeHook],
     ) -> Rc<Shard> {
         let config = node.config.clone();
         let metadata_offset = match &node.metadata_mode {
@@ -99,7 +99,7 @@ impl Shard {
             node,
             config: config.clone(),
             outbox,
-            admission: MemoryAdmission::default(),
+            admission: LargeRequestAdmission::default(),
             log_creation: TaskLock::default(),
             metadata_offset: Cell::new(Offset(metadata_offset)),
             ended: LocalNotify::new(),
@@ -179,11 +179,11 @@ impl Shard {
         &self,
         is_partial: bool,
         holds: impl Fn() -> bool,
-        priority: &mut Option<ReceivePriorityPermit>,
+        priority: &mut Option<OverLimitPermit>,
     ) {
         let pool = ring::buffer::pool();
         let begin = ring::timer::now();
-        let mut wait = memory_admission::MemoryWait::begin();
+        let mut wait = memory_admission::MemoryWaitWarning::begin();
         loop {
             let messages = self.outbox.backlog() >= MESSAGE_BACKLOG_MAX;
             if !messages && (!pool.is_over_limit() || !holds() || self.has_reserve()) {
@@ -208,7 +208,7 @@ impl Shard {
     }
 
     /// Appends that wait for a stalled disk may hold all memory. Then the limit is doubled for other requests, and
-    /// that disk gets no more appends (`routing/append_records`).
+    /// that disk gets no more appends (`shard_requests/append_records`).
     fn has_reserve(&self) -> bool {
         let pool = ring::buffer::pool();
         let directories = &self.node.directories;

@@ -24,35 +24,32 @@ use ring::signal::TerminationSignal;
 
 use crate::config::ServerConfig;
 use crate::connection::registry;
-use crate::coordination::CoordinatorStarter;
+use crate::coordination::CoordinatorRoleHook;
 use crate::directories::LogDirectoriesError;
 use crate::inter_broker;
-use crate::inter_broker::replica_fetcher::ReplicaFetcherStarter;
+use crate::inter_broker::replica_fetcher::FetcherRoleHook;
 use crate::listeners::accept::{BindError, BoundListener};
 use crate::listeners::reconfigure;
 use crate::log_dir_moves;
 use crate::log_dir_moves::LogDirMoveCanceller;
 use crate::maintenance::{
-    checkpoints, cleaner, deadlines, producer_expiry, reopen_logs, retention,
+    checkpoints, cleaner, expire_delayed_operations, producer_expiry, reopen_logs, retention,
 };
 use crate::metadata::store::{MetadataStore, MetadataStoreError};
 use crate::node::Node;
 use crate::node::metadata_mode::unassigned_partition;
 use crate::partition::OpenPartitionArgs;
-use crate::shard::messaging::{MAILBOX_MESSAGES_MAX, Outbox, ShardMessage};
-use crate::shard::partition_observer::PartitionObserver;
+use crate::shard::messaging::{MAILBOX_MESSAGES_MAX, ShardMessage, ShardOutbox};
+use crate::shard::role_change_hooks::RoleChangeHook;
 use crate::shard::{METADATA_SHARD, Shard, ShardId};
-use crate::start::load_logs::AssignedLog;
+use crate::start::load_logs::ShardAssignedLog;
 use crate::stop;
 use crate::zk::broker_startup::{JoinClusterError, RegisteredZkBroker};
 use crate::zk::reregister_and_reload;
 
 /// The parts of the server that follow changes to a shard's partitions.
-const OBSERVERS: &[&dyn PartitionObserver] = &[
-    &CoordinatorStarter,
-    &ReplicaFetcherStarter,
-    &LogDirMoveCanceller,
-];
+const OBSERVERS: &[&dyn RoleChangeHook] =
+    &[&CoordinatorRoleHook, &FetcherRoleHook, &LogDirMoveCanceller];
 
 /// Why the node could not start, or ended early.
 #[derive(Debug, thiserror::Error)]
@@ -98,7 +95,7 @@ pub enum ServeError {
 struct PreparedNode {
     node: Arc<Node>,
     /// The logs of each shard.
-    logs: Vec<Vec<AssignedLog>>,
+    logs: Vec<Vec<ShardAssignedLog>>,
     store: Box<dyn MetadataStore>,
     /// The ZooKeeper session and registration, in ZooKeeper mode.
     joined: Option<RegisteredZkBroker>,
@@ -110,7 +107,7 @@ struct ShardSetup {
     id: ShardId,
     node: Arc<Node>,
     image: Arc<MetadataImage>,
-    logs: Vec<AssignedLog>,
+    logs: Vec<ShardAssignedLog>,
     senders: Vec<ring::mailbox::Sender<ShardMessage>>,
     mailbox: Receiver<ShardMessage>,
     /// The metadata store, for [`METADATA_SHARD`].
@@ -251,7 +248,7 @@ fn run_shard(
         let (joined, listeners) = (setup.joined.take(), setup.listeners.take());
         let (shard, mailbox) = build(setup, joined.as_ref());
         ring::spawn(drain(shard.clone(), mailbox));
-        ring::spawn(deadlines::expire_forever(shard.clone()));
+        ring::spawn(expire_delayed_operations::expire_forever(shard.clone()));
         ring::spawn(registry::close_forever(shard.clone()));
         ring::spawn(producer_expiry::expire_producers_forever(shard.clone()));
         ring::spawn(retention::enforce_forever(shard.clone()));
@@ -275,11 +272,11 @@ fn build(
     setup: ShardSetup,
     joined: Option<&RegisteredZkBroker>,
 ) -> (Rc<Shard>, Receiver<ShardMessage>) {
-    let outbox = Outbox::new(setup.id, setup.senders);
+    let outbox = ShardOutbox::new(setup.id, setup.senders);
     let parts = services::of_shard(setup.id, &setup.node, setup.store, joined);
     let image = setup.image.clone();
     let shard = Shard::new(setup.id, setup.node, outbox, setup.image, parts, OBSERVERS);
-    for AssignedLog { key, log, copy } in setup.logs {
+    for ShardAssignedLog { key, log, copy } in setup.logs {
         let topic = log.topic_partition().topic.clone();
         let settings = shard.node.topic_settings(&image, &topic);
         let opening = OpenPartitionArgs {

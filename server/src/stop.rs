@@ -15,14 +15,14 @@ use ring::event::{FirstFinished, first_of};
 
 use crate::connection::registry::ConnectionRegistry;
 use crate::coordination;
-use crate::directories::LogCheckpoint;
+use crate::directories::CheckpointOffsets;
 use crate::inter_broker::controller_client::controlled_shutdown;
 use crate::log_dir_moves::LogDirMoves;
 use crate::metadata::change::{ChangeMetadata, MetadataChangeQueue};
-use crate::node::metadata_mode::ZkBroker;
-use crate::routing::delayed_fetches::DelayedFetches;
+use crate::node::metadata_mode::ZkBrokerStatus;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard_requests::delayed_fetches::DelayedFetches;
 use crate::zk;
 
 /// The time allowed to complete requests in progress.
@@ -69,7 +69,7 @@ struct CloseLogsShardRequest;
 #[derive(Default)]
 struct CloseLogsResult {
     /// All checkpoints. Those of logs that could not be closed are from before.
-    checkpoints: Vec<LogCheckpoint>,
+    checkpoints: Vec<CheckpointOffsets>,
     /// The number of logs that could not be closed.
     failed: usize,
 }
@@ -94,7 +94,7 @@ impl CloseLogsResult {
     fn add(
         &mut self,
         shard: &Shard,
-        mut checkpoint: LogCheckpoint,
+        mut checkpoint: CheckpointOffsets,
         closed: io::Result<ClosedLogCheckpoint>,
     ) {
         match closed {
@@ -170,7 +170,7 @@ pub async fn stop_node(shard: &Rc<Shard>) {
     let directories = shard.node.directories.clone();
     let zk_broker = shard.node.zk_broker();
     let is_zk_broker = zk_broker.is_some();
-    let hides_loss = zk_broker.is_some_and(ZkBroker::has_unreported_loss);
+    let hides_loss = zk_broker.is_some_and(ZkBrokerStatus::has_unreported_loss);
     for (_, disk) in shard.node.directories.disks() {
         // Waits for checkpoints that are being written.
         disk.offload(DiskCallKind::Slow, || ()).await;

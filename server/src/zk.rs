@@ -12,7 +12,6 @@ mod change_count;
 mod connection_verifier;
 pub(crate) mod control_requests;
 pub(crate) mod controller;
-pub(crate) mod endpoints;
 mod identity;
 mod internal_partition_count;
 pub(crate) mod isr_notification;
@@ -29,6 +28,7 @@ mod store;
 mod stored_change_count;
 mod unreadable_settings;
 pub(crate) mod unwritable_partitions;
+pub(crate) mod update_endpoints;
 mod zookeeper;
 
 use std::rc::Rc;
@@ -41,25 +41,25 @@ use crate::shard::Shard;
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
 
 /// The state of a broker in ZooKeeper mode, on the metadata shard.
-pub struct ZkBrokerState {
+pub struct ZkServices {
     session: Arc<zookeeper::session::ZkSession>,
     verifier: Arc<connection_verifier::ZkConnectionVerifier>,
-    stored_count: stored_change_count::StoredChangeCount,
+    stored_count: stored_change_count::ChangeCountTracker,
     /// `None` if the broker takes no part in the controller's election.
     controller: Option<controller::ControllerThreadHandle>,
 }
 
-impl ZkBrokerState {
+impl ZkServices {
     /// `None` on other shards and on a standalone node.
-    fn of(shard: &Shard) -> Option<&Rc<ZkBrokerState>> {
-        shard.service::<Option<Rc<ZkBrokerState>>>().as_ref()
+    fn of(shard: &Shard) -> Option<&Rc<ZkServices>> {
+        shard.service::<Option<Rc<ZkServices>>>().as_ref()
     }
 }
 
 /// Completes once the broker reaches a ZooKeeper of another cluster, or an outdated one.
 pub async fn wrong_zookeeper(shard: &Shard) {
     const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-    let verifier = ZkBrokerState::of(shard).map(|broker| &broker.verifier);
+    let verifier = ZkServices::of(shard).map(|broker| &broker.verifier);
     while !verifier.is_some_and(|verifier| verifier.has_mismatch()) {
         ring::timer::sleep(LOOK_INTERVAL).await;
     }
@@ -68,7 +68,7 @@ pub async fn wrong_zookeeper(shard: &Shard) {
 /// Ends the session of a broker, and with it the registration: the last step of a shutdown, since the
 /// controller elects other leaders then.
 pub async fn leave(shard: &Rc<Shard>) {
-    if let Some(broker) = ZkBrokerState::of(shard) {
+    if let Some(broker) = ZkServices::of(shard) {
         broker.stored_count.count_shutdown().await;
         if let Some(thread) = &broker.controller {
             thread.stop();

@@ -4,8 +4,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use chiplog_tests::cluster::{Cluster, Cut, Dropped, Host, POLL};
-use chiplog_tests::load::Progress;
+use chiplog_tests::cluster::{Cluster, DroppedPackets, Host, NetworkCut, POLL};
+use chiplog_tests::load::LoadProgress;
 use chiplog_tests::state::{SOON, reach_in_steps};
 use rustix::process::Signal;
 
@@ -18,7 +18,7 @@ const PARTITION_TIME: Duration = SESSION_TIMEOUT.saturating_mul(2);
 const OUTAGE_GAP_MAX: Duration = Duration::from_secs(10);
 
 /// Returns when the fault is repaired. The cluster may still be recovering.
-pub fn apply(fault: Fault, cluster: &mut Cluster, progress: &Progress) {
+pub fn apply(fault: Fault, cluster: &mut Cluster, progress: &LoadProgress) {
     match fault {
         Fault::Kill(id, when) => {
             cluster[id].kill();
@@ -69,7 +69,7 @@ pub fn hold(time: Duration) {
     });
 }
 
-fn restart(id: i32, when: Restart, cluster: &mut Cluster, progress: &Progress) {
+fn restart(id: i32, when: Restart, cluster: &mut Cluster, progress: &LoadProgress) {
     if when == Restart::AfterFailOver {
         wait_for_fail_over(id, cluster, progress);
     }
@@ -77,7 +77,7 @@ fn restart(id: i32, when: Restart, cluster: &mut Cluster, progress: &Progress) {
 }
 
 /// Cuts the link between two hosts.
-fn partition(cuts: &[Cut], cluster: &Cluster, progress: &Progress) {
+fn partition(cuts: &[NetworkCut], cluster: &Cluster, progress: &LoadProgress) {
     cluster
         .namespaces()
         .with_cuts(cuts, || match (cuts[0].from, cuts[0].to) {
@@ -90,12 +90,12 @@ fn partition(cuts: &[Cut], cluster: &Cluster, progress: &Progress) {
 }
 
 /// Waits until all partitions acknowledge records without the broker.
-fn wait_for_fail_over(id: i32, cluster: &Cluster, progress: &Progress) {
+fn wait_for_fail_over(id: i32, cluster: &Cluster, progress: &LoadProgress) {
     cluster.wait_until_gone(id);
     progress.wait_for_acknowledgements(SOON);
 }
 
-fn both_ways(one: Host, other: Host) -> [Cut; 2] {
-    let dropped = Dropped::Everything;
-    [(one, other), (other, one)].map(|(from, to)| Cut { from, to, dropped })
+fn both_ways(one: Host, other: Host) -> [NetworkCut; 2] {
+    let dropped = DroppedPackets::Everything;
+    [(one, other), (other, one)].map(|(from, to)| NetworkCut { from, to, dropped })
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use chiplog_tests::cluster::{Cut, Dropped, Host};
+use chiplog_tests::cluster::{DroppedPackets, Host, NetworkCut};
 use chiplog_tests::rng::Rng;
 
 use crate::BROKERS;
@@ -21,7 +21,7 @@ pub enum Fault {
     /// Two hosts lose all packets to each other.
     TwoWay(Host, Host),
     /// Packets are lost in one direction.
-    OneWay(Cut),
+    OneWay(NetworkCut),
     /// ZooKeeper is killed, and started after this time.
     ZooKeeperDown(Duration),
     /// SIGKILL for all brokers at once.
@@ -44,7 +44,7 @@ pub const KINDS: [(&str, Draw); 8] = [
     ("pause", |it| Fault::Pause(it.broker())),
     ("isolate", |it| Fault::Isolate(it.broker())),
     ("two-way", |it| {
-        let Cut { from, to, .. } = it.cut();
+        let NetworkCut { from, to, .. } = it.cut();
         Fault::TwoWay(from, to)
     }),
     ("one-way", |it| Fault::OneWay(it.cut())),
@@ -80,15 +80,15 @@ impl Schedule {
         self.one_of(&[Restart::AtOnce, Restart::AfterFailOver])
     }
 
-    fn cut(&mut self) -> Cut {
+    fn cut(&mut self) -> NetworkCut {
         let broker = Host::Broker(self.broker());
         let other = self.one_of(&other_hosts(broker));
         let (from, to, dropped) = self.one_of(&[
-            (broker, other, Dropped::Requests),
-            (broker, other, Dropped::Everything),
-            (other, broker, Dropped::Everything),
+            (broker, other, DroppedPackets::Requests),
+            (broker, other, DroppedPackets::Everything),
+            (other, broker, DroppedPackets::Everything),
         ]);
-        Cut { from, to, dropped }
+        NetworkCut { from, to, dropped }
     }
 
     fn one_of<T: Copy>(&mut self, choices: &[T]) -> T {

@@ -9,7 +9,7 @@ use std::{fs, io};
 
 use engine::ListOffsetsQuery;
 use engine::compact::{
-    CompactionLimits, CompactionStep, CompactionStopSignal, CompactionThrottler,
+    CompactionLimits, CompactionProgress, CompactionStopSignal, CompactionThrottler,
 };
 use engine::config::LogConfig;
 use engine::directory::LogDirectory;
@@ -107,14 +107,14 @@ fn pass(log: &mut Log, cleaning: &Cleaning, now: TimestampMs) -> Pass {
         let mut compaction = compaction.expect("the log is online");
         loop {
             match compaction.step_blocking().expect("the disk works") {
-                CompactionStep::Group(group) => {
+                CompactionProgress::Group(group) => {
                     let swap = log.start_swap(group).expect("the log has not changed");
                     let (swapped, removal) = swap.run_blocking().expect("the disk works");
                     log.finish_swap(swapped);
                     // As in Kafka, the old files are deleted after a delay.
                     drop(removal);
                 }
-                CompactionStep::Finished(cleaned) => {
+                CompactionProgress::Finished(cleaned) => {
                     log.finish_compaction(&cleaned);
                     break;
                 }

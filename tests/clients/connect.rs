@@ -24,13 +24,13 @@ const TOPICS: [&str; 3] = ["connect-configs", "connect-offsets", "connect-status
 #[test]
 fn a_distributed_worker_resumes_after_restarts() {
     let mut node = scenarios::node();
-    let files = Files::new();
-    let worker = Worker::distributed(&node, &files, "worker");
+    let files = ConnectFiles::new();
+    let worker = ConnectWorker::distributed(&node, &files, "worker");
     let mut running = worker.start();
     worker.put("source", &files.source());
     worker.put("sink", &files.sink());
     files.append(0);
-    files.reach_copied(1, Copies::One);
+    files.reach_copied(1, DeliveryGuarantee::One);
     for topic in TOPICS {
         let configs = configs_of(&node, topic);
         assert!(
@@ -45,13 +45,13 @@ fn a_distributed_worker_resumes_after_restarts() {
     node.start_again();
     files.append(1);
     let mut running = worker.start();
-    files.reach_copied(2, Copies::One);
+    files.reach_copied(2, DeliveryGuarantee::One);
 
     // A running worker reconnects to the node.
     node.kill();
     files.append(2);
     node.start_again();
-    files.reach_copied(3, Copies::OneOrMore);
+    files.reach_copied(3, DeliveryGuarantee::OneOrMore);
     running.assert_running();
     assert!(worker.status("sink").contains(r#""state":"RUNNING""#));
     running.stop();
@@ -60,27 +60,27 @@ fn a_distributed_worker_resumes_after_restarts() {
 #[test]
 fn connectors_fail_over_between_two_workers() {
     let node = scenarios::node();
-    let files = Files::new();
-    let early = Worker::distributed(&node, &files, "early");
-    let late = Worker::distributed(&node, &files, "late");
+    let files = ConnectFiles::new();
+    let early = ConnectWorker::distributed(&node, &files, "early");
+    let late = ConnectWorker::distributed(&node, &files, "late");
     let mut early_runs = early.start();
     early.put("source", &files.source());
     early.put("sink", &files.sink());
     files.append(0);
-    files.reach_copied(1, Copies::One);
+    files.reach_copied(1, DeliveryGuarantee::One);
     early.reach_running_on(&[&early]);
 
     // Half of the connectors and tasks move to the second worker, without lost or duplicate lines.
     let late_runs = late.start();
     early.reach_running_on(&[&early, &late]);
     files.append(1);
-    files.reach_copied(2, Copies::One);
+    files.reach_copied(2, DeliveryGuarantee::One);
 
     // After a crash, the remaining worker takes over.
     drop(late_runs);
     early.reach_running_on(&[&early]);
     files.append(2);
-    files.reach_copied(3, Copies::OneOrMore);
+    files.reach_copied(3, DeliveryGuarantee::OneOrMore);
     early_runs.assert_running();
     early_runs.stop();
 }
@@ -88,17 +88,17 @@ fn connectors_fail_over_between_two_workers() {
 #[test]
 fn a_standalone_worker_resumes_after_a_restart() {
     let mut node = scenarios::node();
-    let files = Files::new();
-    let worker = Worker::standalone(&node, &files);
+    let files = ConnectFiles::new();
+    let worker = ConnectWorker::standalone(&node, &files);
     files.append(0);
     let mut running = worker.start();
-    files.reach_copied(1, Copies::One);
+    files.reach_copied(1, DeliveryGuarantee::One);
     running.stop();
     node.kill();
     node.start_again();
     files.append(1);
     let mut running = worker.start();
-    files.reach_copied(2, Copies::One);
+    files.reach_copied(2, DeliveryGuarantee::One);
     running.stop();
 }
 
@@ -115,11 +115,11 @@ fn configs_of(node: &Node, topic: &str) -> String {
 }
 
 /// The input and output files, and those of the worker.
-struct Files(TempDir);
+struct ConnectFiles(TempDir);
 
-impl Files {
-    fn new() -> Files {
-        let files = Files(TempDir::new().expect("a temporary directory can be made"));
+impl ConnectFiles {
+    fn new() -> ConnectFiles {
+        let files = ConnectFiles(TempDir::new().expect("a temporary directory can be made"));
         File::create(files.input()).expect("the directory is writable");
         files
     }
@@ -163,7 +163,7 @@ impl Files {
     }
 
     /// Waits until the lines of all `parts` are copied in order.
-    fn reach_copied(&self, parts: usize, copies: Copies) {
+    fn reach_copied(&self, parts: usize, copies: DeliveryGuarantee) {
         let wanted = fs::read_to_string(self.input()).expect("the file exists");
         assert_eq!(wanted.lines().count(), parts * LINES);
         reach("the lines are copied", 2 * SOON, || {
@@ -173,7 +173,7 @@ impl Files {
                 .split_inclusive('\n')
                 // The last line may be incomplete.
                 .filter(|line| line.ends_with('\n'))
-                .filter(|line| copies == Copies::One || seen.insert(*line));
+                .filter(|line| copies == DeliveryGuarantee::One || seen.insert(*line));
             let copied: String = first_copies.collect();
             assert!(
                 wanted.starts_with(&copied),
@@ -187,7 +187,7 @@ impl Files {
 
 /// How often a line may be copied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Copies {
+enum DeliveryGuarantee {
     /// Exactly once, if workers are stopped cleanly.
     One,
     /// At least once, after a crash.
@@ -195,14 +195,14 @@ enum Copies {
 }
 
 /// A worker of Connect.
-struct Worker {
+struct ConnectWorker {
     class: &'static str,
     arguments: Vec<PathBuf>,
     port: u16,
 }
 
-impl Worker {
-    fn distributed(node: &Node, files: &Files, name: &str) -> Worker {
+impl ConnectWorker {
+    fn distributed(node: &Node, files: &ConnectFiles, name: &str) -> ConnectWorker {
         let port = free_port();
         let mut settings = settings(node, port);
         settings.push(("group.id".into(), "connect".into()));
@@ -214,14 +214,14 @@ impl Worker {
             settings.push((format!("{of}.storage.topic"), topic.into()));
             settings.push((format!("{of}.storage.replication.factor"), replicas.clone()));
         }
-        Worker {
+        ConnectWorker {
             class: "org.apache.kafka.connect.cli.ConnectDistributed",
             arguments: vec![write(&files.path(&format!("{name}.properties")), &settings)],
             port,
         }
     }
 
-    fn standalone(node: &Node, files: &Files) -> Worker {
+    fn standalone(node: &Node, files: &ConnectFiles) -> ConnectWorker {
         let port = free_port();
         let mut settings = settings(node, port);
         let offsets = files.path("offsets").display().to_string();
@@ -230,7 +230,7 @@ impl Worker {
             connector.push(("name".into(), name.into()));
             write(&files.path(&format!("{name}.properties")), &connector)
         };
-        Worker {
+        ConnectWorker {
             class: "org.apache.kafka.connect.cli.ConnectStandalone",
             arguments: vec![
                 write(&files.path("worker.properties"), &settings),
@@ -274,7 +274,7 @@ impl Worker {
     }
 
     /// Waits until both connectors and their tasks run on exactly these workers.
-    fn reach_running_on(&self, workers: &[&Worker]) {
+    fn reach_running_on(&self, workers: &[&ConnectWorker]) {
         let wanted: HashSet<String> = workers
             .iter()
             .map(|worker| format!("127.0.0.1:{}", worker.port))

@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use chiplog_tests::certificates::{Authority, PASSWORD};
+use chiplog_tests::certificates::{CertificateAuthority, PASSWORD};
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataService};
 use chiplog_tests::java::Tool;
 use chiplog_tests::node::{Node, Setup, Target};
@@ -20,12 +20,12 @@ struct Secured {
     /// It has no brokers.
     cluster: Cluster,
     port: u16,
-    authority: Authority,
+    authority: CertificateAuthority,
 }
 
 impl Secured {
     fn start() -> Secured {
-        let authority = Authority::new();
+        let authority = CertificateAuthority::new();
         authority.certify("zookeeper");
         authority.certify("broker");
         let module = "org.apache.zookeeper.server.auth.DigestLoginModule required";
@@ -190,7 +190,7 @@ fn the_session_is_resumed_with_encryption_and_login() {
 #[test]
 fn mistakes_end_the_start_with_their_reason() {
     let secured = Secured::start();
-    let foreign = Authority::new();
+    let foreign = CertificateAuthority::new();
     foreign.certify("broker");
     let foreign_ca = foreign.path("ca.pem").display().to_string();
     let foreign_broker = foreign.path("broker.pem").display().to_string();

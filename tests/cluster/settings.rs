@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use chiplog_tests::batch::Stored;
+use chiplog_tests::batch::FetchedBatch;
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, stored_batches};
 use chiplog_tests::node::{Node, Target};
 use chiplog_tests::paths::free_port;
@@ -54,7 +54,7 @@ fn rejection(cluster: &Cluster) -> String {
 
 fn values(log: &Path) -> Vec<String> {
     let batches = stored_batches(log).concat();
-    let values = Stored::all(&batches).filter_map(|batch| batch.first_value());
+    let values = FetchedBatch::all(&batches).filter_map(|batch| batch.first_value());
     values
         .map(|it| String::from_utf8_lossy(it).into())
         .collect()

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
 use chiplog_tests::command_line::chiplog;
-use chiplog_tests::java::Run;
+use chiplog_tests::java::ToolOutput;
 use chiplog_tests::state::{SOON, reach};
 
 /// The coordinator of the first group leads partition 0 of `__consumer_offsets`, that of the second one
@@ -28,7 +28,7 @@ fn start(ids: &[i32]) -> Cluster {
 }
 
 #[track_caller]
-fn assert_partial(run: &Run, has: &str, lacks: &str) {
+fn assert_partial(run: &ToolOutput, has: &str, lacks: &str) {
     let is_partial = run.output.contains(has) && run.errors.contains(lacks) && run.exit == 1;
     assert!(is_partial, "has {has:?} and lacks {lacks:?}: {run:?}");
 }

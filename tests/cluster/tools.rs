@@ -5,7 +5,7 @@ use std::io::Write;
 use std::time::Instant;
 
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions};
-use chiplog_tests::java::{Run, Tool, run, run_until};
+use chiplog_tests::java::{Tool, ToolOutput, run, run_until};
 use chiplog_tests::node::{Node, Setup};
 use chiplog_tests::paths::free_port;
 use chiplog_tests::state::SOON;
@@ -168,7 +168,7 @@ fn result(tool: Tool, command: &str, address: &str, id: usize) -> String {
         .into_iter()
         .chain(words)
         .collect();
-    let Run {
+    let ToolOutput {
         exit,
         output,
         errors,

@@ -6,11 +6,11 @@ use std::fs;
 
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataService};
 use chiplog_tests::command_line::chiplog;
-use chiplog_tests::java::Run;
+use chiplog_tests::java::ToolOutput;
 use chiplog_tests::node::Node;
 use chiplog_tests::raw::{Body, INIT_PRODUCER_ID};
 use chiplog_tests::state::{SOON, reach_in_steps};
-use chiplog_tests::zookeeper::Backup;
+use chiplog_tests::zookeeper::ZooKeeperBackup;
 use rustix::process::Signal;
 
 /// A topic whose settings are lost would lose its records at once.
@@ -35,7 +35,7 @@ fn an_empty_zookeeper_and_another_clusters_are_not_used() {
     let mut filled = FilledCluster::start();
     filled.commit_offset();
     filled.cluster[2].stop();
-    let own = filled.cluster.zookeeper.restore(&Backup::empty());
+    let own = filled.cluster.zookeeper.restore(&ZooKeeperBackup::empty());
     let rejected = filled.cluster[2].try_start_again().unwrap_err().output;
     assert_eq!(filled.znodes(), BTreeMap::new(), "{rejected}");
     assert!(
@@ -115,7 +115,7 @@ fn a_lost_zookeeper_is_recovered_from_the_logs() {
     filled.write("t", "without the preferred leader");
     let ids = filled.topic_ids();
     filled.cluster.brokers_mut().skip(1).for_each(Node::kill);
-    filled.cluster.zookeeper.restore(&Backup::empty());
+    filled.cluster.zookeeper.restore(&ZooKeeperBackup::empty());
     let last = filled.recover_all();
     assert!(last.contains("t was not in ZooKeeper"), "{last}");
     filled.assert_complete();
@@ -130,7 +130,7 @@ fn new_topics_continue_logs_without_ids() {
     filled.cluster[0].stop();
     filled.write("t", "without the preferred leader");
     filled.cluster.stop_all_by(Signal::TERM);
-    filled.cluster.zookeeper.restore(&Backup::empty());
+    filled.cluster.zookeeper.restore(&ZooKeeperBackup::empty());
     for broker in filled.cluster.brokers_mut() {
         for file in ["meta.properties", "t-0/partition.metadata"] {
             fs::remove_file(broker.log_directory().join(file)).expect("the broker has stopped");
@@ -248,7 +248,7 @@ impl FilledCluster {
         outputs[2].clone()
     }
 
-    fn recover(&self, broker: i32) -> Run {
+    fn recover(&self, broker: i32) -> ToolOutput {
         let options = self.cluster[broker].options();
         let mut arguments = vec!["recover-zookeeper", "--brokers", "0, 1,2"];
         arguments.extend(options.iter().map(String::as_str));

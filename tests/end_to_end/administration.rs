@@ -4,13 +4,13 @@
 use std::fs;
 use std::io::{self, Write as _};
 
-use chiplog_tests::java::{Run, Tool, run, run_with_input};
+use chiplog_tests::java::{Tool, ToolOutput, run, run_with_input};
 use chiplog_tests::node::Node;
 use chiplog_tests::raw::Body;
 use chiplog_tests::state::{SOON, reach};
 use tempfile::NamedTempFile;
 
-fn ask(node: &Node, tool: Tool, arguments: &[&str]) -> Run {
+fn ask(node: &Node, tool: Tool, arguments: &[&str]) -> ToolOutput {
     let bootstrap = node.bootstrap();
     run(
         tool,

@@ -106,7 +106,7 @@ fn unread_responses_do_not_accumulate() -> io::Result<()> {
 }
 
 #[test]
-fn a_connection_has_a_limit_of_unanswered_requests() -> io::Result<()> {
+fn a_connection_has_a_limit_of_requests_in_flight() -> io::Result<()> {
     const REQUESTS_MAX: i64 = 64;
     let node = Node::start();
     if node.target() == Target::Kafka {

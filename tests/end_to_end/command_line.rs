@@ -13,7 +13,7 @@ mod quotas;
 mod transactions;
 
 use chiplog_tests::command_line::{assert_same, assert_same_normalized, chiplog};
-use chiplog_tests::java::{Run, Tool, run, run_with_input};
+use chiplog_tests::java::{Tool, ToolOutput, run, run_with_input};
 use chiplog_tests::node::{Node, Setup};
 use chiplog_tests::state::{SOON, reach};
 
@@ -439,7 +439,7 @@ fn usage_errors_match_kafka() {
         let kafkas = run(tool, &arguments);
         let ours = chiplog(&[&[subcommand], &arguments[..]].concat());
         assert_eq!((ours.exit, kafkas.exit), (1, 1), "{arguments:?}");
-        let reason = |run: &Run| run.errors.lines().next().unwrap_or_default().to_owned();
+        let reason = |run: &ToolOutput| run.errors.lines().next().unwrap_or_default().to_owned();
         assert_eq!(reason(&ours), reason(&kafkas), "{arguments:?}");
     }
 }

@@ -5,14 +5,14 @@
 use std::io;
 
 use chiplog_tests::command_line::{assert_same_normalized, sorted};
-use chiplog_tests::java::{Run, Tool, run};
+use chiplog_tests::java::{Tool, ToolOutput, run};
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::raw::{batch, produce_to};
 use chiplog_tests::state::{SOON, reach};
 
 const MESSAGE_TOO_LARGE: i16 = 10;
 
-fn configs(node: &Node, arguments: &[&str]) -> Run {
+fn configs(node: &Node, arguments: &[&str]) -> ToolOutput {
     let bootstrap = node.bootstrap();
     run(
         Tool::Configs,

@@ -8,7 +8,7 @@
 use chiplog_tests::java::run_client;
 use chiplog_tests::node::{Node, Setup};
 use chiplog_tests::raw::try_end_offset;
-use chiplog_tests::session_reader::{Limits, SessionReader};
+use chiplog_tests::session_reader::{FetchLimits, SessionReader};
 use chiplog_tests::state::{SOON, reach};
 use chiplog_tests::uneven::{self, LIMITS};
 use rdkafka::Offset;
@@ -33,7 +33,7 @@ fn fetch_sessions_rotate_partitions() {
             }
         }
         for (max_bytes, partition_max_bytes) in LIMITS {
-            let limits = Limits {
+            let limits = FetchLimits {
                 max_bytes,
                 partition_max_bytes,
             };

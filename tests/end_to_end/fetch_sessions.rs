@@ -75,7 +75,7 @@ fn partitions_named_twice_are_updated_and_forgotten() {
 }
 
 #[test]
-fn followers_are_answered_whichever_partitions_they_fetch() {
+fn followers_get_responses_whichever_partitions_they_fetch() {
     const UNKNOWN_TOPIC_ID: i16 = 100;
     let node = Node::start();
     for partition in 0..4 {

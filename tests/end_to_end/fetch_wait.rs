@@ -260,7 +260,7 @@ fn fetches_do_not_wait_for_available_bytes() -> io::Result<()> {
 }
 
 #[test]
-fn pipelined_requests_are_answered_in_order() -> io::Result<()> {
+fn pipelined_requests_get_responses_in_order() -> io::Result<()> {
     let node = Node::start();
     node.create_topic("tail", 1);
     let mut client = node.connect();

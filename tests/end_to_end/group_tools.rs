@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use chiplog_tests::java::{Run, Tool, run};
+use chiplog_tests::java::{Tool, ToolOutput, run};
 use chiplog_tests::node::Node;
 use chiplog_tests::state::{SOON, reach};
 use rdkafka::ClientConfig;
@@ -11,7 +11,7 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 
 use crate::groups::fill;
 
-fn tool(node: &Node, arguments: &[&str]) -> Run {
+fn tool(node: &Node, arguments: &[&str]) -> ToolOutput {
     let bootstrap = node.bootstrap();
     let to = ["--bootstrap-server", &bootstrap];
     run(Tool::ConsumerGroups, &[&to[..], arguments].concat())

@@ -215,7 +215,7 @@ fn committed_offsets_of_many_partitions() -> io::Result<()> {
 }
 
 #[test]
-fn a_commit_of_100_000_partitions_is_answered() -> io::Result<()> {
+fn a_commit_of_100_000_partitions_gets_a_response() -> io::Result<()> {
     const PARTITIONS: i32 = 100_000;
     let node = node_with_coordinators();
     node.create_topic(TOPIC, 1);

@@ -355,7 +355,7 @@ fn unknown_apis_and_versions_close_the_connection() -> io::Result<()> {
 }
 
 #[test]
-fn an_unknown_version_of_api_versions_is_answered_in_version_0() -> io::Result<()> {
+fn an_unknown_version_of_api_versions_gets_a_response_in_version_0() -> io::Result<()> {
     let mut attacked = Attacked::new();
     for version in [5, 99, i16::MAX] {
         let mut client = attacked.node.connect();
@@ -375,7 +375,7 @@ fn an_unknown_version_of_api_versions_is_answered_in_version_0() -> io::Result<(
 }
 
 #[test]
-fn requests_received_slowly_are_answered() -> io::Result<()> {
+fn requests_received_slowly_get_responses() -> io::Result<()> {
     let mut attacked = Attacked::new();
     let mut client = attacked.node.connect();
     let request = header(PRODUCE, 7, 1).raw(&produce(TOPIC, -1, &batch(&[b"slow"])).0);

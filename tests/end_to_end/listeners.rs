@@ -3,7 +3,7 @@
 
 use std::net::TcpStream;
 
-use chiplog_tests::java::{Run, Tool, run};
+use chiplog_tests::java::{Tool, ToolOutput, run};
 use chiplog_tests::node::{Node, Target};
 use chiplog_tests::paths::free_port;
 use chiplog_tests::raw::{Body, Connection};
@@ -12,7 +12,7 @@ use chiplog_tests::state::{SOON, reach};
 const API_VERSIONS: i16 = 18;
 
 /// Runs `kafka-configs --alter` for the broker.
-fn alter(node: &Node, change: &[&str]) -> Run {
+fn alter(node: &Node, change: &[&str]) -> ToolOutput {
     let bootstrap = node.bootstrap();
     let id = run(
         Tool::LogDirs,

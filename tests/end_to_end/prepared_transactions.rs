@@ -8,7 +8,7 @@
 use std::fs;
 use std::path::Path;
 
-use chiplog_tests::batch::Stored;
+use chiplog_tests::batch::FetchedBatch;
 use chiplog_tests::node::{Node, Target};
 use chiplog_tests::state::{SOON, reach};
 use rdkafka::consumer::{BaseConsumer, Consumer};
@@ -34,7 +34,7 @@ struct Batch {
 fn batches(node: &Node, partition: &str) -> Vec<Batch> {
     let bytes = fs::read(log_of(node, partition)).expect("it is readable");
     let mut at = 0;
-    let batches = Stored::all(&bytes).map(|batch| {
+    let batches = FetchedBatch::all(&bytes).map(|batch| {
         let begins = at;
         at += batch.size() as u64;
         Batch {

@@ -3,14 +3,14 @@
 
 use std::fs;
 
-use chiplog_tests::java::{Run, Tool, run};
+use chiplog_tests::java::{Tool, ToolOutput, run};
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::raw::Body;
 use chiplog_tests::state::{SOON, reach};
 
 const ANN: [&str; 4] = ["--entity-type", "users", "--entity-name", "ann"];
 
-fn configs(node: &Node, arguments: &[&[&str]]) -> Run {
+fn configs(node: &Node, arguments: &[&[&str]]) -> ToolOutput {
     let bootstrap = node.bootstrap();
     let to = ["--bootstrap-server", &bootstrap];
     run(Tool::Configs, &[&to[..], &arguments.concat()].concat())

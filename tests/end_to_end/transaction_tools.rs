@@ -3,7 +3,7 @@
 
 use std::io;
 
-use chiplog_tests::java::{Run, Tool, run};
+use chiplog_tests::java::{Tool, ToolOutput, run};
 use chiplog_tests::messages::changed;
 use chiplog_tests::node::Node;
 use chiplog_tests::raw::{Body, Connection, PRODUCE, batch_by};
@@ -36,7 +36,7 @@ pub const ABORT_AT: [&str; 6] = [
     "--start-offset",
 ];
 
-fn tool(node: &Node, arguments: &[&str]) -> Run {
+fn tool(node: &Node, arguments: &[&str]) -> ToolOutput {
     let bootstrap = node.bootstrap();
     run(
         Tool::Transactions,
@@ -45,7 +45,7 @@ fn tool(node: &Node, arguments: &[&str]) -> Run {
 }
 
 /// Returns the words in each row of a table, without the heading.
-fn rows(run: Run) -> Vec<Vec<String>> {
+fn rows(run: ToolOutput) -> Vec<Vec<String>> {
     let output = run.succeeded();
     let words = |line: &str| line.split_whitespace().map(str::to_owned).collect();
     output.lines().skip(1).map(words).collect()

@@ -121,19 +121,19 @@ fn encode(records: &[Record<'_>], first_ms: i64) -> Vec<u8> {
 
 /// A batch in a fetch response.
 #[derive(Clone, Copy, Debug)]
-pub struct Stored<'a>(&'a [u8]);
+pub struct FetchedBatch<'a>(&'a [u8]);
 
-impl<'a> Stored<'a> {
+impl<'a> FetchedBatch<'a> {
     /// The complete batches in a record set. Like a consumer, this ignores an incomplete one at the
     /// end.
-    pub fn all(set: &'a [u8]) -> impl Iterator<Item = Stored<'a>> {
+    pub fn all(set: &'a [u8]) -> impl Iterator<Item = FetchedBatch<'a>> {
         let mut rest = set;
         std::iter::from_fn(move || {
             let length = i32::from_be_bytes(rest.get(8..12)?.try_into().ok()?);
             let size = 12 + usize::try_from(length).expect("a length is not negative");
             let batch = rest.get(..size)?;
             rest = &rest[size..];
-            Some(Stored(batch))
+            Some(FetchedBatch(batch))
         })
     }
 

@@ -10,14 +10,14 @@ pub const PASSWORD: &str = "changeit";
 
 /// A certificate authority with the certificates that it gave, as files of a temporary directory.
 #[derive(Debug)]
-pub struct Authority {
+pub struct CertificateAuthority {
     directory: TempDir,
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// Creates an authority.
-    pub fn new() -> Authority {
-        let authority = Authority {
+    pub fn new() -> CertificateAuthority {
+        let authority = CertificateAuthority {
             directory: TempDir::new().expect("a temporary directory can be made"),
         };
         authority.openssl("req -x509 -subj /CN=authority -keyout ca.key -out ca.pem");
@@ -67,9 +67,9 @@ impl Authority {
     }
 }
 
-impl Default for Authority {
+impl Default for CertificateAuthority {
     fn default() -> Self {
-        Authority::new()
+        CertificateAuthority::new()
     }
 }
 

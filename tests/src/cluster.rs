@@ -4,10 +4,10 @@
 //! and started again. `waits` has the states that tests wait for, and `replicas` compares logs. `link` and
 //! `namespaces` interrupt connections.
 
-mod link;
 mod namespaces;
 mod options;
 mod replicas;
+mod tcp_proxy;
 mod waits;
 
 use std::collections::BTreeMap;
@@ -17,17 +17,17 @@ use std::thread;
 use rustix::process::Signal;
 
 use crate::command_line::chiplog_with_input;
-use crate::java::Run;
+use crate::java::ToolOutput;
 use crate::node::{Node, Setup, Target};
 use crate::paths::free_port;
 use crate::raw::{Body, CREATE_TOPICS, batch, produce_to};
 use crate::state::{SOON, reach, reach_in_steps};
 use crate::zookeeper::ZooKeeper;
 
-pub use link::Link;
-pub use namespaces::{Cut, Dropped, Host, Namespaces};
+pub use namespaces::{DroppedPackets, Host, Namespaces, NetworkCut};
 pub use options::{BrokerKind, ClusterOptions, MetadataService, Network};
 pub use replicas::stored_batches;
+pub use tcp_proxy::TcpProxy;
 pub use waits::POLL;
 
 /// The settings of all brokers, before those of the options.
@@ -44,7 +44,7 @@ pub struct Cluster {
     brokers: BTreeMap<i32, Node>,
     /// The metadata service.
     pub zookeeper: ZooKeeper,
-    links: BTreeMap<i32, BrokerLinks>,
+    links: BTreeMap<i32, BrokerProxies>,
     namespaces: Option<Namespaces>,
     settings: Vec<(String, String)>,
     properties: Option<String>,
@@ -52,11 +52,11 @@ pub struct Cluster {
 
 /// The proxies of a broker in [`Network::Proxies`].
 #[derive(Debug)]
-pub struct BrokerLinks {
+pub struct BrokerProxies {
     /// The connections from other brokers.
-    pub from_brokers: Link,
+    pub from_brokers: TcpProxy,
     /// The connections to ZooKeeper.
-    pub to_zookeeper: Link,
+    pub to_zookeeper: TcpProxy,
     listener_port: u16,
 }
 
@@ -73,7 +73,7 @@ impl Cluster {
         let mut cluster = Cluster {
             brokers: BTreeMap::new(),
             links: proxied
-                .map(|id| (*id, BrokerLinks::start(&zookeeper)))
+                .map(|id| (*id, BrokerProxies::start(&zookeeper)))
                 .collect(),
             zookeeper,
             namespaces: (options.network == Network::Namespaces).then(|| Namespaces::create(&ids)),
@@ -143,7 +143,7 @@ impl Cluster {
     }
 
     /// The proxies of a broker.
-    pub fn links(&self, id: i32) -> &BrokerLinks {
+    pub fn links(&self, id: i32) -> &BrokerProxies {
         self.links.get(&id).expect("the network has proxies")
     }
 
@@ -243,12 +243,12 @@ impl Cluster {
     }
 
     /// Runs a tool of chiplog with this broker as its bootstrap server. Spaces separate its arguments.
-    pub fn run(&self, id: i32, command: &str) -> Run {
+    pub fn run(&self, id: i32, command: &str) -> ToolOutput {
         self.run_with_input(id, command, "")
     }
 
     /// Like [`Cluster::run`], with standard input.
-    pub fn run_with_input(&self, id: i32, command: &str, input: &str) -> Run {
+    pub fn run_with_input(&self, id: i32, command: &str, input: &str) -> ToolOutput {
         let bootstrap = self[id].bootstrap();
         let mut words: Vec<_> = command.split_whitespace().collect();
         words.splice(1..1, ["--bootstrap-server", &bootstrap]);
@@ -288,12 +288,12 @@ impl Drop for Cluster {
     }
 }
 
-impl BrokerLinks {
-    fn start(zookeeper: &ZooKeeper) -> BrokerLinks {
+impl BrokerProxies {
+    fn start(zookeeper: &ZooKeeper) -> BrokerProxies {
         let listener_port = free_port();
-        BrokerLinks {
-            from_brokers: Link::to(listener_port),
-            to_zookeeper: Link::to(zookeeper.port()),
+        BrokerProxies {
+            from_brokers: TcpProxy::to(listener_port),
+            to_zookeeper: TcpProxy::to(zookeeper.port()),
             listener_port,
         }
     }

@@ -4,16 +4,16 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use std::thread;
 
-use crate::java::{self, Run, Tool};
+use crate::java::{self, Tool, ToolOutput};
 use crate::paths::chiplog_command;
 
 /// Runs `chiplog` with `arguments`.
-pub fn chiplog(arguments: &[&str]) -> Run {
+pub fn chiplog(arguments: &[&str]) -> ToolOutput {
     chiplog_with_input(arguments, b"")
 }
 
 /// Runs `chiplog` with `arguments`, and with `input` as standard input.
-pub fn chiplog_with_input(arguments: &[&str], input: &[u8]) -> Run {
+pub fn chiplog_with_input(arguments: &[&str], input: &[u8]) -> ToolOutput {
     let mut child = Command::new(chiplog_command())
         .args(arguments)
         .stdin(Stdio::piped())
@@ -27,7 +27,7 @@ pub fn chiplog_with_input(arguments: &[&str], input: &[u8]) -> Run {
         scope.spawn(move || drop(pipe.write_all(input)));
         child.wait_with_output().expect("chiplog ends")
     });
-    Run {
+    ToolOutput {
         exit: ended.status.code().unwrap_or(-1),
         output: String::from_utf8_lossy(&ended.stdout).into_owned(),
         errors: String::from_utf8_lossy(&ended.stderr).into_owned(),
@@ -36,7 +36,7 @@ pub fn chiplog_with_input(arguments: &[&str], input: &[u8]) -> Run {
 
 /// Runs Kafka's tool and chiplog's `subcommand` with the same arguments, and checks that output and
 /// exit status are equal. Returns the output.
-pub fn assert_same(tool: Tool, subcommand: &str, arguments: &[&str]) -> Run {
+pub fn assert_same(tool: Tool, subcommand: &str, arguments: &[&str]) -> ToolOutput {
     assert_same_normalized(tool, subcommand, arguments, str::to_owned)
 }
 
@@ -46,7 +46,7 @@ pub fn assert_same_normalized(
     subcommand: &str,
     arguments: &[&str],
     normalize: impl Fn(&str) -> String,
-) -> Run {
+) -> ToolOutput {
     let kafkas = java::run(tool, arguments);
     let ours = chiplog(&[&[subcommand], arguments].concat());
     assert_eq!(

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::batch::Stored;
+use crate::batch::FetchedBatch;
 use crate::raw::{Body, Connection, FETCH};
 
 /// The isolation level of a fetch.
@@ -17,7 +17,7 @@ pub enum Isolation {
 
 /// The response for one partition.
 #[derive(Clone, Debug)]
-pub struct Fetched {
+pub struct FetchedPartition {
     /// The error code.
     pub error: i16,
     /// The high watermark.
@@ -38,7 +38,7 @@ pub fn fetch(
     offset: i64,
     isolation: Isolation,
     bytes_max: i32,
-) -> Fetched {
+) -> FetchedPartition {
     let isolation = i8::from(isolation == Isolation::ReadCommitted);
     let body = Body::new().i32(-1).i32(0).i32(0).i32(bytes_max);
     let body = body.i8(isolation).i32(1).string(topic).i32(1);
@@ -53,7 +53,7 @@ pub fn fetch(
     let (error, high_watermark, last_stable) = (response.i16(), response.i64(), response.i64());
     let aborted = (0..response.i32()).map(|_| (response.i64(), response.i64()));
     let aborted = aborted.collect();
-    Fetched {
+    FetchedPartition {
         error,
         high_watermark,
         last_stable,
@@ -62,7 +62,7 @@ pub fn fetch(
     }
 }
 
-impl Fetched {
+impl FetchedPartition {
     /// The offsets of the records that a `read_committed` consumer returns after a fetch from
     /// `offset`, and the offset of its next fetch. As in Kafka's clients, an aborted transaction
     /// lasts from its first offset to its marker.
@@ -72,7 +72,7 @@ impl Fetched {
         let mut named = named.into_iter().peekable();
         let mut aborted = BTreeSet::new();
         let (mut offsets, mut next) = (Vec::new(), offset);
-        for batch in Stored::all(&self.records) {
+        for batch in FetchedBatch::all(&self.records) {
             while let Some((producer, _)) = named.next_if(|(_, at)| *at <= batch.last_offset()) {
                 aborted.insert(producer);
             }

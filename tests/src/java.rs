@@ -102,7 +102,7 @@ impl Tool {
 
 /// The exit status and output of a tool.
 #[derive(Clone, Debug)]
-pub struct Run {
+pub struct ToolOutput {
     /// The exit status.
     pub exit: i32,
     /// Standard output.
@@ -111,7 +111,7 @@ pub struct Run {
     pub errors: String,
 }
 
-impl Run {
+impl ToolOutput {
     /// Returns the standard output; panics if the exit status is not 0.
     pub fn succeeded(self) -> String {
         assert_eq!(
@@ -124,7 +124,7 @@ impl Run {
 }
 
 /// Runs `tool` with `arguments`.
-pub fn run(tool: Tool, arguments: &[&str]) -> Run {
+pub fn run(tool: Tool, arguments: &[&str]) -> ToolOutput {
     run_with_input(tool, arguments, b"")
 }
 
@@ -132,7 +132,7 @@ pub fn run(tool: Tool, arguments: &[&str]) -> Run {
 ///
 /// Console consumers run one at a time: their class counts messages in a static field, and all
 /// tools share one JVM.
-pub fn run_with_input(tool: Tool, arguments: &[&str], input: &[u8]) -> Run {
+pub fn run_with_input(tool: Tool, arguments: &[&str], input: &[u8]) -> ToolOutput {
     static CONSOLE_CONSUMER: Mutex<()> = Mutex::new(());
     let _alone = matches!(tool, Tool::ConsoleConsumer).then(|| {
         CONSOLE_CONSUMER
@@ -143,7 +143,7 @@ pub fn run_with_input(tool: Tool, arguments: &[&str], input: &[u8]) -> Run {
 }
 
 /// Runs the `main` method of a class in tests/java/clients.
-pub fn run_client(class: &str, arguments: &[&str]) -> Run {
+pub fn run_client(class: &str, arguments: &[&str]) -> ToolOutput {
     call(class, arguments, b"")
 }
 
@@ -156,12 +156,12 @@ pub fn client_command(class: &str) -> Command {
 }
 
 /// Runs `tool` in its own JVM, for tools that complete their work and output when the JVM exits.
-pub fn run_alone(tool: Tool, arguments: &[&str]) -> Run {
+pub fn run_alone(tool: Tool, arguments: &[&str]) -> ToolOutput {
     let (mut child, output) = spawn_alone(tool, arguments);
     let status = reach("the tool ends", TIMEOUT, || {
         child.try_wait().expect("the tool is a child")
     });
-    Run {
+    ToolOutput {
         exit: status.code().unwrap_or(-1),
         output: fs::read_to_string(output.path()).expect("the output is text"),
         errors: String::new(),
@@ -215,17 +215,17 @@ fn java_command(memory: &str) -> Command {
     command
 }
 
-fn call(main_class: &str, arguments: &[&str], input: &[u8]) -> Run {
+fn call(main_class: &str, arguments: &[&str], input: &[u8]) -> ToolOutput {
     static JVM: OnceLock<Jvm> = OnceLock::new();
     JVM.get_or_init(Jvm::start)
         .call(main_class, arguments, input)
 }
 
-type Waiting = Arc<Mutex<HashMap<u32, Sender<Run>>>>;
+type PendingToolCalls = Arc<Mutex<HashMap<u32, Sender<ToolOutput>>>>;
 
 struct Jvm {
     calls: Mutex<(u32, BufWriter<ChildStdin>)>,
-    waiting: Waiting,
+    waiting: PendingToolCalls,
 }
 
 impl Jvm {
@@ -238,7 +238,7 @@ impl Jvm {
             .unwrap_or_else(|e| panic!("java: {e}: cargo xtask peers"));
         let calls = child.stdin.take().expect("standard input is a pipe");
         let responses = child.stdout.take().expect("standard output is a pipe");
-        let waiting = Waiting::default();
+        let waiting = PendingToolCalls::default();
         let readers_waiting = Arc::clone(&waiting);
         thread::spawn(move || {
             // The end of the stream drops all senders, which wakes the waiting callers.
@@ -255,7 +255,7 @@ impl Jvm {
         }
     }
 
-    fn call(&self, main_class: &str, arguments: &[&str], input: &[u8]) -> Run {
+    fn call(&self, main_class: &str, arguments: &[&str], input: &[u8]) -> ToolOutput {
         let (sender, response) = channel();
         {
             let mut calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
@@ -299,7 +299,10 @@ fn write_bytes(pipe: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Reads responses until the JVM ends, and sends each one to its caller.
-fn dispatch_responses(mut responses: BufReader<ChildStdout>, waiting: &Waiting) -> io::Result<()> {
+fn dispatch_responses(
+    mut responses: BufReader<ChildStdout>,
+    waiting: &PendingToolCalls,
+) -> io::Result<()> {
     loop {
         let id = read_u32(&mut responses)?;
         let exit = read_u32(&mut responses)?.cast_signed();
@@ -311,7 +314,7 @@ fn dispatch_responses(mut responses: BufReader<ChildStdout>, waiting: &Waiting) 
             .remove(&id);
         if let Some(waiter) = waiter {
             // The caller has timed out.
-            let _ = waiter.send(Run {
+            let _ = waiter.send(ToolOutput {
                 exit,
                 output,
                 errors,

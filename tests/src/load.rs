@@ -25,14 +25,14 @@ use rdkafka::message::Message;
 
 use self::copier::{COPIERS, Copier};
 use self::history::{History, Partition, Record};
-use self::progress::Work;
+use self::progress::ClientActivity;
 use self::word_count::WordCount;
-use crate::batch::Stored;
+use crate::batch::FetchedBatch;
 use crate::cluster::{Cluster, POLL, stored_batches};
 use crate::node::Target;
 use crate::state::{SOON, reach_in_steps};
 
-pub use progress::{Figures, Progress};
+pub use progress::{IntervalStatistics, LoadProgress};
 
 /// The topic without transactions, which is read up to its high watermarks.
 pub const PLAIN: &str = "plain";
@@ -80,7 +80,7 @@ pub struct LoadOptions {
 
 /// The running clients.
 pub struct Load {
-    context: Arc<Context>,
+    context: Arc<LoadContext>,
     writers: Vec<JoinHandle<()>>,
     readers: Vec<JoinHandle<()>>,
     members: Vec<JoinHandle<()>>,
@@ -89,11 +89,11 @@ pub struct Load {
 }
 
 /// What the clients share.
-struct Context {
+struct LoadContext {
     bootstrap: String,
     options: LoadOptions,
     history: Mutex<History>,
-    progress: Progress,
+    progress: LoadProgress,
     is_stopped: Mutex<bool>,
     stop: Condvar,
     /// The end offsets of [`PLAIN`], once they are final.
@@ -108,23 +108,27 @@ impl Load {
         }
         cluster.wait_until_settled();
         let work = partitions(PLAIN)
-            .map(Work::Produce)
-            .chain(COORDINATED.map(Work::Transact))
-            .chain(COORDINATED.map(Work::Commit))
-            .chain(all_partitions().map(Work::Read))
-            .chain(options.consumer_group.then_some(Work::Commit(GROUP)))
+            .map(ClientActivity::Produce)
+            .chain(COORDINATED.map(ClientActivity::Transact))
+            .chain(COORDINATED.map(ClientActivity::Commit))
+            .chain(all_partitions().map(ClientActivity::Read))
+            .chain(
+                options
+                    .consumer_group
+                    .then_some(ClientActivity::Commit(GROUP)),
+            )
             .chain(
                 COPIERS
-                    .map(Work::Copy)
+                    .map(ClientActivity::Copy)
                     .into_iter()
                     .filter(|_| options.copiers),
             )
-            .chain(options.streams.then_some(Work::Count));
-        let context = Arc::new(Context {
+            .chain(options.streams.then_some(ClientActivity::Count));
+        let context = Arc::new(LoadContext {
             bootstrap: cluster.bootstrap(),
             options,
             history: Mutex::default(),
-            progress: Progress::new(work),
+            progress: LoadProgress::new(work),
             is_stopped: Mutex::new(false),
             stop: Condvar::new(),
             ends: OnceLock::new(),
@@ -165,7 +169,7 @@ impl Load {
     }
 
     /// Measures gaps and errors from the beginning of a fault until all clients succeed again after it.
-    pub fn measure(&self, fault: impl FnOnce()) -> Figures {
+    pub fn measure(&self, fault: impl FnOnce()) -> IntervalStatistics {
         self.progress().wait_for_all(2 * SOON);
         let begin = Instant::now();
         fault();
@@ -183,7 +187,7 @@ impl Load {
         };
         let mut history = self.context.history().clone();
         for partition @ (topic, number) in partitions(PLAIN) {
-            for batch in Stored::all(&log(topic, number).concat()) {
+            for batch in FetchedBatch::all(&log(topic, number).concat()) {
                 let offsets = batch.base_offset()..=batch.last_offset();
                 history
                     .epochs
@@ -213,7 +217,7 @@ impl Load {
     }
 
     /// The successes of the clients.
-    pub fn progress(&self) -> &Progress {
+    pub fn progress(&self) -> &LoadProgress {
         &self.context.progress
     }
 
@@ -243,7 +247,7 @@ impl Drop for Load {
     }
 }
 
-impl Context {
+impl LoadContext {
     fn spawn(self: &Arc<Self>, client: impl FnOnce(&Arc<Self>) + Send + 'static) -> JoinHandle<()> {
         let context = Arc::clone(self);
         thread::spawn(move || client(&context))

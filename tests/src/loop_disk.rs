@@ -27,7 +27,7 @@ pub struct LoopDisk {
 
 /// Keeps a file system frozen until it is dropped. Declare it after the nodes: a process that writes to a frozen
 /// file system cannot end.
-pub struct Frozen<'a>(&'a mut LoopDisk);
+pub struct FreezeGuard<'a>(&'a mut LoopDisk);
 
 impl LoopDisk {
     /// Creates and mounts a file system. If that is not permitted, prints a message and returns `None`.
@@ -66,9 +66,9 @@ impl LoopDisk {
     }
 
     /// Blocks all changes of the file system, as a snapshot does.
-    pub fn freeze(&mut self) -> Frozen<'_> {
+    pub fn freeze(&mut self) -> FreezeGuard<'_> {
         assert!(self.fsfreeze("--freeze"), "the file system can be frozen");
-        Frozen(self)
+        FreezeGuard(self)
     }
 
     fn fsfreeze(&mut self, option: &str) -> bool {
@@ -82,7 +82,7 @@ impl LoopDisk {
     }
 }
 
-impl Drop for Frozen<'_> {
+impl Drop for FreezeGuard<'_> {
     fn drop(&mut self) {
         // After a failure the shell tries again as it ends.
         self.0.fsfreeze("--unfreeze");

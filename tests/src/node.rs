@@ -24,7 +24,7 @@ use crate::state::{SOON, reach};
 use crate::zookeeper;
 
 pub use command_line::Target;
-pub use description::{Description, Partition};
+pub use description::{ClusterDescription, PartitionDescription};
 pub use setup::{Disk, Setup};
 
 /// The size of the log's end that is printed if a test fails.

@@ -3,13 +3,13 @@
 //!
 //! Invariant: it panics if a response begins with an incomplete batch, which clients cannot read.
 
-use crate::batch::Stored;
+use crate::batch::FetchedBatch;
 use crate::node::Node;
 use crate::raw::{Body, Connection, FETCH, Response};
 
 /// The size limits of a fetch.
 #[derive(Clone, Copy, Debug)]
-pub struct Limits {
+pub struct FetchLimits {
     /// The limit of the whole response in bytes.
     pub max_bytes: i32,
     /// The limit of each partition in bytes.
@@ -31,7 +31,7 @@ pub struct ReadStatistics {
 pub struct SessionReader {
     client: Connection,
     topic: String,
-    limits: Limits,
+    limits: FetchLimits,
     session: i32,
     epoch: i32,
     offsets: Vec<i64>,
@@ -40,7 +40,7 @@ pub struct SessionReader {
 
 impl SessionReader {
     /// Creates a reader at the beginning of all partitions.
-    pub fn new(node: &Node, topic: &str, partitions: usize, limits: Limits) -> SessionReader {
+    pub fn new(node: &Node, topic: &str, partitions: usize, limits: FetchLimits) -> SessionReader {
         SessionReader {
             client: node.connect(),
             topic: topic.into(),
@@ -115,7 +115,7 @@ impl SessionReader {
         if records.is_empty() {
             return;
         }
-        let last = Stored::all(&records).last();
+        let last = FetchedBatch::all(&records).last();
         let last = last.unwrap_or_else(|| {
             let bytes = records.len();
             panic!("partition {partition}: {bytes} bytes that are no whole batch")

@@ -44,12 +44,12 @@ struct ServerProcess {
 
 /// A copy of a server's data.
 #[derive(Debug)]
-pub struct Backup(TempDir);
+pub struct ZooKeeperBackup(TempDir);
 
-impl Backup {
+impl ZooKeeperBackup {
     /// No data, as on a volume that is not mounted.
-    pub fn empty() -> Backup {
-        Backup(TempDir::new().expect("a temporary directory can be made"))
+    pub fn empty() -> ZooKeeperBackup {
+        ZooKeeperBackup(TempDir::new().expect("a temporary directory can be made"))
     }
 }
 
@@ -123,14 +123,14 @@ impl ZooKeeper {
     }
 
     /// Copies the server's data, as a backup does.
-    pub fn back_up(&self) -> Backup {
-        let backup = Backup::empty();
+    pub fn back_up(&self) -> ZooKeeperBackup {
+        let backup = ZooKeeperBackup::empty();
         copy_files(&self.data(), backup.0.path());
         backup
     }
 
     /// Kills the server, and starts it again with the data of a backup. Returns the data that it had.
-    pub fn restore(&mut self, backup: &Backup) -> Backup {
+    pub fn restore(&mut self, backup: &ZooKeeperBackup) -> ZooKeeperBackup {
         self.kill();
         let replaced = self.back_up();
         let data = self.data();

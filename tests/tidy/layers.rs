@@ -81,7 +81,7 @@ const SERVER_PARTS: &[&str] = &[
     "node",
     "shard",
     "request",
-    "routing",
+    "shard_requests",
     "metadata",
     "inter_broker",
     "zk",

@@ -11,7 +11,7 @@ use controller::scram;
 use controller::scram_formatter::ScramMechanism;
 use controller::zookeeper::{
     ActiveController, AdminPreferredElections, AdminReassignments, ClusterId,
-    ConfigChangeNotification, ConfigEntity, ControllerEpoch, EntitySettings, FinalizedFeatures,
+    ConfigChangeNotification, ConfigEntity, ControllerEpoch, EntityConfigs, FinalizedFeatures,
     IsrChangeNotification, LogDirFailureNotification, NotificationKind, PartitionReassignment,
     PartitionState, ProducerIdBlock, ReplicaAssignment, TopicAssignment, ZkBrokerRegistration,
     Znode, ZnodeContent, credential, credential_text, quota_text, quotas, read,
@@ -75,10 +75,10 @@ fn reach_output(tool: Tool, node: &Node, arguments: &[&str], expected: &[&str]) 
     });
 }
 
-fn settings(settings: &[(&str, &str)]) -> EntitySettings {
+fn settings(settings: &[(&str, &str)]) -> EntityConfigs {
     let settings = settings.iter();
     let settings = settings.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-    EntitySettings(settings.collect())
+    EntityConfigs(settings.collect())
 }
 
 /// Reads the data of a znode, and returns it as it is written again.
@@ -95,7 +95,7 @@ fn written_again(znode: &Znode, data: &[u8]) -> Vec<u8> {
         Znode::PartitionState(..) => again::<PartitionState>,
         Znode::Controller => again::<ActiveController>,
         Znode::ControllerEpoch => again::<ControllerEpoch>,
-        Znode::Config(_) => again::<EntitySettings>,
+        Znode::Config(_) => again::<EntityConfigs>,
         Znode::Notification(NotificationKind::ConfigChanges, _) => {
             again::<ConfigChangeNotification>
         }
@@ -134,7 +134,7 @@ fn written_again(znode: &Znode, data: &[u8]) -> Vec<u8> {
 
 /// Reads the quotas and credentials of an entity, and asserts that they are written again as the same
 /// text.
-fn assert_client_settings_are_kept(entity: &ConfigEntity, settings: &EntitySettings) {
+fn assert_client_settings_are_kept(entity: &ConfigEntity, settings: &EntityConfigs) {
     for (key, value) in quotas(settings).expect("quotas are numbers") {
         let text = quota_text(entity, key, value);
         assert_eq!(Some(&*text), settings.value(key), "{key} of {entity}");

@@ -6,7 +6,6 @@
 
 mod addresses;
 pub mod backoff;
-mod by_leader;
 mod committed_offsets;
 mod config;
 mod connection;
@@ -17,6 +16,7 @@ pub mod known_properties;
 mod list_offsets;
 mod metadata;
 mod request_versions;
+mod send_to_leaders;
 mod transactions;
 
 use std::borrow::Cow;
@@ -27,21 +27,21 @@ use protocol::messages::find_coordinator::FindCoordinatorRequest;
 use protocol::messages::metadata::MetadataRequest;
 
 use backoff::ExponentialBackoff;
-use connection::{ToolBrokerConnection, WaitLimits};
+use connection::{ResponseTimeouts, ToolBrokerConnection};
 
 use crate::interrupt;
 use crate::note::note;
 
 pub use addresses::host_and_port;
-pub use by_leader::ResultsByPartition;
 pub use committed_offsets::{check_commit, commit_request};
 pub use config::{ClientSettings, unknown};
-pub use coordinators::CoordinatorListing;
+pub use coordinators::PartialListing;
 pub use error::{ClientError, ClientResult};
 pub use groups::{ConsumerGroupDescription, GroupMemberDescription, assigned_partitions};
 pub use list_offsets::{ClientIsolationLevel, OffsetSpec};
 pub use metadata::{ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition};
 pub use request_versions::ClientRequest;
+pub use send_to_leaders::ResultsByPartition;
 pub use transactions::HangingTransaction;
 
 /// The minimum time to wait for a response after a request was sent, even past the deadline.
@@ -326,7 +326,7 @@ impl ClusterClient {
         let timeout = self.limited_timeout(self.settings.request_timeout);
         let grace = self.grace;
         let connection = self.connection(address)?;
-        let response = connection.send_within(WaitLimits { timeout, grace }, request, oldest);
+        let response = connection.send_within(ResponseTimeouts { timeout, grace }, request, oldest);
         if matches!(&response, Err(error) if error.is_connection_error()) {
             self.connections.remove(address);
         }

@@ -13,9 +13,9 @@ use clap::Args;
 use protocol::messages::metadata::{MetadataRequest, MetadataResponse};
 
 use crate::client::{ClientTopicPartition, ClusterClient, host_and_port};
-use crate::connect::{ConnectionOptions, OutputOptions};
-use crate::failure::{ToolError, ToolResult};
+use crate::connection_options::{ConnectionOptions, OutputOptions};
 use crate::note::note;
+use crate::tool_error::{ToolError, ToolResult};
 
 /// The options.
 #[derive(Args)]

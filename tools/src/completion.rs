@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
 
-use crate::failure::run_tool;
+use crate::tool_error::run_tool;
 
 /// The options of `chiplog completion`.
 #[derive(Args)]

@@ -14,10 +14,10 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use crate::connect::{ConnectionOptions, OutputOptions};
-use crate::failure::{ToolError, ToolResult, exit_code};
+use crate::connection_options::{ConnectionOptions, OutputOptions};
 use crate::join::join;
 use crate::note::note;
+use crate::tool_error::{ToolError, ToolResult, exit_code};
 
 use entity::ConfigEntityType::{
     BrokerLoggers, Brokers, ClientMetrics, Clients, Ips, Topics, Users,

@@ -18,15 +18,15 @@ use std::time::{Duration, Instant};
 use clap::Args;
 
 use crate::client::{ClientError, ClientTopicPartition, ClusterClient, OffsetSpec};
-use crate::connect::{self, OutputOptions, required};
-use crate::failure::{ToolError, ToolResult};
+use crate::connection_options::{self, OutputOptions, required};
 use crate::interrupt;
 use crate::note::note;
+use crate::tool_error::{ToolError, ToolResult};
 use crate::topic_filter::TopicFilter;
 
 use fetcher::ConsumerFetcher;
 use formatter::MessageFormatter;
-use membership::{ConsoleGroupMember, ConsumerMemberState};
+use membership::{ConsoleGroupMember, HeartbeatOutcome};
 use settings::ConsumerSettings;
 
 const DEFAULT_FORMATTER: &str = "org.apache.kafka.tools.consumer.DefaultMessageFormatter";
@@ -169,7 +169,7 @@ impl<'o> ConsoleConsumer<'o> {
         let topics = check(options)?;
         let (settings, values) = ConsumerSettings::new(options)?;
         let bootstrap = required(options.bootstrap_server.as_deref(), "bootstrap-server")?;
-        let of_client = connect::settings(&values, "console-consumer")?;
+        let of_client = connection_options::settings(&values, "console-consumer")?;
         let membership = match &settings.group {
             None => None,
             Some(group) => {
@@ -312,7 +312,7 @@ impl<'o> ConsoleConsumer<'o> {
         let Some(membership) = &mut self.membership else {
             return Ok(());
         };
-        if membership.heartbeat()? == ConsumerMemberState::MustJoin {
+        if membership.heartbeat()? == HeartbeatOutcome::MustJoin {
             self.commit()?;
             return self.assign();
         }

@@ -22,11 +22,11 @@ use controller::config_values::ConfigValues;
 use protocol::batch::Compression;
 
 use crate::client::{ClusterClient, known_properties};
-use crate::connect::{key_values, required, settings};
-use crate::failure::{ToolError, ToolResult};
+use crate::connection_options::{key_values, required, settings};
 use crate::input_file;
 use crate::interrupt::{self, CHECK_INTERVAL};
 use crate::note::note;
+use crate::tool_error::{ToolError, ToolResult};
 
 use parse_line::LineMessageReader;
 use sender::ProducerSender;

@@ -20,10 +20,10 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::client::ClusterClient;
-use crate::connect::{ConnectionOptions, OutputOptions, given_names};
-use crate::failure::{ToolError, ToolResult};
+use crate::connection_options::{ConnectionOptions, OutputOptions, given_names};
 use crate::java_order::{java_hash, map_order};
 use crate::note::note;
+use crate::tool_error::{ToolError, ToolResult};
 
 /// kafka-consumer-groups' options, under its names.
 #[derive(Args)]

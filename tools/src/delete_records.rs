@@ -14,10 +14,10 @@ use serde_json::{Value, json};
 use crate::client::{
     ClientError, ClientResult, ClientTopicPartition, ClusterClient, ResultsByPartition,
 };
-use crate::connect::{ConnectionOptions, OutputOptions, required};
-use crate::failure::{ToolError, ToolResult};
+use crate::connection_options::{ConnectionOptions, OutputOptions, required};
 use crate::input_file;
 use crate::java_order::{map_order, partition_hash};
+use crate::tool_error::{ToolError, ToolResult};
 
 /// kafka-delete-records' options, under its names.
 #[derive(Args)]

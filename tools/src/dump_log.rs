@@ -7,6 +7,7 @@
 //! same first line and exits with code 1.
 
 mod batch_line;
+mod control_records;
 mod decoder;
 mod fatal_error;
 mod group_decoder;
@@ -18,7 +19,6 @@ mod metadata_decoder;
 mod mismatches;
 mod offset_index;
 mod producer_snapshot;
-mod raft_control;
 mod scala_order;
 mod segment;
 mod segment_file;
@@ -34,7 +34,7 @@ use clap::Args;
 
 use decoder::RecordDecoder;
 use fatal_error::{DumpResult, FatalDumpError};
-use mismatches::IndexMismatches;
+use mismatches::DumpMismatches;
 
 const STRING_DECODER: &str = "org.apache.kafka.tools.api.StringDecoder";
 
@@ -134,7 +134,7 @@ pub fn run(options: &DumpLogOptions) -> ExitCode {
 
 /// Prints all files and returns the exit code.
 fn dump(options: &DumpLogOptions, out: &mut dyn Write, errors: &mut dyn Write) -> u8 {
-    let mut mismatches = IndexMismatches::default();
+    let mut mismatches = DumpMismatches::default();
     let dumped = match options.files.is_empty() {
         true => writeln!(errors, "Missing required argument \"[files]\"").map(|()| 1),
         false => match dump_all(options, out, errors, &mut mismatches) {
@@ -151,7 +151,7 @@ fn dump_all(
     options: &DumpLogOptions,
     out: &mut dyn Write,
     errors: &mut dyn Write,
-    mismatches: &mut IndexMismatches,
+    mismatches: &mut DumpMismatches,
 ) -> DumpResult {
     let log_options = SegmentDumpOptions {
         prints_content: options.prints_content(),

@@ -10,9 +10,9 @@ use clap::Args;
 use serde_json::json;
 
 use crate::client::{ClientIsolationLevel, ClientTopicPartition, OffsetSpec};
-use crate::connect::{ConnectionOptions, OutputOptions};
-use crate::failure::{ToolError, ToolResult, exit_code};
+use crate::connection_options::{ConnectionOptions, OutputOptions};
 use crate::note::note;
+use crate::tool_error::{ToolError, ToolResult, exit_code};
 use crate::topic_filter::is_internal;
 
 use partition_rules::TopicPartitionFilter;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use crate::failure::{ToolError, ToolResult};
 use crate::note::note;
+use crate::tool_error::{ToolError, ToolResult};
 
 /// Reads a text file, such as JSON or CSV.
 pub fn text(path: &Path) -> ToolResult<String> {

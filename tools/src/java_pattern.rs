@@ -14,7 +14,7 @@ mod pattern_chars;
 use fancy_regex::{Regex, RegexBuilder};
 
 use char_set::CharSet;
-use pattern_chars::{PatternChar, PatternChars};
+use pattern_chars::{PatternChar, PatternCharReader};
 
 /// The maximum number of backtracking steps of a match. Some patterns would run for hours without
 /// it.
@@ -31,7 +31,7 @@ pub struct JavaPattern {
 impl JavaPattern {
     /// Compiles a pattern that matches only whole texts.
     pub fn whole(pattern: &str) -> Result<JavaPattern, String> {
-        let translated = PatternTranslator::new(pattern).run()?;
+        let translated = JavaRegexTranslator::new(pattern).run()?;
         let built = RegexBuilder::new(&format!(r"\A(?:{translated})\z"))
             .backtrack_limit(BACKTRACK_STEPS_MAX)
             .build();
@@ -55,8 +55,8 @@ struct OpenPatternGroup {
     ignores_case: bool,
 }
 
-struct PatternTranslator {
-    pattern_chars: PatternChars,
+struct JavaRegexTranslator {
+    pattern_chars: PatternCharReader,
     written: String,
     groups: Vec<OpenPatternGroup>,
     ignores_case: bool,
@@ -64,10 +64,10 @@ struct PatternTranslator {
     repeatable: Option<usize>,
 }
 
-impl PatternTranslator {
-    fn new(pattern: &str) -> PatternTranslator {
-        PatternTranslator {
-            pattern_chars: PatternChars::new(pattern),
+impl JavaRegexTranslator {
+    fn new(pattern: &str) -> JavaRegexTranslator {
+        JavaRegexTranslator {
+            pattern_chars: PatternCharReader::new(pattern),
             written: String::new(),
             groups: Vec::new(),
             ignores_case: false,

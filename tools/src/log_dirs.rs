@@ -11,11 +11,11 @@ use protocol::messages::describe_log_dirs::{
 use serde_json::json;
 
 use crate::client::{ClientError, ClientResult, ClientTopicPartition, ClusterClient};
-use crate::connect::{ConnectionOptions, OutputOptions};
-use crate::failure::{ToolError, ToolResult};
+use crate::connection_options::{ConnectionOptions, OutputOptions};
 use crate::java_order::{java_hash, map_order, partition_hash};
 use crate::join::join;
 use crate::note::note;
+use crate::tool_error::{ToolError, ToolResult};
 
 /// kafka-log-dirs' options, under its names.
 #[derive(Args)]

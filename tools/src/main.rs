@@ -6,13 +6,12 @@ mod clock;
 mod cluster;
 mod completion;
 mod configs;
-mod connect;
+mod connection_options;
 mod console_consumer;
 mod console_producer;
 mod consumer_groups;
 mod delete_records;
 mod dump_log;
-mod failure;
 mod get_offsets;
 mod input_file;
 mod interrupt;
@@ -25,6 +24,7 @@ mod note;
 mod recover_zookeeper;
 mod serve;
 mod table;
+mod tool_error;
 mod topic_filter;
 mod topics;
 mod transactions;
@@ -33,8 +33,8 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use crate::failure::run_tool;
 use crate::note::note;
+use crate::tool_error::run_tool;
 
 /// A log server that speaks Apache Kafka's protocol, and its tools.
 #[derive(Parser)]

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use protocol::ids::BrokerId;
-use server::RecoveryProgress;
+use server::ZkRecoveryProgress;
 
 use crate::join::join;
 use crate::note::note;
@@ -36,13 +36,13 @@ pub fn run(options: RecoverZooKeeperOptions) -> ExitCode {
         Err(code) => return code,
     };
     let lines = match server::recover_zookeeper(&config, &options.brokers) {
-        Ok(RecoveryProgress::AwaitsBrokers(brokers)) => {
+        Ok(ZkRecoveryProgress::AwaitsBrokers(brokers)) => {
             let brokers = join(brokers, ", ");
             vec![format!(
                 "The logs of this broker are reported. Now run the command for: {brokers}"
             )]
         }
-        Ok(RecoveryProgress::Complete { notes }) => {
+        Ok(ZkRecoveryProgress::Complete { notes }) => {
             let last =
                 "ZooKeeper is recovered. Start the brokers, and check the settings of all topics.";
             let notes = notes.iter().map(ToString::to_string);

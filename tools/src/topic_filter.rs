@@ -1,8 +1,8 @@
 //! Selects topics by a regular expression that matches whole names. Commas separate alternatives.
 
 use crate::client::ClientTopicMetadata;
-use crate::failure::{ToolError, ToolResult};
 use crate::java_pattern::JavaPattern;
+use crate::tool_error::{ToolError, ToolResult};
 
 /// A pattern for names of topics.
 pub struct TopicFilter {

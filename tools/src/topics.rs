@@ -18,9 +18,9 @@ use serde_json::json;
 use crate::client::{
     AdminChangeResult, ClientError, ClientResult, ClientTopicMetadata, ClusterClient,
 };
-use crate::connect::{ConnectionOptions, OutputOptions, given_names, required};
-use crate::failure::{ToolError, ToolResult, exit_code};
+use crate::connection_options::{ConnectionOptions, OutputOptions, given_names, required};
 use crate::note::note;
+use crate::tool_error::{ToolError, ToolResult, exit_code};
 use crate::topic_filter::{TopicFilter, is_internal};
 
 /// kafka-topics' options, under its names.

@@ -12,11 +12,11 @@ use protocol::messages::describe_transactions::TransactionState;
 
 use crate::client::{ClientError, ClientResult, ClientTopicPartition, ClusterClient};
 use crate::clock::now_millis;
-use crate::connect::{ConnectionOptions, OutputOptions};
-use crate::failure::{ToolError, ToolResult};
+use crate::connection_options::{ConnectionOptions, OutputOptions};
 use crate::java_order::{partition_hash, sized_map_order};
 use crate::join::join;
 use crate::table::TextTable;
+use crate::tool_error::{ToolError, ToolResult};
 
 /// kafka-transactions' options, under its names.
 #[derive(Args)]

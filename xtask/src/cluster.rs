@@ -3,7 +3,7 @@
 //! All state is in one directory: target/cluster, or `CHIPLOG_CLUSTER_DIR`. The servers listen on the
 //! loopback interface only.
 
-mod layout;
+mod options;
 mod probe;
 mod process;
 mod server;
@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
-use self::layout::LocalClusterLayout;
+use self::options::LocalClusterOptions;
 use self::server::{LocalClusterServer, LocalServerProgram};
 use crate::peers;
 use crate::step::{CargoProfile, XtaskError, chiplog_command, target_directory};
@@ -38,7 +38,7 @@ pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {
     let _lock = lock(&directory)?;
     let open = || LocalCluster::open(&directory);
     match arguments {
-        ["up", options @ ..] => up(&directory, LocalClusterLayout::parse(options)?)?,
+        ["up", options @ ..] => up(&directory, LocalClusterOptions::parse(options)?)?,
         ["down"] => return down(&directory),
         ["status"] => {}
         ["kill", name] => open()?.server(name)?.end(Signal::KILL)?,
@@ -64,7 +64,7 @@ fn lock(directory: &Path) -> Result<File, XtaskError> {
     Ok(lock)
 }
 
-fn up(directory: &Path, layout: LocalClusterLayout) -> Result<(), XtaskError> {
+fn up(directory: &Path, layout: LocalClusterOptions) -> Result<(), XtaskError> {
     require_empty(directory)?;
     let cluster = LocalCluster::new(directory, layout);
     for server in cluster.servers() {
@@ -127,7 +127,7 @@ struct LocalCluster {
 }
 
 impl LocalCluster {
-    fn new(directory: &Path, layout: LocalClusterLayout) -> LocalCluster {
+    fn new(directory: &Path, layout: LocalClusterOptions) -> LocalCluster {
         let broker = |id: u16| {
             let program = match id > layout.brokers - layout.kafka {
                 true => LocalServerProgram::Kafka,
@@ -151,7 +151,7 @@ impl LocalCluster {
         }
         let options = fs::read_to_string(&file).map_err(XtaskError::at(&file))?;
         let options: Vec<&str> = options.split_whitespace().collect();
-        let layout = LocalClusterLayout::parse(&options)?;
+        let layout = LocalClusterOptions::parse(&options)?;
         Ok(LocalCluster::new(directory, layout))
     }
 

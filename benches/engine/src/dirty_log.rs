@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::append::{AppendOrigin, AppendRequest};
 use engine::compact::{
-    CompactionLimits, CompactionStep, CompactionStopSignal, CompactionThrottler,
+    CompactionLimits, CompactionProgress, CompactionStopSignal, CompactionThrottler,
 };
 use engine::config::{CleanupPolicy, LogConfig};
 use engine::directory::{LogDirectory, LogLoadOptions};
@@ -124,13 +124,13 @@ impl OpenDirtyLog {
         let mut compaction = compaction.expect("it can be compacted");
         loop {
             match compaction.step_blocking().expect("the files can be read") {
-                CompactionStep::Group(group) => {
+                CompactionProgress::Group(group) => {
                     let swap = self.log.start_swap(group).expect("nothing else changes it");
                     let (swapped, removal) = swap.run_blocking().expect("files can be renamed");
                     self.log.finish_swap(swapped);
                     removal.run_blocking();
                 }
-                CompactionStep::Finished(cleaned) => {
+                CompactionProgress::Finished(cleaned) => {
                     self.log.finish_compaction(&cleaned);
                     assert_eq!((cleaned.end, cleaned.keys as u64), (end, self.keys));
                     return self;

@@ -6,7 +6,7 @@ use crate::append_frame::{RESPONSE_BYTES, check_complete};
 use bytes::Bytes;
 use ring::buffer::PooledBuffer;
 use ring::event::LocalNotify;
-use ring::file::{File, FileWritePath};
+use ring::file::{File, FileWriteMode};
 use ring::net::{TcpListener, TcpStream};
 use std::cell::{Cell, RefCell};
 use std::error::Error;
@@ -30,8 +30,8 @@ pub fn serve(
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default())?;
     let mut file = File::from_std(std::fs::File::create(&options.file)?);
     match options.write_path.as_str() {
-        "ring" => file = file.with_write_path(FileWritePath::Ring),
-        "inline" => file = file.with_write_path(FileWritePath::Inline),
+        "ring" => file = file.with_write_path(FileWriteMode::Ring),
+        "inline" => file = file.with_write_path(FileWriteMode::Inline),
         _ => {}
     }
     let receive_bytes = (options.frame_bytes * 4).max(4096);

@@ -5,7 +5,7 @@ use crate::cpu_time;
 use bytes::Bytes;
 use hdrhistogram::Histogram;
 use ring::event::LocalNotify;
-use ring::file::{FallocateMode, File, FileWritePath};
+use ring::file::{FallocateMode, File, FileWriteMode};
 use ring::timer;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -93,8 +93,8 @@ async fn drive(options: &WriteBenchOptions) -> Result<(), Box<dyn Error>> {
         let path = options.directory.join(format!("runtime-bench.written.{i}"));
         let file =
             File::from_std(std::fs::File::create(&path)?).with_write_path(match options.path {
-                FileWriteMethod::Ring => FileWritePath::Ring,
-                FileWriteMethod::Inline => FileWritePath::Inline,
+                FileWriteMethod::Ring => FileWriteMode::Ring,
+                FileWriteMethod::Inline => FileWriteMode::Inline,
             });
         match options.allocate {
             PreallocationMode::No => {}

@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use std::thread;
 
 use benches::Result;
+use benches::admin_client::{BenchAdminClient, PartitionName};
 use benches::clock::Nanos;
-use benches::cluster::{BenchAdminClient, PartitionName};
 
 use crate::zk_cluster::{BROKERS, ZkBenchCluster, reach};
 

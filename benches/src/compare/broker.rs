@@ -8,8 +8,8 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use benches::admin_client::BenchAdminClient;
 use benches::clock::Nanos;
-use benches::cluster::BenchAdminClient;
 use benches::{BenchError, IoContext, Result};
 
 use crate::child_process::{BenchChildProcess, CpuAffinity};

@@ -59,12 +59,12 @@ pub fn measure(
 }
 
 /// The results of one half of a pair.
-struct CleaningRunResult {
+struct CleanerImpactSample {
     latency: LatencyPercentiles,
     cleaner_cores: f64,
 }
 
-fn figures(without: &CleaningRunResult, with: &CleaningRunResult) -> NamedMetrics {
+fn figures(without: &CleanerImpactSample, with: &CleanerImpactSample) -> NamedMetrics {
     let (alone, beside) = (&without.latency, &with.latency);
     let p99_ratio = beside.p99_ns.millis() / alone.p99_ns.millis();
     vec![
@@ -103,7 +103,7 @@ fn beside_cleaner(
     pid: u32,
     garbage: &str,
     run: usize,
-) -> Result<CleaningRunResult> {
+) -> Result<CleanerImpactSample> {
     let before = cleaner_seconds(pid)?;
     who.set(garbage, "min.cleanable.dirty.ratio", ALWAYS)?;
     let begun = Nanos::now();
@@ -123,7 +123,7 @@ fn load(
     who: &ComparedServer,
     pid: u32,
     topic: &str,
-) -> Result<CleaningRunResult> {
+) -> Result<CleanerImpactSample> {
     let (began, before) = (Nanos::now(), cleaner_seconds(pid)?);
     let load = workloads::load(BenchScenario::OpenLoop, options, options.seconds);
     let report = who.produce(topic, load)?;
@@ -135,7 +135,7 @@ fn load(
             "no record was acknowledged".to_owned(),
         ));
     };
-    Ok(CleaningRunResult {
+    Ok(CleanerImpactSample {
         latency,
         cleaner_cores,
     })

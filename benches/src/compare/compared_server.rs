@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use benches::Result;
-use benches::cluster::BenchAdminClient;
+use benches::admin_client::BenchAdminClient;
 use benches::consume::{self, ConsumeBenchOptions, ConsumeReport};
 use benches::produce::{self, ProduceBenchOptions, ProduceReport};
 

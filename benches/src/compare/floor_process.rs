@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use benches::admin_client::BenchAdminClient;
 use benches::clock::Nanos;
-use benches::cluster::BenchAdminClient;
 use benches::{IoContext, Result};
 
 use crate::broker::free_address;

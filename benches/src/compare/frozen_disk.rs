@@ -7,13 +7,13 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
+use benches::admin_client::{BenchAdminClient, BenchOffsetSpec, BenchTopicSpec, PartitionName};
 use benches::clock::Nanos;
-use benches::cluster::{BenchAdminClient, BenchOffsetSpec, BenchTopicSpec, PartitionName};
 use benches::{BenchError, IoContext, Result};
 use clap::{Args, value_parser};
 
 use crate::broker::{BenchBroker, BrokerImplementation};
-use crate::loop_disk::LoopDisk;
+use crate::loop_disk::LoopDeviceMount;
 use crate::options::{ComparisonOptions, ComparisonSide};
 use crate::summary::MetricSpread;
 
@@ -66,8 +66,8 @@ pub fn run(options: &FrozenDiskOptions) -> Result<()> {
 }
 
 fn measure(options: &FrozenDiskOptions, file_system: &str, dir: &Path) -> Result<()> {
-    let mut frozen = LoopDisk::mount(file_system, &dir.join("frozen"))?;
-    let healthy = LoopDisk::mount(file_system, &dir.join("healthy"))?;
+    let mut frozen = LoopDeviceMount::mount(file_system, &dir.join("frozen"))?;
+    let healthy = LoopDeviceMount::mount(file_system, &dir.join("healthy"))?;
     for side in options.common.broker_sides() {
         let mut tries = Vec::new();
         for run in 0..options.common.runs {
@@ -94,8 +94,8 @@ fn try_once(
     options: &FrozenDiskOptions,
     side: ComparisonSide,
     dir: &Path,
-    frozen: &mut LoopDisk,
-    healthy: &LoopDisk,
+    frozen: &mut LoopDeviceMount,
+    healthy: &LoopDeviceMount,
 ) -> Result<Vec<f64>> {
     let log_dirs = [frozen.path.join("data"), healthy.path.join("data")];
     let mut make = options.common.make(side)?.expect("the side has a broker");

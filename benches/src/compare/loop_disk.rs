@@ -19,14 +19,14 @@ umount --lazy "$1" && rmdir "$1" && rm "$1.image"
 "#;
 
 /// A mounted file system.
-pub struct LoopDisk {
+pub struct LoopDeviceMount {
     shell: Child,
     output: BufReader<ChildStdout>,
     /// The mount point.
     pub path: PathBuf,
 }
 
-impl LoopDisk {
+impl LoopDeviceMount {
     /// Creates a file system of this type, and mounts it at `path`, which must not exist.
     pub fn mount(file_system: &str, path: &Path) -> Result<Self> {
         let mut command = Command::new("sh");
@@ -69,7 +69,7 @@ impl LoopDisk {
     }
 }
 
-impl Drop for LoopDisk {
+impl Drop for LoopDeviceMount {
     fn drop(&mut self) {
         // Closes the shell's input first.
         let _ = self.shell.wait();

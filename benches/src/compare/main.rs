@@ -19,7 +19,7 @@ mod markdown;
 mod memory_warm_up;
 mod options;
 mod replicated_workloads;
-mod scenario;
+mod scenario_runner;
 mod summary;
 mod workloads;
 mod zk_cluster;
@@ -85,7 +85,7 @@ fn main() -> ExitCode {
 fn run(command: CompareCommand) -> Result<()> {
     let listen_at = |address| TcpListener::bind(address).context(format!("listening at {address}"));
     match command {
-        CompareCommand::Run(options) => scenario::run(&options),
+        CompareCommand::Run(options) => scenario_runner::run(&options),
         CompareCommand::FrozenDisk(options) => frozen_disk::run(&options),
         CompareCommand::FloorReceive {
             listen,

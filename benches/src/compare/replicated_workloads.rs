@@ -1,7 +1,7 @@
 //! Loads for clusters of three brokers in which each has a replica of every partition.
 
 use benches::clock::Nanos;
-use benches::process_cost::ProcessCost;
+use benches::process_cost::ProcessResourceUsage;
 use benches::produce::{self, ProduceBenchOptions, ProduceReport};
 use benches::{IoContext, Result};
 
@@ -75,7 +75,10 @@ impl ZkBenchCluster {
         load: &ProduceBenchOptions,
     ) -> Result<NamedMetrics> {
         let costs = || {
-            let costs = self.brokers.iter().map(|it| ProcessCost::of(it.pid()));
+            let costs = self
+                .brokers
+                .iter()
+                .map(|it| ProcessResourceUsage::of(it.pid()));
             let costs: Result<Vec<_>, _> = costs.collect();
             costs.context("reading a broker's cost")
         };

@@ -88,7 +88,7 @@ pub fn load(
 }
 
 /// The loads of the group-commit scenario. Each is a line of the table, with and without flushes.
-pub struct FlushLoad {
+pub struct GroupCommitLoad {
     /// The name of the line with a flush before each acknowledgement.
     pub flushed: &'static str,
     /// The name of the line without flushes.
@@ -96,7 +96,7 @@ pub struct FlushLoad {
     load: ProduceBenchOptions,
 }
 
-impl FlushLoad {
+impl GroupCommitLoad {
     /// All loads: few records per flush, many records per flush, and the maximum number of bytes.
     pub fn all(options: &ComparisonOptions) -> [Self; 3] {
         let timed = ProduceBenchOptions {

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use benches::admin_client::{BenchAdminClient, BenchTopicSpec, LeaderAndIsrView};
 use benches::clock::Nanos;
-use benches::cluster::{BenchAdminClient, BenchTopicSpec, LeaderAndIsrView};
 use benches::{BenchError, IoContext, Result};
 use rustix::process::Signal;
 

@@ -9,7 +9,7 @@ use protocol::batch::BatchView;
 use crate::clock::Nanos;
 use crate::connection::{BenchConnection, BenchSendChunk, SocketReadStatus};
 use crate::consume::request::{
-    self, ConsumerFetchSession, ConsumerPosition, FetchRequestFormat, FetchedRecordCount,
+    self, BenchFetchSettings, ConsumerFetchSession, ConsumerPosition, FetchedRecordCount,
 };
 use crate::latency::LatencyHistogram;
 use crate::measurement_window::MeasurementWindow;
@@ -21,7 +21,7 @@ const WAKE_AT_LEAST: Nanos = Nanos(100_000_000);
 
 /// The parameters and counters that all threads share.
 pub struct ConsumeRunContext<'a> {
-    pub wire: FetchRequestFormat,
+    pub wire: BenchFetchSettings,
     pub window: &'a MeasurementWindow,
     /// The timeout of a response.
     pub timeout: Nanos,

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::cluster::BenchTopic;
+use crate::admin_client::BenchTopic;
 use crate::consume::ConsumeBenchOptions;
 use crate::consume::load::ConsumeThreadStats;
 use crate::latency::LatencyPercentiles;

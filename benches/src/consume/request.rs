@@ -6,13 +6,13 @@ use protocol::messages::fetch::{
 };
 use protocol::wire::{EncodedFrame, Records};
 
-use crate::cluster::BenchTopic;
+use crate::admin_client::BenchTopic;
 use crate::frames::VersionedApi;
 use crate::{BenchError, Result};
 
 /// The properties of requests, and how responses are checked.
 #[derive(Clone)]
-pub struct FetchRequestFormat {
+pub struct BenchFetchSettings {
     pub topic: BenchTopic,
     pub api: VersionedApi,
     /// The maximum size of a response.
@@ -63,7 +63,7 @@ pub struct FetchedRecordCount {
 
 /// Encodes the request for all cursors that are not at their ends.
 pub fn write(
-    wire: &FetchRequestFormat,
+    wire: &BenchFetchSettings,
     cursors: &[ConsumerPosition],
     session: &mut Option<ConsumerFetchSession>,
     correlation: i32,
@@ -117,7 +117,7 @@ pub fn write(
 /// batch.
 pub fn read_response(
     frame: &[u8],
-    wire: &FetchRequestFormat,
+    wire: &BenchFetchSettings,
     correlation: i32,
     cursors: &mut [ConsumerPosition],
     session: &mut Option<ConsumerFetchSession>,
@@ -156,7 +156,7 @@ pub fn read_response(
 /// Reads the batches of a partition, whose offsets must be consecutive.
 fn walk(
     data: &PartitionData<'_>,
-    wire: &FetchRequestFormat,
+    wire: &BenchFetchSettings,
     cursor: &mut ConsumerPosition,
     brought: &mut FetchedRecordCount,
     seen: &mut impl FnMut(&BatchView<'_>) -> Result<()>,

@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use protocol::api::ApiKey;
 use protocol::batch::BatchView;
 
+use crate::admin_client::{BenchAdminClient, BenchTopic};
 use crate::clock::Nanos;
-use crate::cluster::{BenchAdminClient, BenchTopic};
 use crate::consume::load::{ConsumeRunContext, ConsumerThread};
-use crate::consume::request::{ConsumerFetchSession, ConsumerPosition, FetchRequestFormat};
+use crate::consume::request::{BenchFetchSettings, ConsumerFetchSession, ConsumerPosition};
 use crate::latency::LatencyHistogram;
 use crate::measurement_window::MeasurementWindow;
 use crate::{BenchError, Result};
@@ -27,7 +27,7 @@ pub fn follow(
     let any = partitions_by_leader.first().map(|(address, _)| *address);
     let any =
         any.ok_or_else(|| BenchError::Unusable(format!("{} has no partition", topic.name)))?;
-    let wire = FetchRequestFormat {
+    let wire = BenchFetchSettings {
         topic: topic.clone(),
         api: BenchAdminClient::connect_to(any)?.negotiate(ApiKey::Fetch, 4..=17)?,
         max_bytes: 52_428_800,

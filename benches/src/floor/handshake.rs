@@ -41,7 +41,7 @@ pub struct Head {
 
 /// The cluster that clients see.
 #[derive(Clone, Debug)]
-pub struct FakeCluster {
+pub struct AdvertisedCluster {
     /// The address of the only broker.
     pub address: SocketAddr,
     /// The number of records in each partition of any topic.
@@ -70,7 +70,7 @@ impl Head {
 }
 
 /// Returns the response to ApiVersions, Metadata or ListOffsets as a frame.
-pub fn respond(frame: &[u8], cluster: &FakeCluster) -> Result<Vec<u8>> {
+pub fn respond(frame: &[u8], cluster: &AdvertisedCluster) -> Result<Vec<u8>> {
     let head = Head::of(frame)?;
     let known = SUPPORTED.into_iter().find(|&(key, _)| head.is(key));
     let encoded = match known {
@@ -137,7 +137,10 @@ fn api_versions() -> ApiVersionsResponse<'static> {
     }
 }
 
-fn metadata<'a>(request: &MetadataRequest<'a>, cluster: &FakeCluster) -> MetadataResponse<'a> {
+fn metadata<'a>(
+    request: &MetadataRequest<'a>,
+    cluster: &AdvertisedCluster,
+) -> MetadataResponse<'a> {
     let partition = |index| MetadataResponsePartition {
         partition_index: index,
         leader_id: 0,
@@ -166,7 +169,7 @@ fn metadata<'a>(request: &MetadataRequest<'a>, cluster: &FakeCluster) -> Metadat
 
 fn list_offsets<'a>(
     request: &ListOffsetsRequest<'a>,
-    cluster: &FakeCluster,
+    cluster: &AdvertisedCluster,
 ) -> ListOffsetsResponse<'a> {
     let partition = |requested: &ListOffsetsPartition| {
         let end = cluster.records.get(requested.partition_index as usize);

@@ -11,7 +11,7 @@ use protocol::api::ApiKey;
 use protocol::checksum::crc32c;
 
 use crate::connection::{BenchConnection, BenchSendChunk, SocketFlushStatus};
-use crate::floor::handshake::{self, FakeCluster, Head};
+use crate::floor::handshake::{self, AdvertisedCluster, Head};
 use crate::floor::listener::BareLoopListener;
 use crate::{IoContext, Result};
 
@@ -24,7 +24,7 @@ pub fn serve(listener: TcpListener, dir: &Path, partitions: usize) -> Result<Inf
         let file = File::create(&path).context(format!("creating {path:?}"))?;
         files.push((file, 0));
     }
-    let cluster = FakeCluster {
+    let cluster = AdvertisedCluster {
         address: listener.address,
         records: vec![0; partitions],
     };

@@ -25,7 +25,7 @@ use rustix::net::{SendFlags, send};
 
 use crate::batch_template::{BatchTemplate, ProducerSequencer};
 use crate::connection::BenchConnection;
-use crate::floor::handshake::{self, FakeCluster, Head};
+use crate::floor::handshake::{self, AdvertisedCluster, Head};
 use crate::floor::listener::BareLoopListener;
 use crate::poller::PollInterest;
 use crate::{IoContext, Result};
@@ -92,7 +92,7 @@ pub fn serve(listener: TcpListener, dir: &Path) -> Result<Infallible> {
     while let Ok(file) = File::open(dir.join(format!("{}.batches", files.len()))) {
         files.push(BatchFile::new(file).context("reading a file of batches")?);
     }
-    let cluster = FakeCluster {
+    let cluster = AdvertisedCluster {
         address: listener.address,
         records: files.iter().map(BatchFile::records).collect(),
     };
@@ -201,7 +201,7 @@ impl BatchFile {
 
 fn respond(
     frame: &[u8],
-    cluster: &FakeCluster,
+    cluster: &AdvertisedCluster,
     files: &[BatchFile],
     unsent: &mut VecDeque<UnsentResponseChunk>,
 ) -> Result<()> {

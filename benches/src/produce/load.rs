@@ -18,7 +18,7 @@ use crate::poller::{EpollPoller, PollInterest};
 use crate::produce::feed::{
     LeaderPartitions, PartitionBatchSpec, ProduceRequestLimits, RecordFeed,
 };
-use crate::produce::request::{self, PartitionAck, ProduceRequestFormat};
+use crate::produce::request::{self, BenchProduceSettings, PartitionAck};
 use crate::{BenchError, IoContext, Result};
 
 /// The maximum time between checks for timeouts.
@@ -26,7 +26,7 @@ const WAKE_AT_LEAST: Nanos = Nanos(500_000_000);
 
 /// The parameters and counters that all threads share.
 pub struct ProduceRunContext {
-    pub wire: ProduceRequestFormat,
+    pub wire: BenchProduceSettings,
     pub template: BatchTemplate,
     pub limits: ProduceRequestLimits,
     /// The maximum number of requests in flight on each connection.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::cluster::BenchTopic;
+use crate::admin_client::BenchTopic;
 use crate::latency::{LatencyHistogram, LatencyPercentiles};
 use crate::measurement_window::WindowCosts;
 use crate::process_cost::WorkCost;

@@ -6,7 +6,7 @@ use protocol::messages::produce::{
 use protocol::wire::Records;
 
 use crate::Result;
-use crate::batch_template::ReadyBatch;
+use crate::batch_template::OutgoingBatch;
 use crate::connection::{BenchConnection, BenchSendChunk};
 use crate::frames::VersionedApi;
 use crate::produce::feed::PartitionBatchSpec;
@@ -17,7 +17,7 @@ use crate::produce::load::{BenchProducer, ProduceRunContext};
 const COPY_BELOW_BYTES: usize = 4096;
 
 /// The properties of requests.
-pub struct ProduceRequestFormat {
+pub struct BenchProduceSettings {
     pub topic: String,
     /// -1, 0 or 1.
     pub acks: i16,
@@ -49,7 +49,7 @@ pub fn queue(
 ) -> Result<usize> {
     let ProduceRunContext { wire, template, .. } = plan;
     let BenchProducer { feed, sender } = producer;
-    let mut batches: Vec<ReadyBatch> = Vec::with_capacity(specs.len());
+    let mut batches: Vec<OutgoingBatch> = Vec::with_capacity(specs.len());
     for spec in specs {
         let (records, partition) = (spec.records, spec.partition);
         batches.push(match wire.stamps_send_time {
@@ -102,7 +102,7 @@ pub fn queue(
 /// Decodes the response to the request `correlation`, and replaces the content of `responses`.
 pub fn read_response(
     frame: &[u8],
-    wire: &ProduceRequestFormat,
+    wire: &BenchProduceSettings,
     correlation: i32,
     responses: &mut Vec<PartitionAck>,
 ) -> Result<()> {

@@ -7,7 +7,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use benches::floor::handshake::{self, FakeCluster, Head};
+use benches::floor::handshake::{self, AdvertisedCluster, Head};
 use protocol::api::ApiKey;
 use protocol::batch::{BASE_OFFSET_AT, BatchIter};
 use protocol::messages::fetch::{
@@ -91,7 +91,7 @@ fn attend(mut stream: TcpStream, address: SocketAddr, partitions: &Partitions) {
         } else {
             let logs = partitions.logs.lock().expect("logs");
             let records = logs.iter().map(|log| log.end).collect();
-            handshake::respond(&frame, &FakeCluster { address, records }).expect("handshake")
+            handshake::respond(&frame, &AdvertisedCluster { address, records }).expect("handshake")
         };
         if stream.write_all(&response).is_err() {
             return;

@@ -8,7 +8,7 @@ use super::{ConfigResourceType, ImageReplayError, MetadataImage, MetadataLoader}
 use crate::alter_configs::{AlterConfigOp, alter_topic};
 use crate::record::*;
 use crate::testing::{apply, counted, image_with, topic, with_defaults};
-use crate::topics::ExecutionMode;
+use crate::topics::CommitOrValidate;
 use crate::topics::create::create;
 use crate::topics::create_partitions::{PartitionIncrease, grow};
 use crate::topics::delete::{TopicToDelete, delete};
@@ -51,7 +51,7 @@ fn records(
     match step {
         Step::Create(of, count) => with_defaults(|defaults| {
             let topics = [topic(&name_of(*of), *count, 1)];
-            create(image, defaults, &topics, ExecutionMode::Commit, draw)
+            create(image, defaults, &topics, CommitOrValidate::Commit, draw)
                 .unwrap()
                 .records
         }),
@@ -71,7 +71,7 @@ fn records(
                 count: *count,
                 assignments: None,
             };
-            grow(image, &[increase], ExecutionMode::Commit, draw)
+            grow(image, &[increase], CommitOrValidate::Commit, draw)
                 .unwrap()
                 .records
         }
@@ -270,7 +270,7 @@ fn a_clone_does_not_see_later_changes() {
             &image,
             defaults,
             &[topic("t", 3, 1)],
-            ExecutionMode::Commit,
+            CommitOrValidate::Commit,
             &mut counted(),
         )
         .unwrap()

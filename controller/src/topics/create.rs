@@ -6,7 +6,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, Uuid};
 
 use super::{
-    ExecutionMode, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, isr_of_placed,
+    CommitOrValidate, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, isr_of_placed,
     new_partition, too_large, zk_assignment,
 };
 use crate::config_source::{BrokerConfigSources, ConfigEntry};
@@ -86,7 +86,7 @@ pub fn create(
     image: &MetadataImage,
     defaults: &NewTopicDefaults<'_>,
     topics: &[NewTopic],
-    mode: ExecutionMode,
+    mode: CommitOrValidate,
     draw: &mut dyn RandomSource,
 ) -> Result<MetadataDecision<CreateTopicsResults>, ApiError> {
     check_total(defaults, topics)?;

@@ -4,7 +4,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use super::{
-    ExecutionMode, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, isr_of_placed,
+    CommitOrValidate, RECORDS_PER_REQUEST_MAX, active, duplicates, isr_of_assigned, isr_of_placed,
     new_partition, too_large, zk_assignment,
 };
 use crate::decision::{ApiError, MetadataDecision, RandomSource};
@@ -31,7 +31,7 @@ pub type CreatePartitionsResults = Vec<(String, Result<(), ApiError>)>;
 pub fn grow(
     image: &MetadataImage,
     topics: &[PartitionIncrease],
-    mode: ExecutionMode,
+    mode: CommitOrValidate,
     draw: &mut dyn RandomSource,
 ) -> Result<MetadataDecision<CreatePartitionsResults>, ApiError> {
     let twice = duplicates(topics.iter().map(|topic| &*topic.name));

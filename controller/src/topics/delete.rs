@@ -34,7 +34,7 @@ pub fn delete(
     image: &MetadataImage,
     topics: &[TopicToDelete],
 ) -> MetadataDecision<Vec<TopicDeletionResult>> {
-    let mut requested = TopicsToDelete::default();
+    let mut requested = DeduplicatedDeletions::default();
     for topic in topics {
         requested.add(topic);
     }
@@ -91,12 +91,12 @@ pub fn delete(
 
 /// The unique items of a request, and its duplicates.
 #[derive(Default)]
-struct DeduplicatedItems<T> {
+struct UniqueAndDuplicates<T> {
     once: BTreeSet<T>,
     twice: BTreeSet<T>,
 }
 
-impl<T: Ord + Clone> DeduplicatedItems<T> {
+impl<T: Ord + Clone> UniqueAndDuplicates<T> {
     fn add(&mut self, item: T) {
         if self.twice.contains(&item) || !self.once.insert(item.clone()) {
             self.once.remove(&item);
@@ -106,13 +106,13 @@ impl<T: Ord + Clone> DeduplicatedItems<T> {
 }
 
 #[derive(Default)]
-struct TopicsToDelete {
-    names: DeduplicatedItems<String>,
-    ids: DeduplicatedItems<Uuid>,
+struct DeduplicatedDeletions {
+    names: UniqueAndDuplicates<String>,
+    ids: UniqueAndDuplicates<Uuid>,
     rejected: Vec<TopicDeletionResult>,
 }
 
-impl TopicsToDelete {
+impl DeduplicatedDeletions {
     fn add(&mut self, topic: &TopicToDelete) {
         let reject = |text: &str| ApiError::new(ErrorCode::InvalidRequest, text);
         match (&topic.name, topic.id.is_zero()) {

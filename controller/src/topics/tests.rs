@@ -6,7 +6,7 @@ use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 use super::create::{NewTopic, create};
 use super::create_partitions::{PartitionIncrease, grow};
 use super::delete::{TopicToDelete, delete};
-use super::{ExecutionMode, RECORDS_PER_REQUEST_MAX, internal};
+use super::{CommitOrValidate, RECORDS_PER_REQUEST_MAX, internal};
 use crate::config_source::ConfigSource;
 use crate::image::MetadataImage;
 use crate::testing::{apply, counted, image_with, topic, with_defaults};
@@ -19,7 +19,7 @@ fn create_one(image: &mut MetadataImage, topic: &NewTopic) -> Rejected {
             image,
             defaults,
             std::slice::from_ref(topic),
-            ExecutionMode::Commit,
+            CommitOrValidate::Commit,
             &mut counted(),
         )
     });
@@ -77,7 +77,7 @@ fn created_topics_are_returned_with_all_configs() {
             &image,
             defaults,
             &[wanted],
-            ExecutionMode::Commit,
+            CommitOrValidate::Commit,
             &mut counted(),
         )
         .unwrap()
@@ -102,7 +102,7 @@ fn validation_returns_no_records() {
             &image,
             defaults,
             &[topic("t", 1, 1)],
-            ExecutionMode::ValidateOnly,
+            CommitOrValidate::ValidateOnly,
             &mut counted(),
         )
         .unwrap()
@@ -274,7 +274,7 @@ fn duplicate_names_are_refused_after_other_topics() {
             &image,
             defaults,
             &wanted,
-            ExecutionMode::Commit,
+            CommitOrValidate::Commit,
             &mut counted(),
         )
         .unwrap()
@@ -365,7 +365,7 @@ fn grow_one(image: &mut MetadataImage, count: i32, assignments: Option<&[&[i32]]
         count,
         assignments,
     };
-    match grow(image, &[increase], ExecutionMode::Commit, &mut counted()) {
+    match grow(image, &[increase], CommitOrValidate::Commit, &mut counted()) {
         Err(rejection) => Some((rejection.code, rejection.message.unwrap_or_default())),
         Ok(decision) => {
             apply(image, &decision.records);

@@ -157,7 +157,7 @@ fn invalid(text: impl Into<String>) -> ReplicaPlacementResult {
 mod tests {
     use super::*;
     use crate::testing::{apply, counted, member_image, topic, with_defaults};
-    use crate::topics::{ExecutionMode, create::create, create_partitions::grow};
+    use crate::topics::{CommitOrValidate, create::create, create_partitions::grow};
 
     fn lists(raw: &[&[i32]]) -> Vec<Vec<BrokerId>> {
         let ids = |list: &&[i32]| list.iter().copied().map(BrokerId).collect();
@@ -174,7 +174,13 @@ mod tests {
     fn created(topic: NewTopic) -> Result<MetadataImage, ApiError> {
         let mut image = member_image(&[None; 3]);
         let mut decision = with_defaults(|it| {
-            create(&image, it, &[topic], ExecutionMode::Commit, &mut counted())
+            create(
+                &image,
+                it,
+                &[topic],
+                CommitOrValidate::Commit,
+                &mut counted(),
+            )
         })?;
         apply(&mut image, &decision.records);
         decision.outcome.remove(0).1.map(|_| image)
@@ -214,8 +220,13 @@ mod tests {
                 count,
                 assignments: (!replicas.is_empty()).then(|| lists(replicas)),
             };
-            let mut decision =
-                grow(&image, &[increase], ExecutionMode::Commit, &mut counted()).unwrap();
+            let mut decision = grow(
+                &image,
+                &[increase],
+                CommitOrValidate::Commit,
+                &mut counted(),
+            )
+            .unwrap();
             decision
                 .outcome
                 .remove(0)

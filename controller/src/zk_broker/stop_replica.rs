@@ -7,7 +7,7 @@ use protocol::messages::stop_replica::StopReplicaRequest;
 
 /// A replica to stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoppedPartition {
+pub struct PartitionToStop {
     /// The topic's name; the request has no ids.
     pub topic: Arc<str>,
     /// The partition's index.
@@ -20,8 +20,8 @@ pub struct StoppedPartition {
 }
 
 /// The replicas in a request of any version.
-pub fn stopped_partitions(request: &StopReplicaRequest<'_>) -> Vec<StoppedPartition> {
-    let of_old_version = |topic: &Arc<str>, index: i32| StoppedPartition {
+pub fn stopped_partitions(request: &StopReplicaRequest<'_>) -> Vec<PartitionToStop> {
+    let of_old_version = |topic: &Arc<str>, index: i32| PartitionToStop {
         topic: topic.clone(),
         index: PartitionIndex(index),
         epoch: LeaderEpoch::NONE,
@@ -40,7 +40,7 @@ pub fn stopped_partitions(request: &StopReplicaRequest<'_>) -> Vec<StoppedPartit
     for topic in &request.topic_states {
         let name: Arc<str> = Arc::from(&*topic.topic_name);
         let states = topic.partition_states.iter();
-        stopped.extend(states.map(|state| StoppedPartition {
+        stopped.extend(states.map(|state| PartitionToStop {
             topic: name.clone(),
             index: PartitionIndex(state.partition_index),
             epoch: LeaderEpoch(state.leader_epoch),
@@ -88,7 +88,7 @@ mod tests {
             }],
             ..Default::default()
         };
-        let expected = [StoppedPartition {
+        let expected = [PartitionToStop {
             topic: "t".into(),
             index: PartitionIndex(3),
             epoch: LeaderEpoch::NONE,

@@ -17,7 +17,7 @@ use super::event::{StateWriteId, VersionedPartitionState, ZkTopicPartition};
 use super::isr_proposal::IsrProposalVerdict;
 use super::live_brokers::LiveBrokers;
 use super::pending_responses::{
-    AlterPartitionResult, AlterResultPosition, ElectionResult, ResultPosition,
+    AlterPartitionResult, AlterResultPosition, ElectionResult, PartitionResultPosition,
 };
 use super::state_machines::{ReplicaPhase, ReplicaTransitionEffect};
 use crate::zookeeper::{ControllerEpoch, LogCondition, PartitionState, ReplicaAssignment};
@@ -38,7 +38,7 @@ pub enum ElectionType {
 }
 
 /// The cluster's state and the settings that a decision about one partition depends on.
-pub(super) struct DecisionContext<'a> {
+pub(super) struct PartitionDecisionContext<'a> {
     pub name: &'a ZkTopicPartition,
     pub live_brokers: &'a LiveBrokers,
     pub controller_epoch: ControllerEpoch,
@@ -54,7 +54,7 @@ pub(super) struct DecisionContext<'a> {
     pub attempt: StateWriteId,
 }
 
-impl DecisionContext<'_> {
+impl PartitionDecisionContext<'_> {
     fn is_online(&self, broker: BrokerId) -> bool {
         self.live_brokers.is_online(broker, self.name)
     }
@@ -113,7 +113,7 @@ pub(super) enum PartitionDecision {
     /// Respond to a proposal.
     Respond(AlterResultPosition, AlterPartitionResult),
     /// Report the results of elections.
-    Elected(Vec<(ResultPosition, ElectionResult)>),
+    Elected(Vec<(PartitionResultPosition, ElectionResult)>),
     /// Nothing remains to be written.
     Idle,
 }
@@ -407,7 +407,7 @@ impl ControlledPartition {
     }
 
     /// Decides what to do next. The controller's own changes come before proposals.
-    pub fn next_step(&mut self, context: &DecisionContext<'_>) -> PartitionDecision {
+    pub fn next_step(&mut self, context: &PartitionDecisionContext<'_>) -> PartitionDecision {
         if self.write.is_some() {
             return PartitionDecision::Wait;
         }

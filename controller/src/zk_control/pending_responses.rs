@@ -13,7 +13,7 @@ use crate::decision::ApiError;
 
 /// The position of a result in the response to a request.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct ResultPosition {
+pub(super) struct PartitionResultPosition {
     pub request: ControllerRequestId,
     pub position: usize,
 }
@@ -21,7 +21,7 @@ pub(super) struct ResultPosition {
 /// The position of a result in the response to an AlterPartition request.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct AlterResultPosition {
-    pub place: ResultPosition,
+    pub place: PartitionResultPosition,
     /// The request names topics, and so has an old version without [`ErrorCode::IneligibleReplica`].
     pub is_by_name: bool,
 }
@@ -34,16 +34,21 @@ pub(super) type ElectionResult = Result<BrokerId, ErrorCode>;
 /// The requests that wait. The caller limits their number.
 #[derive(Debug, Default)]
 pub(super) struct PendingControllerResponses {
-    alterations: BTreeMap<ControllerRequestId, PartialResults<AlterPartitionResult>>,
-    elections:
-        BTreeMap<ControllerRequestId, (Vec<ZkTopicPartition>, PartialResults<ElectionResult>)>,
-    reassignments: BTreeMap<ControllerRequestId, PartialResults<Result<(), ApiError>>>,
+    alterations: BTreeMap<ControllerRequestId, PartialPartitionResults<AlterPartitionResult>>,
+    elections: BTreeMap<
+        ControllerRequestId,
+        (
+            Vec<ZkTopicPartition>,
+            PartialPartitionResults<ElectionResult>,
+        ),
+    >,
+    reassignments: BTreeMap<ControllerRequestId, PartialPartitionResults<Result<(), ApiError>>>,
     shutdowns: Vec<PendingControlledShutdown>,
 }
 
 /// The results of a request, which is complete when none is missing.
 #[derive(Debug)]
-struct PartialResults<R> {
+struct PartialPartitionResults<R> {
     results: Vec<Option<R>>,
     missing: usize,
 }
@@ -56,7 +61,7 @@ struct PendingControlledShutdown {
     busy: BTreeSet<ZkTopicPartition>,
 }
 
-impl<R> PartialResults<R> {
+impl<R> PartialPartitionResults<R> {
     fn new(count: usize) -> Self {
         Self {
             results: (0..count).map(|_| None).collect(),
@@ -85,7 +90,7 @@ impl PendingControllerResponses {
         partitions: usize,
     ) -> Option<ControllerAction> {
         self.alterations
-            .insert(request, PartialResults::new(partitions));
+            .insert(request, PartialPartitionResults::new(partitions));
         self.complete_alteration(request)
     }
 
@@ -101,7 +106,7 @@ impl PendingControllerResponses {
             }
             code => code,
         });
-        let ResultPosition { request, position } = result_position.place;
+        let PartitionResultPosition { request, position } = result_position.place;
         let results = self.alterations.get_mut(&request)?;
         results.record(position, result);
         self.complete_alteration(request)
@@ -122,7 +127,7 @@ impl PendingControllerResponses {
         request: ControllerRequestId,
         partitions: Vec<ZkTopicPartition>,
     ) -> Option<ControllerAction> {
-        let results = PartialResults::new(partitions.len());
+        let results = PartialPartitionResults::new(partitions.len());
         self.elections.insert(request, (partitions, results));
         self.complete_elections(request)
     }
@@ -130,7 +135,7 @@ impl PendingControllerResponses {
     /// Adds the result of an election. Returns the response once it is complete.
     pub fn record_election(
         &mut self,
-        place: ResultPosition,
+        place: PartitionResultPosition,
         result: ElectionResult,
     ) -> Option<ControllerAction> {
         let (_, results) = self.elections.get_mut(&place.request)?;
@@ -152,14 +157,14 @@ impl PendingControllerResponses {
         partitions: usize,
     ) -> Option<ControllerAction> {
         self.reassignments
-            .insert(request, PartialResults::new(partitions));
+            .insert(request, PartialPartitionResults::new(partitions));
         self.complete_reassignments(request)
     }
 
     /// Adds the result of a reassignment. Returns the response once it is complete.
     pub fn record_reassignment(
         &mut self,
-        place: ResultPosition,
+        place: PartitionResultPosition,
         result: Result<(), ApiError>,
     ) -> Option<ControllerAction> {
         let results = self.reassignments.get_mut(&place.request)?;

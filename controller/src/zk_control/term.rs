@@ -1,11 +1,11 @@
 //! A controller's term, from its election to its resignation: passes events to the affected partitions,
 //! and collects the resulting actions.
 
-mod broker_requests;
 mod cluster_snapshot;
 mod reassignment_znode;
 mod reassignments;
 mod requested_elections;
+mod requests_from_brokers;
 mod state_change_log;
 mod topic_deletion;
 mod topics;
@@ -20,7 +20,9 @@ use super::event::{
     VersionedPartitionState, ZkTopicPartition,
 };
 use super::live_brokers::{LiveBroker, LiveBrokers};
-use super::partition::{ControlledPartition, DecisionContext, LeaderlessReason, PartitionDecision};
+use super::partition::{
+    ControlledPartition, LeaderlessReason, PartitionDecision, PartitionDecisionContext,
+};
 use super::pending_responses::PendingControllerResponses;
 use super::request_batch::{
     BrokerControlRequests, ControlPartitionState, ControlRequestBatch, UpdateMetadataContent,
@@ -28,9 +30,9 @@ use super::request_batch::{
 use crate::zookeeper::ControllerEpoch;
 pub use cluster_snapshot::ClusterSnapshot;
 use reassignment_znode::ReassignmentZnode;
-use reassignments::TopicZnode;
+use reassignments::TopicAssignmentState;
 pub use state_change_log::{
-    ControllerLogEvent, LoggedStateChange, StateChangeCause, UncleanElectionReason,
+    LoggedStateChange, StateChangeCause, StateChangeLogEntry, UncleanElectionReason,
 };
 use topic_deletion::TopicDeletionProgress;
 
@@ -65,7 +67,7 @@ pub struct ControllerTerm {
     new_waits: BTreeSet<ZkTopicPartition>,
     /// The number of writes so far.
     attempts: u64,
-    reports: Vec<ControllerLogEvent>,
+    reports: Vec<StateChangeLogEntry>,
 }
 
 /// The controller's state that all partitions of a topic share.
@@ -75,13 +77,13 @@ struct ControlledTopic {
     created_at: i64,
     unclean_election: Option<bool>,
     min_insync_replicas: Option<usize>,
-    znode: TopicZnode,
+    znode: TopicAssignmentState,
     deletion: Option<TopicDeletionProgress>,
 }
 
 /// The actions and requests collected while a batch of events is handled.
 #[derive(Default)]
-struct PendingActions {
+struct PendingControllerActions {
     actions: Vec<ControllerAction>,
     batch: ControlRequestBatch,
     /// Partitions that have to be decided again.
@@ -129,7 +131,7 @@ impl ControllerTerm {
                 term.add_partition(name, partition);
             }
         }
-        let mut next = PendingActions::default();
+        let mut next = PendingControllerActions::default();
         // Brokers follow only leaders that they know.
         term.announce_brokers(&[], &mut next.actions);
         next.concerned = term.partitions.keys().cloned().collect();
@@ -145,7 +147,7 @@ impl ControllerTerm {
         &mut self,
         events: impl IntoIterator<Item = ControllerEvent>,
     ) -> Vec<ControllerAction> {
-        let mut next = PendingActions::default();
+        let mut next = PendingControllerActions::default();
         for event in events {
             self.on_event(event, &mut next);
         }
@@ -157,7 +159,7 @@ impl ControllerTerm {
         self.live_brokers.epoch(broker)
     }
 
-    fn on_event(&mut self, event: ControllerEvent, next: &mut PendingActions) {
+    fn on_event(&mut self, event: ControllerEvent, next: &mut PendingControllerActions) {
         match event {
             ControllerEvent::Brokers(brokers) => self.on_brokers(brokers, next),
             ControllerEvent::Topic(topic) => self.on_topic(topic, next),
@@ -244,7 +246,7 @@ impl ControllerTerm {
     fn with_partition(
         &mut self,
         name: ZkTopicPartition,
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
         change: impl FnOnce(&mut ControlledPartition),
     ) {
         if let Some(partition) = self.partitions.get_mut(&name) {
@@ -253,7 +255,7 @@ impl ControllerTerm {
         }
     }
 
-    fn on_brokers(&mut self, brokers: Vec<LiveBroker>, next: &mut PendingActions) {
+    fn on_brokers(&mut self, brokers: Vec<LiveBroker>, next: &mut PendingControllerActions) {
         let difference = self.live_brokers.replace(brokers);
         if !difference.has_changes {
             return;
@@ -315,7 +317,7 @@ impl ControllerTerm {
         name: ZkTopicPartition,
         attempt: StateWriteId,
         outcome: StateWriteOutcome,
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) {
         let partition = self.partitions.get_mut(&name);
         let Some(partition) = partition.filter(|it| it.is_writing(attempt)) else {
@@ -342,7 +344,7 @@ impl ControllerTerm {
         name: ZkTopicPartition,
         attempt: StateWriteId,
         found: Option<VersionedPartitionState>,
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) {
         let partition = self.partitions.get_mut(&name);
         let Some(partition) = partition.filter(|it| it.is_writing(attempt)) else {
@@ -363,7 +365,7 @@ impl ControllerTerm {
     }
 
     /// Decides about all concerned partitions, and gathers the requests for brokers.
-    fn conclude(&mut self, mut next: PendingActions) -> Vec<ControllerAction> {
+    fn conclude(&mut self, mut next: PendingControllerActions) -> Vec<ControllerAction> {
         loop {
             let mut topics = BTreeSet::new();
             for name in std::mem::take(&mut next.concerned) {
@@ -406,7 +408,7 @@ impl ControllerTerm {
         let topic = self.topics.get(&name.topic);
         let unclean = topic.and_then(|topic| topic.unclean_election);
         let min_insync = topic.and_then(|topic| topic.min_insync_replicas);
-        let context = DecisionContext {
+        let context = PartitionDecisionContext {
             name,
             live_brokers: &self.live_brokers,
             controller_epoch: self.epoch,

@@ -9,10 +9,10 @@ use crate::scram_formatter::ScramMechanism;
 
 use super::config_entity::ConfigEntity;
 use super::content::{InvalidZnodeContent, invalid};
-use super::entity_settings::EntitySettings;
+use super::entity_settings::EntityConfigs;
 
 /// The quotas of an entity.
-pub fn quotas(settings: &EntitySettings) -> Result<Vec<(&str, f64)>, InvalidZnodeContent> {
+pub fn quotas(settings: &EntityConfigs) -> Result<Vec<(&str, f64)>, InvalidZnodeContent> {
     let settings = settings.0.iter();
     let quotas = settings.filter(|(key, _)| ScramMechanism::from_name(key).is_none());
     quotas
@@ -34,7 +34,7 @@ pub fn quota_text(entity: &ConfigEntity, key: &str, value: f64) -> String {
 
 /// The SCRAM credential of a user for one mechanism, if there is one.
 pub fn credential(
-    settings: &EntitySettings,
+    settings: &EntityConfigs,
     user: &str,
     mechanism: ScramMechanism,
 ) -> Result<Option<StoredScramCredential>, InvalidZnodeContent> {

@@ -8,9 +8,9 @@ use crate::image::ConfigOverrides;
 /// The settings of an entity. Those of users and clients are quotas and SCRAM credentials
 /// ([`quotas`](super::quotas), [`credential`](super::credential)).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct EntitySettings(pub Vec<(String, String)>);
+pub struct EntityConfigs(pub Vec<(String, String)>);
 
-impl EntitySettings {
+impl EntityConfigs {
     /// The value of a setting.
     pub fn value(&self, key: &str) -> Option<&str> {
         let (_, value) = self.0.iter().find(|(other, _)| other == key)?;
@@ -18,13 +18,13 @@ impl EntitySettings {
     }
 }
 
-impl From<EntitySettings> for ConfigOverrides {
-    fn from(settings: EntitySettings) -> Self {
+impl From<EntityConfigs> for ConfigOverrides {
+    fn from(settings: EntityConfigs) -> Self {
         settings.0.into_iter().collect()
     }
 }
 
-impl From<ConfigOverrides> for EntitySettings {
+impl From<ConfigOverrides> for EntityConfigs {
     fn from(overrides: ConfigOverrides) -> Self {
         Self(overrides.into_iter().collect())
     }
@@ -37,7 +37,7 @@ struct EntitySettingsJson {
     config: Option<OrderedJsonObject<String>>,
 }
 
-impl ZnodeContent for EntitySettings {
+impl ZnodeContent for EntityConfigs {
     /// An empty znode has no settings: `/config/users/ann` is empty if only her clients have some.
     fn parse(data: &[u8]) -> Result<Self, InvalidZnodeContent> {
         if data.is_empty() {

@@ -11,7 +11,7 @@ use super::broker_registration::ZkBrokerRegistration;
 use super::client_settings::{credential, quotas};
 use super::config_entity::ConfigEntity;
 use super::content::InvalidZnodeContent;
-use super::entity_settings::EntitySettings;
+use super::entity_settings::EntityConfigs;
 use super::topic_assignment::TopicAssignment;
 use crate::image::{ConfigResourceType, MetadataImage};
 use crate::quotas::{CLIENT_ID, ClientQuotaEntity, IP, USER, quota_record};
@@ -74,7 +74,7 @@ pub fn producer_ids_record(
 pub fn setting_records(
     image: &MetadataImage,
     entity: &ConfigEntity,
-    settings: &EntitySettings,
+    settings: &EntityConfigs,
 ) -> Result<Vec<MetadataRecord>, InvalidZnodeContent> {
     if let Some((kind, name)) = resource(entity) {
         let before = image.overrides(kind, &name);
@@ -108,7 +108,7 @@ fn credential_record(
     image: &MetadataImage,
     user: &str,
     mechanism: ScramMechanism,
-    settings: &EntitySettings,
+    settings: &EntityConfigs,
 ) -> Result<Option<MetadataRecord>, InvalidZnodeContent> {
     let before = image.scram_credential(user, mechanism);
     let after = credential(settings, user, mechanism)?;
@@ -185,9 +185,9 @@ mod tests {
     use super::*;
     use crate::testing::apply;
 
-    fn settings(pairs: &[(&str, &str)]) -> EntitySettings {
+    fn settings(pairs: &[(&str, &str)]) -> EntityConfigs {
         let pairs = pairs.iter();
-        EntitySettings(pairs.map(|(k, v)| ((*k).into(), (*v).into())).collect())
+        EntityConfigs(pairs.map(|(k, v)| ((*k).into(), (*v).into())).collect())
     }
 
     /// Brings the image up to date, after which no record is left.

@@ -257,19 +257,19 @@ fn the_election_has_kafkas_text() {
 #[test]
 fn settings_have_kafkas_text() {
     let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-    let settings = EntitySettings(vec![pair("a", "b"), pair("retention.ms", "1\"\\/é\u{1}\n")]);
+    let settings = EntityConfigs(vec![pair("a", "b"), pair("retention.ms", "1\"\\/é\u{1}\n")]);
     same(SETTINGS, settings);
     for none in ["", "{}", r#"{"config":null}"#] {
-        assert_eq!(parsed::<EntitySettings>(none), EntitySettings::default());
+        assert_eq!(parsed::<EntityConfigs>(none), EntityConfigs::default());
     }
     let followed = r#"{"config":{"a":"b"}} x"#;
-    assert_eq!(parsed::<EntitySettings>(followed).value("a"), Some("b"));
+    assert_eq!(parsed::<EntityConfigs>(followed).value("a"), Some("b"));
 }
 
 #[test]
 fn quotas_are_numbers() {
     let text = r#"{"config":{"producer_byte_rate":"1024","request_percentage":"1.0E7","SCRAM-SHA-256":"x"}}"#;
-    let settings: EntitySettings = parsed(text);
+    let settings: EntityConfigs = parsed(text);
     let expected = [("producer_byte_rate", 1024.0), ("request_percentage", 1e7)];
     assert_eq!(quotas(&settings).unwrap(), expected);
     let user = ConfigEntity::User(None);
@@ -282,7 +282,7 @@ fn quotas_are_numbers() {
 #[test]
 fn scram_credentials_are_read_and_written() {
     let text = "salt=c2FsdA==,stored_key=a2V5,server_key=c2VydmVy,iterations=4096";
-    let entry = |text: &str| EntitySettings(vec![("SCRAM-SHA-256".into(), text.into())]);
+    let entry = |text: &str| EntityConfigs(vec![("SCRAM-SHA-256".into(), text.into())]);
     let found = credential(&entry(text), "ann", ScramMechanism::Sha256);
     let found = found.unwrap().unwrap();
     assert_eq!((&*found.salt, found.iterations), (&b"salt"[..], 4096));
@@ -405,7 +405,7 @@ fn read_as_everything(data: &[u8]) {
     read_as::<PartitionState>(data);
     read_as::<ActiveController>(data);
     read_as::<ControllerEpoch>(data);
-    read_as::<EntitySettings>(data);
+    read_as::<EntityConfigs>(data);
     read_as::<ConfigChangeNotification>(data);
     read_as::<IsrChangeNotification>(data);
     read_as::<LogDirFailureNotification>(data);
@@ -478,7 +478,7 @@ proptest! {
 
     #[test]
     fn any_credential_is_read_or_refused(text: String, name: String) {
-        let settings = EntitySettings(vec![("SCRAM-SHA-512".into(), text.clone())]);
+        let settings = EntityConfigs(vec![("SCRAM-SHA-512".into(), text.clone())]);
         let _ = credential(&settings, "ann", ScramMechanism::Sha512);
         let _ = quotas(&settings);
         let entity = ConfigEntity::UserClient(Some(text), Some(name));

@@ -9,7 +9,7 @@ use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 use super::client_settings::{credential_text, quota_text};
 use super::cluster_and_producer_ids::ProducerIdBlock;
 use super::config_entity::ConfigEntity;
-use super::entity_settings::EntitySettings;
+use super::entity_settings::EntityConfigs;
 use super::image_records::of_client;
 use super::topic_assignment::{ReplicaAssignment, TopicAssignment};
 use crate::decision::ApiError;
@@ -132,7 +132,7 @@ impl ZkMetadataWrites {
     }
 }
 
-impl EntitySettings {
+impl EntityConfigs {
     /// Changes settings; those that are not mentioned are kept.
     pub fn change(&mut self, changes: &SettingChanges) {
         for (key, value) in changes {
@@ -269,7 +269,7 @@ mod tests {
     #[test]
     fn settings_that_are_not_changed_are_kept() {
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-        let mut settings = EntitySettings(vec![pair("a", "1"), pair("b", "2"), pair("c", "3")]);
+        let mut settings = EntityConfigs(vec![pair("a", "1"), pair("b", "2"), pair("c", "3")]);
         settings.change(&vec![
             ("b".into(), None),
             ("c".into(), Some("4".into())),

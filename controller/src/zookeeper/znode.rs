@@ -47,7 +47,7 @@ pub enum Znode {
     ControllerEpoch,
     /// The parent of configured entities.
     ConfigEntities(ConfigEntityGroup),
-    /// The [`EntitySettings`](super::EntitySettings) of an entity.
+    /// The [`EntityConfigs`](super::EntitySettings) of an entity.
     Config(ConfigEntity),
     /// The parent of notifications.
     Notifications(NotificationKind),

@@ -15,15 +15,15 @@ use protocol::messages::txn_offset_commit::{
     TxnOffsetCommitResponseTopic,
 };
 
+use super::classic_group::ClassicGroup;
 use super::context::GroupEventContext;
 use super::heartbeat_and_leave::renew;
 use super::join::validate_generation;
 use super::large_commit::{CommitPartitionCursor, batch_bytes};
-use super::membership::ConsumerGroup;
 use super::offsets::CommittedOffset;
 use super::pending_write::{
-    CommitPartition, CommitTopic, LargeCommitDecision, OffsetCommitScope, OffsetCommitWrite,
-    PendingGroupWrite, commit_error,
+    LargeCommitDecision, OffsetCommitScope, OffsetCommitWrite, PartitionToCommit,
+    PendingGroupWrite, TopicToCommit, commit_error,
 };
 use super::record;
 use super::request::{GroupResponse, OffsetCommitInput, TxnOffsetCommitInput};
@@ -90,7 +90,7 @@ impl GroupCoordinator {
         now: CoordinatorTime,
         (token, part): (CoordinatorRequestId, OffsetCommitScope),
         request: &OffsetCommitRequest<'static>,
-        topics: Vec<CommitTopic>,
+        topics: Vec<TopicToCommit>,
         out: &mut GroupActions,
     ) {
         let committer = OffsetCommitSender::of(request);
@@ -141,7 +141,7 @@ impl GroupCoordinator {
             Ok(()) if is_too_large => LargeCommitDecision::TooLarge,
             Ok(()) => LargeCommitDecision::Accepted,
         };
-        let committed = |partition: &TxnOffsetCommitRequestPartition<'_>| CommitPartition {
+        let committed = |partition: &TxnOffsetCommitRequestPartition<'_>| PartitionToCommit {
             index: partition.partition_index,
             error: ErrorCode::None,
             offset: CommittedOffset {
@@ -152,7 +152,7 @@ impl GroupCoordinator {
                 expire_timestamp: None,
             },
         };
-        let topics = request.topics.iter().map(|topic| CommitTopic {
+        let topics = request.topics.iter().map(|topic| TopicToCommit {
             name: topic.name.to_string(),
             partitions: topic.partitions.iter().map(committed).collect(),
         });
@@ -234,7 +234,7 @@ impl GroupCoordinator {
             None if committer.producer.is_none() && committer.generation >= 0 => {
                 Err(ErrorCode::IllegalGeneration)
             }
-            None => may_commit(&ConsumerGroup::default(), committer),
+            None => may_commit(&ClassicGroup::default(), committer),
             Some(group) => may_commit(group, committer),
         }
     }
@@ -275,7 +275,7 @@ impl GroupCoordinator {
     }
 }
 
-fn accepted(commit: &OffsetCommitWrite) -> impl Iterator<Item = (&str, &CommitPartition)> {
+fn accepted(commit: &OffsetCommitWrite) -> impl Iterator<Item = (&str, &PartitionToCommit)> {
     let topics = commit.topics.iter();
     topics.flat_map(|topic| {
         let partitions = topic.partitions.iter();
@@ -290,14 +290,14 @@ pub(super) fn topics_of(
     at: &mut CommitPartitionCursor,
     partitions_max: usize,
     now: CoordinatorTime,
-) -> Vec<CommitTopic> {
+) -> Vec<TopicToCommit> {
     let expire_timestamp = (request.retention_time_ms != NOT_SET)
         .then(|| TimestampMs(now.wall.0.saturating_add(request.retention_time_ms)));
     let mut topics = Vec::new();
     let mut left = partitions_max;
     while let Some(topic) = request.topics.get(at.topic).filter(|_| left > 0) {
         let partitions = topic.partitions.iter().skip(at.partition).take(left);
-        let partitions: Vec<CommitPartition> = partitions
+        let partitions: Vec<PartitionToCommit> = partitions
             .map(|partition| committed(partition, expire_timestamp, now))
             .collect();
         left -= partitions.len();
@@ -305,7 +305,7 @@ pub(super) fn topics_of(
         if at.partition == topic.partitions.len() {
             (at.topic, at.partition) = (at.topic + 1, 0);
         }
-        topics.push(CommitTopic {
+        topics.push(TopicToCommit {
             name: topic.name.to_string(),
             partitions,
         });
@@ -317,9 +317,9 @@ fn committed(
     partition: &OffsetCommitRequestPartition<'_>,
     expire_timestamp: Option<TimestampMs>,
     now: CoordinatorTime,
-) -> CommitPartition {
+) -> PartitionToCommit {
     let metadata = partition.committed_metadata.as_deref();
-    CommitPartition {
+    PartitionToCommit {
         index: partition.partition_index,
         error: ErrorCode::None,
         offset: CommittedOffset {
@@ -336,7 +336,7 @@ fn committed(
 }
 
 /// Sets an error for the partitions that have none yet.
-pub(super) fn fail(topics: &mut [CommitTopic], error: ErrorCode) {
+pub(super) fn fail(topics: &mut [TopicToCommit], error: ErrorCode) {
     for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
         if partition.error == ErrorCode::None {
             partition.error = error;
@@ -367,12 +367,14 @@ fn respond(commit: OffsetCommitWrite, context: &mut GroupEventContext<'_>) {
 }
 
 /// The response for each partition.
-pub(super) fn response_topics(topics: Vec<CommitTopic>) -> Vec<OffsetCommitResponseTopic<'static>> {
-    let partition = |partition: &CommitPartition| OffsetCommitResponsePartition {
+pub(super) fn response_topics(
+    topics: Vec<TopicToCommit>,
+) -> Vec<OffsetCommitResponseTopic<'static>> {
+    let partition = |partition: &PartitionToCommit| OffsetCommitResponsePartition {
         partition_index: partition.index,
         error_code: partition.error.code(),
     };
-    let topic = |topic: CommitTopic| OffsetCommitResponseTopic {
+    let topic = |topic: TopicToCommit| OffsetCommitResponseTopic {
         name: Cow::Owned(topic.name),
         partitions: topic.partitions.iter().map(partition).collect(),
     };
@@ -380,11 +382,11 @@ pub(super) fn response_topics(topics: Vec<CommitTopic>) -> Vec<OffsetCommitRespo
 }
 
 fn respond_in_transaction(commit: OffsetCommitWrite, context: &mut GroupEventContext<'_>) {
-    let partition = |partition: &CommitPartition| TxnOffsetCommitResponsePartition {
+    let partition = |partition: &PartitionToCommit| TxnOffsetCommitResponsePartition {
         partition_index: partition.index,
         error_code: partition.error.code(),
     };
-    let topic = |topic: CommitTopic| TxnOffsetCommitResponseTopic {
+    let topic = |topic: TopicToCommit| TxnOffsetCommitResponseTopic {
         name: Cow::Owned(topic.name),
         partitions: topic.partitions.iter().map(partition).collect(),
     };
@@ -397,7 +399,7 @@ fn respond_in_transaction(commit: OffsetCommitWrite, context: &mut GroupEventCon
 
 /// Whether a sender may commit offsets now: members only in their generation, others only if the
 /// group has no members.
-fn may_commit(group: &ConsumerGroup, committer: &OffsetCommitSender<'_>) -> Result<(), ErrorCode> {
+fn may_commit(group: &ClassicGroup, committer: &OffsetCommitSender<'_>) -> Result<(), ErrorCode> {
     if group.state() == GroupState::Dead {
         return Err(ErrorCode::CoordinatorNotAvailable);
     }

@@ -9,11 +9,11 @@ use protocol::error::ErrorCode;
 use protocol::messages::join_group::JoinGroupResponse;
 use protocol::messages::sync_group::SyncGroupResponse;
 
-use super::alarm::{GroupAlarm, GroupAlarmQueue};
-use super::large_commit::LargeCommits;
-use super::log_events::{GroupLogEvent, RebalanceEvent};
+use super::classic_group::ClassicGroup;
+use super::deadlines::{DeadlineQueue, GroupDeadline};
+use super::large_commit::LargeOffsetCommits;
+use super::logged_events::{GroupLogEvent, RebalanceEvent};
 use super::member::GroupMember;
-use super::membership::ConsumerGroup;
 use super::pending_write::PendingGroupWrite;
 use super::request::GroupResponse;
 use super::{GroupActions, GroupCoordinatorSettings};
@@ -72,10 +72,10 @@ impl InFlightGroupWrites {
 pub struct GroupEventContext<'a> {
     pub now: CoordinatorTime,
     pub settings: &'a GroupCoordinatorSettings,
-    pub alarms: &'a mut GroupAlarmQueue<GroupTimerKey>,
+    pub alarms: &'a mut DeadlineQueue<GroupTimerKey>,
     pub writes: &'a mut InFlightGroupWrites,
     /// The commits that are processed in portions.
-    pub large_commits: &'a mut LargeCommits,
+    pub large_commits: &'a mut LargeOffsetCommits,
     pub out: &'a mut GroupActions,
 }
 
@@ -84,7 +84,7 @@ impl GroupEventContext<'_> {
         self.out.push(CoordinatorAction::Response(token, response));
     }
 
-    pub fn report(&mut self, id: &Rc<str>, group: &ConsumerGroup, event: RebalanceEvent) {
+    pub fn report(&mut self, id: &Rc<str>, group: &ClassicGroup, event: RebalanceEvent) {
         self.out.push(CoordinatorAction::Effect(GroupLogEvent {
             group: id.clone(),
             generation: group.generation,
@@ -116,13 +116,13 @@ impl GroupEventContext<'_> {
         self.expire_session_in(group, id, &mut member.session, timeout);
     }
 
-    pub fn forget_session(&mut self, group: &Rc<str>, id: &Rc<str>, session: &mut GroupAlarm) {
+    pub fn forget_session(&mut self, group: &Rc<str>, id: &Rc<str>, session: &mut GroupDeadline) {
         let timer = GroupTimerKey::Session(group.clone(), id.clone());
         self.alarms.forget(session, timer);
     }
 
     /// Removes the deadline for rejoining with a new id.
-    pub fn forget_pending(&mut self, group: &Rc<str>, id: &Rc<str>, pending: &mut GroupAlarm) {
+    pub fn forget_pending(&mut self, group: &Rc<str>, id: &Rc<str>, pending: &mut GroupDeadline) {
         let timer = GroupTimerKey::Pending(group.clone(), id.clone());
         self.alarms.forget(pending, timer);
     }
@@ -132,7 +132,7 @@ impl GroupEventContext<'_> {
         &mut self,
         group: &Rc<str>,
         id: &Rc<str>,
-        session: &mut GroupAlarm,
+        session: &mut GroupDeadline,
         timeout_ms: i64,
     ) {
         let timer = GroupTimerKey::Session(group.clone(), id.clone());

@@ -14,8 +14,8 @@ use protocol::messages::offset_delete::{
     OffsetDeleteResponseTopic,
 };
 
+use super::classic_group::ClassicGroup;
 use super::context::{GroupEventContext, GroupTimerKey, millis};
-use super::membership::ConsumerGroup;
 use super::offsets::CommittedOffset;
 use super::pending_write::{AfterTombstoneWrite, PendingGroupWrite, TombstoneWrite, commit_error};
 use super::record::{self, group_key, offset_key};
@@ -24,7 +24,7 @@ use super::retention_extension::extend;
 use super::state::GroupState;
 use super::{GroupActions, GroupCoordinator, GroupsById};
 use crate::state_machine::{CoordinatorRecord, CoordinatorRequestId};
-use crate::time::{CoordinatorTime, ElapsedMs, ElapsedVerdict, PastEventTime};
+use crate::time::{CoordinatorTime, DurationPassed, ElapsedMs, PastEventTime};
 
 /// The position of the check for expired offsets.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -264,7 +264,7 @@ impl GroupCoordinator {
 /// Removes a group without members, with all its offsets.
 fn remove_group(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     token: Option<CoordinatorRequestId>,
     context: &mut GroupEventContext<'_>,
 ) {
@@ -276,7 +276,7 @@ fn remove_group(
 /// other requests were served, and finally removes the group.
 fn remove_from(
     id: &Rc<str>,
-    group: &ConsumerGroup,
+    group: &ClassicGroup,
     (topic, partition): (String, i32),
     token: Option<CoordinatorRequestId>,
     context: &mut GroupEventContext<'_>,
@@ -361,7 +361,7 @@ struct OffsetExpiryScan {
 
 /// Checks up to `steps_max` offsets of a group for expiry, starting at a partition.
 fn scan_offsets(
-    group: &ConsumerGroup,
+    group: &ClassicGroup,
     (topic, partition): (&str, i32),
     steps_max: usize,
     (now, retention_ms): (CoordinatorTime, i64),
@@ -385,9 +385,9 @@ fn scan_offsets(
             continue;
         }
         match is_old(committed, since_empty, retention_ms, now) {
-            ElapsedVerdict::No => {}
-            ElapsedVerdict::ByWallClock => scan.doubtful.push((topic.to_owned(), partition)),
-            ElapsedVerdict::Yes => scan.expired.push((topic.to_owned(), partition)),
+            DurationPassed::No => {}
+            DurationPassed::ByWallClock => scan.doubtful.push((topic.to_owned(), partition)),
+            DurationPassed::Yes => scan.expired.push((topic.to_owned(), partition)),
         }
     }
     scan
@@ -399,24 +399,24 @@ fn is_old(
     since_empty: Option<PastEventTime>,
     retention_ms: i64,
     now: CoordinatorTime,
-) -> ElapsedVerdict {
+) -> DurationPassed {
     let since = committed.commit_timestamp;
     let retained = since_empty.unwrap_or(since).passed(retention_ms, now);
     let Some(at) = committed.expire_timestamp else {
         return retained;
     };
     let own_ms = at.0.saturating_sub(since.wall.0);
-    if since.passed(own_ms, now) == ElapsedVerdict::No {
-        return ElapsedVerdict::No;
+    if since.passed(own_ms, now) == DurationPassed::No {
+        return DurationPassed::No;
     }
     if own_ms <= retention_ms {
-        return ElapsedVerdict::Yes;
+        return DurationPassed::Yes;
     }
     // It was extended, and its group may have been in use since then.
     let given_at = at.0.saturating_sub(retention_ms);
     match retained {
-        ElapsedVerdict::ByWallClock if since_empty.is_none_or(|since| since.wall.0 < given_at) => {
-            ElapsedVerdict::Yes
+        DurationPassed::ByWallClock if since_empty.is_none_or(|since| since.wall.0 < given_at) => {
+            DurationPassed::Yes
         }
         retained => retained,
     }

@@ -8,10 +8,10 @@ use protocol::messages::leave_group::{
     LeaveGroupRequest, LeaveGroupResponse, MemberIdentity, MemberResponse,
 };
 
+use super::classic_group::ClassicGroup;
 use super::context::GroupEventContext;
 use super::join::{validate_generation, validate_member};
-use super::log_events::RebalanceCauseKind;
-use super::membership::ConsumerGroup;
+use super::logged_events::RebalanceCauseKind;
 use super::rebalance::{complete_if_all_joined, leave};
 use super::request::GroupResponse;
 use super::state::GroupState;
@@ -83,7 +83,7 @@ impl GroupCoordinator {
 /// Removes a member whose session has expired.
 pub fn on_session_alarm(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     member: &str,
     context: &mut GroupEventContext<'_>,
 ) {
@@ -96,7 +96,7 @@ pub fn on_session_alarm(
 /// Renews a member's session.
 pub fn renew(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     member: &str,
     context: &mut GroupEventContext<'_>,
 ) {
@@ -108,7 +108,7 @@ pub fn renew(
 
 fn leave_one(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     leaving: &MemberIdentity<'_>,
     context: &mut GroupEventContext<'_>,
 ) -> ErrorCode {

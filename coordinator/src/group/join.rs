@@ -7,10 +7,10 @@ use std::rc::Rc;
 use protocol::error::ErrorCode;
 use protocol::messages::join_group::JoinGroupRequest;
 
+use super::classic_group::ClassicGroup;
 use super::context::{GroupEventContext, GroupTimerKey, millis};
-use super::log_events::{RebalanceCause, RebalanceCauseKind, RebalanceEvent};
+use super::logged_events::{RebalanceCause, RebalanceCauseKind, RebalanceEvent};
 use super::member::GroupMember;
-use super::membership::ConsumerGroup;
 use super::pending_write::{PendingGroupWrite, StaticMemberWrite, generation_error};
 use super::rebalance::{
     complete_if_all_joined, generation_record, join_response, prepare, prepare_if_possible,
@@ -147,7 +147,7 @@ fn take_protocols(request: &mut JoinGroupRequest<'static>) -> Vec<(String, Vec<u
 
 /// Whether `group.max.size` allows another member. While a rebalance is being prepared, only joined
 /// members count, so that the last ones are rejected if the limit was lowered.
-fn has_room(group: &ConsumerGroup, member: &str, members_max: usize) -> bool {
+fn has_room(group: &ClassicGroup, member: &str, members_max: usize) -> bool {
     match group.state() {
         GroupState::Empty | GroupState::Dead => true,
         GroupState::PreparingRebalance => {
@@ -164,7 +164,7 @@ fn has_room(group: &ConsumerGroup, member: &str, members_max: usize) -> bool {
 /// Admits a client without a member id.
 fn join_without_id(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     joiner: JoiningMember,
     context: &mut GroupEventContext<'_>,
 ) {
@@ -193,7 +193,7 @@ fn join_without_id(
 /// Admits a client with a member id.
 fn join_with_id(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     member: &str,
     joiner: JoiningMember,
     context: &mut GroupEventContext<'_>,
@@ -237,7 +237,7 @@ fn join_with_id(
     context.respond(joiner.token, GroupResponse::Join(response));
 }
 
-fn is_acceptable(group: &ConsumerGroup, joiner: &JoiningMember) -> Result<(), ErrorCode> {
+fn is_acceptable(group: &ClassicGroup, joiner: &JoiningMember) -> Result<(), ErrorCode> {
     if group.state() == GroupState::Dead {
         return Err(ErrorCode::CoordinatorNotAvailable);
     }
@@ -250,7 +250,7 @@ fn is_acceptable(group: &ConsumerGroup, joiner: &JoiningMember) -> Result<(), Er
 /// Checks that a request comes from a member and, for a static member, from its latest instance
 /// (KIP-345).
 pub fn validate_member(
-    group: &ConsumerGroup,
+    group: &ClassicGroup,
     member: &str,
     instance: Option<&str>,
 ) -> Result<(), ErrorCode> {
@@ -269,7 +269,7 @@ pub fn validate_member(
 
 /// Checks that a request comes from a member of the group's current generation.
 pub fn validate_generation(
-    group: &ConsumerGroup,
+    group: &ClassicGroup,
     member: &str,
     instance: Option<&str>,
     generation: i32,
@@ -299,7 +299,7 @@ fn new_member_id(join: &JoinGroupInput) -> Rc<str> {
 /// Adds a new member, and starts a rebalance.
 fn add(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     member_id: Rc<str>,
     joiner: JoiningMember,
     context: &mut GroupEventContext<'_>,
@@ -335,7 +335,7 @@ fn add(
 
 /// Updates a member that joins again.
 fn update(
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     member: &str,
     joiner: JoiningMember,
     context: &mut GroupEventContext<'_>,
@@ -354,7 +354,7 @@ fn update(
 /// Replaces a static member that restarted and has lost its member id.
 fn replace_static(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     old_id: Rc<str>,
     new_id: Rc<str>,
     joiner: JoiningMember,

@@ -17,10 +17,10 @@ use protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, OffsetCommitResponseTopic,
 };
 
-use super::alarm::GroupAlarm;
 use super::commit::{NOT_SET, fail, is_longer, response_topics, topics_of};
 use super::context::GroupTimerKey;
-use super::pending_write::{CommitTopic, LargeCommitDecision, OffsetCommitScope};
+use super::deadlines::GroupDeadline;
+use super::pending_write::{LargeCommitDecision, OffsetCommitScope, TopicToCommit};
 use super::record::{BATCH_OVERHEAD_BYTES, offset_record_bytes};
 use super::request::{GroupResponse, OffsetCommitInput};
 use super::{GroupActions, GroupCoordinator};
@@ -29,11 +29,11 @@ use crate::time::CoordinatorTime;
 
 /// The large commits in progress.
 #[derive(Default)]
-pub struct LargeCommits {
+pub struct LargeOffsetCommits {
     open: HashMap<CoordinatorRequestId, LargeCommit>,
     coming: VecDeque<CoordinatorRequestId>,
     /// Deadline of the next portion.
-    pub alarm: GroupAlarm,
+    pub alarm: GroupDeadline,
 }
 
 struct LargeCommit {
@@ -55,7 +55,7 @@ pub struct CommitPartitionCursor {
     pub partition: usize,
 }
 
-impl LargeCommits {
+impl LargeOffsetCommits {
     /// Records a finished portion. After the last one, returns the whole response in the request's
     /// order.
     pub fn done(
@@ -97,7 +97,7 @@ struct LargeCommitPortion {
     token: CoordinatorRequestId,
     number: usize,
     decision: LargeCommitDecision,
-    topics: Vec<CommitTopic>,
+    topics: Vec<TopicToCommit>,
     request: Rc<OffsetCommitRequest<'static>>,
 }
 

@@ -35,7 +35,7 @@ pub struct OffsetCommitWrite {
     /// The producer, if the commit is transactional.
     pub producer: Option<ProducerId>,
     /// All partitions, including rejected ones.
-    pub topics: Vec<CommitTopic>,
+    pub topics: Vec<TopicToCommit>,
 }
 
 /// The part of a request that a commit covers.
@@ -60,12 +60,12 @@ pub enum LargeCommitDecision {
     TooLarge,
 }
 
-pub struct CommitTopic {
+pub struct TopicToCommit {
     pub name: String,
-    pub partitions: Vec<CommitPartition>,
+    pub partitions: Vec<PartitionToCommit>,
 }
 
-pub struct CommitPartition {
+pub struct PartitionToCommit {
     pub index: i32,
     pub offset: CommittedOffset,
     /// NONE, or the reason for a rejection.

@@ -9,9 +9,9 @@ use protocol::messages::join_group::{JoinGroupResponse, JoinGroupResponseMember}
 use protocol::messages::sync_group::SyncGroupResponse;
 use protocol::records::group::{GroupMetadataValue, MemberMetadata};
 
+use super::classic_group::{ClassicGroup, RebalanceJoinWait};
 use super::context::{GroupEventContext, GroupTimerKey, millis};
-use super::log_events::{RebalanceCause, RebalanceCauseKind, RebalanceEvent};
-use super::membership::{ConsumerGroup, RebalanceJoinWait};
+use super::logged_events::{RebalanceCause, RebalanceCauseKind, RebalanceEvent};
 use super::pending_write::PendingGroupWrite;
 use super::record;
 use super::request::GroupResponse;
@@ -24,7 +24,7 @@ const WAIT_AGAIN_MS_MIN: i64 = 100;
 /// Starts a rebalance, unless one is already being prepared.
 pub fn prepare_if_possible(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     cause: RebalanceCause,
     context: &mut GroupEventContext<'_>,
 ) {
@@ -35,7 +35,7 @@ pub fn prepare_if_possible(
 
 pub fn prepare(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     cause: RebalanceCause,
     context: &mut GroupEventContext<'_>,
 ) {
@@ -65,7 +65,7 @@ pub fn prepare(
 
 fn wait_for_members(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     join_wait: RebalanceJoinWait,
     wait_ms: i64,
     context: &mut GroupEventContext<'_>,
@@ -80,7 +80,7 @@ fn wait_for_members(
 /// delay.
 pub fn complete_if_all_joined(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     context: &mut GroupEventContext<'_>,
 ) {
     if group.state() == GroupState::PreparingRebalance
@@ -92,7 +92,7 @@ pub fn complete_if_all_joined(
 }
 
 /// Handles the end of the time to join.
-pub fn on_join_alarm(id: &Rc<str>, group: &mut ConsumerGroup, context: &mut GroupEventContext<'_>) {
+pub fn on_join_alarm(id: &Rc<str>, group: &mut ClassicGroup, context: &mut GroupEventContext<'_>) {
     if group.state() != GroupState::PreparingRebalance {
         return;
     }
@@ -114,7 +114,7 @@ pub fn on_join_alarm(id: &Rc<str>, group: &mut ConsumerGroup, context: &mut Grou
 }
 
 /// Starts the next generation with the joined members and all static ones.
-fn complete(id: &Rc<str>, group: &mut ConsumerGroup, context: &mut GroupEventContext<'_>) {
+fn complete(id: &Rc<str>, group: &mut ClassicGroup, context: &mut GroupEventContext<'_>) {
     let members = group.members();
     let missing = members.filter(|(_, it)| it.join_request.is_none() && it.instance.is_none());
     for removed in missing.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
@@ -151,7 +151,7 @@ fn complete(id: &Rc<str>, group: &mut ConsumerGroup, context: &mut GroupEventCon
 }
 
 /// Handles the end of the time to sync: removes members that have not requested their assignment.
-pub fn on_sync_alarm(id: &Rc<str>, group: &mut ConsumerGroup, context: &mut GroupEventContext<'_>) {
+pub fn on_sync_alarm(id: &Rc<str>, group: &mut ClassicGroup, context: &mut GroupEventContext<'_>) {
     let syncing = matches!(
         group.state(),
         GroupState::CompletingRebalance | GroupState::Stable
@@ -168,7 +168,7 @@ pub fn on_sync_alarm(id: &Rc<str>, group: &mut ConsumerGroup, context: &mut Grou
 
 /// The JoinGroup response for a member of the current generation. The leader's contains all
 /// members.
-pub fn join_response(group: &ConsumerGroup, member: &str) -> JoinGroupResponse<'static> {
+pub fn join_response(group: &ClassicGroup, member: &str) -> JoinGroupResponse<'static> {
     let protocol = group.protocol.as_deref().unwrap_or_default();
     let mut members = Vec::new();
     if group.is_leader(member) {
@@ -194,7 +194,7 @@ pub fn join_response(group: &ConsumerGroup, member: &str) -> JoinGroupResponse<'
 /// Responds to a member's SyncGroup with its assignment.
 pub fn send_assignment(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     member: &Rc<str>,
     token: CoordinatorRequestId,
     context: &mut GroupEventContext<'_>,
@@ -212,7 +212,7 @@ pub fn send_assignment(
 /// Completes all waiting SyncGroup requests with an error.
 pub fn reject_syncs(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     error: ErrorCode,
     context: &mut GroupEventContext<'_>,
 ) {
@@ -230,7 +230,7 @@ pub fn reject_syncs(
 /// `error`.
 pub fn remove_member(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     member: &Rc<str>,
     error: ErrorCode,
     context: &mut GroupEventContext<'_>,
@@ -253,7 +253,7 @@ pub fn remove_member(
 /// Removes a member, and rebalances the group if necessary.
 pub fn leave(
     id: &Rc<str>,
-    group: &mut ConsumerGroup,
+    group: &mut ClassicGroup,
     cause: RebalanceCause,
     context: &mut GroupEventContext<'_>,
 ) {
@@ -272,7 +272,7 @@ pub fn leave(
 /// The record of the group's generation.
 pub fn generation_record<'a>(
     id: &str,
-    group: &'a ConsumerGroup,
+    group: &'a ClassicGroup,
     assignment: impl Fn(&str) -> &'a [u8],
 ) -> CoordinatorRecord {
     let protocol = group.protocol.as_deref();

@@ -7,9 +7,9 @@ use protocol::batch::control::TransactionResult;
 use protocol::ids::{Offset, ProducerId};
 use protocol::records::group::{GroupMetadataValue, MemberMetadata};
 
-use super::log_events::RebalanceCauseKind;
+use super::classic_group::ClassicGroup;
+use super::logged_events::RebalanceCauseKind;
 use super::member::GroupMember;
-use super::membership::ConsumerGroup;
 use super::rebalance::prepare;
 use super::record::{self, GroupRecordKey};
 use super::state::GroupState;
@@ -45,10 +45,10 @@ impl GroupCoordinator {
             }
             GroupRecordKey::Group(key) => {
                 let mut group = match value {
-                    None => ConsumerGroup::default(),
+                    None => ClassicGroup::default(),
                     Some(value) => {
                         let (value, version) = record::decode_group(value)?;
-                        ConsumerGroup::of_record(&value, members(&value, version))
+                        ClassicGroup::of_record(&value, members(&value, version))
                     }
                 };
                 let known = self.groups.entry((&*key.group).into()).or_default();

@@ -7,9 +7,9 @@ use std::rc::Rc;
 use protocol::error::ErrorCode;
 use protocol::messages::sync_group::SyncGroupRequest;
 
+use super::classic_group::ClassicGroup;
 use super::join::validate_generation;
-use super::log_events::{RebalanceCauseKind, RebalanceEvent};
-use super::membership::ConsumerGroup;
+use super::logged_events::{RebalanceCauseKind, RebalanceEvent};
 use super::pending_write::{GroupAssignmentWrite, PendingGroupWrite, generation_error};
 use super::rebalance::{generation_record, prepare_if_possible, reject_syncs, send_assignment};
 use super::state::GroupState;
@@ -112,7 +112,7 @@ impl GroupCoordinator {
     }
 }
 
-fn validate(group: &ConsumerGroup, request: &SyncGroupRequest<'_>) -> Result<(), ErrorCode> {
+fn validate(group: &ClassicGroup, request: &SyncGroupRequest<'_>) -> Result<(), ErrorCode> {
     let instance = request.group_instance_id.as_deref();
     validate_generation(group, &request.member_id, instance, request.generation_id)?;
     let differs = |said: &Option<Cow<'_, str>>, known: &Option<String>| {

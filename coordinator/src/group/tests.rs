@@ -15,7 +15,7 @@ use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignmen
 use protocol::records::consumer_protocol::ConsumerProtocolSubscription;
 use protocol::wire::Encoder;
 
-use super::log_events::RebalanceEvent;
+use super::logged_events::RebalanceEvent;
 use super::request::{
     GroupRequest, GroupResponse, JoinGroupInput, OffsetCommitInput, OffsetFetchInput,
 };

@@ -13,7 +13,7 @@ use super::metadata::TransactionMetadata;
 use super::state::TransactionState;
 use super::transactional_ids::TransactionCoordinator;
 use crate::page::{ListingPage, page_of};
-use crate::time::{CoordinatorTime, ElapsedVerdict};
+use crate::time::{CoordinatorTime, DurationPassed};
 
 /// A filter for transactional ids; all parts must match.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -57,7 +57,7 @@ impl ListTransactionsFilter {
         let by_state = states.is_none_or(|states| states.contains(&metadata.state));
         let longer_ms = self.duration_ms.saturating_add(1);
         let by_age =
-            self.duration_ms < 0 || metadata.started.passed(longer_ms, now) != ElapsedVerdict::No;
+            self.duration_ms < 0 || metadata.started.passed(longer_ms, now) != DurationPassed::No;
         by_producer && by_state && by_age
     }
 }

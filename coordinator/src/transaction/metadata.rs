@@ -13,7 +13,7 @@ use protocol::ids::{ProducerEpoch, ProducerId, TimestampMs};
 use super::TxnTopicPartition;
 use super::state::TransactionState;
 use crate::state_machine::TxnBatchProducer;
-use crate::time::{CoordinatorTime, ElapsedVerdict, PastEventTime};
+use crate::time::{CoordinatorTime, DurationPassed, PastEventTime};
 
 /// The last epoch assigned to a client. One more is reserved to fence it.
 const EPOCH_GIVEN_MAX: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
@@ -217,12 +217,12 @@ impl TransactionMetadata {
     pub(super) fn has_timed_out(&self, now: CoordinatorTime) -> bool {
         let timeout_ms = i64::from(self.timeout_ms);
         self.state == TransactionState::Ongoing
-            && self.started.passed(timeout_ms + 1, now) != ElapsedVerdict::No
+            && self.started.passed(timeout_ms + 1, now) != DurationPassed::No
     }
 
     /// Whether the id has expired.
     pub(super) fn is_expired(&self, now: CoordinatorTime, expiration_ms: i64) -> bool {
-        self.state.may_expire() && self.updated.passed(expiration_ms, now) != ElapsedVerdict::No
+        self.state.may_expire() && self.updated.passed(expiration_ms, now) != DurationPassed::No
     }
 
     /// Whether a producer with id and epoch `expected` may use this id: the current producer; the

@@ -11,13 +11,13 @@ use crate::append::write_buffers::WriteBuffers;
 use crate::append::{AppendError, AppendOrigin, LogAppendInfo};
 use crate::config::MessageTimestampType;
 use crate::index::entry::relative;
-use crate::index::indexing_rule::IndexingRule;
+use crate::index::indexing_rule::SegmentIndexer;
 use crate::index::transactions;
 use crate::index::transactions::PendingTxnIndexEntries;
 use crate::leader_epochs::LeaderEpochCache;
 use crate::log::Log;
 use crate::producers::entry::{ProducerDataBatch, ProducerTxnMarker, ProducerValidation};
-use crate::segment::active::{SegmentAge, StoredBatch};
+use crate::segment::active::{RollTimer, StoredBatch};
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{LeaderEpoch, Offset, Position, TimestampMs};
 
@@ -52,8 +52,8 @@ struct WriteAssembler<'a> {
 struct ProjectedSegmentEnd {
     base_offset: Offset,
     end: Position,
-    age: SegmentAge,
-    rule: IndexingRule,
+    age: RollTimer,
+    rule: SegmentIndexer,
     offset_entries: usize,
     time_entries: usize,
 }
@@ -453,8 +453,8 @@ impl WriteAssembler<'_> {
         self.target = ProjectedSegmentEnd {
             base_offset,
             end: Position::ZERO,
-            age: SegmentAge::new(self.in_flight.now, config),
-            rule: IndexingRule::new(base_offset, config.index_interval_bytes),
+            age: RollTimer::new(self.in_flight.now, config),
+            rule: SegmentIndexer::new(base_offset, config.index_interval_bytes),
             offset_entries: 0,
             time_entries: 0,
         };

@@ -6,10 +6,10 @@
 //! (offsets, sequence numbers, time) happen in `assign_offsets`.
 
 use crate::append::AppendError::{Corrupt, InvalidRecord};
-use crate::append::record_check::BatchTimestampRange;
+use crate::append::record_rules::BatchTimestampRange;
 use crate::append::up_conversion::LegacyRecordSet;
 use crate::append::validate_and_convert::UnvalidatedAppend;
-use crate::append::{AppendError, AppendOrigin, AppendRequest, record_check, write_buffers};
+use crate::append::{AppendError, AppendOrigin, AppendRequest, record_rules, write_buffers};
 use crate::config::{BatchValidationLevel, LogConfig};
 use crate::index::entry::relative;
 use bytes::Bytes;
@@ -233,7 +233,7 @@ fn check_batch(
     }
     let is_marker = header.attributes.is_control() && header.has_producer();
     let end = if is_marker {
-        record_check::transaction_end(batch)?
+        record_rules::transaction_end(batch)?
     } else {
         None
     };

@@ -3,7 +3,7 @@
 
 use crate::append::AppendError::{Corrupt, InvalidRecord};
 use crate::append::check_and_enqueue::require_size;
-use crate::append::record_check::{BatchTimestampRange, RecordValidator};
+use crate::append::record_rules::{BatchTimestampRange, RecordValidator};
 use crate::append::{AppendError, AppendRequest};
 use crate::config::LogConfig;
 use bytes::Bytes;

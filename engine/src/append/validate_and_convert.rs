@@ -2,15 +2,15 @@
 //! has its own compression or the client sent an old format.
 //!
 //! May take long, so it knows no log and runs on any thread. Its memory is limited by the topic's
-//! largest batch: see [`record_check::decompressed_bytes_max`]. Invariant: the result needs only
+//! largest batch: see [`record_rules::decompressed_bytes_max`]. Invariant: the result needs only
 //! the checks that depend on the log's state.
 
 use crate::append::check_and_enqueue::{
     QueuedAppend, QueuedBatch, TimestampCheck, require_size, to_append_error,
 };
-use crate::append::record_check::BatchTimestampRange;
+use crate::append::record_rules::BatchTimestampRange;
 use crate::append::up_conversion::LegacyRecordSet;
-use crate::append::{AppendError, AppendOrigin, record_check};
+use crate::append::{AppendError, AppendOrigin, record_rules};
 use crate::config::{BatchValidationLevel, LogConfig, MessageTimestampType, StoredCompression};
 use bytes::Bytes;
 use protocol::batch::{self, BatchHeader, BatchView, Compression, encode_batch};
@@ -29,12 +29,12 @@ const INSPECTED_INLINE_BYTES_MAX: usize = 1 << 20;
 /// An append whose records must be checked, or stored in another encoding.
 #[derive(Debug)]
 pub struct UnvalidatedAppend {
-    work: ValidationInput,
+    work: UnvalidatedRecords,
     config: Arc<LogConfig>,
 }
 
 #[derive(Debug)]
-enum ValidationInput {
+enum UnvalidatedRecords {
     /// A record set of format 0 or 1.
     Legacy(LegacyRecordSet),
     /// A batch of format 2 whose header is valid.
@@ -48,7 +48,7 @@ enum ValidationInput {
 impl UnvalidatedAppend {
     pub(crate) fn of_legacy(set: LegacyRecordSet, config: &Arc<LogConfig>) -> Self {
         Self {
-            work: ValidationInput::Legacy(set),
+            work: UnvalidatedRecords::Legacy(set),
             config: config.clone(),
         }
     }
@@ -63,7 +63,7 @@ impl UnvalidatedAppend {
         if stored.is_none() && !claims && !looks_at_records(queued.origin, config) {
             return None;
         }
-        let work = ValidationInput::Batch {
+        let work = UnvalidatedRecords::Batch {
             queued: queued.clone(),
             stored,
         };
@@ -85,8 +85,10 @@ impl UnvalidatedAppend {
         now: Option<TimestampMs>,
     ) -> Option<Result<QueuedAppend, AppendError>> {
         let (input, small) = match &self.work {
-            ValidationInput::Legacy(set) => (set.append.batches.len(), COMPRESSED_INLINE_BYTES_MAX),
-            ValidationInput::Batch { queued, stored } => {
+            UnvalidatedRecords::Legacy(set) => {
+                (set.append.batches.len(), COMPRESSED_INLINE_BYTES_MAX)
+            }
+            UnvalidatedRecords::Batch { queued, stored } => {
                 let came = queued.first.header.attributes.compression();
                 let small = match (stored, came) {
                     (Some(_), _) => COMPRESSED_INLINE_BYTES_MAX,
@@ -110,17 +112,17 @@ impl UnvalidatedAppend {
     fn bytes_max(&self) -> usize {
         let batch_bytes_max = self.config.batch_bytes_max;
         let stays_decompressed = match &self.work {
-            ValidationInput::Legacy(set) => {
+            UnvalidatedRecords::Legacy(set) => {
                 self.encoding_of_legacy(set).compression == Compression::None
             }
-            ValidationInput::Batch { stored, .. } => {
+            UnvalidatedRecords::Batch { stored, .. } => {
                 stored.is_some_and(|stored| stored.compression == Compression::None)
             }
         };
         if stays_decompressed {
             return batch_bytes_max as usize;
         }
-        record_check::decompressed_bytes_max(batch_bytes_max)
+        record_rules::decompressed_bytes_max(batch_bytes_max)
     }
 
     fn within(
@@ -129,8 +131,8 @@ impl UnvalidatedAppend {
         now: Option<TimestampMs>,
     ) -> Result<QueuedAppend, AppendError> {
         match &self.work {
-            ValidationInput::Legacy(set) => self.convert(set, bytes_max, now),
-            ValidationInput::Batch { queued, stored } => {
+            UnvalidatedRecords::Legacy(set) => self.convert(set, bytes_max, now),
+            UnvalidatedRecords::Batch { queued, stored } => {
                 self.validate_batch(queued, *stored, bytes_max, now)
             }
         }
@@ -176,7 +178,7 @@ impl UnvalidatedAppend {
         let records = batch
             .records_in(&mut scratch, bytes_max)
             .map_err(to_append_error)?;
-        let seen = record_check::check(&batch, records, config, now)?;
+        let seen = record_rules::check(&batch, records, config, now)?;
         let mut queued = queued.clone();
         queued.first.times = times(seen, now);
         let Some(encoding) = stored.or_else(|| self.encoding_for_repair(&batch, seen)) else {

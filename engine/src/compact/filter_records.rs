@@ -8,7 +8,7 @@
 use super::damaged;
 use super::key_map::KeyOffsetMap;
 use super::transactions::CleanerTransactionTracker;
-use crate::append::record_check::DECOMPRESSED_BYTES_MAX;
+use crate::append::record_rules::DECOMPRESSED_BYTES_MAX;
 use crate::index::transactions::TxnIndexEntry;
 use protocol::batch::{
     BatchAttributes, BatchBuilder, BatchHeader, BatchOptions, BatchView, Compression, NewRecord,
@@ -28,7 +28,7 @@ pub(crate) struct ProducerLastRecord {
 
 /// The rules of one compaction.
 #[derive(Debug)]
-pub(crate) struct CompactionRules {
+pub(crate) struct RecordRetentionRules {
     pub(crate) keys: KeyOffsetMap,
     pub(crate) producers: HashMap<ProducerId, ProducerLastRecord>,
     pub(crate) now: TimestampMs,
@@ -55,7 +55,7 @@ struct BatchRetention {
     is_removable_marker: bool,
 }
 
-impl CompactionRules {
+impl RecordRetentionRules {
     /// Decides what to keep of the next batch. Adds its aborted transaction to `aborted` if that
     /// stays in the index.
     pub(crate) fn retain(

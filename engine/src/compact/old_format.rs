@@ -7,9 +7,9 @@
 //! last segment that an earlier compaction processed.
 
 use super::damaged;
-use super::filter_records::{CompactionRules, RetainedRecords};
+use super::filter_records::{RecordRetentionRules, RetainedRecords};
 use super::key_map::{KeyOffsetMap, OffsetMapFull};
-use crate::append::record_check::DECOMPRESSED_BYTES_MAX;
+use crate::append::record_rules::DECOMPRESSED_BYTES_MAX;
 use protocol::batch::TimestampType;
 use protocol::ids::{Offset, TimestampMs};
 use protocol::legacy_record_set::{
@@ -19,7 +19,7 @@ use std::io;
 
 /// Whether a segment's tombstones stay if they are the newest records of their keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LegacyTombstones {
+pub(crate) enum TombstoneRetention {
     Keep,
     Remove,
 }
@@ -42,12 +42,12 @@ pub(crate) fn read_key(
     Ok(!is_full)
 }
 
-impl CompactionRules {
+impl RecordRetentionRules {
     /// Decides what to keep of a message.
     pub(crate) fn retain_legacy(
         &self,
         message: &[u8],
-        tombstones: LegacyTombstones,
+        tombstones: TombstoneRetention,
     ) -> io::Result<RetainedRecords> {
         let (mut stay, mut go) = (0, 0);
         let mut count = |record: LegacyRecord<'_>| match self.legacy_stays(&record, tombstones) {
@@ -62,10 +62,10 @@ impl CompactionRules {
         }
     }
 
-    fn legacy_stays(&self, record: &LegacyRecord<'_>, tombstones: LegacyTombstones) -> bool {
+    fn legacy_stays(&self, record: &LegacyRecord<'_>, tombstones: TombstoneRetention) -> bool {
         self.is_beyond_map(record.offset)
             || record.key.is_some_and(|key| {
-                let has_value = record.value.is_some() || tombstones == LegacyTombstones::Keep;
+                let has_value = record.value.is_some() || tombstones == TombstoneRetention::Keep;
                 has_value && self.is_newest(key, record.offset)
             })
     }
@@ -73,7 +73,7 @@ impl CompactionRules {
     fn recompressed(
         &self,
         message: &[u8],
-        tombstones: LegacyTombstones,
+        tombstones: TombstoneRetention,
     ) -> io::Result<RetainedRecords> {
         let wrapper = LegacyEntryIter::new(message)
             .next()

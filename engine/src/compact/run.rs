@@ -6,14 +6,14 @@
 
 use super::damaged;
 use super::dirty_range::CleanableRange;
-use super::filter_records::{CompactionRules, ProducerLastRecord, RetainedRecords};
+use super::filter_records::{ProducerLastRecord, RecordRetentionRules, RetainedRecords};
 use super::group_segments::groups;
 use super::key_map::{KeyOffsetMap, OffsetMapFull};
-use super::old_format::{self, LegacyTombstones};
+use super::old_format::{self, TombstoneRetention};
 use super::rewrite::{CleanedSegment, CleanedSegmentWriter, remove_unfinished};
 use super::throttle::{CompactionStopSignal, CompactionThrottler};
 use super::transactions::{CleanerTransactionTracker, LogAbortedTransactions};
-use crate::append::record_check::DECOMPRESSED_BYTES_MAX;
+use crate::append::record_rules::DECOMPRESSED_BYTES_MAX;
 use crate::config::LogConfig;
 use crate::disk;
 use crate::index::transactions::TxnIndexEntry;
@@ -47,7 +47,7 @@ pub struct CompactionLimits {
 
 /// A compaction in progress.
 #[derive(Debug)]
-pub struct Compaction {
+pub struct LogCompactionRun {
     directory: Arc<Path>,
     config: Arc<LogConfig>,
     /// All segments below the first uncleanable one.
@@ -68,7 +68,7 @@ pub struct Compaction {
 /// The state after the keys were read.
 #[derive(Debug)]
 struct SegmentRewriteState {
-    rules: CompactionRules,
+    rules: RecordRetentionRules,
     aborted: LogAbortedTransactions,
     transactions: CleanerTransactionTracker,
     groups: VecDeque<Vec<Arc<SealedSegment>>>,
@@ -78,7 +78,7 @@ struct SegmentRewriteState {
 
 /// The result of a step.
 #[derive(Debug)]
-pub enum CompactionStep {
+pub enum CompactionProgress {
     /// A group of segments was rewritten and must replace the old ones.
     Group(CleanedSegmentGroup),
     /// All groups are done.
@@ -112,7 +112,7 @@ impl Log {
         cleanable: CleanableRange,
         limits: CompactionLimits,
         now: TimestampMs,
-    ) -> Option<Compaction> {
+    ) -> Option<LogCompactionRun> {
         if self.is_offline() || self.compaction.failed {
             return None;
         }
@@ -127,7 +127,7 @@ impl Log {
             };
             (producer, last)
         });
-        Some(Compaction {
+        Some(LogCompactionRun {
             directory: self.directory.clone(),
             config: self.config.clone(),
             segments,
@@ -145,17 +145,17 @@ impl Log {
     }
 }
 
-impl Compaction {
+impl LogCompactionRun {
     /// Runs until a group is ready or the compaction is finished. An error of kind `Interrupted`
     /// means that it was stopped; for other errors see [`Log::fail_compaction`].
-    pub fn step_blocking(&mut self) -> io::Result<CompactionStep> {
+    pub fn step_blocking(&mut self) -> io::Result<CompactionProgress> {
         let mut work = match self.work.take() {
             Some(work) => work,
             None => self.prepare()?,
         };
         let step = match work.groups.pop_front() {
-            None => CompactionStep::Finished(self.cleaned),
-            Some(group) => CompactionStep::Group(self.clean_group(group, &mut work)?),
+            None => CompactionProgress::Finished(self.cleaned),
+            Some(group) => CompactionProgress::Group(self.clean_group(group, &mut work)?),
         };
         self.work = Some(work);
         Ok(step)
@@ -177,7 +177,7 @@ impl Compaction {
         );
         Ok(SegmentRewriteState {
             old_horizon: self.old_tombstone_horizon()?,
-            rules: CompactionRules {
+            rules: RecordRetentionRules {
                 keys,
                 producers: std::mem::take(&mut self.producers),
                 now: self.now,
@@ -283,8 +283,8 @@ impl Compaction {
             let mut kept_bytes = 0;
             let changed = segment.open_blocking(SegmentFileKind::Log, modified)?;
             let tombstones = match changed > work.old_horizon {
-                true => LegacyTombstones::Keep,
-                false => LegacyTombstones::Remove,
+                true => TombstoneRetention::Keep,
+                false => TombstoneRetention::Remove,
             };
             self.each_batch(segment, Position::ZERO, |found| {
                 let (kept, bytes) = match found {

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 /// The state of a metadata log's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MetadataLogFiles {
+pub enum MetadataLogStatus {
     /// Its directory does not exist.
     None,
     /// Its directory has no records.
@@ -34,7 +34,7 @@ pub struct DirectoryContents {
     /// It has a lock file: a node has used it.
     pub was_used: bool,
     /// The state of the metadata log.
-    pub metadata_log: MetadataLogFiles,
+    pub metadata_log: MetadataLogStatus,
     /// The names of partition directories with records, including stray and future ones.
     pub partitions: Vec<String>,
 }
@@ -79,7 +79,7 @@ impl DirectoryContents {
     /// checkpoints without logs and foreign files do not count.
     pub fn is_empty(&self) -> bool {
         self.identity.is_none()
-            && self.metadata_log == MetadataLogFiles::None
+            && self.metadata_log == MetadataLogStatus::None
             && self.partitions.is_empty()
     }
 }
@@ -89,14 +89,14 @@ pub fn identity_file(directory: &Path) -> PathBuf {
     directory.join(meta_properties::FILE)
 }
 
-fn metadata_log_files(path: &Path) -> io::Result<MetadataLogFiles> {
+fn metadata_log_files(path: &Path) -> io::Result<MetadataLogStatus> {
     if !disk::is_directory(&path.join(format!("{METADATA_TOPIC}-0")))? {
-        return Ok(MetadataLogFiles::None);
+        return Ok(MetadataLogStatus::None);
     }
     Ok(match integrity::check(path)? {
-        MetadataLogIntegrity::Empty => MetadataLogFiles::Empty,
-        MetadataLogIntegrity::Complete => MetadataLogFiles::Used,
-        MetadataLogIntegrity::Damaged(reason) => MetadataLogFiles::Damaged(reason),
+        MetadataLogIntegrity::Empty => MetadataLogStatus::Empty,
+        MetadataLogIntegrity::Complete => MetadataLogStatus::Used,
+        MetadataLogIntegrity::Damaged(reason) => MetadataLogStatus::Damaged(reason),
     })
 }
 
@@ -126,10 +126,10 @@ mod tests {
         let metadata = at("data/__cluster_metadata-0");
         std::fs::create_dir(&metadata).unwrap();
         std::fs::write(metadata.join("00000000000000000000.log"), "").unwrap();
-        assert_eq!(read().unwrap().metadata_log, MetadataLogFiles::Empty);
+        assert_eq!(read().unwrap().metadata_log, MetadataLogStatus::Empty);
         let snapshot = metadata.join("00000000000000000007-0000000001.checkpoint");
         std::fs::write(snapshot, "").unwrap();
-        assert_eq!(read().unwrap().metadata_log, MetadataLogFiles::Used);
+        assert_eq!(read().unwrap().metadata_log, MetadataLogStatus::Used);
         for name in ["data/t-1", "data/t-0.9a-stray", "data/u-0.9a-future"] {
             std::fs::create_dir(at(name)).unwrap();
         }

@@ -10,7 +10,7 @@ use protocol::ids::{Offset, Position, TimestampMs};
 
 /// The properties of a batch that the rule uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct IndexedBatch {
+pub(crate) struct BatchToIndex {
     pub(crate) position: Position,
     pub(crate) bytes: u32,
     pub(crate) last_offset: Offset,
@@ -26,7 +26,7 @@ pub(crate) struct BatchIndexEntries {
 
 /// The state of the rule within one segment.
 #[derive(Clone, Debug)]
-pub(crate) struct IndexingRule {
+pub(crate) struct SegmentIndexer {
     base_offset: Offset,
     interval_bytes: u32,
     bytes_since_entry: u32,
@@ -35,7 +35,7 @@ pub(crate) struct IndexingRule {
     last_time_entry: TimestampMs,
 }
 
-impl IndexingRule {
+impl SegmentIndexer {
     /// For a segment without batches.
     pub(crate) fn new(base_offset: Offset, interval_bytes: u32) -> Self {
         Self {
@@ -70,7 +70,7 @@ impl IndexingRule {
     }
 
     /// Adds a batch and returns its index entries. Its offsets must be in the segment's range.
-    pub(crate) fn add_batch(&mut self, batch: &IndexedBatch) -> BatchIndexEntries {
+    pub(crate) fn add_batch(&mut self, batch: &BatchToIndex) -> BatchIndexEntries {
         self.add_timestamp(batch.max_timestamp, batch.last_offset);
         let mut entries = BatchIndexEntries::default();
         if self.bytes_since_entry > self.interval_bytes {
@@ -120,8 +120,8 @@ impl IndexingRule {
 mod tests {
     use super::*;
 
-    fn batch(at: u32, bytes: u32, timestamp: i64) -> IndexedBatch {
-        IndexedBatch {
+    fn batch(at: u32, bytes: u32, timestamp: i64) -> BatchToIndex {
+        BatchToIndex {
             position: Position(at),
             bytes,
             last_offset: Offset(1000 + i64::from(at)),
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn entries_match_kafkas() {
-        let mut rule = IndexingRule::new(Offset(1000), 100);
+        let mut rule = SegmentIndexer::new(Offset(1000), 100);
         assert_eq!(
             rule.add_batch(&batch(0, 60, 50)),
             BatchIndexEntries::default()
@@ -179,7 +179,7 @@ mod tests {
             None,
             "it was added with the offset entry"
         );
-        let mut resumed = IndexingRule::new(Offset(1000), 100).resume(Some(last));
+        let mut resumed = SegmentIndexer::new(Offset(1000), 100).resume(Some(last));
         assert_eq!(resumed.max_timestamp(), (TimestampMs(71), Offset(2101)));
         assert_eq!(resumed.time_entry(), None);
         resumed.add_batch(&batch(1102, 1, 99));
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn without_timestamps_the_time_index_stays_empty() {
-        let mut rule = IndexingRule::new(Offset(1000), 0);
+        let mut rule = SegmentIndexer::new(Offset(1000), 0);
         for at in 0..5 {
             assert_eq!(rule.add_batch(&batch(at, 10, -1)).time, None);
         }

@@ -12,7 +12,7 @@ use crate::disk;
 use crate::index::entry::{
     IndexEntry, IndexFloor, OffsetIndexEntry, TimeIndexEntry, is_valid, relative,
 };
-use crate::index::indexing_rule::{IndexedBatch, IndexingRule};
+use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndexEntries;
 use crate::read::batch_walk::{BatchHeaderWalk, BatchLocation, find_blocking};
 use crate::segment::file_name::SegmentFileKind;
@@ -28,7 +28,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// The content of both indexes of a segment.
 #[derive(Clone, Debug)]
 pub(crate) struct IndexBuilder {
-    pub(crate) rule: IndexingRule,
+    pub(crate) rule: SegmentIndexer,
     pub(crate) offsets: Vec<u8>,
     pub(crate) times: Vec<u8>,
 }
@@ -36,7 +36,7 @@ pub(crate) struct IndexBuilder {
 impl IndexBuilder {
     pub(crate) fn new(base_offset: Offset, interval_bytes: u32) -> Self {
         Self {
-            rule: IndexingRule::new(base_offset, interval_bytes),
+            rule: SegmentIndexer::new(base_offset, interval_bytes),
             offsets: Vec::new(),
             times: Vec::new(),
         }
@@ -44,7 +44,7 @@ impl IndexBuilder {
 
     /// The batch's offsets must be in the segment's range.
     pub(crate) fn add(&mut self, batch: &BatchLocation) {
-        let entries = self.rule.add_batch(&IndexedBatch {
+        let entries = self.rule.add_batch(&BatchToIndex {
             position: batch.position,
             bytes: batch.bytes,
             last_offset: batch.last_offset,

@@ -7,7 +7,7 @@
 //! starting at the log start offset of some earlier time.
 
 use crate::append::flush::FlushTarget;
-use crate::append::record_check::DECOMPRESSED_BYTES_MAX;
+use crate::append::record_rules::DECOMPRESSED_BYTES_MAX;
 use crate::append::{AppendError, AppendOrigin, AppendRequest};
 use crate::config::LogConfig;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
@@ -32,7 +32,7 @@ use std::sync::Arc;
 
 /// A copy started by an earlier process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FutureLog {
+pub struct FutureLogOnDisk {
     /// The partition of the log.
     pub partition: TopicPartition,
     /// The topic's id, if the copy has it.
@@ -80,7 +80,7 @@ impl FutureLogRead {
 
 impl LogDirectory {
     /// The copies in this directory, with their topic ids.
-    pub fn future_logs(&self) -> io::Result<Vec<FutureLog>> {
+    pub fn future_logs(&self) -> io::Result<Vec<FutureLogOnDisk>> {
         let mut found = Vec::new();
         for entry in disk::list(self.path())? {
             let Some(partition) = partition_of(&entry, PartitionDirectoryKind::Future)? else {
@@ -88,7 +88,7 @@ impl LogDirectory {
             };
             let path = entry.path();
             let topic_id = partition_files::read_topic_id(&path)?;
-            found.push(FutureLog {
+            found.push(FutureLogOnDisk {
                 partition,
                 topic_id,
                 path,
@@ -179,7 +179,7 @@ impl LogDirectory {
     /// Opens an existing copy to continue it.
     pub fn open_future(
         &self,
-        found: &FutureLog,
+        found: &FutureLogOnDisk,
         config: Arc<LogConfig>,
         now: TimestampMs,
     ) -> Result<Log, LogOpenError> {
@@ -188,7 +188,11 @@ impl LogDirectory {
 
     /// Renames the directory of a copy that is not open: to the partition's log, or to a kind that
     /// is deleted at the next start or ignored.
-    pub fn rename_future(&self, found: &FutureLog, kind: PartitionDirectoryKind) -> io::Result<()> {
+    pub fn rename_future(
+        &self,
+        found: &FutureLogOnDisk,
+        kind: PartitionDirectoryKind,
+    ) -> io::Result<()> {
         let name = match kind {
             PartitionDirectoryKind::Current => found.partition.to_string(),
             other => found.partition.new_directory_name(other),

@@ -3,7 +3,7 @@
 //!
 //! Blocking: for start-up code and `ring::offload`. After a clean shutdown only the batches after
 //! the last index entry are read; otherwise every segment from the recovery point on is checked
-//! (`repair`).
+//! (`recover_segments`).
 
 use crate::append::preallocate::SegmentPreallocation;
 use crate::append::roll;
@@ -15,18 +15,18 @@ use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::active::ActiveIndex;
 use crate::index::entry::{OffsetIndexEntry, floor_position};
-use crate::index::indexing_rule::IndexingRule;
+use crate::index::indexing_rule::SegmentIndexer;
 use crate::index::mapped::MappedIndex;
 use crate::index::repair::SegmentBatchReader;
 use crate::leader_epochs::LeaderEpochCache;
-use crate::log::{FlushState, Log, LogSegments, ProducerSnapshots};
+use crate::log::{Log, LogSegments, ProducerSnapshots, UnflushedLogFiles};
 use crate::open::error::LogOpenError;
 use crate::open::leftover_files;
-use crate::open::repair::RecoveryExtent;
+use crate::open::recover_segments::RecoveryExtent;
 use crate::producers::load::ProducerStateReplay;
 use crate::producers::table::ProducerStateTable;
 use crate::read::recent_batches::RecentBatchCache;
-use crate::segment::active::{ActiveSegment, SegmentAge, SegmentSearchStart};
+use crate::segment::active::{ActiveSegment, RollTimer, SegmentSearchStart};
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex, TxnIndex};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
@@ -252,12 +252,12 @@ impl LogLoader {
     }
 
     /// The next flush must sync all recovered segments and new names.
-    fn flush_state(&self, sealed: &[Arc<SealedSegment>]) -> FlushState {
+    fn flush_state(&self, sealed: &[Arc<SealedSegment>]) -> UnflushedLogFiles {
         let unsynced = self.recovered_from.map(|first| {
             let recovered = sealed.iter().filter(|s| s.base_offset >= first);
             recovered.cloned().collect()
         });
-        FlushState {
+        UnflushedLogFiles {
             in_flight: None,
             unsynced: unsynced.unwrap_or_default(),
             new_names: self.created_files || self.recovered_from.is_some(),
@@ -406,7 +406,7 @@ pub(crate) fn open_active(
         Err(error) => return Err(LogOpenError::at(&txn_index)(error)),
     };
     let first = first_timestamp(&file, Position(length)).map_err(LogOpenError::at(&path))?;
-    let rule = IndexingRule::new(base, config.index_interval_bytes).resume(time_index.last());
+    let rule = SegmentIndexer::new(base, config.index_interval_bytes).resume(time_index.last());
     let active = ActiveSegment {
         base_offset: base,
         file: File::from_std(file),
@@ -416,9 +416,9 @@ pub(crate) fn open_active(
         offset_index,
         time_index,
         rule,
-        age: SegmentAge {
+        age: RollTimer {
             first_timestamp: first,
-            ..SegmentAge::new(now, config)
+            ..RollTimer::new(now, config)
         },
         txn_index_bytes,
         tail: RecentBatchCache::default(),

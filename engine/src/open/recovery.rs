@@ -40,7 +40,7 @@ pub(crate) struct RecoveredSegment {
 }
 
 #[derive(Clone)]
-struct RecoveryIndexBuilder {
+struct SegmentRecoveryProgress {
     base_offset: Offset,
     built: IndexBuilder,
     next_offset: Offset,
@@ -61,7 +61,7 @@ pub(crate) fn recover_segment(
     let file = disk::open(OpenOptions::new().read(true).write(true), &path).map_err(at())?;
     let length = disk::length(&file).map_err(at())?;
     let end = Position(u32::try_from(length).unwrap_or(u32::MAX));
-    let fresh = RecoveryIndexBuilder::new(base_offset, index_interval_bytes);
+    let fresh = SegmentRecoveryProgress::new(base_offset, index_interval_bytes);
     let mut from = Position::ZERO;
     let mut indexes = fresh.clone();
     if recovery_point > base_offset {
@@ -158,8 +158,8 @@ fn resume_at_entry(
     directory: &Path,
     file: &File,
     recovery_point: Offset,
-    mut indexes: RecoveryIndexBuilder,
-) -> Option<(RecoveryIndexBuilder, Position)> {
+    mut indexes: SegmentRecoveryProgress,
+) -> Option<(SegmentRecoveryProgress, Position)> {
     let base = indexes.base_offset;
     let read = |kind| disk::read(&file_name::path(directory, base, kind)).ok();
     let mut offsets = read(SegmentFileKind::OffsetIndex)?;
@@ -205,9 +205,9 @@ fn walk_durable(
     file: &File,
     walk: BatchHeaderWalk,
     recovery_point: Offset,
-    mut indexes: RecoveryIndexBuilder,
+    mut indexes: SegmentRecoveryProgress,
     epochs: &mut LeaderEpochCache,
-) -> Option<(RecoveryIndexBuilder, Position)> {
+) -> Option<(SegmentRecoveryProgress, Position)> {
     let (mut sound, mut end) = (true, None);
     let last = find_blocking(file, walk, |batch| {
         if batch.last_offset >= recovery_point {
@@ -225,7 +225,7 @@ fn walk_durable(
     Some((indexes, end?)).filter(|_| sound)
 }
 
-impl RecoveryIndexBuilder {
+impl SegmentRecoveryProgress {
     fn new(base_offset: Offset, index_interval_bytes: u32) -> Self {
         Self {
             base_offset,

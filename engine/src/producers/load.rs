@@ -3,7 +3,7 @@
 //!
 //! Blocking.
 
-use crate::append::record_check;
+use crate::append::record_rules;
 use crate::disk;
 use crate::disk::atomic_file;
 use crate::index::transactions;
@@ -251,7 +251,7 @@ fn replay_marker(
     disk::read_exact_at(file, &mut bytes, u64::from(batch.position.0))?;
     let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
     let view = BatchView::first_of(&bytes).map_err(invalid)?;
-    let end = record_check::transaction_end(&view)
+    let end = record_rules::transaction_end(&view)
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
     let Some(end) = end else { return Ok(()) };
     let marker = ProducerTxnMarker {

@@ -3,7 +3,7 @@
 //! Queries that need no file return at once. Others run on a helper thread, since they may
 //! have to decompress a batch. Returns the offset of a record, not of its batch.
 
-use crate::append::record_check;
+use crate::append::record_rules;
 use crate::disk;
 use crate::index::active::ActiveIndex;
 use crate::index::entry::{IndexEntry, floor, floor_time, relative_to_search};
@@ -329,7 +329,7 @@ fn record_since(
             .map_err(|error| disk::invalid(file, error));
     }
     BatchView::first_of(&bytes)
-        .and_then(|batch| record_check::first_since(&batch, log_start, target))
+        .and_then(|batch| record_rules::first_since(&batch, log_start, target))
         .map_err(|error| disk::invalid(file, error))
 }
 
@@ -340,7 +340,7 @@ fn message_since(
     target: TimestampMs,
 ) -> Result<Option<(TimestampMs, Offset)>, LegacyRecordError> {
     let mut found = None;
-    let limit = record_check::DECOMPRESSED_BYTES_MAX;
+    let limit = record_rules::DECOMPRESSED_BYTES_MAX;
     legacy_record_set::read(message, limit, &mut |record| {
         let timestamp = record.timestamp.unwrap_or(TimestampMs::NONE);
         if timestamp >= target && record.offset >= log_start {

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// A view of a log's segments.
 #[derive(Debug)]
-pub struct SegmentBaseOffsets {
+pub struct SegmentListView {
     sealed: Arc<Vec<Arc<SealedSegment>>>,
     active_base: Offset,
     active_path: PathBuf,
@@ -26,9 +26,9 @@ pub struct SegmentBaseOffsets {
 
 impl Log {
     /// Returns a view of the segments.
-    pub fn segment_offsets(&self) -> SegmentBaseOffsets {
+    pub fn segment_offsets(&self) -> SegmentListView {
         let active_base = self.segments.active.base_offset;
-        SegmentBaseOffsets {
+        SegmentListView {
             sealed: self.segments.sealed.clone(),
             active_base,
             active_path: file_name::path(&self.directory, active_base, SegmentFileKind::Log),
@@ -39,7 +39,7 @@ impl Log {
     }
 }
 
-impl SegmentBaseOffsets {
+impl SegmentListView {
     /// The latest segment bases, newest first, at most `count_max`: of all segments, of the first
     /// one, or of those modified at or before the requested time. The log's end counts as the base
     /// of a segment modified `now`.

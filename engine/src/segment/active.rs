@@ -7,7 +7,7 @@ use crate::append::preallocate::SegmentPreallocation;
 use crate::config::LogConfig;
 use crate::index::active::{ActiveIndex, ActiveIndexLookup};
 use crate::index::entry::{IndexFloor, OffsetIndexEntry, TimeIndexEntry, relative_to_search};
-use crate::index::indexing_rule::{IndexedBatch, IndexingRule};
+use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndex;
 use crate::read::recent_batches::{RecentBatch, RecentBatchCache};
 use protocol::ids::{Offset, Position, TimestampMs};
@@ -38,8 +38,8 @@ pub(crate) struct ActiveSegment {
     /// Set when a look-up finds a wrong index entry. The indexes are then rebuilt when the segment
     /// is closed.
     pub(crate) index_damaged: Arc<AtomicBool>,
-    pub(crate) rule: IndexingRule,
-    pub(crate) age: SegmentAge,
+    pub(crate) rule: SegmentIndexer,
+    pub(crate) age: RollTimer,
     /// Size in bytes of its index of aborted transactions.
     pub(crate) txn_index_bytes: usize,
     pub(crate) tail: RecentBatchCache,
@@ -48,7 +48,7 @@ pub(crate) struct ActiveSegment {
 
 /// The state that decides when a segment is closed because of its age.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SegmentAge {
+pub(crate) struct RollTimer {
     /// Largest timestamp of the first batch.
     pub(crate) first_timestamp: Option<TimestampMs>,
     pub(crate) created: TimestampMs,
@@ -66,8 +66,8 @@ pub(crate) enum SegmentSearchStart {
 }
 
 impl StoredBatch {
-    pub(crate) fn indexed(&self) -> IndexedBatch {
-        IndexedBatch {
+    pub(crate) fn indexed(&self) -> BatchToIndex {
+        BatchToIndex {
             position: self.position,
             bytes: self.bytes,
             last_offset: self.last_offset,
@@ -76,7 +76,7 @@ impl StoredBatch {
     }
 }
 
-impl SegmentAge {
+impl RollTimer {
     /// The age of a new segment.
     pub(crate) fn new(created: TimestampMs, config: &LogConfig) -> Self {
         Self {
@@ -112,8 +112,8 @@ impl ActiveSegment {
             time_index: ActiveIndex::new(config.index_bytes_max),
             index_in_file: Arc::new(MappedIndex::new(0)),
             index_damaged: Arc::default(),
-            rule: IndexingRule::new(base_offset, config.index_interval_bytes),
-            age: SegmentAge::new(now, config),
+            rule: SegmentIndexer::new(base_offset, config.index_interval_bytes),
+            age: RollTimer::new(now, config),
             txn_index_bytes: 0,
             tail: RecentBatchCache::default(),
             reserve: SegmentPreallocation::new(0),

@@ -21,7 +21,7 @@ const RENAMED: u8 = 2;
 
 /// The state of one segment's files.
 #[derive(Debug, Default)]
-pub(crate) struct SegmentFileState {
+pub(crate) struct SegmentRenameTracker {
     state: AtomicU8,
     /// The number in the `.deleted` names; set before the renames.
     number: AtomicU32,
@@ -29,7 +29,7 @@ pub(crate) struct SegmentFileState {
     fixed: Mutex<bool>,
 }
 
-impl SegmentFileState {
+impl SegmentRenameTracker {
     /// Whether the segment is part of the log.
     pub(crate) fn is_in_use(&self) -> bool {
         self.state.load(Ordering::Acquire) == IN_USE
@@ -56,7 +56,7 @@ impl SegmentFileState {
         self.state.store(RENAMING, Ordering::Release);
     }
 
-    /// Reverts [`SegmentFileState::begin_rename`]: the files keep their names.
+    /// Reverts [`SegmentRenameTracker::begin_rename`]: the files keep their names.
     pub(crate) fn cancel_rename(&self) {
         *self.fixed.lock().expect("lock poisoned") = false;
         self.state.store(IN_USE, Ordering::Release);
@@ -101,7 +101,7 @@ mod tests {
             directory.path().join("a"),
             directory.path().join("a.1.deleted"),
         );
-        let file_state = SegmentFileState::default();
+        let file_state = SegmentRenameTracker::default();
         let read = || {
             let deleted = |number| directory.path().join(format!("a.{number}.deleted"));
             file_state.open(&path, deleted, |path| fs::read_to_string(path))

@@ -12,7 +12,7 @@ use crate::index::entry::{
 use crate::index::mapped::{MappedIndex, MappedIndexEntries};
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
 use crate::segment::file_name::{SegmentFileKind, SegmentFileStage};
-use crate::segment::file_state::SegmentFileState;
+use crate::segment::file_state::SegmentRenameTracker;
 use crate::segment::open_files::{OpenSegmentCache, UnflushedSegmentPermit};
 use crate::segment::{file_name, open_files};
 use protocol::ids::{Offset, Position, TimestampMs};
@@ -32,7 +32,7 @@ pub(crate) struct SealedSegment {
     pub(crate) end: Position,
     /// Size in bytes of its index of aborted transactions.
     pub(crate) txn_index_bytes: usize,
-    pub(crate) file_state: SegmentFileState,
+    pub(crate) file_state: SegmentRenameTracker,
     directory: Arc<Path>,
     /// The new path of its directory once the log has moved to another log directory.
     renamed_directory: Mutex<Option<Arc<Path>>>,
@@ -72,7 +72,7 @@ impl SealedSegment {
             base_offset,
             end: lengths.log,
             txn_index_bytes: lengths.txn_index,
-            file_state: SegmentFileState::default(),
+            file_state: SegmentRenameTracker::default(),
             directory,
             renamed_directory: Mutex::new(None),
             index_interval_bytes,

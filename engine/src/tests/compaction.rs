@@ -5,7 +5,7 @@
 
 use super::*;
 use crate::compact::{
-    CompactionFailure, CompactionLimits, CompactionStats, CompactionStep, CompactionStopSignal,
+    CompactionFailure, CompactionLimits, CompactionProgress, CompactionStats, CompactionStopSignal,
     CompactionThrottler, SegmentSwap,
 };
 use crate::config::CleanupPolicy;
@@ -72,11 +72,11 @@ fn compact_with(
         .expect("the log can be compacted");
     loop {
         match compaction.step_blocking()? {
-            CompactionStep::Group(group) => {
+            CompactionProgress::Group(group) => {
                 let planned = log.start_swap(group).expect("nothing else has changed");
                 swap(log, planned)?;
             }
-            CompactionStep::Finished(cleaned) => {
+            CompactionProgress::Finished(cleaned) => {
                 log.finish_compaction(&cleaned);
                 return Ok(Some(cleaned));
             }

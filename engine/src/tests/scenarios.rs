@@ -4,8 +4,10 @@
 use super::world::{ID, Stop, World, config, keyed, of_leader, partition};
 use super::*;
 use crate::append::flush::FlushTarget;
-use crate::compact::{CompactionLimits, CompactionStep, CompactionStopSignal, CompactionThrottler};
-use crate::directory::contents::{DirectoryContents, MetadataLogFiles};
+use crate::compact::{
+    CompactionLimits, CompactionProgress, CompactionStopSignal, CompactionThrottler,
+};
+use crate::directory::contents::{DirectoryContents, MetadataLogStatus};
 use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
 use crate::directory::partition_name::PartitionDirectoryKind;
 use crate::disk::fault;
@@ -421,7 +423,7 @@ fn compact_once(world: &mut World, log: &mut Log) -> Result<(), Stop> {
             }
         };
         match step {
-            CompactionStep::Group(group) => {
+            CompactionProgress::Group(group) => {
                 let swap = log.start_swap(group).expect("nothing else has changed");
                 match swap.run_blocking() {
                     Ok((swapped, removal)) => {
@@ -434,7 +436,7 @@ fn compact_once(world: &mut World, log: &mut Log) -> Result<(), Stop> {
                     }
                 }
             }
-            CompactionStep::Finished(cleaned) => {
+            CompactionProgress::Finished(cleaned) => {
                 log.finish_compaction(&cleaned);
                 return Ok(());
             }
@@ -665,7 +667,7 @@ fn metadata_files(world: &mut World) -> Result<(), Stop> {
     let seen = world.step(|_| DirectoryContents::read(&directory))?;
     assert_eq!(
         seen.map(|seen| seen.metadata_log),
-        Some(MetadataLogFiles::Empty),
+        Some(MetadataLogStatus::Empty),
         "the only write is incomplete"
     );
     world.open()?;

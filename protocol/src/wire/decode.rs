@@ -10,7 +10,7 @@
 mod budget;
 mod tagged;
 
-pub use tagged::Tags;
+pub use tagged::TaggedFieldsReader;
 
 use super::varint::{unzigzag32, unzigzag64};
 use super::{DecodeError, Elements, Layout, Records};

@@ -53,7 +53,7 @@ impl EncodedFrame {
 /// The tagged fields of a struct that is being written.
 #[derive(Debug)]
 #[must_use]
-pub struct OpenTags {
+pub struct OpenTaggedFields {
     /// The position of their number.
     at: usize,
     count: u8,
@@ -62,7 +62,7 @@ pub struct OpenTags {
 /// A tagged field that is being written.
 #[derive(Debug)]
 #[must_use]
-pub struct OpenTag {
+pub struct OpenTaggedField {
     /// The position where the value begins and the size is inserted.
     at: usize,
 }
@@ -405,7 +405,7 @@ impl Encoder {
 
     /// Begins the tagged fields of a struct, in the flexible layout only.
     #[inline]
-    pub fn begin_tags(&mut self) -> OpenTags {
+    pub fn begin_tags(&mut self) -> OpenTaggedFields {
         debug_assert_eq!(
             self.layout,
             Layout::Flexible,
@@ -413,20 +413,20 @@ impl Encoder {
         );
         let at = self.bytes.len();
         self.bytes.push(0);
-        OpenTags { at, count: 0 }
+        OpenTaggedFields { at, count: 0 }
     }
 
     /// Begins a tagged field, whose value the caller writes next. Tags must ascend.
-    pub fn begin_tag(&mut self, tags: &mut OpenTags, tag: u32) -> OpenTag {
+    pub fn begin_tag(&mut self, tags: &mut OpenTaggedFields, tag: u32) -> OpenTaggedField {
         tags.count += 1;
         self.unsigned_varint(tag);
-        OpenTag {
+        OpenTaggedField {
             at: self.bytes.len(),
         }
     }
 
     /// Ends a tagged field and inserts its size.
-    pub fn end_tag(&mut self, tag: OpenTag) {
+    pub fn end_tag(&mut self, tag: OpenTaggedField) {
         let size = self.bytes.len() - tag.at;
         let Ok(size) = u32::try_from(size) else {
             return self.fail(EncodeError::TooLong);
@@ -441,7 +441,7 @@ impl Encoder {
     }
 
     /// Ends the tagged fields of a struct.
-    pub fn end_tags(&mut self, tags: OpenTags) {
+    pub fn end_tags(&mut self, tags: OpenTaggedFields) {
         assert!(tags.count < 0x80, "a struct has at most 127 tagged fields");
         self.bytes[tags.at] = tags.count;
     }

@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
-use replication::FollowerAction;
+use replication::FetchResultAction;
 
 use crate::broker::{Broker, LAG_MAX};
 use crate::chiplog_controller::ChiplogController;
@@ -253,7 +253,7 @@ impl Cluster {
                 let follower = self.process(fetched.fetch.from, fetched.fetch.run)?;
                 let step = follower.on_fetched(&fetched)?;
                 self.note_step(step);
-                (step == FollowerAction::RequestRange)
+                (step == FetchResultAction::RequestRange)
                     .then_some(Message::ListOffsets(from, fetched.fetch))
             }
             Message::ListOffsets(to, fetch) => {
@@ -315,10 +315,10 @@ impl Cluster {
         }
     }
 
-    fn note_step(&mut self, step: FollowerAction) {
+    fn note_step(&mut self, step: FetchResultAction) {
         match step {
-            FollowerAction::Truncate(_) => self.note(CoverageEvent::Truncated),
-            FollowerAction::BeginAt(_) => self.note(CoverageEvent::TruncatedFully),
+            FetchResultAction::Truncate(_) => self.note(CoverageEvent::Truncated),
+            FetchResultAction::BeginAt(_) => self.note(CoverageEvent::TruncatedFully),
             _ => {}
         }
     }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
-use replication::{FetchPosition, FollowerAction, ReplicaRole};
+use replication::{FetchPosition, FetchResultAction, ReplicaRole};
 
 use crate::broker::Broker;
 use crate::fault::Fault;
@@ -50,7 +50,7 @@ impl Broker {
     }
 
     /// Takes the leader's response.
-    pub fn on_fetched(&mut self, fetched: &FetchResponse) -> Option<FollowerAction> {
+    pub fn on_fetched(&mut self, fetched: &FetchResponse) -> Option<FetchResultAction> {
         let process = self.process.as_mut()?;
         if process.fetching != Some(fetched.fetch.connection) {
             return None;
@@ -76,7 +76,7 @@ impl Broker {
         &mut self,
         requested: &FetchPosition,
         range: Range<Offset>,
-    ) -> Option<FollowerAction> {
+    ) -> Option<FetchResultAction> {
         let process = self.process.as_mut()?;
         let ReplicaRole::Following(follower) = &mut process.role else {
             return None;
@@ -88,8 +88,8 @@ impl Broker {
         Some(step)
     }
 
-    fn take_step(&mut self, step: FollowerAction, fetched: Option<&FetchResponse>) {
-        let writes = matches!(step, FollowerAction::Append { .. })
+    fn take_step(&mut self, step: FetchResultAction, fetched: Option<&FetchResponse>) {
+        let writes = matches!(step, FetchResultAction::Append { .. })
             && fetched.is_some_and(|fetched| !fetched.records.is_empty());
         if writes && self.write_to_disk().is_err() {
             return;
@@ -101,7 +101,7 @@ impl Broker {
             unreachable!("it follows");
         };
         match step {
-            FollowerAction::Append { epoch_max } => {
+            FetchResultAction::Append { epoch_max } => {
                 let fetched = fetched.expect("only a fetch returns records");
                 let (records, leaders) = (&fetched.records, &fetched.offsets);
                 let is_later = |record: &Record| record.epoch > epoch_max && !appends_all;
@@ -112,7 +112,7 @@ impl Broker {
                 follower.on_fetched(leaders.end, self.log.range());
                 self.log.delete_before(follower.log_start(leaders.start));
             }
-            FollowerAction::Truncate(end) => {
+            FetchResultAction::Truncate(end) => {
                 if commits_first
                     && let Some(fetched) = fetched
                     && follower
@@ -124,12 +124,14 @@ impl Broker {
                 self.log.truncate(end);
                 follower.on_truncated(self.log.range());
             }
-            FollowerAction::BeginAt(start) => {
+            FetchResultAction::BeginAt(start) => {
                 self.log.begin_at(start);
                 follower.on_truncated(self.log.range());
             }
-            FollowerAction::AwaitEpoch => process.awaits_epoch = true,
-            FollowerAction::RequestRange | FollowerAction::Fetch | FollowerAction::Pause => {}
+            FetchResultAction::AwaitEpoch => process.awaits_epoch = true,
+            FetchResultAction::RequestRange
+            | FetchResultAction::Fetch
+            | FetchResultAction::Pause => {}
         }
         self.flushed = self.flushed.min(self.log.end());
     }

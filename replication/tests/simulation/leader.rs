@@ -7,8 +7,8 @@ use std::time::Instant;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 use replication::{
-    CommittedIsr, FollowerFetch, IsrChange, LeaderEpochStart, LeaderFetchResult, LeaderState,
-    PublishedReplicas, diverging_end,
+    CommittedIsr, IsrProposal, LeaderFetchResult, LeaderState, MakeLeaderParams, PublishedReplicas,
+    ValidatedFetch, diverging_end,
 };
 
 use crate::broker::Broker;
@@ -42,9 +42,9 @@ pub struct AlterPartitionRequest {
     pub run: u64,
     pub broker_epoch: BrokerEpoch,
     pub connection: u64,
-    pub change: IsrChange,
+    pub change: IsrProposal,
     /// What the controller gets of it.
-    pub sent: IsrChange,
+    pub sent: IsrProposal,
 }
 
 /// A write with acks=all that waits for the other replicas.
@@ -74,7 +74,7 @@ impl Broker {
         };
         let log_end = self.log.end();
         let removes_first = self.lacks(Fault::RemovesFollowersFirst);
-        let mut leader = LeaderState::new(&LeaderEpochStart {
+        let mut leader = LeaderState::new(&MakeLeaderParams {
             epoch: state.leader_epoch,
             me: self.me,
             replicas: match removes_first {
@@ -116,7 +116,7 @@ impl Broker {
         if let Some(leader) = process.role.leader_mut()
             && counts
         {
-            let follower = FollowerFetch {
+            let follower = ValidatedFetch {
                 broker: fetch.from,
                 broker_epoch: match ignores_registrations {
                     true => BrokerEpoch::NONE,
@@ -318,7 +318,7 @@ impl Broker {
 }
 
 /// The response that a controller gives if it accepts `change`.
-fn accepted(change: &IsrChange) -> CommittedIsr {
+fn accepted(change: &IsrProposal) -> CommittedIsr {
     CommittedIsr {
         leader_epoch: change.leader_epoch,
         partition_epoch: change.partition_epoch,

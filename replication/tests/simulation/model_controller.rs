@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId};
-use replication::{CommittedIsr, IsrChange};
+use replication::{CommittedIsr, IsrProposal};
 
 use crate::chiplog_controller::ChiplogController;
 use crate::controller_interface::{BrokerStartKind, Controller, PartitionState, ProposalHandling};
@@ -152,7 +152,7 @@ impl ModelController {
     fn respond(
         &mut self,
         from: (BrokerId, BrokerEpoch),
-        change: &IsrChange,
+        change: &IsrProposal,
         handling: ProposalHandling,
     ) -> Option<Result<CommittedIsr, ErrorCode>> {
         if self.registered[from.0.0 as usize] != Some(from.1) {
@@ -187,7 +187,7 @@ impl ModelController {
     fn reject(
         &self,
         from: BrokerId,
-        change: &IsrChange,
+        change: &IsrProposal,
         known: &PartitionState,
     ) -> Option<ErrorCode> {
         let is_ahead = change.leader_epoch > known.leader_epoch

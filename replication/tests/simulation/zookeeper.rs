@@ -7,7 +7,7 @@ use controller::zk_control::{
     ClusterSnapshot, ControllerAction, ControllerEvent, LiveBroker, StateWriteOutcome,
     TopicSnapshot, VersionedPartitionState, ZkTopicPartition,
 };
-use controller::zookeeper::recovery::{TopicBeforeRecovery, recover_topic};
+use controller::zookeeper::recover_from_logs::{TopicBeforeRecovery, recover_topic};
 use controller::zookeeper::{
     ControllerEpoch, LogCondition, LogConditions, ReplicaAssignment, ReportedLog, TopicAssignment,
     ZkBrokerRegistration,

@@ -23,12 +23,12 @@ pub(super) struct BufferBlock {
     pub(super) start: usize,
     /// End of the contents.
     pub(super) filled: usize,
-    home: &'static BufferPoolAccount,
+    home: &'static BufferPoolState,
 }
 
 /// The counters of a pool, and the list of blocks returned by other threads. One is leaked for each
 /// thread that ever used a buffer, since buffers may outlive threads.
-struct BufferPoolAccount {
+struct BufferPoolState {
     /// Changed only by the owning thread, so without atomic read-modify-write instructions.
     in_use_here_bytes: AtomicUsize,
     /// The bytes that other threads have returned, modulo 2^64. The sum of both counters is the
@@ -36,11 +36,11 @@ struct BufferPoolAccount {
     in_use_elsewhere_bytes: AtomicUsize,
     limit_bytes: AtomicUsize,
     cached_bytes_max: AtomicUsize,
-    returned: Mutex<ReturnedBlocks>,
+    returned: Mutex<BlocksFreedElsewhere>,
 }
 
 #[derive(Default)]
-struct ReturnedBlocks {
+struct BlocksFreedElsewhere {
     #[allow(
         clippy::vec_box,
         reason = "blocks move between lists, buffers and operations"
@@ -52,7 +52,7 @@ struct ReturnedBlocks {
 
 /// The unused memory of this thread.
 struct ThreadBlockCache {
-    home: &'static BufferPoolAccount,
+    home: &'static BufferPoolState,
     #[allow(
         clippy::vec_box,
         reason = "blocks move between lists, buffers and operations"
@@ -63,13 +63,13 @@ struct ThreadBlockCache {
 
 thread_local! {
     /// The calling thread's account, once it exists.
-    static HOME: Cell<*const BufferPoolAccount> = const { Cell::new(ptr::null()) };
+    static HOME: Cell<*const BufferPoolState> = const { Cell::new(ptr::null()) };
     static LOCAL: RefCell<ThreadBlockCache> = RefCell::new(ThreadBlockCache::new());
 }
 
 /// The counters of the calling thread's pool.
 #[derive(Clone, Copy)]
-pub struct BufferPool(&'static BufferPoolAccount);
+pub struct BufferPool(&'static BufferPoolState);
 
 /// The calling thread's pool.
 pub fn pool() -> BufferPool {
@@ -109,7 +109,7 @@ impl BufferPool {
 /// Counts other memory, such as a response in a `Vec`, as in use by the pool of the thread that
 /// created this, until it is dropped on any thread.
 pub struct MemoryCharge {
-    home: &'static BufferPoolAccount,
+    home: &'static BufferPoolState,
     bytes: usize,
 }
 
@@ -183,7 +183,7 @@ fn class_index(capacity: usize) -> Option<usize> {
     CLASS_BYTES.iter().position(|&class| class == capacity)
 }
 
-impl BufferPoolAccount {
+impl BufferPoolState {
     /// Adds `bytes`, modulo 2^64, to the bytes in use.
     fn account(&self, bytes: usize) {
         if ptr::eq(HOME.get(), self) {
@@ -206,14 +206,14 @@ impl BufferPoolAccount {
         }
     }
 
-    fn returned(&self) -> MutexGuard<'_, ReturnedBlocks> {
+    fn returned(&self) -> MutexGuard<'_, BlocksFreedElsewhere> {
         self.returned.lock().expect("lock poisoned")
     }
 }
 
 impl ThreadBlockCache {
     fn new() -> Self {
-        let home = Box::leak(Box::new(BufferPoolAccount {
+        let home = Box::leak(Box::new(BufferPoolState {
             in_use_here_bytes: AtomicUsize::new(0),
             in_use_elsewhere_bytes: AtomicUsize::new(0),
             limit_bytes: AtomicUsize::new(DEFAULT_LIMIT_BYTES),

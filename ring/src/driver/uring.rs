@@ -10,7 +10,7 @@ use super::syscall::{Syscall, read_if_cached};
 use crate::descriptor::SharedFd;
 use crate::in_flight::OperationKey;
 use crate::uring_setup::{UringSetupError, UringTaskWorkMode, set_up};
-use chains::DiskOperationChains;
+use chains::DiskOperationQueues;
 use io_uring::types::{Fd, FsyncFlags, SubmitArgs, Timespec};
 use io_uring::{EnterFlags, IoUring, opcode, squeue};
 use std::collections::VecDeque;
@@ -29,7 +29,7 @@ const WORKERS_MAX: u32 = 16_384;
 
 pub(super) struct UringDriver {
     ring: IoUring,
-    chains: DiskOperationChains,
+    chains: DiskOperationQueues,
     /// Results that needed no operation of the ring.
     immediate: VecDeque<(OperationKey, i32)>,
     /// Operations that did not fit into the queue because the kernel accepts no more until its
@@ -54,7 +54,7 @@ impl UringDriver {
             .register_iowq_max_workers(&mut [WORKERS_MAX, 0]);
         Ok(Self {
             ring,
-            chains: DiskOperationChains::default(),
+            chains: DiskOperationQueues::default(),
             immediate: VecDeque::new(),
             backlog: VecDeque::new(),
             notifier,

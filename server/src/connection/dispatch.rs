@@ -83,7 +83,7 @@ fn is_transactional_produce(frame: &Bytes, version: i16) -> bool {
 
 /// What a request holds while it is served.
 #[derive(Default)]
-pub struct RequestGuards {
+pub struct RequestAdmissionGuards {
     /// The permit of a large request.
     pub permit: Option<MemoryPermit>,
     /// Sent or dropped when the next request of the connection may start, if that waits for this
@@ -96,7 +96,7 @@ pub fn begin(
     shard: &Rc<Shard>,
     connection: &Rc<ClientConnection>,
     frame: Bytes,
-    admitted: RequestGuards,
+    admitted: RequestAdmissionGuards,
     slot: ResponseSlot,
 ) {
     let (request, handler) = match parse(shard, frame, admitted, connection) {
@@ -145,7 +145,7 @@ fn disabled(key: ApiKey) -> String {
 fn parse(
     shard: &Shard,
     frame: Bytes,
-    admitted: RequestGuards,
+    admitted: RequestAdmissionGuards,
     connection: &ClientConnection,
 ) -> Result<(ApiRequest, handle::RequestHandler), String> {
     let (key, version, api) = api_of(&frame)?;

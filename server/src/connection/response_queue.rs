@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn replies_are_sent_in_request_order() {
+    fn responses_are_sent_in_request_order() {
         let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).expect("a ring");
         runtime.block_on(async {
             let queue = Rc::<ResponseQueue>::default();

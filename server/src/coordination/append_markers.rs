@@ -18,9 +18,9 @@ use crate::coordination::ShardCoordinators;
 use crate::coordination::driver::on_replicated;
 use crate::partition::PartitionKey;
 use crate::partition::result_collector::ResultCollector;
-use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// The end of a producer's transaction.
 #[derive(Clone, Copy, Debug)]

@@ -27,7 +27,7 @@ use ring::event::{LocalNotify, first_of};
 use super::encode_batch::batch_of;
 use super::{CoordinatorResult, ShardCoordinator, load};
 use crate::clock;
-use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::rate_limit::LogLineLimiter;
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition};
 use crate::shard::Shard;
@@ -324,7 +324,7 @@ impl<C: ShardCoordinator> CoordinatorDriver<C> {
 
     /// Clients see only that the coordinator is not available.
     fn log_append(&self, result: Result<Offset, ErrorCode>) {
-        static FAILURES: LogRateLimit = LogRateLimit::few();
+        static FAILURES: LogLineLimiter = LogLineLimiter::few();
         match result {
             Ok(_) | Err(ErrorCode::NotLeaderOrFollower) => tracing::debug!(
                 partition = %self.partition.name(),

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use controller::topic_name::CONSUMER_OFFSETS;
 pub use coordinator::group::GroupCoordinator;
 use coordinator::group::GroupCoordinatorSettings;
-use coordinator::group::log_events::GroupLogEvent;
+use coordinator::group::logged_events::GroupLogEvent;
 use coordinator::group::request::{GroupRequest, GroupResponse};
 use coordinator::transaction::TxnTopicPartition;
 use engine::append::AppendOrigin;

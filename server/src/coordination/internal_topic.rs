@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use controller::topic_name::CONSUMER_OFFSETS;
-use controller::topics::ExecutionMode;
+use controller::topics::CommitOrValidate;
 use controller::topics::internal::new_topic;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
@@ -63,7 +63,7 @@ pub async fn ensure(shard: &Rc<Shard>, topic: &str) -> Result<(), ErrorCode> {
         return Ok(());
     }
     let new = new_topic(topic, &shard.config.internal_topics);
-    let change = ChangeMetadata::new_topics(&shard.node, vec![new], ExecutionMode::Commit);
+    let change = ChangeMetadata::new_topics(&shard.node, vec![new], CommitOrValidate::Commit);
     let created = shard.send_request(METADATA_SHARD, change).await;
     let rejection = match created {
         Err(rejection) => Some(rejection),

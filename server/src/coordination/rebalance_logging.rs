@@ -2,13 +2,13 @@
 
 use std::mem::discriminant;
 
-use coordinator::group::log_events::{GroupLogEvent, RebalanceCauseKind, RebalanceEvent};
+use coordinator::group::logged_events::{GroupLogEvent, RebalanceCauseKind, RebalanceEvent};
 
-use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
 
 /// A group that cannot become stable rebalances as fast as its members rejoin.
-static LINES: LogRateLimit = LogRateLimit::new(1000, 10);
+static LINES: LogLineLimiter = LogLineLimiter::new(1000, 10);
 
 pub fn log(report: &GroupLogEvent) {
     let (what, cause) = match &report.event {

@@ -16,7 +16,7 @@ use super::ShardCoordinators;
 use super::append_markers::{self, TxnMarker};
 use super::internal_topic::leader_of;
 use crate::config::request_versions::WRITE_TXN_MARKERS;
-use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::rate_limit::LogLineLimiter;
 use crate::shard::Shard;
 
 /// Writes markers. Returns the error code of each partition, in any order.
@@ -135,7 +135,7 @@ fn log(marker: TxnMarker, partition: &TxnTopicPartition, error: ErrorCode) {
             );
         }
         error => {
-            static LINES: LogRateLimit = LogRateLimit::few();
+            static LINES: LogLineLimiter = LogLineLimiter::few();
             if let Some(more) = LINES.due((partition.to_string(), error)) {
                 tracing::warn!(
                     %partition,

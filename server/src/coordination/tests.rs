@@ -26,10 +26,10 @@ use super::*;
 use crate::config::ServerConfig;
 use crate::directories::StandaloneDirectoryOpener;
 use crate::node::Node;
-use crate::node::metadata_mode::{MetadataMode, ZkBroker, unassigned_partition};
+use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus, unassigned_partition};
 use crate::partition::OpenPartitionArgs;
-use crate::shard::messaging::Outbox;
-use crate::shard::services::Services;
+use crate::shard::messaging::ShardOutbox;
+use crate::shard::services::ShardServiceRegistry;
 use crate::shard::{METADATA_SHARD, ShardId};
 
 const ME: BrokerId = BrokerId(0);
@@ -82,13 +82,13 @@ fn with_broker(test: impl AsyncFnOnce(Broker)) {
     }
     let opening = StandaloneDirectoryOpener::begin(&config).unwrap();
     let directories = opening.finish(&config, &image).unwrap();
-    let metadata_mode = MetadataMode::ZooKeeper(ZkBroker::new(BrokerEpoch(1)));
+    let metadata_mode = MetadataMode::ZooKeeper(ZkBrokerStatus::new(BrokerEpoch(1)));
     let node = Arc::new(Node::new(config, metadata_mode, directories, &image));
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     runtime.block_on(async {
-        let parts = Services::default().with(ShardCoordinators::default());
-        let outbox = Outbox::new(METADATA_SHARD, Vec::new());
-        let observers: &[&dyn PartitionObserver] = &[&CoordinatorStarter];
+        let parts = ShardServiceRegistry::default().with(ShardCoordinators::default());
+        let outbox = ShardOutbox::new(METADATA_SHARD, Vec::new());
+        let observers: &[&dyn RoleChangeHook] = &[&CoordinatorRoleHook];
         let shard = Shard::new(ShardId(0), node, outbox, Arc::new(image), parts, observers);
         let partition = open(&shard, GroupCoordinator::TOPIC, KEY);
         test(Broker { shard, partition }).await;

@@ -22,10 +22,10 @@ use crate::clock;
 use crate::coordination::transactions;
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{AppendErrorDetails, AppendOutcome, PartitionKey};
-use crate::routing::append_records::{AppendPartition, AppendShardRequest};
-use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
-use crate::shard::messaging::{DeferredResponseHandle, ShardRequest, ShardResponseSender};
+use crate::shard::messaging::{ShardRequest, ShardResponseAddress, ShardResponseSender};
+use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
+use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// Batches of coordinators have no sequence numbers.
 const NO_SEQUENCE: i32 = -1;
@@ -60,7 +60,7 @@ enum TxnAppendAttempt {
     /// number.
     Appending(usize),
     /// The transaction must be verified; then the batch is sent again.
-    Unverified(AppendPartition),
+    Unverified(PartitionToAppend),
 }
 
 /// Sends a request's batches to one shard. Returns at once an attempt for each partition, in
@@ -68,7 +68,7 @@ enum TxnAppendAttempt {
 struct TxnAppendShardRequest {
     partitions: AppendShardRequest,
     number: usize,
-    outcomes: DeferredResponseHandle<Vec<AppendOutcome>>,
+    outcomes: ShardResponseAddress<Vec<AppendOutcome>>,
 }
 
 /// Appends the batches of a request. `shard_request` builds the request for one shard. `placed` is
@@ -77,8 +77,8 @@ struct TxnAppendShardRequest {
 pub async fn append(
     shard: &Rc<Shard>,
     transaction: &ProduceTransaction,
-    scatter: PartitionsByShard<AppendPartition, AppendOutcome>,
-    mut shard_request: impl FnMut(Vec<AppendPartition>) -> AppendShardRequest,
+    scatter: PartitionsByShard<PartitionToAppend, AppendOutcome>,
+    mut shard_request: impl FnMut(Vec<PartitionToAppend>) -> AppendShardRequest,
     placed: impl FnOnce(),
 ) -> Vec<AppendOutcome> {
     let mut promised = Vec::new();
@@ -204,7 +204,7 @@ impl ShardRequest for TxnAppendShardRequest {
         let mut verified = Vec::new();
         for part in std::mem::take(&mut shard_request.partitions) {
             attempts.push(match guard_of(shard, &part) {
-                Some(guard) => TxnAppendAttempt::Unverified(AppendPartition {
+                Some(guard) => TxnAppendAttempt::Unverified(PartitionToAppend {
                     origin: AppendOrigin::Guarded(guard),
                     ..part
                 }),
@@ -227,7 +227,7 @@ impl ShardRequest for TxnAppendShardRequest {
 }
 
 /// Begins a verification if the partition needs one, and returns its guard.
-fn guard_of(shard: &Rc<Shard>, part: &AppendPartition) -> Option<VerificationGuard> {
+fn guard_of(shard: &Rc<Shard>, part: &PartitionToAppend) -> Option<VerificationGuard> {
     let header = BatchHeader::parse(&part.batches).ok()?;
     if part.origin != AppendOrigin::Client || !header.attributes.is_transactional() {
         return None;

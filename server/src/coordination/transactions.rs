@@ -18,7 +18,7 @@ use super::{
     CoordinatorAppendSettings, CoordinatorDriver, CoordinatorDrivers, ShardCoordinator,
     ShardCoordinators, call_coordinator, remote_verification, send_markers,
 };
-use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
 use crate::metadata::producer_ids::ProducerIdManager;
 use crate::partition::Partition;
@@ -70,7 +70,7 @@ impl ShardCoordinator for Transactions {
                 });
             }),
             TxnCoordinatorEffect::TimedOut(id) => {
-                static LINES: LogRateLimit = LogRateLimit::new(100, 1);
+                static LINES: LogLineLimiter = LogLineLimiter::new(100, 1);
                 if let Some(more) = LINES.due(&id) {
                     tracing::info!(
                         transactional_id = %QuotedText(&id),

@@ -12,17 +12,17 @@ use std::sync::Arc;
 use engine::config::LogConfig;
 use engine::directory::PartitionCheckpoint;
 use engine::log::Log;
-use engine::{FutureLog, LogOpenError, PartitionDirectoryKind, TopicPartition};
+use engine::{FutureLogOnDisk, LogOpenError, PartitionDirectoryKind, TopicPartition};
 use protocol::ids::Uuid;
 
-use super::{LogCheckpoint, LogDirectories};
+use super::{CheckpointOffsets, LogDirectories};
 use crate::clock;
 
 /// The limit of requested directories for partitions that do not exist yet.
 const REQUESTED_MAX: usize = 10_000;
 
 /// Copies that continue to be filled, with the indexes of their directories.
-pub type ResumableFutureLogs = Vec<(usize, FutureLog)>;
+pub type ResumableFutureLogs = Vec<(usize, FutureLogOnDisk)>;
 
 impl LogDirectories {
     /// Creates the copy of a log in the directory with the id `to`.
@@ -41,7 +41,7 @@ impl LogDirectories {
     }
 
     /// Writes the checkpoint of a copy in its directory, before the copy replaces the log.
-    pub fn write_checkpoint_of(&self, copy: &LogCheckpoint) -> io::Result<()> {
+    pub fn write_checkpoint_of(&self, copy: &CheckpointOffsets) -> io::Result<()> {
         let n = self.index_of_own(copy.directory);
         let checkpoint = PartitionCheckpoint {
             recovery_point: Some(copy.recovery_point),
@@ -170,7 +170,7 @@ impl LogDirectories {
         all.any(|directory| directory.has_deleted(partition).unwrap_or(false))
     }
 
-    fn rename(&self, n: usize, copy: &FutureLog, kind: PartitionDirectoryKind) {
+    fn rename(&self, n: usize, copy: &FutureLogOnDisk, kind: PartitionDirectoryKind) {
         if let Err(error) = self.all[n].rename_future(copy, kind) {
             tracing::error!(
                 copy = %copy.path.display(),

@@ -8,7 +8,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use engine::{
-    DirectoryContents, MetaProperties, MetaPropertiesVersion, MetadataLogFiles, TopicPartition,
+    DirectoryContents, MetaProperties, MetaPropertiesVersion, MetadataLogStatus, TopicPartition,
 };
 use protocol::ids::BrokerId;
 
@@ -134,35 +134,35 @@ pub enum DirectoryLayoutError {
          cluster: {0}. Nothing was changed. Is a disk not mounted, or a directory missing in \
          log.dirs or metadata.log.dir? If the metadata log is lost, see docs/log_directories.md"
     )]
-    NoMetadataLog(DirectoriesDescription),
+    NoMetadataLog(DirectoryContentsSummary),
     /// Each directory of a ZooKeeper broker has a `meta.properties`.
     #[error(
         "these are the log directories of a ZooKeeper broker, and some of them are missing: {0}. \
          Nothing was changed. Is a disk not mounted? If a directory is new, copy meta.properties \
          into it without the line directory.id"
     )]
-    IncompleteZooKeeperBroker(DirectoriesDescription),
+    IncompleteZooKeeperBroker(DirectoryContentsSummary),
     /// An unreadable directory may belong to a cluster.
     #[error("{0}. A new cluster is created only if all log directories can be read")]
-    Unreadable(DirectoriesDescription),
+    Unreadable(DirectoryContentsSummary),
     /// With a new cluster id the missing directory could never be used again.
     #[error(
         "meta.properties is missing, and the directory with the cluster id may be missing too: \
          {0}. Nothing was changed. Mount its disk, restore the file from a copy, or remove the \
          empty directory from log.dirs for one start"
     )]
-    UnknownCluster(DirectoriesDescription),
+    UnknownCluster(DirectoryContentsSummary),
     /// There are logs of unknown topics, and no `meta.properties`.
     #[error(
         "{0}, but the metadata has none of these logs, so they may belong to another cluster. \
          Nothing was changed in the directory. To use it, move the logs elsewhere"
     )]
-    UnknownLogs(DirectoriesDescription),
+    UnknownLogs(DirectoryContentsSummary),
     /// The topics of a ZooKeeper broker cannot be adopted while a directory is missing.
     #[error("{0}")]
-    Absent(DirectoriesDescription),
+    Absent(DirectoryContentsSummary),
     #[error("no log directory can be used: {0}")]
-    NoneUsable(DirectoriesDescription),
+    NoneUsable(DirectoryContentsSummary),
 }
 
 /// Names the first entries of a list and the number of others.
@@ -175,9 +175,9 @@ pub fn summarize(names: &[String]) -> String {
 
 /// A description of directories for an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DirectoriesDescription(pub String);
+pub struct DirectoryContentsSummary(pub String);
 
-impl fmt::Display for DirectoriesDescription {
+impl fmt::Display for DirectoryContentsSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
@@ -188,16 +188,16 @@ impl DirectoryScan {
     pub fn decide(&self) -> Result<MetadataLogLocation, DirectoryLayoutError> {
         self.reject_overlaps()?;
         let cluster_id = self.common_cluster_id()?;
-        let with = |files: &'static MetadataLogFiles| {
+        let with = |files: &'static MetadataLogStatus| {
             let directories = self.directories.iter().enumerate();
             directories.filter(move |(_, one)| one.metadata_log() == files)
         };
         for directory in &self.directories {
-            if let MetadataLogFiles::Damaged(reason) = directory.metadata_log() {
+            if let MetadataLogStatus::Damaged(reason) = directory.metadata_log() {
                 return Err(DirectoryLayoutError::DamagedMetadataLog(reason.clone()));
             }
         }
-        let mut used = with(&MetadataLogFiles::Used);
+        let mut used = with(&MetadataLogStatus::Used);
         if let Some((metadata, first)) = used.next() {
             return match used.next() {
                 None if cluster_id.is_none() && self.one_may_be_missing() => {
@@ -214,7 +214,7 @@ impl DirectoryScan {
                 }),
             };
         }
-        let begun = with(&MetadataLogFiles::Empty).next().map(|(n, _)| n);
+        let begun = with(&MetadataLogStatus::Empty).next().map(|(n, _)| n);
         self.refuse_a_lost_metadata_log(begun.is_some())?;
         Ok(MetadataLogLocation {
             metadata: self.metadata_log_dir.or(begun).unwrap_or(0),
@@ -235,9 +235,9 @@ impl DirectoryScan {
     }
 
     /// Describes the contents of each directory.
-    pub fn describe(&self) -> DirectoriesDescription {
+    pub fn describe(&self) -> DirectoryContentsSummary {
         let all = self.directories.iter().map(ScannedDirectory::describe);
-        DirectoriesDescription(all.collect::<Vec<_>>().join("; "))
+        DirectoryContentsSummary(all.collect::<Vec<_>>().join("; "))
     }
 
     pub(super) fn reject_overlaps(&self) -> Result<(), DirectoryLayoutError> {
@@ -364,9 +364,9 @@ impl ScannedDirectory {
         Some(self.identity()?.version)
     }
 
-    fn metadata_log(&self) -> &MetadataLogFiles {
+    fn metadata_log(&self) -> &MetadataLogStatus {
         let found = self.found().map(|found| &found.metadata_log);
-        found.unwrap_or(&MetadataLogFiles::None)
+        found.unwrap_or(&MetadataLogStatus::None)
     }
 
     /// The absolute path.
@@ -399,7 +399,7 @@ impl ScannedDirectory {
             Ok(Some(found)) => found,
         };
         let mut holds = Vec::new();
-        if found.metadata_log == MetadataLogFiles::Used {
+        if found.metadata_log == MetadataLogStatus::Used {
             holds.push("the metadata log".to_owned());
         }
         if !found.partitions.is_empty() {

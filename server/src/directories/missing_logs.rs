@@ -33,14 +33,14 @@ pub(super) struct UnopenedLog {
 
 /// The logs that are missing on this node.
 #[derive(Default)]
-pub(super) struct MissingLogs {
+pub(super) struct LogsToRetry {
     /// Logs that could not be opened.
     unopened: Mutex<HashMap<TopicPartition, UnopenedLog>>,
     /// Logs that could not be created, so no directory has them.
     uncreated: Mutex<HashSet<(TopicPartition, Uuid)>>,
 }
 
-impl MissingLogs {
+impl LogsToRetry {
     /// Returns the directory of a log that could not be opened, and whether the log is to be retried now.
     fn begin_retry_if_due(&self, partition: &TopicPartition) -> Option<(usize, bool)> {
         let mut unopened = self.unopened();

@@ -23,11 +23,11 @@ use engine::{
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
 
 use super::locate_metadata_log::{
-    DirectoriesDescription, DirectoryLayoutError, DirectoryScan, MetadataLogLocation,
+    DirectoryContentsSummary, DirectoryLayoutError, DirectoryScan, MetadataLogLocation,
     ScannedDirectory, summarize,
 };
 use super::missing_directories::{MissingDirectories, PresentDirectories, absent};
-use super::missing_logs::MissingLogs;
+use super::missing_logs::LogsToRetry;
 use super::{LogDirectories, LogDirectoriesError, at};
 use crate::clock;
 use crate::config::ServerConfig;
@@ -161,7 +161,7 @@ impl StandaloneDirectoryOpener {
             for_partitions,
             incomplete: for_partitions < log_dirs || !absent.is_empty(),
             absent: absent.ids,
-            missing: MissingLogs::default(),
+            missing: LogsToRetry::default(),
             replicas: Default::default(),
             requested: Mutex::default(),
             all: self.opened.into_iter().flatten().collect(),
@@ -219,7 +219,7 @@ impl StandaloneDirectoryOpener {
             if directory.identity().is_none() && !self.decision.is_new {
                 let file = identity_file(directory.path()).display().to_string();
                 if n != self.decision.metadata && of_cluster.is_empty() {
-                    let found = DirectoriesDescription(self.survey.directories[n].describe());
+                    let found = DirectoryContentsSummary(self.survey.directories[n].describe());
                     return Err(DirectoryLayoutError::UnknownLogs(found).into());
                 }
                 tracing::warn!(
@@ -259,7 +259,7 @@ impl StandaloneDirectoryOpener {
         absent(image, self.survey.node, &present)
     }
 
-    fn describe_absent(&self, absent: &MissingDirectories) -> DirectoriesDescription {
+    fn describe_absent(&self, absent: &MissingDirectories) -> DirectoryContentsSummary {
         let unused = self.survey.directories.iter().zip(&self.opened);
         let unused = unused.filter(|(_, opened)| opened.is_none());
         let unused: Vec<String> = unused.map(|(one, _)| one.describe()).collect();
@@ -278,7 +278,7 @@ impl StandaloneDirectoryOpener {
                 ids.join(",")
             ),
         };
-        DirectoriesDescription(format!(
+        DirectoryContentsSummary(format!(
             "a log directory is missing, and the partitions in it are offline: {} ({unused}). \
              Mount its disk or name it in log.dirs, and start again. {lost}",
             summarize(&absent.partitions)

@@ -7,12 +7,12 @@ use std::sync::Mutex;
 
 use controller::zk_broker::LastSeenZkState;
 use engine::directory::{LogDirectory, LogDirectoryError};
-use engine::{MetaProperties, MetaPropertiesVersion, MetadataLogFiles};
+use engine::{MetaProperties, MetaPropertiesVersion, MetadataLogStatus};
 use protocol::ids::BrokerId;
 
 use super::last_seen_zk_state;
 use super::locate_metadata_log::{DirectoryLayoutError, DirectoryScan, ScannedDirectory};
-use super::missing_logs::MissingLogs;
+use super::missing_logs::LogsToRetry;
 use super::open_standalone::{claim, survey};
 use super::{LogDirectories, LogDirectoriesError, StandaloneMetadataLog};
 use crate::config::ServerConfig;
@@ -131,7 +131,7 @@ impl ZkDirectoryOpener {
             for_partitions: all.len(),
             incomplete: all.len() < self.survey.log_dirs,
             absent: Vec::new(),
-            missing: MissingLogs::default(),
+            missing: LogsToRetry::default(),
             replicas: Default::default(),
             requested: Mutex::default(),
             all,
@@ -157,7 +157,7 @@ impl DirectoryScan {
             };
             let identity = directory.checked_identity()?;
             let is_standalone = identity.is_some_and(|it| it.version == MetaPropertiesVersion::V1)
-                || !matches!(found.metadata_log, MetadataLogFiles::None);
+                || !matches!(found.metadata_log, MetadataLogStatus::None);
             if is_standalone && !was_member {
                 return Err(DirectoryLayoutError::StandaloneNode(directory.name()));
             }

@@ -16,7 +16,7 @@ use protocol::ids::{BrokerId, TimestampMs};
 use ring::DiskCallKind;
 
 use super::disk_stalls::STALL;
-use super::{LogCheckpoint, LogDirectories};
+use super::{CheckpointOffsets, LogDirectories};
 use crate::clock;
 use crate::logging::repeated;
 
@@ -141,7 +141,7 @@ impl LogDirectories {
     }
 
     /// The broker has closed all these logs. Blocking.
-    pub fn on_replicas_closed(&self, logs: &[LogCheckpoint]) {
+    pub fn on_replicas_closed(&self, logs: &[CheckpointOffsets]) {
         let mut lists = self.replicas.lists();
         for log in logs {
             // The copy of a log that is being moved is not longer than the log.

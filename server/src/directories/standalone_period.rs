@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use controller::topic_name;
 use engine::directory::LogDirectory;
-use engine::{MetadataLogFiles, TopicPartition};
+use engine::{MetadataLogStatus, TopicPartition};
 use protocol::ids::{Offset, PartitionIndex};
 
 use super::locate_metadata_log::{DirectoryLayoutError, ScannedDirectory};
@@ -33,9 +33,9 @@ impl StandaloneMetadataLog {
     /// The metadata log of a directory, if it has one.
     pub(super) fn of(directory: &ScannedDirectory) -> Option<StandaloneMetadataLog> {
         let files = &directory.found()?.metadata_log;
-        (*files != MetadataLogFiles::None).then(|| StandaloneMetadataLog {
+        (*files != MetadataLogStatus::None).then(|| StandaloneMetadataLog {
             directory: directory.path.clone(),
-            was_used: *files != MetadataLogFiles::Empty,
+            was_used: *files != MetadataLogStatus::Empty,
         })
     }
 }

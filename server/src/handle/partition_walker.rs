@@ -9,9 +9,9 @@ use protocol::error::ErrorCode;
 use protocol::wire::{ElementIter, Elements};
 
 use crate::partition::PartitionKey;
-use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::messaging::ShardRequest;
 use crate::shard::{STEPS_MAX, Shard};
+use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// One step of the iteration over a request's topics and partitions.
 pub enum TopicPartitionStep<T, P> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use controller::image::TopicImage;
-use controller::topics::ExecutionMode;
+use controller::topics::CommitOrValidate;
 use coordinator::state_machine::TxnBatchProducer;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId};
@@ -30,9 +30,9 @@ pub fn txn_producer(id: i64, epoch: i16) -> TxnBatchProducer {
     }
 }
 
-pub fn execution_mode(validate_only: bool) -> ExecutionMode {
+pub fn execution_mode(validate_only: bool) -> CommitOrValidate {
     match validate_only {
-        true => ExecutionMode::ValidateOnly,
-        false => ExecutionMode::Commit,
+        true => CommitOrValidate::ValidateOnly,
+        false => CommitOrValidate::Commit,
     }
 }

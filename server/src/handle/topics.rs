@@ -1,6 +1,6 @@
 //! APIs for topics and their partitions.
 
-mod await_change;
+mod change_deadline;
 pub(crate) mod create_partitions;
 pub(crate) mod create_topics;
 pub(crate) mod delete_topics;

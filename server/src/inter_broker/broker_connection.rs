@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_are_sent_before_earlier_answers_arrive() {
+    fn requests_are_sent_before_earlier_responses_arrive() {
         run(async |connection, peer| {
             let pending = [1, 2].map(|broker| send_request(&connection, broker).unwrap());
             let mut received = PooledBuffer::new();
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_answer_ends_the_connection() {
+    fn a_late_response_ends_the_connection() {
         run(async |connection, peer| {
             let [late, next] = [1, 2].map(|broker| send_request(&connection, broker).unwrap());
             let missed = late.response(SOON).await;
@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_to_another_request_ends_the_connection() {
+    fn a_response_to_another_request_ends_the_connection() {
         run(async |connection, peer| {
             let pending = send_request(&connection, 1).unwrap();
             peer.send_pieces(response(7, 0)).await.unwrap();

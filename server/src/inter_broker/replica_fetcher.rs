@@ -3,9 +3,9 @@
 //!
 //! The steps of a follower's fetch, in `fetch_loop`:
 //! 1. Follower: `fetch_request` names the partitions whose log end has changed.
-//! 2. Leader: `handle/records/fetch/follower_session` finds the session, and `routing/shard_fetch_sessions` its
+//! 2. Leader: `handle/records/fetch/follower_session` finds the session, and `shard_requests/shard_fetch_sessions` its
 //!    changed partitions.
-//! 3. Leader: `fetch_partition` in `routing/fetch_records` checks the epoch, compares the logs and plans the read.
+//! 3. Leader: `fetch_partition` in `shard_requests/fetch_records` checks the epoch, compares the logs and plans the read.
 //!    Its step `commit_replicated` advances the high watermark to what the followers have.
 //! 4. Leader: without records the fetch waits in `partition/pending_fetches`, and is then read again.
 //! 5. Follower: `fetch_response` gets the next step from `FollowerState::after_fetch`.
@@ -31,8 +31,8 @@ use protocol::ids::BrokerId;
 use crate::inter_broker::replica_fetcher::fetch_loop::ReplicaFetcher;
 use crate::partition::{Partition, PartitionKey};
 use crate::shard::Shard;
-use crate::shard::partition_observer::PartitionObserver;
-use crate::shard::trusted_keys::TrustedKeyMap;
+use crate::shard::integer_hash_map::TrustedKeyMap;
+use crate::shard::role_change_hooks::RoleChangeHook;
 
 /// The fetchers of a shard.
 #[derive(Default)]
@@ -42,9 +42,9 @@ pub struct ReplicaFetcherManager {
 }
 
 /// Fetches partitions for as long as the shard follows their leaders.
-pub struct ReplicaFetcherStarter;
+pub struct FetcherRoleHook;
 
-impl PartitionObserver for ReplicaFetcherStarter {
+impl RoleChangeHook for FetcherRoleHook {
     fn following_began(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
         if shard.node.zk_broker().is_none() {
             // The metadata of a former cluster may name other brokers.

@@ -17,7 +17,7 @@ use crate::connection::registry::ConnectionRegistry;
 use crate::listeners::accept::{AcceptorHandle, BoundListener};
 use crate::listeners::{accept, advertised};
 use crate::shard::Shard;
-use crate::zk::endpoints;
+use crate::zk::update_endpoints;
 
 /// How often the settings are checked.
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(1);
@@ -89,7 +89,7 @@ async fn follow(shard: Rc<Shard>, mut open: Vec<OpenListener>, mut advertising: 
             let ports = open.iter().map(|it| (it.name.clone(), it.port)).collect();
             advertising = live.clone();
             let found = on_own_thread(move || advertised::endpoints(&live, &ports)).await;
-            changed = Some(endpoints::ChangedEndpoints::new(found));
+            changed = Some(update_endpoints::ChangedEndpoints::new(found));
         }
         if let Some(changed) = &mut changed {
             changed.register(&shard).await;

@@ -39,7 +39,7 @@ const HEADER_BYTES: u32 = 61;
 
 /// How close the copy is to its log after a step.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum LogCopyStatus {
+enum FutureLogLag {
     /// More has to be copied.
     Behind,
     /// Little or nothing is missing.
@@ -49,7 +49,7 @@ enum LogCopyStatus {
 }
 
 /// What a step did to the copy.
-enum LogCopyOutcome {
+enum CopyStepOutcome {
     /// Appended this number of bytes.
     Copied(usize),
     /// Removed records. The copy continues at another offset.
@@ -155,8 +155,8 @@ async fn copy_until_close(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<()
     loop {
         wait_for_pace(shard, log_move).await;
         match copy_step(shard, log_move, LogCopyPriority::Background).await? {
-            LogCopyStatus::Behind => {}
-            LogCopyStatus::Close | LogCopyStatus::Over => return Ok(()),
+            FutureLogLag::Behind => {}
+            FutureLogLag::Close | FutureLogLag::Over => return Ok(()),
         }
     }
 }
@@ -181,9 +181,9 @@ async fn copy_step(
     shard: &Rc<Shard>,
     log_move: &LogDirMove,
     priority: LogCopyPriority,
-) -> Result<LogCopyStatus, LogDirMoveError> {
+) -> Result<FutureLogLag, LogDirMoveError> {
     let Some(mut copy) = log_move.take() else {
-        return Ok(LogCopyStatus::Over);
+        return Ok(FutureLogLag::Over);
     };
     let partition = &log_move.partition;
     let goal = partition.log().ok().map(|log| log.log_end_offset());
@@ -217,14 +217,14 @@ async fn copy_step(
     };
     log_move.put_back(shard, copy);
     match done? {
-        LogCopyOutcome::Restarted => Ok(LogCopyStatus::Behind),
-        LogCopyOutcome::Copied(bytes) => {
+        CopyStepOutcome::Restarted => Ok(FutureLogLag::Behind),
+        CopyStepOutcome::Copied(bytes) => {
             move_rate(shard).record(bytes as f64);
             // A step may also copy little because steps or segments are small.
             let is_complete = Some(log_move.seen.borrow().end) >= goal;
             Ok(match bytes > CLOSE_BYTES || (bytes > 0 && !is_complete) {
-                true => LogCopyStatus::Behind,
-                false => LogCopyStatus::Close,
+                true => FutureLogLag::Behind,
+                false => FutureLogLag::Close,
             })
         }
     }
@@ -250,7 +250,7 @@ fn apply(
     copy: &mut Log,
     log_start: Offset,
     partition: &TopicPartition,
-) -> Result<LogCopyOutcome, LogDirMoveError> {
+) -> Result<CopyStepOutcome, LogDirMoveError> {
     let now = clock::now_ms();
     match step {
         NextLogCopyStep::Piece(piece) => match copy.copy_blocking(&piece, log_start, now) {
@@ -258,15 +258,15 @@ fn apply(
                 tracing::warn!(%partition, offset = at.0, "restarting the copy: it does not match the log");
                 copy.restart_copy_at(log_start, now)?;
             }
-            copied => return Ok(LogCopyOutcome::Copied(copied?)),
+            copied => return Ok(CopyStepOutcome::Copied(copied?)),
         },
         NextLogCopyStep::BeginAt(start) => copy.restart_copy_at(start, now)?,
         NextLogCopyStep::Truncate(end) => copy.truncate_copy_to(end, now)?,
         NextLogCopyStep::Nothing | NextLogCopyStep::Read(_) => {
-            return Ok(LogCopyOutcome::Copied(0));
+            return Ok(CopyStepOutcome::Copied(0));
         }
     }
-    Ok(LogCopyOutcome::Restarted)
+    Ok(CopyStepOutcome::Restarted)
 }
 
 fn plan(
@@ -369,7 +369,7 @@ async fn put_in_place(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<(), Lo
         if is_complete && !log_move.partition.is_truncated() {
             break;
         }
-        if copy_step(shard, log_move, LogCopyPriority::WritersWait).await? == LogCopyStatus::Over {
+        if copy_step(shard, log_move, LogCopyPriority::WritersWait).await? == FutureLogLag::Over {
             return Ok(());
         }
         if !is_complete && log_move.seen.borrow().end == copied_to {

@@ -34,7 +34,7 @@ const MODULES: [(&str, &str); 15] = [
     ("protocol", "server::request"),
     (
         "replication",
-        "server::zk::control_requests::leader_and_isr",
+        "server::zk::control_requests::apply_leader_and_isr",
     ),
     ("replication", "server::inter_broker"),
     ("replication", "server::partition::advance_high_watermark"),

@@ -6,7 +6,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::topics::ExecutionMode;
+use controller::topics::CommitOrValidate;
 use controller::topics::create::{CreateTopicsResults, NewTopic, create};
 use controller::zookeeper::ConfigEntity;
 use controller::{ApiError, MetadataDecision, MetadataImage};
@@ -65,7 +65,7 @@ impl<T> ChangeMetadata<T> {
 
 impl ChangeMetadata<CreateTopicsResults> {
     /// Creates topics. The outcome is one result for each topic.
-    pub fn new_topics(node: &Arc<Node>, topics: Vec<NewTopic>, mode: ExecutionMode) -> Self {
+    pub fn new_topics(node: &Arc<Node>, topics: Vec<NewTopic>, mode: CommitOrValidate) -> Self {
         let node = node.clone();
         ChangeMetadata::new(move |image| {
             node.with_topic_defaults(image, |defaults| {

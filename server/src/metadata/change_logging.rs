@@ -6,11 +6,11 @@ use controller::image::{ConfigOverrides, ConfigResourceType, MetadataDelta, Meta
 use controller::topic_config::topic_key;
 
 use crate::config::dynamic;
-use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
 
 /// One request may change thousands of topics.
-static LINES: LogRateLimit = LogRateLimit::new(1000, 100);
+static LINES: LogLineLimiter = LogLineLimiter::new(1000, 100);
 
 /// Logs the topics that a standalone node has created, grown or deleted. In a cluster the controller does.
 pub fn log_topics(differences: &MetadataDelta<'_>) {

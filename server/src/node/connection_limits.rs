@@ -31,8 +31,8 @@ pub struct ConnectionLimits {
 
 struct ConnectionLimitsState {
     settings: ConnectionSettings,
-    broker: ConnectionCount,
-    listeners: HashMap<Arc<str>, ConnectionCount>,
+    broker: ConnectionQuotaUsage,
+    listeners: HashMap<Arc<str>, ConnectionQuotaUsage>,
     per_ip: HashMap<IpAddr, usize>,
     /// The known addresses of the hosts in `settings.per_ip_overrides`.
     resolved: HashMap<IpAddr, String>,
@@ -40,7 +40,7 @@ struct ConnectionLimitsState {
 
 /// The connections of the broker or of one listener.
 #[derive(Default)]
-struct ConnectionCount {
+struct ConnectionQuotaUsage {
     connections: usize,
     rate_usage: ConnectionRateUsage,
 }
@@ -82,7 +82,7 @@ impl ConnectionLimits {
         let limits = ConnectionLimits {
             counts: Arc::new(Mutex::new(ConnectionLimitsState {
                 settings: settings.clone(),
-                broker: ConnectionCount::default(),
+                broker: ConnectionQuotaUsage::default(),
                 listeners: HashMap::new(),
                 per_ip: HashMap::new(),
                 resolved: HashMap::new(),

@@ -15,7 +15,7 @@ pub enum MetadataMode {
     Standalone,
     /// The node is in a cluster with ZooKeeper: its partitions have the roles of
     /// the controller's LeaderAndIsr requests, whatever the image says.
-    ZooKeeper(ZkBroker),
+    ZooKeeper(ZkBrokerStatus),
 }
 
 impl MetadataMode {
@@ -31,7 +31,7 @@ impl MetadataMode {
 /// The state of this broker in a ZooKeeper cluster: its epoch, the controller, and whether it is shutting
 /// down.
 #[derive(Debug)]
-pub struct ZkBroker {
+pub struct ZkBrokerStatus {
     epoch: AtomicI64,
     controller: AtomicI32,
     is_elected: AtomicBool,
@@ -42,10 +42,10 @@ pub struct ZkBroker {
 
 const NO_CONTROLLER: i32 = -1;
 
-impl ZkBroker {
+impl ZkBrokerStatus {
     /// A broker with the epoch of its first registration.
-    pub fn new(epoch: BrokerEpoch) -> ZkBroker {
-        ZkBroker {
+    pub fn new(epoch: BrokerEpoch) -> ZkBrokerStatus {
+        ZkBrokerStatus {
             epoch: AtomicI64::new(epoch.0),
             controller: AtomicI32::new(NO_CONTROLLER),
             is_elected: AtomicBool::new(false),

@@ -12,7 +12,7 @@ use replication::{LeaderState, ReplicaRole};
 
 use super::delete_records::DelayedDeleteRecords;
 use super::{AppendOutcome, DelayedProduce, HostedPartitionState, Partition};
-use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::rate_limit::LogLineLimiter;
 
 /// An unknown number of committed bytes: more than any fetch waits for.
 pub(super) const UNKNOWN_BYTES: u64 = u64::MAX;
@@ -76,7 +76,7 @@ impl Partition {
     }
 
     fn log_timeout(&self, leader: &LeaderState) {
-        static LINES: LogRateLimit = LogRateLimit::few();
+        static LINES: LogLineLimiter = LogLineLimiter::few();
         if let Some(more) = LINES.due(&self.topic) {
             let reason = match leader.require_in_sync() {
                 Ok(()) => "followers that count as in sync have not fetched them",

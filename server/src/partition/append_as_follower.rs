@@ -15,7 +15,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 use protocol::log_entry::LogEntry;
 use replication::{
-    EpochEnd, FetchPosition, FollowerAction, FollowerState, LeaderFetchResult, ReplicaRole,
+    EpochEnd, FetchPosition, FetchResultAction, FollowerState, LeaderFetchResult, ReplicaRole,
 };
 
 use super::advance_high_watermark::UNKNOWN_BYTES;
@@ -67,7 +67,7 @@ impl Partition {
         &self,
         requested: &FetchPosition,
         response: LeaderFetchResult,
-    ) -> FollowerAction {
+    ) -> FetchResultAction {
         self.next_step(|follower, log| {
             let own = |epoch| end_of(log, epoch);
             follower.after_fetch(requested, response, &position(follower, log), own)
@@ -79,7 +79,7 @@ impl Partition {
         &self,
         requested: &FetchPosition,
         leaders: Range<Offset>,
-    ) -> FollowerAction {
+    ) -> FetchResultAction {
         if let ReplicaRole::Following(follower) = &mut self.state.borrow_mut().role {
             follower.on_out_of_range(requested, &leaders);
         }
@@ -98,12 +98,12 @@ impl Partition {
 
     fn next_step(
         &self,
-        decide: impl FnOnce(&FollowerState, &Log) -> FollowerAction,
-    ) -> FollowerAction {
+        decide: impl FnOnce(&FollowerState, &Log) -> FetchResultAction,
+    ) -> FetchResultAction {
         let state = self.state.borrow();
         match (&state.role, state.log.get()) {
             (ReplicaRole::Following(follower), Some(log)) => decide(follower, log),
-            _ => FollowerAction::AwaitEpoch,
+            _ => FetchResultAction::AwaitEpoch,
         }
     }
 

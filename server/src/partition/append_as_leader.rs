@@ -19,28 +19,28 @@ use crate::partition::kafka_error;
 
 /// Appends that arrived while an earlier one is being prepared.
 #[derive(Default)]
-pub(super) struct IncomingAppends {
+pub(super) struct AppendBacklog {
     /// A task prepares an append or begins a leader epoch, and then handles those that wait.
     is_preparing: bool,
     /// Their bytes are in frames, which the shard's buffer budget limits.
-    waiting: VecDeque<IncomingAppend>,
+    waiting: VecDeque<BackloggedAppend>,
 }
 
-struct IncomingAppend {
+struct BackloggedAppend {
     batches: Bytes,
     origin: AppendOrigin,
     wait: DelayedProduce,
 }
 
 /// An append that is prepared on another thread, because that takes long.
-struct ExpensiveAppend {
+struct OffloadedAppendValidation {
     preparation: UnvalidatedAppend,
     /// The leader epoch in which it was accepted.
     epoch: LeaderEpoch,
     wait: DelayedProduce,
 }
 
-impl IncomingAppends {
+impl AppendBacklog {
     pub(super) fn is_busy(&self) -> bool {
         self.is_preparing
     }
@@ -50,7 +50,7 @@ impl Partition {
     /// Appends one producer's batches. The outcome is put into `wait`. All batches that are ready for
     /// this partition at the end of the shard's turn are written together.
     pub fn append(self: &Rc<Self>, batches: Bytes, origin: AppendOrigin, wait: DelayedProduce) {
-        let arrival = IncomingAppend {
+        let arrival = BackloggedAppend {
             batches,
             origin,
             wait,
@@ -77,7 +77,7 @@ impl Partition {
     }
 
     /// Prepares an append on another thread, then handles those that arrived meanwhile.
-    async fn prepare(self: Rc<Self>, first: ExpensiveAppend) {
+    async fn prepare(self: Rc<Self>, first: OffloadedAppendValidation) {
         let mut next = Some(first);
         while let Some(large) = next {
             let (preparation, now) = (large.preparation, clock::now_ms());
@@ -93,7 +93,7 @@ impl Partition {
 
     /// Handles waiting appends, and returns the first that takes long to prepare. If there is none, new appends
     /// no longer wait.
-    fn admit_waiting(self: &Rc<Self>) -> Option<ExpensiveAppend> {
+    fn admit_waiting(self: &Rc<Self>) -> Option<OffloadedAppendValidation> {
         let next = || self.state.borrow_mut().arriving.waiting.pop_front();
         let large = std::iter::from_fn(next).find_map(|arrival| self.admit(arrival));
         if large.is_none() {
@@ -104,7 +104,7 @@ impl Partition {
     }
 
     /// Queues an append for the log or rejects it. Returns it if it takes long to prepare.
-    fn admit(self: &Rc<Self>, arrival: IncomingAppend) -> Option<ExpensiveAppend> {
+    fn admit(self: &Rc<Self>, arrival: BackloggedAppend) -> Option<OffloadedAppendValidation> {
         let state = self.state.borrow();
         let wait = arrival.wait;
         let (Some(log), Some(leader)) = (state.log.get(), state.role.leader()) else {
@@ -125,7 +125,7 @@ impl Partition {
                 match preparation.run_if_small(Some(clock::now_ms())) {
                     Some(prepared) => prepared,
                     None => {
-                        return Some(ExpensiveAppend {
+                        return Some(OffloadedAppendValidation {
                             preparation,
                             epoch,
                             wait,

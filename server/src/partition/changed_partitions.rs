@@ -16,7 +16,7 @@ use super::PartitionKey;
 use crate::partition::fetch_watcher::FetchWatcher;
 
 /// The marked partitions of a session.
-pub struct SessionChangeMarks {
+pub struct FetchSessionChangeMarks {
     follower: BrokerId,
     /// By the order in which they are read.
     marked: RefCell<BTreeMap<u64, PartitionKey>>,
@@ -28,10 +28,10 @@ pub struct SessionChangeMarks {
     waiting: RefCell<Option<Rc<FetchWatcher>>>,
 }
 
-impl SessionChangeMarks {
+impl FetchSessionChangeMarks {
     /// The marks of a new fetch session of `follower`.
-    pub fn new(follower: BrokerId) -> Rc<SessionChangeMarks> {
-        Rc::new(SessionChangeMarks {
+    pub fn new(follower: BrokerId) -> Rc<FetchSessionChangeMarks> {
+        Rc::new(FetchSessionChangeMarks {
             follower,
             marked: RefCell::default(),
             appends: Cell::new(0),
@@ -65,7 +65,7 @@ impl SessionChangeMarks {
 
 /// The mark of one partition of a session.
 pub struct PartitionChangeMark {
-    session: Rc<SessionChangeMarks>,
+    session: Rc<FetchSessionChangeMarks>,
     key: PartitionKey,
     place: Cell<u64>,
     is_set: Cell<bool>,
@@ -76,7 +76,7 @@ pub struct PartitionChangeMark {
 impl PartitionChangeMark {
     /// Adds a partition to a session, and marks it.
     pub fn new(
-        session: &Rc<SessionChangeMarks>,
+        session: &Rc<FetchSessionChangeMarks>,
         key: PartitionKey,
         place: u64,
         now: Instant,

@@ -14,7 +14,7 @@ use protocol::error::ErrorCode;
 use replication::LeaderState;
 
 use super::{AppendOutcome, HostedPartitionState, Partition, kafka_error};
-use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::rate_limit::LogLineLimiter;
 
 /// The default `request.timeout.ms` of producers: a rejection may wait this long behind other responses.
 pub(super) const REMEMBERED_FOR: Duration = Duration::from_secs(30);
@@ -43,8 +43,8 @@ impl Partition {
     }
 
     fn log_too_few(&self, leader: &LeaderState) {
-        static OF_TOPICS: LogRateLimit = LogRateLimit::few();
-        static OF_COORDINATORS: LogRateLimit = LogRateLimit::few();
+        static OF_TOPICS: LogLineLimiter = LogLineLimiter::few();
+        static OF_COORDINATORS: LogLineLimiter = LogLineLimiter::few();
         let (lines, rejected) = match &*self.topic {
             CONSUMER_OFFSETS => (&OF_COORDINATORS, "groups cannot form or commit offsets"),
             TRANSACTION_STATE => (&OF_COORDINATORS, "transactions cannot begin or end"),

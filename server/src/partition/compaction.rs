@@ -10,13 +10,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use engine::compact::{
-    CleanableRange, Compaction, CompactionFailure, CompactionLimits, CompactionStep,
-    DirtyRangeCheck,
+    CleanableRange, CompactionFailure, CompactionLimits, CompactionProgress, DirtyRangeCheck,
+    LogCompactionRun,
 };
 use ring::BackgroundThreadPool;
 
 use super::Partition;
-use super::file_tasks::CleanerTaskState;
+use super::task_states::CleanerTaskState;
 use crate::clock;
 
 impl Partition {
@@ -75,8 +75,8 @@ impl Partition {
     async fn compact_groups(
         &self,
         helpers: &Arc<BackgroundThreadPool>,
-        mut compaction: Compaction,
-    ) -> (Compaction, io::Result<()>) {
+        mut compaction: LogCompactionRun,
+    ) -> (LogCompactionRun, io::Result<()>) {
         loop {
             let step = move || (compaction.step_blocking(), compaction);
             let (step, back) = helpers.run(step).await;
@@ -92,10 +92,10 @@ impl Partition {
     async fn take_step(
         &self,
         helpers: &Arc<BackgroundThreadPool>,
-        step: io::Result<CompactionStep>,
+        step: io::Result<CompactionProgress>,
     ) -> io::Result<ControlFlow<()>> {
         match step? {
-            CompactionStep::Group(group) => {
+            CompactionProgress::Group(group) => {
                 let swap = self.state.borrow_mut().log.in_use().start_swap(group);
                 let swap = swap.ok_or(io::ErrorKind::Interrupted)?;
                 let (swapped, removal) = helpers.run(move || swap.run_blocking()).await?;
@@ -104,7 +104,7 @@ impl Partition {
                 ring::spawn(async move { removal.run_on(&helpers).await });
                 Ok(ControlFlow::Continue(()))
             }
-            CompactionStep::Finished(cleaned) => {
+            CompactionProgress::Finished(cleaned) => {
                 let mut state = self.state.borrow_mut();
                 state.log.in_use().finish_compaction(&cleaned);
                 Ok(ControlFlow::Break(()))

@@ -10,7 +10,7 @@ use protocol::ids::Offset;
 
 use super::advance_high_watermark::CompletedOperations;
 use super::{HostedPartitionState, Partition};
-use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::rate_limit::LogLineLimiter;
 use crate::partition::result_collector::ResultCollector;
 
 /// The value that means the high watermark in a request.
@@ -28,7 +28,7 @@ pub struct DelayedDeleteRecords {
 
 /// The deletions that some replicas have not done yet, each with the first offset that is kept.
 #[derive(Default)]
-pub(super) struct PendingDeletions(Vec<(Offset, DelayedDeleteRecords)>);
+pub(super) struct DeleteRecordsPurgatory(Vec<(Offset, DelayedDeleteRecords)>);
 
 impl Partition {
     /// Deletes the records below `before`, or below the high watermark if that is -1.
@@ -66,7 +66,7 @@ impl HostedPartitionState {
     }
 }
 
-impl PendingDeletions {
+impl DeleteRecordsPurgatory {
     /// Ends the deletions that `is_over` selects with an error.
     pub(super) fn fail(
         &mut self,
@@ -99,7 +99,7 @@ fn delete_before(
     if before < Offset::ZERO || before > high_watermark {
         return Err(ErrorCode::OffsetOutOfRange);
     }
-    static LINES: LogRateLimit = LogRateLimit::new(1000, 5);
+    static LINES: LogLineLimiter = LogLineLimiter::new(1000, 5);
     if log.advance_log_start(before)
         && let Some(more) = LINES.due(log.topic_partition())
     {

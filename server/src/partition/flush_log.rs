@@ -10,9 +10,9 @@ use engine::append::AppendError;
 use engine::{FlushTarget, LogFlush};
 use ring::event::first_of;
 
-use super::file_tasks::FlushTaskState;
+use super::task_states::FlushTaskState;
 use super::{HostedPartitionState, Partition};
-use crate::partition::unflushed_writes::FinishedWrite;
+use crate::partition::unflushed_writes::UnacknowledgedWrite;
 
 /// The longest time that a flush waits for the producers of the last one to append again.
 const FLUSH_LINGER_MAX: Duration = Duration::from_millis(2);
@@ -81,7 +81,7 @@ impl Partition {
         log.start_flush(to)
     }
 
-    fn next_flushed(&self, flushed: &Result<(), AppendError>) -> Option<FinishedWrite> {
+    fn next_flushed(&self, flushed: &Result<(), AppendError>) -> Option<UnacknowledgedWrite> {
         let mut state = self.state.borrow_mut();
         match flushed {
             Ok(()) => {

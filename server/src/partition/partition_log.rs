@@ -7,7 +7,7 @@ use engine::config::LogConfig;
 use engine::log::Log;
 use protocol::ids::Offset;
 
-pub(super) struct PartitionLog {
+pub(super) struct PartitionLogSlot {
     place: LogOwnership,
     /// The smallest log end offset since a move between directories last checked.
     truncated_to: Option<Offset>,
@@ -26,9 +26,9 @@ enum LogOwnership {
     Retired,
 }
 
-impl PartitionLog {
-    pub(super) fn new(log: Log) -> PartitionLog {
-        PartitionLog {
+impl PartitionLogSlot {
+    pub(super) fn new(log: Log) -> PartitionLogSlot {
+        PartitionLogSlot {
             place: LogOwnership::OnShard(log),
             truncated_to: None,
             sent_below: Offset::ZERO,
@@ -64,7 +64,7 @@ impl PartitionLog {
         }
     }
 
-    /// Takes the log for a truncation, until [`PartitionLog::take_back`].
+    /// Takes the log for a truncation, until [`PartitionLogSlot::take_back`].
     pub(super) fn lend(&mut self) -> Option<Log> {
         self.take(LogOwnership::Lent(None))
     }

@@ -8,7 +8,7 @@ use engine::log::Log;
 use engine::{CompletedFutureLogSwap, DelayedFileRemoval};
 
 use super::Partition;
-use super::file_tasks::{CleanerTaskState, FlushTaskState, WriteTaskState};
+use super::task_states::{CleanerTaskState, FlushTaskState, WriteTaskState};
 
 /// Keeps a partition's files unchanged until it is dropped.
 pub struct PartitionFilesGuard {

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use ring::{Disk, DiskCallKind};
 
 use super::Partition;
-use super::file_tasks::CleanerTaskState;
+use super::task_states::CleanerTaskState;
 use crate::clock;
 
 impl Partition {

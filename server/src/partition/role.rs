@@ -11,10 +11,10 @@ use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::role_transition::RoleKind;
-use replication::{FollowerState, LeaderEpochStart, LeaderState, PublishedReplicas, ReplicaRole};
+use replication::{FollowerState, LeaderState, MakeLeaderParams, PublishedReplicas, ReplicaRole};
 
 use super::advance_high_watermark::{CompletedOperations, UNKNOWN_BYTES};
-use super::file_tasks::{FlushTaskState, WriteTaskState};
+use super::task_states::{FlushTaskState, WriteTaskState};
 use super::{HostedPartitionState, Partition};
 
 /// The role that the metadata gives `me` at the start of a leader epoch. Records below `log_end` can be
@@ -30,7 +30,7 @@ pub(super) fn role_of(
     if leader != Some(me) {
         return ReplicaRole::Following(FollowerState::new(epoch, leader, high_watermark, log_end));
     }
-    ReplicaRole::Leading(LeaderState::new(&LeaderEpochStart {
+    ReplicaRole::Leading(LeaderState::new(&MakeLeaderParams {
         epoch,
         me,
         replicas: replicas_of(metadata),

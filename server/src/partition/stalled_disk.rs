@@ -15,10 +15,10 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The write and the flush in progress.
 #[derive(Debug, Default)]
-pub(super) struct DiskWaits {
-    write: Option<DiskWait>,
+pub(super) struct PendingDiskOperations {
+    write: Option<PendingDiskOperation>,
     /// Only if appends wait for it.
-    flush: Option<DiskWait>,
+    flush: Option<PendingDiskOperation>,
     /// This wait has been logged.
     is_reported: bool,
     /// See [`Partition::decline_leadership`].
@@ -26,12 +26,12 @@ pub(super) struct DiskWaits {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct DiskWait {
+struct PendingDiskOperation {
     disk: Disk,
     since: Instant,
 }
 
-impl DiskWait {
+impl PendingDiskOperation {
     fn hanging_for(self, now: Instant) -> Duration {
         let waited = now.saturating_duration_since(self.since);
         match waited < WAIT_MAX {
@@ -57,13 +57,14 @@ impl Partition {
 
     async fn watch_disk<T>(
         &self,
-        place: fn(&mut DiskWaits) -> &mut Option<DiskWait>,
+        place: fn(&mut PendingDiskOperations) -> &mut Option<PendingDiskOperation>,
         disk: Disk,
         work: impl Future<Output = T>,
     ) -> T {
         let since = ring::timer::now();
         let _pending = disk.begin_write(since);
-        *place(&mut self.state.borrow_mut().disk_waits) = Some(DiskWait { disk, since });
+        *place(&mut self.state.borrow_mut().disk_waits) =
+            Some(PendingDiskOperation { disk, since });
         let outcome = work.await;
         let waits = &mut self.state.borrow_mut().disk_waits;
         *place(waits) = None;
@@ -136,7 +137,7 @@ mod tests {
     fn a_write_on_a_disk_that_makes_progress_hangs_late() {
         // No test writes to this file system.
         let (disk, since) = (Disk::holding("/proc".as_ref()), Instant::now());
-        let wait = DiskWait { disk, since };
+        let wait = PendingDiskOperation { disk, since };
         let after = |seconds| wait.hanging_for(since + Duration::from_secs(seconds));
         assert_eq!([after(29), after(30)], [Duration::ZERO, WAIT_MAX]);
         let _pending = disk.begin_write(since + Duration::from_secs(3));

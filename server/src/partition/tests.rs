@@ -22,7 +22,7 @@ use engine::directory::LogDirectory;
 use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
-use replication::FollowerFetch;
+use replication::ValidatedFetch;
 use ring::BackgroundThreadPool;
 use ring::event::LocalNotify;
 
@@ -93,7 +93,7 @@ fn metadata(epoch: i32, leader: BrokerId, isr: &[BrokerId]) -> image::PartitionI
 /// The other broker has the records from `log_start` up to `log_end`.
 fn fetched_by_other(partition: &Partition, log_start: i64, log_end: i64) {
     partition.on_replica_progress(|leader| {
-        let fetch = FollowerFetch {
+        let fetch = ValidatedFetch {
             broker: OTHER,
             broker_epoch: BrokerEpoch::NONE,
             log_start: Offset(log_start),

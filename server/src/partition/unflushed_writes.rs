@@ -9,7 +9,7 @@ use engine::CompletedAppend;
 use protocol::ids::Offset;
 
 /// A write that was returned to the log.
-pub struct FinishedWrite {
+pub struct UnacknowledgedWrite {
     /// The result of each append.
     pub done: Vec<CompletedAppend>,
     /// The number of bytes that the log grew by.
@@ -23,14 +23,14 @@ pub struct FinishedWrite {
 /// The writes that wait for a flush, oldest first.
 #[derive(Default)]
 pub struct UnflushedWrites {
-    writes: VecDeque<FinishedWrite>,
+    writes: VecDeque<UnacknowledgedWrite>,
     /// The number of appends in all writes.
     appends: usize,
 }
 
 impl UnflushedWrites {
     /// Queues a write, or returns it if it need not wait for a flush.
-    pub fn admit(&mut self, write: FinishedWrite) -> Option<FinishedWrite> {
+    pub fn admit(&mut self, write: UnacknowledgedWrite) -> Option<UnacknowledgedWrite> {
         if self.writes.is_empty() && !write.must_flush {
             return Some(write);
         }
@@ -40,7 +40,7 @@ impl UnflushedWrites {
     }
 
     /// Removes the next write that can be acknowledged after a flush up to `recovery_point`.
-    pub fn release(&mut self, recovery_point: Offset) -> Option<FinishedWrite> {
+    pub fn release(&mut self, recovery_point: Offset) -> Option<UnacknowledgedWrite> {
         let front = self.writes.front()?;
         if front.must_flush && front.log_end > recovery_point {
             return None;
@@ -58,7 +58,7 @@ impl UnflushedWrites {
     }
 
     /// Removes the next write, flushed or not.
-    pub fn take_first(&mut self) -> Option<FinishedWrite> {
+    pub fn take_first(&mut self) -> Option<UnacknowledgedWrite> {
         let first = self.writes.pop_front()?;
         self.appends -= first.done.len();
         Some(first)
@@ -69,8 +69,8 @@ impl UnflushedWrites {
 mod tests {
     use super::*;
 
-    fn write(log_end: i64, must_flush: bool) -> FinishedWrite {
-        FinishedWrite {
+    fn write(log_end: i64, must_flush: bool) -> UnacknowledgedWrite {
+        UnacknowledgedWrite {
             done: Vec::new(),
             bytes: 1,
             log_end: Offset(log_end),

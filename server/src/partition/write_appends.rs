@@ -9,9 +9,9 @@ use engine::append::AppendError;
 use engine::{CompletedWrite, FlushTarget, LogWrite};
 
 use super::Partition;
-use super::file_tasks::WriteTaskState;
+use super::task_states::WriteTaskState;
 use crate::clock;
-use crate::partition::unflushed_writes::FinishedWrite;
+use crate::partition::unflushed_writes::UnacknowledgedWrite;
 
 impl Partition {
     /// Writes the queued appends, in one write for each turn.
@@ -42,13 +42,13 @@ impl Partition {
     }
 
     /// Returns a completed write to the log.
-    fn take_back(&self, written: CompletedWrite) -> FinishedWrite {
+    fn take_back(&self, written: CompletedWrite) -> UnacknowledgedWrite {
         let mut state = self.state.borrow_mut();
         let log = state.log.in_use();
         let mut done = Vec::new();
         let size_before = log.size_bytes();
         log.finish_write(written, &mut done);
-        FinishedWrite {
+        UnacknowledgedWrite {
             done,
             bytes: log.size_bytes() - size_before,
             log_end: log.log_end_offset(),
@@ -56,15 +56,15 @@ impl Partition {
         }
     }
 
-    fn complete_or_await_flush(self: &Rc<Self>, finished: FinishedWrite) {
+    fn complete_or_await_flush(self: &Rc<Self>, finished: UnacknowledgedWrite) {
         let mut state = self.state.borrow_mut();
-        let answerable = state.unflushed.admit(finished);
+        let completable = state.unflushed.admit(finished);
         if state.try_end_linger() {
             self.linger_ended.notify();
         }
         let due = !state.unflushed.is_empty() || state.log.in_use().flush_due().is_some();
         drop(state);
-        if let Some(finished) = answerable {
+        if let Some(finished) = completable {
             self.complete_write(finished, &Ok(()));
         }
         if due {
@@ -76,7 +76,7 @@ impl Partition {
     /// Completes the appends of a write, or lets them wait for the high watermark.
     pub(super) fn complete_write(
         &self,
-        finished: FinishedWrite,
+        finished: UnacknowledgedWrite,
         flushed: &Result<(), AppendError>,
     ) {
         let now = ring::timer::now();

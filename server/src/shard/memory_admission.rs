@@ -22,7 +22,7 @@ const LOGGED_AFTER: Duration = Duration::from_secs(5);
 
 /// The queue of large requests on one shard.
 #[derive(Default)]
-pub struct MemoryAdmission {
+pub struct LargeRequestAdmission {
     waiting: RefCell<VecDeque<u64>>,
     next: Cell<u64>,
     /// Has one more reference for each permit. Responses may be dropped on another thread.
@@ -33,7 +33,7 @@ pub struct MemoryAdmission {
 
 /// Allows one connection to receive the rest of its request although the memory limit is exceeded. Without it
 /// all connections could wait for each other with partial requests. It is released on drop.
-pub struct ReceivePriorityPermit {
+pub struct OverLimitPermit {
     _priority: Rc<()>,
 }
 
@@ -49,11 +49,11 @@ impl MemoryPermit {
     }
 }
 
-impl MemoryAdmission {
+impl LargeRequestAdmission {
     /// Waits for a permit of `bytes`.
     pub async fn admit(&self, bytes: usize) -> MemoryPermit {
         let turn = AdmissionQueueEntry::new(self);
-        let mut wait = MemoryWait::begin();
+        let mut wait = MemoryWaitWarning::begin();
         while !self.may_begin(turn.number, bytes) {
             wait.log_if_long();
             ring::timer::sleep(MEMORY_CHECK_INTERVAL).await;
@@ -70,9 +70,9 @@ impl MemoryAdmission {
     }
 
     /// Returns the priority permit, unless a connection holds it.
-    pub fn try_priority(&self) -> Option<ReceivePriorityPermit> {
+    pub fn try_priority(&self) -> Option<OverLimitPermit> {
         let is_free = Rc::strong_count(&self.priority) == 1;
-        is_free.then(|| ReceivePriorityPermit {
+        is_free.then(|| OverLimitPermit {
             _priority: self.priority.clone(),
         })
     }
@@ -85,11 +85,11 @@ impl MemoryAdmission {
 }
 
 /// A client's wait for memory, which is logged once if it lasts.
-pub struct MemoryWait(Option<Instant>);
+pub struct MemoryWaitWarning(Option<Instant>);
 
-impl MemoryWait {
-    pub fn begin() -> MemoryWait {
-        MemoryWait(Some(ring::timer::now() + LOGGED_AFTER))
+impl MemoryWaitWarning {
+    pub fn begin() -> MemoryWaitWarning {
+        MemoryWaitWarning(Some(ring::timer::now() + LOGGED_AFTER))
     }
 
     /// The client still waits.
@@ -105,12 +105,12 @@ impl MemoryWait {
 
 /// A position in the queue, released on drop.
 struct AdmissionQueueEntry<'a> {
-    admission: &'a MemoryAdmission,
+    admission: &'a LargeRequestAdmission,
     number: u64,
 }
 
 impl<'a> AdmissionQueueEntry<'a> {
-    fn new(admission: &'a MemoryAdmission) -> AdmissionQueueEntry<'a> {
+    fn new(admission: &'a LargeRequestAdmission) -> AdmissionQueueEntry<'a> {
         let number = admission.next.replace(admission.next.get() + 1);
         admission.waiting.borrow_mut().push_back(number);
         AdmissionQueueEntry { admission, number }
@@ -136,7 +136,7 @@ mod tests {
         };
         let mut runtime = ring::Runtime::new(options).expect("a ring");
         runtime.block_on(async {
-            let admission = MemoryAdmission::default();
+            let admission = LargeRequestAdmission::default();
             let soon = Duration::from_millis(20);
             let larger_than_all = admission.admit(5000).await;
             assert!(

@@ -18,7 +18,7 @@ use std::task::{Context, Poll, ready};
 use ring::event::{OneshotReceiver, OneshotSender, oneshot};
 use ring::mailbox::Sender;
 
-use crate::shard::trusted_keys::TrustedKeyMap;
+use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::{Shard, ShardId};
 
 /// A request to another shard. `serve` runs on that shard. It may respond at once or later, but must not
@@ -41,7 +41,7 @@ pub enum ShardResponseSender<A> {
     /// The request came from this shard.
     Local(OneshotSender<A>),
     /// The request came from another shard. The outbox is that of the responding shard.
-    Remote(DeferredResponseHandle<A>, Rc<Outbox>),
+    Remote(ShardResponseAddress<A>, Rc<ShardOutbox>),
 }
 
 impl<A: Send + 'static> ShardResponseSender<A> {
@@ -61,14 +61,14 @@ impl<A: Send + 'static> ShardResponseSender<A> {
 
 /// Where a response is sent: it is passed to the other shard with the request. One more handle allows a
 /// second, later response.
-pub struct DeferredResponseHandle<A> {
+pub struct ShardResponseAddress<A> {
     requester: ShardId,
     /// The number of the request on that shard.
     call: u64,
     response: PhantomData<fn(A)>,
 }
 
-impl<A> DeferredResponseHandle<A> {
+impl<A> ShardResponseAddress<A> {
     /// Converts the handle into a sender, on the shard that will respond.
     pub fn done(self, shard: &Shard) -> ShardResponseSender<A> {
         ShardResponseSender::Remote(self, shard.outbox.clone())
@@ -78,7 +78,7 @@ impl<A> DeferredResponseHandle<A> {
 /// The response to a shard request, as a future.
 pub struct PendingShardResponse<A> {
     receiver: OneshotReceiver<A>,
-    call: Option<(Rc<Outbox>, u64)>,
+    call: Option<(Rc<ShardOutbox>, u64)>,
 }
 
 impl<A> Future for PendingShardResponse<A> {
@@ -99,7 +99,7 @@ impl<A> Drop for PendingShardResponse<A> {
 }
 
 /// Sends one shard's messages to the mailboxes of the others.
-pub struct Outbox {
+pub struct ShardOutbox {
     own_id: ShardId,
     senders: Vec<Sender<ShardMessage>>,
     waiting: Vec<RefCell<VecDeque<ShardMessage>>>,
@@ -108,11 +108,11 @@ pub struct Outbox {
     next_call: Cell<u64>,
 }
 
-impl Outbox {
+impl ShardOutbox {
     /// The outbox of shard `own_id`; `senders[n]` writes to shard n's mailbox.
-    pub fn new(own_id: ShardId, senders: Vec<Sender<ShardMessage>>) -> Rc<Outbox> {
+    pub fn new(own_id: ShardId, senders: Vec<Sender<ShardMessage>>) -> Rc<ShardOutbox> {
         let waiting = senders.iter().map(|_| RefCell::default()).collect();
-        Rc::new(Outbox {
+        Rc::new(ShardOutbox {
             own_id,
             senders,
             waiting,
@@ -208,14 +208,12 @@ impl Shard {
     }
 
     /// Creates a handle to pass with a request, and the future of the response that is sent through it.
-    pub fn promise<A: Send + 'static>(
-        &self,
-    ) -> (DeferredResponseHandle<A>, PendingShardResponse<A>) {
+    pub fn promise<A: Send + 'static>(&self) -> (ShardResponseAddress<A>, PendingShardResponse<A>) {
         let (sender, receiver) = oneshot();
         let outbox = &self.outbox;
         let call = outbox.next_call.replace(outbox.next_call.get() + 1);
         outbox.calls.borrow_mut().insert(call, Box::new(sender));
-        let promise = DeferredResponseHandle {
+        let promise = ShardResponseAddress {
             requester: outbox.own_id,
             call,
             response: PhantomData,

@@ -9,11 +9,11 @@ pub trait ShardService: 'static {}
 
 /// A shard's services, looked up by type.
 #[derive(Default)]
-pub struct Services(Vec<Box<dyn Any>>);
+pub struct ShardServiceRegistry(Vec<Box<dyn Any>>);
 
-impl Services {
+impl ShardServiceRegistry {
     #[must_use]
-    pub fn with<T: ShardService>(mut self, service: T) -> Services {
+    pub fn with<T: ShardService>(mut self, service: T) -> ShardServiceRegistry {
         self.0.push(Box::new(service));
         self
     }
@@ -34,7 +34,7 @@ mod tests {
 
     #[test]
     fn each_type_has_its_value() {
-        let services = Services::default().with(7_u8).with("text");
+        let services = ShardServiceRegistry::default().with(7_u8).with("text");
         assert_eq!(
             (services.get::<u8>(), services.get::<&str>()),
             (&7, &"text")

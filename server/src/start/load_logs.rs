@@ -23,7 +23,7 @@ use crate::shard::owner;
 const NAMED_MAX: usize = 10;
 
 /// A log with its partition, for the shard that owns it.
-pub struct AssignedLog {
+pub struct ShardAssignedLog {
     pub key: PartitionKey,
     pub log: Log,
     /// The copy in another directory, if the log is being moved, and the id of that directory.
@@ -73,7 +73,11 @@ impl LoadedLogs {
     }
 
     /// Assigns the logs of this node's replicas in the image, and creates missing ones.
-    pub fn assign_replicas(mut self, node: &Node, image: &MetadataImage) -> Vec<Vec<AssignedLog>> {
+    pub fn assign_replicas(
+        mut self,
+        node: &Node,
+        image: &MetadataImage,
+    ) -> Vec<Vec<ShardAssignedLog>> {
         let (mut assigned, directories) = (empty(node), &node.directories);
         for topic in image.topics() {
             for (index, state) in &topic.partitions {
@@ -90,7 +94,11 @@ impl LoadedLogs {
                     Ok(mut log) => {
                         directories.restore_topic_id(&mut log, topic.id);
                         let copy = self.copies.remove(&partition);
-                        assigned[owner(&key, node.shards).0].push(AssignedLog { key, log, copy });
+                        assigned[owner(&key, node.shards).0].push(ShardAssignedLog {
+                            key,
+                            log,
+                            copy,
+                        });
                     }
                     Err(error) => {
                         tracing::error!(
@@ -130,7 +138,7 @@ impl LoadedLogs {
     /// Assigns all logs in ZooKeeper mode. Missing ones are created when the controller assigns their replicas.
     ///
     /// Logs of topics that the image does not have are kept without a role: ZooKeeper may have lost the topic.
-    pub fn assign_all(mut self, node: &Node, image: &MetadataImage) -> Vec<Vec<AssignedLog>> {
+    pub fn assign_all(mut self, node: &Node, image: &MetadataImage) -> Vec<Vec<ShardAssignedLog>> {
         let unknown = self.unknown_topics(image);
         let mut assigned = empty(node);
         for (partition, mut log) in self.logs {
@@ -153,7 +161,7 @@ impl LoadedLogs {
             }
             if let Some(log) = log {
                 let copy = self.copies.remove(&partition);
-                assigned[owner(&key, node.shards).0].push(AssignedLog { key, log, copy });
+                assigned[owner(&key, node.shards).0].push(ShardAssignedLog { key, log, copy });
             }
         }
         assigned
@@ -182,7 +190,7 @@ impl LoadedLogs {
     }
 }
 
-fn empty(node: &Node) -> Vec<Vec<AssignedLog>> {
+fn empty(node: &Node) -> Vec<Vec<ShardAssignedLog>> {
     (0..node.shards).map(|_| Vec::new()).collect()
 }
 

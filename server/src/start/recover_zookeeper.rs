@@ -13,7 +13,7 @@ use super::{kernel_interface, load_logs, raise_file_limit};
 use crate::config::ServerConfig;
 use crate::directories::{LogDirectories, LogDirectoriesError, ZkDirectoryOpener};
 use crate::zk::broker_startup::{JoinClusterError, ZkBrokerStartup};
-use crate::zk::rebuild_from_logs::{self, RecoveryProgress};
+use crate::zk::rebuild_from_logs::{self, ZkRecoveryProgress};
 
 /// Why the logs of a broker are not reported.
 #[derive(Debug, thiserror::Error)]
@@ -50,7 +50,7 @@ pub enum RecoverZooKeeperError {
 pub fn recover_zookeeper(
     config: &ServerConfig,
     brokers: &[BrokerId],
-) -> Result<RecoveryProgress, RecoverZooKeeperError> {
+) -> Result<ZkRecoveryProgress, RecoverZooKeeperError> {
     use RecoverZooKeeperError::{Incomplete, NoIdentity, NoZooKeeper, NotListed};
     let settings = config.zookeeper.as_ref().ok_or(NoZooKeeper)?;
     let cluster_id = ZkDirectoryOpener::cluster_id(config).ok_or(NoIdentity)?;

@@ -44,21 +44,21 @@ use protocol::wire::{Decoder, Encoder};
 use ring::net::{OutgoingChunk, TcpListener, TcpStream};
 use tempfile::TempDir;
 
-use super::{AssignedLog, ShardSetup, build, drain};
+use super::{ShardAssignedLog, ShardSetup, build, drain};
 use crate::config::ServerConfig;
 use crate::connection::ClientConnection;
 use crate::directories::StandaloneDirectoryOpener;
 use crate::inter_broker;
 use crate::metadata::store;
 use crate::node::Node;
-use crate::node::metadata_mode::{MetadataMode, ZkBroker};
+use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, PartitionKey};
 use crate::request::frame::FrameReader;
-use crate::routing::fetch_records::{FetchAttempt, FetchingReplica, ReadPartition};
-use crate::routing::shard_fetch_sessions::{FollowerFetchShardRequest, FollowerSessionKey};
 use crate::shard::messaging::MAILBOX_MESSAGES_MAX;
 use crate::shard::{METADATA_SHARD, Shard};
+use crate::shard_requests::fetch_records::{FetchAttempt, FetchingReplica, PartitionToRead};
+use crate::shard_requests::shard_fetch_sessions::{FollowerFetchShardRequest, FollowerSessionKey};
 
 const TOPIC: Uuid = Uuid([3; 16]);
 const KEY: PartitionKey = PartitionKey {
@@ -98,7 +98,7 @@ impl TestNode {
         let opening = StandaloneDirectoryOpener::begin(&config).unwrap();
         let store = store::open(&config, &opening).unwrap();
         let directories = opening.finish(&config, &store.image()).unwrap();
-        let member = ZkBroker::new(BrokerEpoch(i64::from(id.0)));
+        let member = ZkBrokerStatus::new(BrokerEpoch(i64::from(id.0)));
         member.follow_controller(CONTROLLER);
         let node = Node::new(config, MetadataMode::ZooKeeper(member), directories, image);
         let name = TopicPartition::new("t", KEY.partition);
@@ -109,7 +109,7 @@ impl TestNode {
             id: METADATA_SHARD,
             node: Arc::new(node),
             image: Arc::new(image.clone()),
-            logs: vec![AssignedLog {
+            logs: vec![ShardAssignedLog {
                 key: KEY,
                 log: log.unwrap(),
                 copy: None,

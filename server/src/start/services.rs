@@ -6,7 +6,7 @@ use std::rc::Rc;
 use crate::connection::registry::ConnectionRegistry;
 use crate::coordination::ShardCoordinators;
 use crate::handle::records::fetch::follower_session::FollowerSessionCache;
-use crate::handle::records::fetch::session::{FetchSessionCache, FetchSessionIds};
+use crate::handle::records::fetch::session::{FetchSessionCache, FetchSessionIdAllocator};
 use crate::inter_broker::controller_client::alter_partition::AlterPartitionManager;
 use crate::inter_broker::replica_fetcher::ReplicaFetcherManager;
 use crate::log_dir_moves::LogDirMoves;
@@ -15,22 +15,22 @@ use crate::metadata::change::MetadataChangeQueue;
 use crate::metadata::producer_ids::ProducerIdManager;
 use crate::metadata::store::MetadataStore;
 use crate::node::Node;
-use crate::routing::delayed_fetches::DelayedFetches;
-use crate::routing::fetch_watchers::FetchWatchers;
-use crate::routing::isr_changes::ProposedIsrChanges;
-use crate::routing::shard_fetch_sessions::ShardFetchSessions;
 use crate::shard::ShardId;
-use crate::shard::services::{Services, ShardService};
-use crate::zk::ZkBrokerState;
+use crate::shard::services::{ShardService, ShardServiceRegistry};
+use crate::shard_requests::delayed_fetches::DelayedFetches;
+use crate::shard_requests::fetch_watchers::FetchWatchers;
+use crate::shard_requests::isr_changes::ProposedIsrChanges;
+use crate::shard_requests::shard_fetch_sessions::ShardFetchSessions;
+use crate::zk::ZkServices;
 use crate::zk::broker_startup::RegisteredZkBroker;
-use crate::zk::control_requests::ControlQueue;
+use crate::zk::control_requests::ControlRequestQueue;
 use crate::zk::isr_notification;
 
 /// Makes each type a [`ShardService`] and adds its value, so that neither can be forgotten.
 macro_rules! parts {
     ($($part:ty = $value:expr;)*) => {{
         $(#[allow(non_local_definitions)] impl ShardService for $part {})*
-        Services::default()$(.with::<$part>($value))*
+        ShardServiceRegistry::default()$(.with::<$part>($value))*
     }};
 }
 
@@ -40,10 +40,10 @@ pub fn of_shard(
     node: &Node,
     store: Option<Box<dyn MetadataStore>>,
     joined: Option<&RegisteredZkBroker>,
-) -> Services {
+) -> ShardServiceRegistry {
     let slots = node.config.max_incremental_fetch_session_cache_slots;
     let slots = slots.div_ceil(node.shards);
-    let ids = |cache| FetchSessionIds::new(2 * id.0 + cache, 2 * node.shards);
+    let ids = |cache| FetchSessionIdAllocator::new(2 * id.0 + cache, 2 * node.shards);
     let is_metadata_shard = store.is_some();
     let notifier = joined.map(|joined| isr_notification::notifier(joined.session.clone()));
     parts! {
@@ -63,7 +63,7 @@ pub fn of_shard(
         Option<CheckpointWriters> = is_metadata_shard.then(CheckpointWriters::default);
         Option<Rc<MetadataChangeQueue>> = store.map(MetadataChangeQueue::new);
         // On the metadata shard of a broker with ZooKeeper.
-        Option<ControlQueue> = joined.map(RegisteredZkBroker::control_queue);
-        Option<Rc<ZkBrokerState>> = joined.map(RegisteredZkBroker::broker_state);
+        Option<ControlRequestQueue> = joined.map(RegisteredZkBroker::control_queue);
+        Option<Rc<ZkServices>> = joined.map(RegisteredZkBroker::broker_state);
     }
 }

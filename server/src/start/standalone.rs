@@ -8,7 +8,7 @@ use controller::standalone_bootstrap::NodeRegistration;
 use engine::TopicPartition;
 use protocol::ids::{BrokerEpoch, Uuid};
 
-use super::load_logs::{self, AssignedLog, is_replica};
+use super::load_logs::{self, ShardAssignedLog, is_replica};
 use super::{PreparedNode, ServeError};
 use crate::config::ServerConfig;
 use crate::directories::StandaloneDirectoryOpener;
@@ -63,9 +63,9 @@ pub fn prepare(config: ServerConfig) -> Result<PreparedNode, ServeError> {
 fn misrecorded_directories(
     node: &Node,
     image: &MetadataImage,
-    assigned: &[Vec<AssignedLog>],
+    assigned: &[Vec<ShardAssignedLog>],
 ) -> Vec<AssignedDirectory> {
-    let of_log = |assigned: &AssignedLog| {
+    let of_log = |assigned: &ShardAssignedLog| {
         let state = image.topic_by_id(assigned.key.topic_id)?;
         let state = state.partition(assigned.key.partition)?;
         let moving_to = assigned.copy.as_ref().map(|(_, to)| *to);

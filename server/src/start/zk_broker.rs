@@ -20,7 +20,7 @@ use crate::directories::ZkDirectoryOpener;
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
 use crate::node::Node;
-use crate::node::metadata_mode::{MetadataMode, ZkBroker};
+use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::zk::broker_startup::ZkBrokerStartup;
 use crate::zk::lost_topic_ids::with_other_id;
 
@@ -85,7 +85,7 @@ pub fn prepare(
         ..registration
     };
     let (mut joined, epoch, controller) = joining.register(&config, registration, live)?;
-    let member = ZkBroker::new(epoch);
+    let member = ZkBrokerStatus::new(epoch);
     member.on_logs_assessed(joined.registration.logs.clone());
     if let Some(controller) = controller {
         member.follow_controller(controller);

@@ -17,18 +17,18 @@ use protocol::ids::{BrokerEpoch, BrokerId};
 use ring::event::{FirstFinished, first_of};
 use ring::signal::TerminationSignal;
 
-use super::ZkBrokerState;
+use super::ZkServices;
 use super::connection_verifier::{self, ADVICE, ZkConnectionVerifier};
-use super::control_requests::ControlQueue;
+use super::control_requests::ControlRequestQueue;
 use super::controller::ControllerThreadHandle;
 use super::identity;
-use super::live_image::LiveImage;
+use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::rebuild_from_logs::{self, ZkRecoveryError};
-use super::registration::{self, RegistrationError};
+use super::registration::{self, BrokerRegistrationError};
 use super::store::ZooKeeperStore;
-use super::stored_change_count::{self, StoredChangeCount};
-use super::zookeeper::control_thread::ControlThread;
+use super::stored_change_count::{self, ChangeCountTracker};
+use super::zookeeper::dedicated_thread::DedicatedThread;
 use super::zookeeper::session::{ZkConnectError, ZkSession};
 use super::zookeeper::{
     ZkResult, ZkSessionId, ZooKeeper, ZooKeeperError, read_valid, retry_until_response,
@@ -55,7 +55,7 @@ pub enum JoinClusterError {
     #[error(transparent)]
     Recovery(#[from] ZkRecoveryError),
     #[error(transparent)]
-    Registration(#[from] RegistrationError),
+    Registration(#[from] BrokerRegistrationError),
     #[error("could not start the thread for ZooKeeper: {0}")]
     Thread(String),
     /// The process received a signal to stop.
@@ -65,7 +65,7 @@ pub enum JoinClusterError {
 
 /// The connection of a starting node to its cluster.
 pub struct ZkBrokerStartup {
-    control: ControlThread,
+    control: DedicatedThread,
     session: Arc<ZkSession>,
     settings: ZooKeeperSettings,
     /// `None` until the first broker of a cluster has created it.
@@ -80,7 +80,7 @@ pub struct RegisteredZkBroker {
     /// The session in which the node is registered.
     pub registered_in: ZkSessionId,
     pub registration: ZkBrokerRegistration,
-    pub live: Arc<LiveImage>,
+    pub live: Arc<LiveMetadataImage>,
     /// The checks of later connections to ZooKeeper.
     pub verifier: Arc<ZkConnectionVerifier>,
     pub settings: ZooKeeperSettings,
@@ -96,7 +96,7 @@ impl ZkBrokerStartup {
         settings: &ZooKeeperSettings,
         interface: ring::IoInterface,
     ) -> Result<ZkBrokerStartup, JoinClusterError> {
-        let control = ControlThread::start("zookeeper", interface);
+        let control = DedicatedThread::start("zookeeper", interface);
         let control = control.map_err(|error| JoinClusterError::Thread(error.to_string()))?;
         let of_session = settings.clone();
         let (session, cluster_id) = run(&control, async move || {
@@ -188,23 +188,25 @@ impl ZkBrokerStartup {
         self.with_zookeeper(async move |it| stored_change_count::read(it, broker).await)
     }
 
-    pub fn read_metadata(&self) -> Result<Arc<LiveImage>, JoinClusterError> {
+    pub fn read_metadata(&self) -> Result<Arc<LiveMetadataImage>, JoinClusterError> {
         let (cluster_id, requests_max) = (self.known_cluster_id(), self.settings.requests_max);
         let image = self.with_zookeeper(async move |zookeeper| {
-            let live = LiveImage::new(MetadataImage::new(cluster_id.clone()));
+            let live = LiveMetadataImage::new(MetadataImage::new(cluster_id.clone()));
             let reader = ZkMetadataReader::new(zookeeper, requests_max, &live);
             reader.read_all().await?;
             Ok(live.newest())
         })?;
         // From here on, new topics are those that the controller sends.
-        Ok(Arc::new(LiveImage::new(MetadataImage::clone(&image))))
+        Ok(Arc::new(LiveMetadataImage::new(MetadataImage::clone(
+            &image,
+        ))))
     }
 
     /// Has every later connection checked, and checks the present one again.
     fn guard(
         &self,
         broker: BrokerId,
-        live: Arc<LiveImage>,
+        live: Arc<LiveMetadataImage>,
     ) -> Result<Arc<ZkConnectionVerifier>, JoinClusterError> {
         let (cluster_id, last_seen) = (self.known_cluster_id(), self.last_seen.clone());
         self.with_session(async move |session| {
@@ -258,7 +260,7 @@ impl ZkBrokerStartup {
         self,
         config: &ServerConfig,
         mut registration: ZkBrokerRegistration,
-        live: Arc<LiveImage>,
+        live: Arc<LiveMetadataImage>,
     ) -> Result<(RegisteredZkBroker, BrokerEpoch, Option<BrokerId>), JoinClusterError> {
         let id = config.node_id;
         let verifier = self.guard(id, live.clone())?;
@@ -273,7 +275,7 @@ impl ZkBrokerStartup {
                         Ok(()) => {
                             registration::register(session, id, &registration, None, timeout).await
                         }
-                        Err(RegistrationError::ZooKeeper(error)) => return Err(error),
+                        Err(BrokerRegistrationError::ZooKeeper(error)) => return Err(error),
                         Err(rejected) => Err(rejected),
                     };
                     Ok((epoch, session.session(), read_controller(session).await?))
@@ -321,10 +323,10 @@ impl RegisteredZkBroker {
     }
 
     /// Creates the queue for the controller's requests.
-    pub fn control_queue(&self) -> ControlQueue {
+    pub fn control_queue(&self) -> ControlRequestQueue {
         let session = self.session.clone();
         let fence = ControllerFence::new(self.controller_epoch);
-        ControlQueue::new(
+        ControlRequestQueue::new(
             self.live.clone(),
             session,
             self.settings.requests_max,
@@ -334,11 +336,11 @@ impl RegisteredZkBroker {
     }
 
     /// The state for the metadata shard.
-    pub fn broker_state(&self) -> Rc<ZkBrokerState> {
-        Rc::new(ZkBrokerState {
+    pub fn broker_state(&self) -> Rc<ZkServices> {
+        Rc::new(ZkServices {
             session: self.session.clone(),
             verifier: self.verifier.clone(),
-            stored_count: StoredChangeCount::new(self.session.clone(), self.verifier.clone()),
+            stored_count: ChangeCountTracker::new(self.session.clone(), self.verifier.clone()),
             controller: self.controller.clone(),
         })
     }
@@ -373,7 +375,7 @@ pub fn registration_timeout(settings: &ZooKeeperSettings) -> Duration {
 
 /// Runs a step on the control thread, unless the process receives a signal to stop first.
 fn run<T: Send + 'static>(
-    control: &ControlThread,
+    control: &DedicatedThread,
     step: impl AsyncFnOnce() -> Result<T, JoinClusterError> + Send + 'static,
 ) -> Result<T, JoinClusterError> {
     control.block_on(move || async move {

@@ -11,10 +11,10 @@ use controller::zk_broker::LastSeenZkState;
 use controller::zookeeper::{MetadataChangeCount, Znode, ZnodeContent};
 use ring::event::{LocalNotify, first_of};
 
-use super::live_image::LiveImage;
+use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper};
-use super::{PAUSE_AFTER_ERROR, ZkBrokerState, identity};
+use super::{PAUSE_AFTER_ERROR, ZkServices, identity};
 use crate::logging::repeated;
 use crate::shard::Shard;
 
@@ -25,7 +25,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const BURST: u32 = 20;
 
 /// Counts until the node stops. The broker must be registered: another process may have its id until then.
-pub async fn count_forever(shard: Rc<Shard>, broker: Rc<ZkBrokerState>, live: Arc<LiveImage>) {
+pub async fn count_forever(shard: Rc<Shard>, broker: Rc<ZkServices>, live: Arc<LiveMetadataImage>) {
     // A task for each directory: a disk that hangs does not hold up the others.
     let raised = Rc::new(LocalNotify::default());
     for directory in 0..shard.node.directories.count() {
@@ -103,7 +103,7 @@ async fn raise(zookeeper: &dyn ZooKeeper, seen: &LastSeenZkState) -> ZkResult<Me
 async fn store_forever(
     shard: Rc<Shard>,
     directory: usize,
-    broker: Rc<ZkBrokerState>,
+    broker: Rc<ZkServices>,
     raised: Rc<LocalNotify>,
 ) {
     let verifier = &broker.verifier;

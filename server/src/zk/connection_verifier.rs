@@ -11,9 +11,9 @@ use controller::zk_broker::{LastSeenZkState, ZkStateMismatch};
 use controller::zookeeper::{MetadataChangeCount, ProducerIdBlock, TopicAssignment, Znode};
 use protocol::ids::BrokerId;
 
-use super::live_image::LiveImage;
+use super::live_image::LiveMetadataImage;
 use super::zookeeper::session::ZkSession;
-use super::zookeeper::{ZkConnectionGuard, ZkResult, ZooKeeper, ZooKeeperError, read_valid};
+use super::zookeeper::{ZkConnectionCheck, ZkResult, ZooKeeper, ZooKeeperError, read_valid};
 use super::{PAUSE_AFTER_ERROR, identity};
 use crate::logging::repeated;
 
@@ -23,7 +23,7 @@ pub const ADVICE: &str = "Check zookeeper.connect with its path, and that ZooKee
 
 /// Checks that each connection leads to this broker's cluster, and not to an older state of it.
 pub struct ZkConnectionVerifier {
-    live: Arc<LiveImage>,
+    live: Arc<LiveMetadataImage>,
     state: Mutex<ZkVerifierState>,
 }
 
@@ -37,7 +37,7 @@ struct ZkVerifierState {
 
 impl ZkConnectionVerifier {
     /// For a broker that has just read `live` from a ZooKeeper with this count.
-    pub fn new(seen: LastSeenZkState, live: Arc<LiveImage>) -> ZkConnectionVerifier {
+    pub fn new(seen: LastSeenZkState, live: Arc<LiveMetadataImage>) -> ZkConnectionVerifier {
         let state = ZkVerifierState {
             seen,
             counted: live.newest(),
@@ -79,7 +79,7 @@ impl ZkConnectionVerifier {
     }
 }
 
-impl ZkConnectionGuard for ZkConnectionVerifier {
+impl ZkConnectionCheck for ZkConnectionVerifier {
     fn admits<'a>(
         &'a self,
         zookeeper: &'a dyn ZooKeeper,
@@ -212,7 +212,7 @@ mod tests {
     fn changes_are_checked_before_and_after_they_are_counted() {
         let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
         runtime.block_on(async {
-            let live = Arc::new(LiveImage::new(MetadataImage::new("a")));
+            let live = Arc::new(LiveMetadataImage::new(MetadataImage::new("a")));
             let topic = MetadataRecord::Topic(TopicRecord {
                 name: "t".into(),
                 topic_id: TOPIC_ID,

@@ -7,21 +7,21 @@
 //!
 //! Invariant: nothing here needs a response from ZooKeeper, which may be unavailable.
 
-mod leader_and_isr;
-mod local_topics;
+mod apply_leader_and_isr;
+mod apply_stop_replica;
+mod assign_topic_ids;
+mod hosted_topics;
 mod new_topic_settings;
-mod stop_replica;
 mod stray_logs;
 #[cfg(test)]
 mod tests;
-mod topic_ids;
 
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use controller::zk_broker::{
-    AssignedTopic, ControlRequestEpochs, ControllerFence, StoppedPartition, published_records,
+    AssignedTopic, ControlRequestEpochs, ControllerFence, PartitionToStop, published_records,
     wire_topic_id,
 };
 use controller::{MetadataImage, MetadataRecord};
@@ -37,16 +37,16 @@ use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::task_queue::SerialTaskQueue;
 use crate::zk::connection_verifier::ZkConnectionVerifier;
-use crate::zk::live_image::LiveImage;
+use crate::zk::live_image::LiveMetadataImage;
 use crate::zk::zookeeper::ZooKeeper;
-use local_topics::HostedTopics;
+use hosted_topics::HostedTopics;
 
 /// Serves the controller's requests one at a time, on the metadata shard.
-pub struct ControlQueue {
+pub struct ControlRequestQueue {
     queue: Rc<SerialTaskQueue>,
     fence: RefCell<ControllerFence>,
     topics: HostedTopics,
-    image: Arc<LiveImage>,
+    image: Arc<LiveMetadataImage>,
     zookeeper: Arc<dyn ZooKeeper>,
     requests_max: usize,
     verifier: Arc<ZkConnectionVerifier>,
@@ -64,7 +64,7 @@ pub struct LeaderAndIsrShardRequest {
 /// Stops replicas, and deletes them if requested (StopReplica). The response is as for [`LeaderAndIsrShardRequest`].
 pub struct StopReplicaShardRequest {
     pub epochs: ControlRequestEpochs,
-    pub partitions: Arc<[StoppedPartition]>,
+    pub partitions: Arc<[PartitionToStop]>,
 }
 
 /// Replaces the live brokers and changes topics in the image (UpdateMetadata).
@@ -74,7 +74,7 @@ impl ShardRequest for LeaderAndIsrShardRequest {
     type Response = Result<Vec<ErrorCode>, ErrorCode>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
-        ControlQueue::run(shard, done, async move |queue, shard| {
+        ControlRequestQueue::run(shard, done, async move |queue, shard| {
             queue.admit(&shard, self.epochs)?;
             if let Some(member) = shard.node.zk_broker() {
                 member.on_roles();
@@ -88,7 +88,7 @@ impl ShardRequest for StopReplicaShardRequest {
     type Response = Result<Vec<ErrorCode>, ErrorCode>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
-        ControlQueue::run(shard, done, async move |queue, shard| {
+        ControlRequestQueue::run(shard, done, async move |queue, shard| {
             queue.admit(&shard, self.epochs)?;
             Ok(queue.stop(&shard, &self.partitions).await)
         });
@@ -99,7 +99,7 @@ impl ShardRequest for UpdateMetadataShardRequest {
     type Response = Result<(), ErrorCode>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
-        ControlQueue::run(shard, done, async move |queue, shard| {
+        ControlRequestQueue::run(shard, done, async move |queue, shard| {
             let UpdateMetadataShardRequest(request) = self;
             queue.admit(&shard, ControlRequestEpochs::from(&request))?;
             let (controller, me) = (request.controller_id, shard.node.broker_id);
@@ -112,16 +112,16 @@ impl ShardRequest for UpdateMetadataShardRequest {
     }
 }
 
-impl ControlQueue {
+impl ControlRequestQueue {
     /// Creates a queue that changes this image. `requests_max` limits the concurrent requests to ZooKeeper.
     pub fn new(
-        image: Arc<LiveImage>,
+        image: Arc<LiveMetadataImage>,
         zookeeper: Arc<dyn ZooKeeper>,
         requests_max: usize,
         fence: ControllerFence,
         verifier: Arc<ZkConnectionVerifier>,
-    ) -> ControlQueue {
-        ControlQueue {
+    ) -> ControlRequestQueue {
+        ControlRequestQueue {
             queue: Rc::default(),
             fence: RefCell::new(fence),
             topics: HostedTopics::default(),
@@ -135,10 +135,10 @@ impl ControlQueue {
 
     /// Waits until a request was rejected because of a wrong ZooKeeper. The broker has to register again then.
     pub async fn revoked(shard: &Shard) {
-        ControlQueue::of(shard).revoked.wait().await;
+        ControlRequestQueue::of(shard).revoked.wait().await;
     }
 
-    fn of(shard: &Shard) -> &ControlQueue {
+    fn of(shard: &Shard) -> &ControlRequestQueue {
         shard.metadata_service()
     }
 
@@ -146,11 +146,11 @@ impl ControlQueue {
     fn run<A: Send + 'static>(
         shard: &Rc<Shard>,
         done: ShardResponseSender<A>,
-        serve: impl AsyncFnOnce(&ControlQueue, Rc<Shard>) -> A + 'static,
+        serve: impl AsyncFnOnce(&ControlRequestQueue, Rc<Shard>) -> A + 'static,
     ) {
         let of_task = shard.clone();
-        ControlQueue::of(shard).queue.add(async move {
-            let queue = ControlQueue::of(&of_task);
+        ControlRequestQueue::of(shard).queue.add(async move {
+            let queue = ControlRequestQueue::of(&of_task);
             done.put(serve(queue, of_task.clone()).await);
         });
     }

@@ -1,16 +1,16 @@
 //! This broker as the controller of its cluster: carries out what `controller::zk_control` decides.
 //!
 //! `election` waits until this broker is elected. `event_loop` runs one term: `znode_events` turns changed
-//! znodes into events, `partition_states` and `topic_removal` write the decisions behind an `epoch_fence`,
+//! znodes into events, `state_znodes` and `topic_removal` write the decisions behind an `epoch_fence`,
 //! and `broker_channels` sends them to the brokers, this one included. Handlers reach the controller through
 //! `handler_requests` and `admin_operations`. The `report_*` modules write its log lines.
 //!
 //! The steps of a fail-over:
 //! 1. The leader's session expires. `znode_events` reads the registrations; `event_loop` passes them on.
 //! 2. `controller::zk_control` elects a leader and shrinks the ISR, in `partition/next_leader_and_isr`.
-//! 3. `partition_states` writes the new states to ZooKeeper, and the `ControllerTerm` learns the outcome.
+//! 3. `state_znodes` writes the new states to ZooKeeper, and the `ControllerTerm` learns the outcome.
 //! 4. `broker_channels` sends LeaderAndIsr to the replicas, and UpdateMetadata to all brokers.
-//! 5. On each broker `control_requests/leader_and_isr` checks the epoch and calls `Shard::update_role`.
+//! 5. On each broker `control_requests/apply_leader_and_isr` checks the epoch and calls `Shard::update_role`.
 //!    `partition/role` begins the epoch, and the shard's observers start fetchers and load coordinators.
 //! 6. Followers truncate and fetch from the new leader (`inter_broker/replica_fetcher`). Clients find it in the
 //!    published image.
@@ -26,12 +26,12 @@ mod epoch_fence;
 mod event_loop;
 pub(crate) mod handler_requests;
 mod input;
-mod partition_states;
-mod queue;
 mod report_decisions;
 mod report_leaderless;
 pub(crate) mod report_no_controller;
 mod scoped_task;
+mod single_reader_queue;
+mod state_znodes;
 #[cfg(test)]
 mod tests;
 mod topic_removal;
@@ -44,17 +44,17 @@ use ring::event::{FirstFinished, first_of};
 use ring::mailbox::{Receiver, Sender, channel};
 
 use super::zookeeper::ZooKeeper;
-use super::zookeeper::control_thread::ControlThread;
+use super::zookeeper::dedicated_thread::DedicatedThread;
 use crate::config::ServerConfig;
 use crate::node::Node;
-use crate::node::metadata_mode::ZkBroker;
+use crate::node::metadata_mode::ZkBrokerStatus;
 use election::ControllerCandidate;
-use input::{ControllerRequest, REQUESTS_MAX};
+use input::{ControllerCall, REQUESTS_MAX};
 
 /// The handle for sending requests to the controller's thread, on the metadata shard.
 #[derive(Clone)]
 pub struct ControllerThreadHandle {
-    requests: Sender<ControllerRequest>,
+    requests: Sender<ControllerCall>,
     stop: Sender<()>,
 }
 
@@ -68,7 +68,7 @@ impl ControllerThreadHandle {
         let (requests, received) = channel(REQUESTS_MAX);
         let (stop, mut stopped) = channel(1);
         let sender = requests.clone();
-        ControlThread::start("controller", interface)?.spawn(async move || {
+        DedicatedThread::start("controller", interface)?.spawn(async move || {
             // A mailbox without senders could not be waited for.
             let _sender = sender;
             let member = node.zk_broker().expect("only members have a controller");
@@ -89,8 +89,8 @@ impl ControllerThreadHandle {
 async fn serve(
     config: &Arc<ServerConfig>,
     zookeeper: &dyn ZooKeeper,
-    member: &ZkBroker,
-    mut requests: Receiver<ControllerRequest>,
+    member: &ZkBrokerStatus,
+    mut requests: Receiver<ControllerCall>,
 ) {
     let settings = config.zookeeper.as_ref().expect("members have ZooKeeper");
     let mut candidate = ControllerCandidate::new(zookeeper, config.node_id, settings.requests_max);

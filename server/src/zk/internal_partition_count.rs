@@ -12,7 +12,7 @@ use controller::zookeeper::{TopicAssignment, Znode, ZnodeContent};
 use ring::event::first_of;
 
 use super::PAUSE_AFTER_ERROR;
-use super::live_image::LiveImage;
+use super::live_image::LiveMetadataImage;
 use super::zookeeper::{
     VersionedZnode, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper, ZooKeeperError,
 };
@@ -22,7 +22,7 @@ use crate::shard::Shard;
 const TOPICS: [&str; 2] = [CONSUMER_OFFSETS, TRANSACTION_STATE];
 
 /// Reads the numbers at the start, before any request is served. It writes nothing.
-pub async fn read(zookeeper: &dyn ZooKeeper, live: &LiveImage) -> ZkResult<()> {
+pub async fn read(zookeeper: &dyn ZooKeeper, live: &LiveMetadataImage) -> ZkResult<()> {
     for name in TOPICS {
         let topic = zookeeper.read(&Znode::Topic(name.into())).await?;
         let znode = Znode::HashedPartitions(name.into());
@@ -35,7 +35,7 @@ pub async fn read(zookeeper: &dyn ZooKeeper, live: &LiveImage) -> ZkResult<()> {
 }
 
 /// Follows both topics for as long as the metadata shard runs.
-pub fn follow(shard: &Rc<Shard>, zookeeper: Arc<dyn ZooKeeper>, live: &Arc<LiveImage>) {
+pub fn follow(shard: &Rc<Shard>, zookeeper: Arc<dyn ZooKeeper>, live: &Arc<LiveMetadataImage>) {
     for name in TOPICS {
         let mut topic = InternalTopicWatcher::new(name, zookeeper.clone(), live.clone());
         let shard = shard.clone();
@@ -81,7 +81,7 @@ impl InternalTopicZnodes {
 struct InternalTopicWatcher {
     name: &'static str,
     zookeeper: Arc<dyn ZooKeeper>,
-    live: Arc<LiveImage>,
+    live: Arc<LiveMetadataImage>,
     /// The czxid of the topic at the last look.
     created_by: Option<i64>,
     /// Whether ZooKeeper had the number. It is not written again after an operator has deleted it.
@@ -89,7 +89,11 @@ struct InternalTopicWatcher {
 }
 
 impl InternalTopicWatcher {
-    fn new(name: &'static str, zookeeper: Arc<dyn ZooKeeper>, live: Arc<LiveImage>) -> Self {
+    fn new(
+        name: &'static str,
+        zookeeper: Arc<dyn ZooKeeper>,
+        live: Arc<LiveMetadataImage>,
+    ) -> Self {
         InternalTopicWatcher {
             name,
             zookeeper,
@@ -164,7 +168,7 @@ mod tests {
     }
 
     async fn start(zookeeper: &InMemoryZooKeeper) -> InternalTopicWatcher {
-        let live = Arc::new(LiveImage::new(MetadataImage::new("cluster")));
+        let live = Arc::new(LiveMetadataImage::new(MetadataImage::new("cluster")));
         read(zookeeper, &live).await.unwrap();
         InternalTopicWatcher::new(CONSUMER_OFFSETS, Arc::new(zookeeper.clone()), live)
     }

@@ -15,7 +15,7 @@ use controller::{MetadataImage, MetadataRecord};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
 /// The newest image, shared by everything that changes it.
-pub struct LiveImage {
+pub struct LiveMetadataImage {
     state: Mutex<LiveImageState>,
 }
 
@@ -24,7 +24,7 @@ struct LiveImageState {
     newest: Arc<MetadataImage>,
     /// The epochs of all registered brokers, which the controller's requests do not have.
     broker_epochs: BTreeMap<BrokerId, BrokerEpoch>,
-    /// Topics that were created since [`LiveImage::new_topics`] returned the last ones.
+    /// Topics that were created since [`LiveMetadataImage::new_topics`] returned the last ones.
     new_topics: Vec<String>,
     /// The task that waits for new topics.
     waiting: Option<Waker>,
@@ -32,10 +32,10 @@ struct LiveImageState {
     waiting_for_change: Option<Waker>,
 }
 
-impl LiveImage {
+impl LiveMetadataImage {
     /// Begins with an image, usually the one that was read at startup.
-    pub fn new(image: MetadataImage) -> LiveImage {
-        LiveImage {
+    pub fn new(image: MetadataImage) -> LiveMetadataImage {
+        LiveMetadataImage {
             state: Mutex::new(LiveImageState {
                 newest: Arc::new(image),
                 ..LiveImageState::default()
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn brokers_have_the_epochs_of_their_registrations() {
-        let live = LiveImage::new(MetadataImage::new("cluster"));
+        let live = LiveMetadataImage::new(MetadataImage::new("cluster"));
         let published = |broker_id| {
             MetadataRecord::RegisterBroker(RegisterBrokerRecord {
                 broker_id,
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn all_records_of_a_change_are_applied_or_none() {
-        let live = LiveImage::new(MetadataImage::new("cluster"));
+        let live = LiveMetadataImage::new(MetadataImage::new("cluster"));
         let topic = |id| {
             MetadataRecord::Topic(TopicRecord {
                 name: format!("t{id}").into(),

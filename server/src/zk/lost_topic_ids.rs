@@ -11,7 +11,7 @@ use engine::TopicPartition;
 use protocol::ids::{BrokerId, Uuid};
 
 use super::broker_startup::{JoinClusterError, ZkBrokerStartup};
-use super::live_image::LiveImage;
+use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeper};
 
@@ -33,7 +33,7 @@ impl ZkBrokerStartup {
     pub fn restore_topic_ids(
         &self,
         me: BrokerId,
-        live: &Arc<LiveImage>,
+        live: &Arc<LiveMetadataImage>,
         logs: Vec<(TopicPartition, Uuid)>,
     ) -> Result<(), JoinClusterError> {
         let live = live.clone();

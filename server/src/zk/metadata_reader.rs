@@ -12,14 +12,14 @@ use controller::record::RemoveTopicRecord;
 use controller::topic_config::topic_key;
 use controller::zk_broker::substitute_id;
 use controller::zookeeper::{
-    ConfigEntity, ConfigEntityGroup, EntitySettings, InvalidZnode, InvalidZnodeContent,
+    ConfigEntity, ConfigEntityGroup, EntityConfigs, InvalidZnode, InvalidZnodeContent,
     ProducerIdBlock, TopicAssignment, ZkBrokerRegistration, Znode, broker_record,
     entities_with_settings, producer_ids_record, read, setting_records, topic_records,
 };
 use controller::{MetadataImage, MetadataRecord};
 use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
 
-use super::live_image::LiveImage;
+use super::live_image::LiveMetadataImage;
 use super::unreadable_settings;
 use super::zookeeper::{VersionedZnode, ZkResult, ZooKeeper, ZooKeeperError, read_all};
 use crate::logging::repeated;
@@ -29,11 +29,15 @@ pub struct ZkMetadataReader<'a> {
     pub zookeeper: &'a dyn ZooKeeper,
     /// The number of requests that may wait for a response.
     pub requests_max: usize,
-    pub live: &'a LiveImage,
+    pub live: &'a LiveMetadataImage,
 }
 
 impl<'a> ZkMetadataReader<'a> {
-    pub fn new(zookeeper: &'a dyn ZooKeeper, requests_max: usize, live: &'a LiveImage) -> Self {
+    pub fn new(
+        zookeeper: &'a dyn ZooKeeper,
+        requests_max: usize,
+        live: &'a LiveMetadataImage,
+    ) -> Self {
         ZkMetadataReader {
             zookeeper,
             requests_max,
@@ -178,7 +182,7 @@ impl<'a> ZkMetadataReader<'a> {
                     ConfigEntity::Topic(_) | ConfigEntity::Broker(_) => {
                         settings_of_logs(image, entity, &stored.data)
                     }
-                    _ => read::<EntitySettings>(znode, &stored.data)?,
+                    _ => read::<EntityConfigs>(znode, &stored.data)?,
                 };
                 let records = setting_records(image, entity, &settings);
                 records.map_err(|problem| InvalidZnode {
@@ -189,7 +193,7 @@ impl<'a> ZkMetadataReader<'a> {
         })
         .await?;
         for entity in deleted {
-            let none = EntitySettings::default();
+            let none = EntityConfigs::default();
             self.change(|image| {
                 Ok(setting_records(image, &entity, &none).expect("no settings are valid"))
             });
@@ -239,7 +243,7 @@ impl<'a> ZkMetadataReader<'a> {
     }
 }
 
-fn settings_of_logs(image: &MetadataImage, entity: &ConfigEntity, data: &[u8]) -> EntitySettings {
+fn settings_of_logs(image: &MetadataImage, entity: &ConfigEntity, data: &[u8]) -> EntityConfigs {
     let (settings, problem) = unreadable_settings::usable(image, entity, data);
     if let Some(problem) = problem {
         tracing::error!(
@@ -280,7 +284,7 @@ mod tests {
     }
 
     fn settings(key: &str, value: &str) -> Vec<u8> {
-        EntitySettings(vec![(key.to_owned(), value.to_owned())]).to_bytes()
+        EntityConfigs(vec![(key.to_owned(), value.to_owned())]).to_bytes()
     }
 
     #[test]
@@ -330,7 +334,7 @@ mod tests {
                 create(&zookeeper, Znode::Config(entity.clone()), data).await;
             }
 
-            let live = LiveImage::new(MetadataImage::new("cluster"));
+            let live = LiveMetadataImage::new(MetadataImage::new("cluster"));
             let reader = ZkMetadataReader {
                 zookeeper: &zookeeper,
                 requests_max: 2,

@@ -56,7 +56,7 @@ mod tests {
     use controller::zookeeper::ZnodeContent;
     use protocol::ids::TimestampMs;
 
-    use super::super::live_image::LiveImage;
+    use super::super::live_image::LiveMetadataImage;
     use super::super::zookeeper::in_memory::InMemoryZooKeeper;
     use super::super::zookeeper::{ZkWriteOp, ZooKeeper};
     use super::*;
@@ -81,7 +81,7 @@ mod tests {
         let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
         runtime.block_on(async {
             let zookeeper = InMemoryZooKeeper::new();
-            let live = LiveImage::new(MetadataImage::new("cluster"));
+            let live = LiveMetadataImage::new(MetadataImage::new("cluster"));
             let reader = ZkMetadataReader {
                 zookeeper: &zookeeper,
                 requests_max: 2,

@@ -1,12 +1,14 @@
 //! Recovers a ZooKeeper that was lost or restored from a backup, while all brokers are stopped. Each broker reports
-//! its logs there. The last one writes what `controller::zookeeper::recovery` decides, and removes the reports.
+//! its logs there. The last one writes what `controller::zookeeper::recover_from_logs` decides, and removes the reports.
 //!
 //! No broker starts while reports exist. Every step can be repeated after an interruption.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use controller::zk_broker::ZkStateMismatch;
-use controller::zookeeper::recovery::{TopicBeforeRecovery, recover_producer_ids, recover_topic};
+use controller::zookeeper::recover_from_logs::{
+    TopicBeforeRecovery, recover_producer_ids, recover_topic,
+};
 use controller::zookeeper::{
     ClusterId, ConfigEntity, MetadataChangeCount, PartitionState, ProducerIdBlock,
     RecoveryLogReport, ReportedLog, TopicAssignment, Znode, ZnodeContent, read,
@@ -49,7 +51,7 @@ pub enum ZkRecoveryError {
 
 /// The state of a recovery.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RecoveryProgress {
+pub enum ZkRecoveryProgress {
     /// These brokers have not reported their logs yet.
     AwaitsBrokers(Vec<BrokerId>),
     /// Brokers can be started.
@@ -100,13 +102,13 @@ pub async fn report(
     me: BrokerId,
     own: &RecoveryLogReport,
     brokers: &[BrokerId],
-) -> Result<RecoveryProgress, ZkRecoveryError> {
+) -> Result<ZkRecoveryProgress, ZkRecoveryError> {
     write_report(zookeeper, me, own).await?;
     let parts = zookeeper.children(&Znode::Recovery).await?;
     let mut awaited = brokers.to_vec();
     awaited.retain(|id| !parts.contains(&Znode::LogReport(*id, 0)));
     if !awaited.is_empty() {
-        return Ok(RecoveryProgress::AwaitsBrokers(awaited));
+        return Ok(ZkRecoveryProgress::AwaitsBrokers(awaited));
     }
     let mut counts = BTreeMap::new();
     let mut topics: BTreeMap<String, Vec<_>> = BTreeMap::new();
@@ -133,7 +135,7 @@ pub async fn report(
     let znodes = parts.into_iter().chain([Znode::Recovery]);
     let removal = znodes.map(ZkWriteOp::Delete);
     zookeeper.write(removal.collect()).await?;
-    Ok(RecoveryProgress::Complete { notes })
+    Ok(ZkRecoveryProgress::Complete { notes })
 }
 
 /// The first report gives an empty ZooKeeper the id of the cluster, so that no broker of another cluster reports.

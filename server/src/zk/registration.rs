@@ -17,7 +17,7 @@ use super::zookeeper::{
 
 /// Why the node is not registered.
 #[derive(Clone, Debug, thiserror::Error)]
-pub enum RegistrationError {
+pub enum BrokerRegistrationError {
     /// The id belongs to a broker that runs.
     #[error(
         "broker {id} is registered in ZooKeeper by another process ({addresses}), and was so for {} s: \
@@ -65,7 +65,7 @@ pub async fn fit(
     id: BrokerId,
     listener: &str,
     registration: &mut ZkBrokerRegistration,
-) -> Result<(), RegistrationError> {
+) -> Result<(), BrokerRegistrationError> {
     let mut others = Vec::new();
     let mut znodes = zookeeper.children(&Znode::Brokers).await?;
     znodes.retain(|znode| *znode != Znode::Broker(id));
@@ -78,7 +78,7 @@ pub async fn fit(
     .await?;
     for (other, theirs) in &others {
         if !has_listener(theirs, listener) {
-            return Err(RegistrationError::OtherListener {
+            return Err(BrokerRegistrationError::OtherListener {
                 other: *other,
                 listener: listener.to_owned(),
             });
@@ -88,7 +88,7 @@ pub async fn fit(
             theirs.any(|it| (&it.host, it.port) == (&own.host, own.port))
         };
         if let Some(same) = registration.endpoints.iter().find(is_same) {
-            return Err(RegistrationError::SameAddress {
+            return Err(BrokerRegistrationError::SameAddress {
                 other: *other,
                 address: format!("{}:{}", same.host, same.port),
             });
@@ -96,7 +96,7 @@ pub async fn fit(
     }
     if let Some(missing) = common_listeners(&others).find(|it| !has_listener(registration, it)) {
         let listener = missing.to_owned();
-        return Err(RegistrationError::MissingListener { listener });
+        return Err(BrokerRegistrationError::MissingListener { listener });
     }
     let configured = registration.rack.clone();
     let theirs = others.iter().map(|(_, it)| it.rack.as_deref());
@@ -110,11 +110,11 @@ pub fn fitting_rack<'a>(
     configured: Option<&str>,
     registered: Option<&str>,
     theirs: impl Iterator<Item = Option<&'a str>>,
-) -> Result<Option<String>, RegistrationError> {
+) -> Result<Option<String>, BrokerRegistrationError> {
     let (with, without): (Vec<_>, Vec<_>) = theirs.partition(Option::is_some);
     let fitting = match (with.is_empty(), without.is_empty()) {
         (true, false) => None,
-        (false, true) if configured.is_none() => return Err(RegistrationError::NoRack),
+        (false, true) if configured.is_none() => return Err(BrokerRegistrationError::NoRack),
         (false, true) => configured,
         _ => registered,
     };
@@ -172,7 +172,7 @@ pub async fn register(
     registration: &ZkBrokerRegistration,
     former: Option<ZkSessionId>,
     registration_timeout: Duration,
-) -> Result<BrokerEpoch, RegistrationError> {
+) -> Result<BrokerEpoch, BrokerRegistrationError> {
     let znode = Znode::Broker(id);
     let began = ring::timer::now();
     let mut has_waited = false;
@@ -226,7 +226,7 @@ pub async fn wait_until_free(
     zookeeper: &dyn ZooKeeper,
     id: BrokerId,
     registration_timeout: Duration,
-) -> Result<(), RegistrationError> {
+) -> Result<(), BrokerRegistrationError> {
     let began = ring::timer::now();
     while let (Some(found), changed) = zookeeper.watch(&Znode::Broker(id)).await? {
         tracing::info!(
@@ -242,8 +242,8 @@ pub async fn wait_until_free(
     Ok(())
 }
 
-fn taken(id: BrokerId, found: &VersionedZnode, waited: Duration) -> RegistrationError {
-    RegistrationError::Taken {
+fn taken(id: BrokerId, found: &VersionedZnode, waited: Duration) -> BrokerRegistrationError {
+    BrokerRegistrationError::Taken {
         id,
         addresses: addresses(found),
         waited,
@@ -296,7 +296,7 @@ mod tests {
         zookeeper: &InMemoryZooKeeper,
         former: Option<ZkSessionId>,
         registration_timeout: Duration,
-    ) -> Result<BrokerEpoch, RegistrationError> {
+    ) -> Result<BrokerEpoch, BrokerRegistrationError> {
         register(
             zookeeper,
             ID,

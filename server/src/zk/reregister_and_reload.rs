@@ -19,20 +19,20 @@ use ring::event::{FirstFinished, first_of};
 use super::broker_startup::{RegisteredZkBroker, registration_timeout};
 use super::change_count::{count_forever, follow_producer_ids};
 use super::connection_verifier::watch_cluster_id;
-use super::control_requests::ControlQueue;
+use super::control_requests::ControlRequestQueue;
 use super::controller::report_no_controller;
-use super::live_image::LiveImage;
+use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::registration::{RegistrationError, register, replace};
+use super::registration::{BrokerRegistrationError, register, replace};
 use super::zookeeper::session::ZkSession;
 use super::zookeeper::{
     VersionedZnode, ZkResult, ZkSessionId, ZkWriteOp, ZnodeChangeFuture, ZooKeeper,
 };
-use super::{PAUSE_AFTER_ERROR, ZkBrokerState, offline_replicas, peer_registrations};
+use super::{PAUSE_AFTER_ERROR, ZkServices, offline_replicas, peer_registrations};
 use crate::clock;
 use crate::config::ZooKeeperSettings;
 use crate::metadata::publish::publish;
-use crate::node::metadata_mode::ZkBroker;
+use crate::node::metadata_mode::ZkBrokerStatus;
 use crate::shard::Shard;
 
 /// The controller sends new topics and deletions only to the brokers that it knows. One that has just
@@ -45,14 +45,14 @@ const NOTIFICATION_AGE_MAX_MS: i64 = 15 * 60 * 1000;
 pub struct ZkClusterWatcher {
     session: Arc<ZkSession>,
     registration: ZkBrokerRegistration,
-    live: Arc<LiveImage>,
+    live: Arc<LiveMetadataImage>,
     settings: ZooKeeperSettings,
-    broker: Rc<ZkBrokerState>,
+    broker: Rc<ZkServices>,
 }
 
 /// Stays in the cluster until the node stops.
 pub async fn watch_cluster(shard: Rc<Shard>, joined: RegisteredZkBroker) {
-    let broker = shard.metadata_service::<Rc<ZkBrokerState>>();
+    let broker = shard.metadata_service::<Rc<ZkServices>>();
     let mut registered_in = joined.registered_in;
     let of_reports = joined.session.clone();
     ring::spawn(offline_replicas::report_forever(shard.clone(), of_reports));
@@ -99,7 +99,7 @@ impl ZkClusterWatcher {
         &self,
         shard: &Shard,
         former: ZkSessionId,
-    ) -> Result<(), RegistrationError> {
+    ) -> Result<(), BrokerRegistrationError> {
         let member = member_of(shard);
         if self.broker.stored_count.is_resumed_copy().await? {
             member.on_logs_assessed(LogConditions::all(LogCondition::Incomplete));
@@ -118,7 +118,7 @@ impl ZkClusterWatcher {
         let member = member_of(&shard);
         let id = shard.node.broker_id;
         loop {
-            ControlQueue::revoked(&shard).await;
+            ControlRequestQueue::revoked(&shard).await;
             let revoked = member.epoch();
             while member.epoch() == revoked {
                 // If the session has expired, `watcher` registers the broker.
@@ -234,13 +234,13 @@ impl ZkClusterWatcher {
     }
 }
 
-fn member_of(shard: &Shard) -> &ZkBroker {
+fn member_of(shard: &Shard) -> &ZkBrokerStatus {
     let member = shard.node.zk_broker();
     member.expect("only members stay in a cluster")
 }
 
 /// What a later registration of this process has in place of `registration`.
-fn renewed(member: &ZkBroker, registration: ZkBrokerRegistration) -> ZkBrokerRegistration {
+fn renewed(member: &ZkBrokerStatus, registration: ZkBrokerRegistration) -> ZkBrokerRegistration {
     ZkBrokerRegistration {
         registered_at: clock::now_ms(),
         logs: member.unreported_logs(),

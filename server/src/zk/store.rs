@@ -10,13 +10,13 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::zookeeper::{ConfigEntity, EntitySettings, ZkMetadataWrites, Znode, ZnodeContent};
+use controller::zookeeper::{ConfigEntity, EntityConfigs, ZkMetadataWrites, Znode, ZnodeContent};
 use controller::{ApiError, MetadataImage, MetadataRecord};
 use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex};
 
-use super::live_image::LiveImage;
+use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::zookeeper::{RETRY_AFTER, ZkWriteOp, ZooKeeper, ZooKeeperError, retry_until_response};
 use crate::metadata::store::{MetadataStore, MetadataStoreFuture, MetadataWriteOutcome};
@@ -30,14 +30,18 @@ const REFRESHED_TOGETHER_MAX: usize = 500;
 /// Writes decisions to ZooKeeper.
 pub struct ZooKeeperStore {
     zookeeper: Arc<dyn ZooKeeper>,
-    live: Arc<LiveImage>,
+    live: Arc<LiveMetadataImage>,
     requests_max: usize,
     closed: Cell<bool>,
 }
 
 impl ZooKeeperStore {
     /// A store for the metadata in `live`, with up to `requests_max` requests at the same time.
-    pub fn new(zookeeper: Arc<dyn ZooKeeper>, live: Arc<LiveImage>, requests_max: usize) -> Self {
+    pub fn new(
+        zookeeper: Arc<dyn ZooKeeper>,
+        live: Arc<LiveMetadataImage>,
+        requests_max: usize,
+    ) -> Self {
         ZooKeeperStore {
             zookeeper,
             live,
@@ -148,7 +152,7 @@ impl ZooKeeperStore {
     /// ZooKeeper rejects it if the znode has children. An empty znode that stays has no effect.
     async fn remove_if_empty(&self, znode: Znode) {
         if let Ok(Some(found)) = self.zookeeper.read(&znode).await
-            && EntitySettings::parse(&found.data).is_ok_and(|settings| settings.0.is_empty())
+            && EntityConfigs::parse(&found.data).is_ok_and(|settings| settings.0.is_empty())
         {
             let check = ZkWriteOp::Check(znode.clone(), found.version);
             let steps = vec![check, ZkWriteOp::Delete(znode)];
@@ -251,7 +255,7 @@ mod tests {
 
     fn store() -> (InMemoryZooKeeper, ZooKeeperStore) {
         let zookeeper = InMemoryZooKeeper::new();
-        let live = Arc::new(LiveImage::new(MetadataImage::new("cluster")));
+        let live = Arc::new(LiveMetadataImage::new(MetadataImage::new("cluster")));
         let store = ZooKeeperStore::new(Arc::new(zookeeper.clone()), live, 10);
         (zookeeper, store)
     }
@@ -339,7 +343,7 @@ mod tests {
                 store.write(&creation()).await,
                 Ok(MetadataWriteOutcome::Stored)
             );
-            let other = EntitySettings(vec![("retention.ms".into(), "5".into())]);
+            let other = EntityConfigs(vec![("retention.ms".into(), "5".into())]);
             let theirs = ZkWriteOp::put(
                 Znode::Config(ConfigEntity::Topic("t".into())),
                 other.to_bytes(),
@@ -378,7 +382,7 @@ mod tests {
                 Ok(MetadataWriteOutcome::Stored)
             );
             let topic = ConfigEntity::Topic("t".into());
-            let other = EntitySettings(vec![("retention.ms".into(), "5".into())]);
+            let other = EntityConfigs(vec![("retention.ms".into(), "5".into())]);
             let theirs = ZkWriteOp::put(Znode::Config(topic.clone()), other.to_bytes(), Some(0));
             zookeeper.write(vec![theirs]).await.unwrap();
             assert_eq!(store.refresh(&[topic]).await, Ok(()));

@@ -30,7 +30,7 @@ use crate::logging::repeated;
 const SHUTDOWN_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Tracks the change count of each log directory, and stores in ZooKeeper the count that all have reached.
-pub struct StoredChangeCount {
+pub struct ChangeCountTracker {
     zookeeper: Arc<dyn ZooKeeper>,
     verifier: Arc<ZkConnectionVerifier>,
     /// What this process has written to each directory.
@@ -49,10 +49,10 @@ pub async fn read(
     read_valid(zookeeper, &Znode::StoredCount(broker)).await
 }
 
-impl StoredChangeCount {
+impl ChangeCountTracker {
     /// For the broker whose change count `verifier` has.
     pub fn new(zookeeper: Arc<dyn ZooKeeper>, verifier: Arc<ZkConnectionVerifier>) -> Self {
-        StoredChangeCount {
+        ChangeCountTracker {
             zookeeper,
             verifier,
             of_directories: RefCell::default(),
@@ -179,22 +179,24 @@ mod tests {
     use controller::MetadataImage;
     use ring::event::first_of;
 
-    use super::super::live_image::LiveImage;
+    use super::super::live_image::LiveMetadataImage;
     use super::super::zookeeper::ZnodeCreateMode;
     use super::super::zookeeper::in_memory::InMemoryZooKeeper;
     use super::*;
 
     const ME: BrokerId = BrokerId(1);
 
-    fn with_count(count: i64, zookeeper: &InMemoryZooKeeper) -> StoredChangeCount {
+    fn with_count(count: i64, zookeeper: &InMemoryZooKeeper) -> ChangeCountTracker {
         let seen = LastSeenZkState {
             cluster_id: "a".into(),
             broker: ME,
             count: MetadataChangeCount(count),
         };
-        let verifier =
-            ZkConnectionVerifier::new(seen, Arc::new(LiveImage::new(MetadataImage::new("a"))));
-        StoredChangeCount::new(Arc::new(zookeeper.clone()), Arc::new(verifier))
+        let verifier = ZkConnectionVerifier::new(
+            seen,
+            Arc::new(LiveMetadataImage::new(MetadataImage::new("a"))),
+        );
+        ChangeCountTracker::new(Arc::new(zookeeper.clone()), Arc::new(verifier))
     }
 
     #[test]

@@ -5,7 +5,7 @@ use controller::MetadataImage;
 use controller::image::{ConfigOverrides, ConfigResourceType};
 use controller::topic_config::topic_key;
 use controller::topic_name;
-use controller::zookeeper::{ConfigEntity, EntitySettings, ZnodeContent};
+use controller::zookeeper::{ConfigEntity, EntityConfigs, ZnodeContent};
 
 /// The settings of an entity whose znode has `data`, and what is wrong with it. `image` has those that were
 /// read last.
@@ -13,7 +13,7 @@ pub fn usable(
     image: &MetadataImage,
     entity: &ConfigEntity,
     data: &[u8],
-) -> (EntitySettings, Option<String>) {
+) -> (EntityConfigs, Option<String>) {
     let (known, keeping) = match entity {
         ConfigEntity::Topic(topic) => {
             let policy = match topic_name::is_internal(topic) {
@@ -34,7 +34,7 @@ pub fn usable(
         }
         _ => Default::default(),
     };
-    let (mut settings, problem) = match (EntitySettings::parse(data), entity) {
+    let (mut settings, problem) = match (EntityConfigs::parse(data), entity) {
         // No tool writes that for a topic.
         (Ok(_), ConfigEntity::Topic(_)) if data.is_empty() => {
             (ConfigOverrides::clone(&known), "it is empty".to_owned())

@@ -1,18 +1,18 @@
 //! ZooKeeper as the node uses it: [`ZooKeeper`] has the operations, [`session`] carries them out,
 //! `security` has what encryption and access need, and tests have a server in memory.
 //!
-//! A session has one `connection` at a time, which `address_selection` finds among the `addresses` of the
+//! A session has one `connection` at a time, which `address_selection` finds among the addresses of the
 //! servers in the `connect_string`. `current_connection` shares it with `requests`, and `watches` outlive it.
 //!
 //! An operation whose response was lost may have been carried out. A caller that gets
 //! [`ZooKeeperError::Unknown`] must read the znodes before deciding what to do next.
 
+mod address_resolver;
 mod address_selection;
-mod addresses;
 mod connect_string;
 mod connection;
-pub mod control_thread;
 mod current_connection;
+pub mod dedicated_thread;
 #[cfg(test)]
 pub mod in_memory;
 mod requests;
@@ -211,7 +211,7 @@ pub trait ZooKeeper: Send + Sync {
 }
 
 /// Decides whether a session may go on with the ZooKeeper that a new connection leads to.
-pub trait ZkConnectionGuard: Send + Sync {
+pub trait ZkConnectionCheck: Send + Sync {
     /// Runs on the thread of the session, before any other request. `zookeeper` uses that connection alone.
     /// Unless this returns true it is called again, and the former session is kept for another connection.
     fn admits<'a>(

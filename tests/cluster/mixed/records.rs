@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use chiplog_tests::batch::Stored;
+use chiplog_tests::batch::FetchedBatch;
 use chiplog_tests::cluster::POLL;
 use chiplog_tests::fetched::{Isolation, fetch};
 use chiplog_tests::node::Node;
@@ -38,7 +38,7 @@ pub fn count_missing(leader: &Node, topic: &str, end: usize) -> usize {
             1 << 20,
         );
         assert_eq!(fetched.error, 0, "{topic} can be read");
-        for batch in Stored::all(&fetched.records) {
+        for batch in FetchedBatch::all(&fetched.records) {
             found.extend(batch.first_value().map(<[u8]>::to_vec));
             next = batch.last_offset() + 1;
         }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use chiplog_tests::cluster::BrokerKind::{self, Chiplog, Kafka};
 use chiplog_tests::cluster::{Cluster, ClusterOptions};
-use chiplog_tests::load::{Figures, Load};
+use chiplog_tests::load::{IntervalStatistics, Load};
 
 /// How a broker ends.
 #[derive(Clone, Copy, Debug)]
@@ -25,7 +25,7 @@ enum End {
 struct Rolling {
     cluster: Cluster,
     load: Load,
-    measured: BTreeMap<String, Vec<Figures>>,
+    measured: BTreeMap<String, Vec<IntervalStatistics>>,
 }
 
 #[test]
@@ -66,7 +66,7 @@ impl Rolling {
     fn roll(&mut self, ends: [End; 3], next: BrokerKind) {
         let before = self.cluster.kind(1);
         let mut rest = vec![1, 2, 3];
-        let mut figures = Figures::default();
+        let mut figures = IntervalStatistics::default();
         for end in ends {
             let controller = self.cluster.controller();
             let id = rest.remove(rest.iter().position(|id| *id == controller).unwrap_or(0));
@@ -78,7 +78,7 @@ impl Rolling {
     }
 
     /// Ends a broker, and starts `next` in its place. Returns when all replicas are in sync again.
-    fn replace(&mut self, id: i32, end: End, next: BrokerKind) -> Figures {
+    fn replace(&mut self, id: i32, end: End, next: BrokerKind) -> IntervalStatistics {
         let role = match self.cluster.controller() == id {
             true => "controller",
             false => "broker",
@@ -104,7 +104,7 @@ impl Rolling {
         self.load.finish(&self.cluster);
         for (name, mut figures) in self.measured {
             if figures.len() > 1 {
-                figures.sort_by_key(Figures::acknowledgement_gap);
+                figures.sort_by_key(IntervalStatistics::acknowledgement_gap);
                 let gap = |at: usize| figures[at].acknowledgement_gap().as_secs_f64();
                 let [low, median, high] = [0, figures.len() / 2, figures.len() - 1].map(gap);
                 let errors: usize = figures.iter().flat_map(|it| it.errors.values()).sum();

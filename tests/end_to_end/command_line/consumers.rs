@@ -6,7 +6,7 @@ use std::fs;
 use std::thread;
 
 use chiplog_tests::command_line::{assert_same, chiplog};
-use chiplog_tests::java::{self, Run, Tool, run_alone, run_client};
+use chiplog_tests::java::{self, Tool, ToolOutput, run_alone, run_client};
 use chiplog_tests::messages::{GZIP, LOG_APPEND_TIME, Message, gzip};
 use chiplog_tests::node::{Node, Target};
 use chiplog_tests::raw::{Body, PRODUCE, batch};
@@ -294,7 +294,7 @@ enum Console {
 }
 
 impl Console {
-    fn run(self, arguments: &[&str]) -> Run {
+    fn run(self, arguments: &[&str]) -> ToolOutput {
         match self {
             Console::Ours => chiplog(&[&["console-consumer"], arguments].concat()),
             Console::Kafkas => run_alone(Tool::ConsoleConsumer, arguments),

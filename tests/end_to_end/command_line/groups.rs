@@ -2,7 +2,7 @@
 //! the same values.
 
 use chiplog_tests::command_line::{assert_same, assert_same_normalized, chiplog, sorted};
-use chiplog_tests::java::{self, Run, Tool};
+use chiplog_tests::java::{self, Tool, ToolOutput};
 use chiplog_tests::node::Node;
 
 use super::console::one_partition_of_offsets;
@@ -28,7 +28,7 @@ fn node_with_group() -> Node {
     node
 }
 
-fn ours(node: &Node, arguments: &[&str]) -> Run {
+fn ours(node: &Node, arguments: &[&str]) -> ToolOutput {
     let bootstrap = node.bootstrap();
     let start = ["consumer-groups", "--bootstrap-server", &bootstrap];
     chiplog(&[&start[..], arguments].concat())
@@ -258,7 +258,7 @@ fn executed_offset_resets_match_kafka() {
         &[&both[..], &["--from-file", &several]].concat(),
     ] {
         let execute = [&start[..], how, &["--execute"]].concat();
-        let outcome = |run: &dyn Fn() -> Run| {
+        let outcome = |run: &dyn Fn() -> ToolOutput| {
             for group in ["readers", "seconds"] {
                 let to_2 = ["--reset-offsets", "--group", group, "--topic", "words"];
                 ours(

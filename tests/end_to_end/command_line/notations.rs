@@ -6,7 +6,7 @@ use std::fs;
 use chiplog_tests::command_line::{
     assert_same, assert_same_normalized, chiplog, chiplog_with_input, sorted,
 };
-use chiplog_tests::java::{Run, Tool, run_with_input};
+use chiplog_tests::java::{Tool, ToolOutput, run_with_input};
 use chiplog_tests::node::Node;
 
 use super::console::one_partition_of_offsets;
@@ -59,7 +59,7 @@ fn topic_patterns_match_as_in_java() {
 }
 
 /// Reads a record of "words" with this `consumer.properties`.
-fn consume(node: &Node, properties: &str) -> Run {
+fn consume(node: &Node, properties: &str) -> ToolOutput {
     let file = tempfile::NamedTempFile::new().expect("a temporary file can be made");
     fs::write(&file, properties).expect("it can be written");
     let (bootstrap, file) = (

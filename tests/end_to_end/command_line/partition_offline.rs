@@ -5,7 +5,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use chiplog_tests::command_line::{chiplog, chiplog_with_input};
-use chiplog_tests::java::Run;
+use chiplog_tests::java::ToolOutput;
 use chiplog_tests::node::{Node, Setup, Target};
 use chiplog_tests::state::{SOON, reach};
 
@@ -13,7 +13,7 @@ use crate::disk_failures::produce_until_rejected;
 
 const LINES: usize = 60;
 
-fn run(node: &Node, tool: &str, arguments: &[&str]) -> Run {
+fn run(node: &Node, tool: &str, arguments: &[&str]) -> ToolOutput {
     let bootstrap = node.bootstrap();
     chiplog(&[&[tool, "--bootstrap-server", &bootstrap], arguments].concat())
 }
@@ -95,7 +95,7 @@ fn tools_serve_the_partitions_that_have_a_leader() {
 
     take_partition_1_offline(&node, &places);
 
-    let missing = |run: &Run| assert!(run.errors.contains("words-1"), "{run:?}");
+    let missing = |run: &ToolOutput| assert!(run.errors.contains("words-1"), "{run:?}");
     let consume = [
         "--topic",
         "words",

@@ -5,13 +5,13 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 
 use chiplog_tests::command_line::{chiplog, chiplog_with_input, sorted};
-use chiplog_tests::java::Run;
+use chiplog_tests::java::ToolOutput;
 use chiplog_tests::node::Node;
 use chiplog_tests::paths::chiplog_command;
 use chiplog_tests::raw::end_offset;
 use chiplog_tests::state::{SOON, reach};
 
-fn produce(node: &Node, topic: &str, extra: &[&str], input: &str) -> Run {
+fn produce(node: &Node, topic: &str, extra: &[&str], input: &str) -> ToolOutput {
     let bootstrap = node.bootstrap();
     let to = ["--bootstrap-server", &bootstrap, "--topic", topic];
     let words = [&["console-producer"], &to[..], extra].concat();
@@ -28,7 +28,7 @@ fn values(node: &Node, topic: &str, count: usize) -> String {
 }
 
 /// Returns the numbers of the lines that were reported as not stored.
-fn lost_lines(run: &Run) -> Vec<usize> {
+fn lost_lines(run: &ToolOutput) -> Vec<usize> {
     let lines = run.errors.lines();
     let named = lines.filter_map(|line| line.strip_prefix("ERROR Line "));
     let numbers = named.map(|line| line.split(' ').next().unwrap_or(""));

@@ -1,7 +1,7 @@
 //! Shows: `chiplog configs` alters and prints quotas and SCRAM credentials like kafka-configs.
 
 use chiplog_tests::command_line::{assert_same, chiplog};
-use chiplog_tests::java::{self, Run, Tool};
+use chiplog_tests::java::{self, Tool, ToolOutput};
 use chiplog_tests::node::{Node, Target};
 use chiplog_tests::state::{SOON, reach};
 
@@ -21,11 +21,11 @@ impl Configs {
     }
 
     /// Runs only chiplog's tool, for changes that must happen once.
-    fn ours(&self, arguments: &[&[&str]]) -> Run {
+    fn ours(&self, arguments: &[&[&str]]) -> ToolOutput {
         chiplog(&[&["configs"], &*self.all(arguments)].concat())
     }
 
-    fn same(&self, arguments: &[&[&str]]) -> Run {
+    fn same(&self, arguments: &[&[&str]]) -> ToolOutput {
         assert_same(Tool::Configs, "configs", &self.all(arguments))
     }
 

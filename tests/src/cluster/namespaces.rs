@@ -29,18 +29,18 @@ pub enum Host {
 
 /// A loss of packets in one direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Cut {
+pub struct NetworkCut {
     /// The sender of the packets.
     pub from: Host,
     /// Their receiver.
     pub to: Host,
     /// Which of them are lost.
-    pub dropped: Dropped,
+    pub dropped: DroppedPackets,
 }
 
 /// The packets that a cut discards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Dropped {
+pub enum DroppedPackets {
     /// A request in the other direction still arrives, and its response is lost.
     Everything,
     /// Those of connections that the sender opens. Connections that it accepts work.
@@ -126,7 +126,7 @@ impl Namespaces {
     }
 
     /// Discards packets while `during` runs.
-    pub fn with_cuts(&self, cuts: &[Cut], during: impl FnOnce()) {
+    pub fn with_cuts(&self, cuts: &[NetworkCut], during: impl FnOnce()) {
         let change = |verb: &str| {
             let commands = cuts
                 .iter()
@@ -148,11 +148,11 @@ impl Drop for Namespaces {
     }
 }
 
-fn rule(cut: &Cut) -> String {
+fn rule(cut: &NetworkCut) -> String {
     let (from, to) = (cut.from.address(), cut.to.address());
     let ports = match cut.dropped {
-        Dropped::Everything => String::new(),
-        Dropped::Requests => format!("dport {LISTENING_PORTS}"),
+        DroppedPackets::Everything => String::new(),
+        DroppedPackets::Requests => format!("dport {LISTENING_PORTS}"),
     };
     format!("priority {CUT_PRIORITY} from {from} to {to} {ports} blackhole")
 }

@@ -57,7 +57,7 @@ pub enum BrokerKind {
 pub enum Network {
     /// Over the loopback interface, without a proxy.
     Loopback,
-    /// Through a [`Link`](super::Link), which can hold back chosen requests.
+    /// Through a [`TcpProxy`](super::TcpProxy), which can hold back chosen requests.
     Proxies,
     /// Through routes between [`Namespaces`](super::Namespaces), which can lose packets.
     Namespaces,

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::{Cluster, POLL};
-use crate::batch::Stored;
+use crate::batch::FetchedBatch;
 use crate::state::{SOON, reach_in_steps};
 
 /// The name of a broker's second log directory, beside the first, if it has two.
@@ -63,7 +63,7 @@ pub fn stored_batches(log: &Path) -> Vec<Vec<u8>> {
     segments.sort();
     let mut batches = Vec::new();
     for bytes in segments.iter().flat_map(fs::read) {
-        let stored = Stored::all(&bytes).take_while(|batch| batch.size() > EMPTY_BATCH_BYTES);
+        let stored = FetchedBatch::all(&bytes).take_while(|batch| batch.size() > EMPTY_BATCH_BYTES);
         batches.extend(stored.map(|batch| batch.bytes().to_vec()));
     }
     batches

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Cluster;
-use crate::node::{Description, Node};
+use crate::node::{ClusterDescription, Node};
 use crate::state::{SOON, reach_in_steps};
 
 /// The pause between two looks at a state, which cost brokers processor time.
@@ -57,7 +57,7 @@ impl Cluster {
     }
 
     /// Waits until a condition is met by what each broker says about the cluster.
-    pub fn wait_until_all_say(&self, what: &str, is_met: impl Fn(&Description) -> bool) {
+    pub fn wait_until_all_say(&self, what: &str, is_met: impl Fn(&ClusterDescription) -> bool) {
         for id in self.brokers.keys() {
             self.wait_until_says(*id, what, &is_met);
         }
@@ -68,7 +68,7 @@ impl Cluster {
         &self,
         id: i32,
         what: &str,
-        is_met: impl Fn(&Description) -> bool,
+        is_met: impl Fn(&ClusterDescription) -> bool,
     ) {
         for other in self.brokers.keys().filter(|other| **other != id) {
             self.wait_until_says(*other, what, &is_met);
@@ -76,14 +76,23 @@ impl Cluster {
     }
 
     /// Like [`Cluster::wait_until_all_say`], with only the broker `id`.
-    pub fn wait_until_says(&self, id: i32, what: &str, is_met: impl Fn(&Description) -> bool) {
+    pub fn wait_until_says(
+        &self,
+        id: i32,
+        what: &str,
+        is_met: impl Fn(&ClusterDescription) -> bool,
+    ) {
         reach_in_steps(POLL, &format!("broker {id} says: {what}"), 2 * SOON, || {
             self[id].describe().filter(&is_met)
         });
     }
 
     /// Waits until all brokers have the same value at the same time.
-    fn agreed<T: PartialEq>(&self, what: &str, value: impl Fn(&Description) -> Option<T>) -> T {
+    fn agreed<T: PartialEq>(
+        &self,
+        what: &str,
+        value: impl Fn(&ClusterDescription) -> Option<T>,
+    ) -> T {
         reach_in_steps(
             POLL,
             &format!("all brokers agree: {what}"),

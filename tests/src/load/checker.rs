@@ -6,14 +6,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::history::{GroupEvent, History, MemberEvent, Outcome, Read, Record};
+use super::history::{ConsumedRecord, GroupEvent, History, MemberEvent, Record, WriteOutcome};
 
 /// How many anomalies of each kind are printed.
 const SHOWN_ANOMALIES: usize = 5;
 
 /// The rule that an anomaly violates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub enum AnomalyKind {
     /// A record that was acknowledged or read is missing at the end.
     Lost,
     /// A record has two offsets.
@@ -50,7 +50,7 @@ pub enum Kind {
 
 /// A broken rule with the observations that show it.
 pub struct Anomaly {
-    pub kind: Kind,
+    pub kind: AnomalyKind,
     pub evidence: String,
 }
 
@@ -70,7 +70,7 @@ pub fn assert_no_anomaly(history: &History, allows_two_epochs: bool) {
         }
     }
     if allows_two_epochs {
-        by_kind.remove(&Kind::SentInTwoEpochs);
+        by_kind.remove(&AnomalyKind::SentInTwoEpochs);
     }
     assert!(by_kind.is_empty(), "anomalies: {:?}", by_kind.keys());
 }
@@ -109,15 +109,17 @@ impl Checker<'_> {
         let history = self.history;
         let read: BTreeSet<_> = all_reads(history).map(|it| it.record).collect();
         for record in read.iter().filter(|it| !history.sent.contains_key(it)) {
-            self.report(Kind::NeverSent, record.to_string());
+            self.report(AnomalyKind::NeverSent, record.to_string());
         }
         for (record, sent) in &history.sent {
             match (history.outcome(*record), read.contains(record)) {
-                (Some(Outcome::Aborted), true) => {
-                    self.report(Kind::AbortedRead, record.to_string())
+                (Some(WriteOutcome::Aborted), true) => {
+                    self.report(AnomalyKind::AbortedRead, record.to_string())
                 }
-                (Some(Outcome::Succeeded), _) | (_, true) if !self.remaining.contains(record) => {
-                    self.report(Kind::Lost, format!("{record}: {sent:?}"));
+                (Some(WriteOutcome::Succeeded), _) | (_, true)
+                    if !self.remaining.contains(record) =>
+                {
+                    self.report(AnomalyKind::Lost, format!("{record}: {sent:?}"));
                 }
                 _ => {}
             }
@@ -135,9 +137,9 @@ impl Checker<'_> {
         let mut by_writer = BTreeMap::new();
         let mut previous = None;
         for (record, offset) in placed {
-            let this = Read { record, offset };
+            let this = ConsumedRecord { record, offset };
             if let Some(other) = by_offset.insert((record.partition, offset), this) {
-                self.report(Kind::InconsistentOffset, format!("{other}, {this}"));
+                self.report(AnomalyKind::InconsistentOffset, format!("{other}, {this}"));
             }
             let first_copy = by_writer.entry((record.partition, record.writer));
             let first_copy = first_copy.or_insert(this);
@@ -146,14 +148,14 @@ impl Checker<'_> {
                 _ => {
                     let before = std::mem::replace(first_copy, this);
                     if before.offset > offset {
-                        self.report(Kind::Reordered, format!("{before}, {this}"));
+                        self.report(AnomalyKind::Reordered, format!("{before}, {this}"));
                     }
                 }
             }
         }
     }
 
-    fn report_copies(&mut self, earlier: Read, later: Read) {
+    fn report_copies(&mut self, earlier: ConsumedRecord, later: ConsumedRecord) {
         let history = self.history;
         let epochs = [earlier, later].map(|copy| {
             let epoch = history.epochs.get(&(copy.record.partition, copy.offset));
@@ -162,9 +164,9 @@ impl Checker<'_> {
         let acknowledged = history.sent.get(&earlier.record).and_then(|it| it.offset);
         let kind = match epochs {
             [Some(old), Some(new)] if old < new && acknowledged != Some(earlier.offset) => {
-                Kind::SentInTwoEpochs
+                AnomalyKind::SentInTwoEpochs
             }
-            _ => Kind::Duplicated,
+            _ => AnomalyKind::Duplicated,
         };
         self.report(
             kind,
@@ -178,13 +180,13 @@ impl Checker<'_> {
         visible.retain(|it| self.history.transactions.contains_key(it));
         for record in self.history.sent.keys() {
             if visible.contains(&transaction(record)) && !self.remaining.contains(record) {
-                self.report(Kind::TornTransaction, format!("{record} is missing"));
+                self.report(AnomalyKind::TornTransaction, format!("{record} is missing"));
             }
         }
     }
 
-    fn check_reader(&mut self, reader: &str, reads: &[Read]) {
-        let place = |read: &Read| (read.record.partition, read.offset);
+    fn check_reader(&mut self, reader: &str, reads: &[ConsumedRecord]) {
+        let place = |read: &ConsumedRecord| (read.record.partition, read.offset);
         let existing: BTreeSet<_> = self.history.final_reads.iter().map(place).collect();
         let mut positions = BTreeMap::new();
         for read in reads {
@@ -192,13 +194,13 @@ impl Checker<'_> {
             let position = positions.insert(partition, offset + 1).unwrap_or(0);
             let evidence = || format!("{reader} at position {position} read {read}");
             if offset < position {
-                self.report(Kind::ReadWentBack, evidence());
+                self.report(AnomalyKind::ReadWentBack, evidence());
             } else if existing
                 .range((partition, position)..place(read))
                 .next()
                 .is_some()
             {
-                self.report(Kind::ReadSkipped, evidence());
+                self.report(AnomalyKind::ReadSkipped, evidence());
             }
         }
     }
@@ -213,7 +215,7 @@ impl Checker<'_> {
                 GroupEvent::Fetched(found) => {
                     if found != current && !found.is_some_and(|it| unknown.contains(&it)) {
                         let evidence = format!("{group} fetched {found:?} after {current:?}");
-                        self.report(Kind::CommitWentBack, evidence);
+                        self.report(AnomalyKind::CommitWentBack, evidence);
                     }
                     current = found;
                 }
@@ -226,7 +228,7 @@ impl Checker<'_> {
         for read in self.history.plain_reads() {
             let position = positions.insert(read.record.partition, read.offset + 1);
             if read.offset > position.unwrap_or(0) {
-                self.report(Kind::OffsetGap, format!("before {read}"));
+                self.report(AnomalyKind::OffsetGap, format!("before {read}"));
             }
         }
     }
@@ -244,11 +246,14 @@ impl Checker<'_> {
             }
             if offset < *committed {
                 self.report(
-                    Kind::MemberWentBack,
+                    AnomalyKind::MemberWentBack,
                     format!("{event:?} after a commit of {committed}"),
                 );
             } else if offset > *read {
-                self.report(Kind::MemberSkipped, format!("{event:?} at position {read}"));
+                self.report(
+                    AnomalyKind::MemberSkipped,
+                    format!("{event:?} at position {read}"),
+                );
             }
             *read = (offset + 1).max(*read);
         }
@@ -256,7 +261,7 @@ impl Checker<'_> {
         for (partition, found) in offsets {
             if ends.get(&partition).map(|end| (*end, *end)) != Some(found) {
                 self.report(
-                    Kind::MemberSkipped,
+                    AnomalyKind::MemberSkipped,
                     format!("partition {partition}: {found:?} of {ends:?}"),
                 );
             }
@@ -272,19 +277,19 @@ impl Checker<'_> {
             let mut pairs = (0..=originals.len()).map(|at| (copies.get(at), originals.get(at)));
             if let Some((copy, original)) = pairs.find(|(copy, original)| copy != original) {
                 self.report(
-                    Kind::WrongCopy,
+                    AnomalyKind::WrongCopy,
                     format!("{copier} copied {copy:?} for {original:?}"),
                 );
             }
         }
     }
 
-    fn report(&mut self, kind: Kind, evidence: String) {
+    fn report(&mut self, kind: AnomalyKind, evidence: String) {
         self.anomalies.push(Anomaly { kind, evidence });
     }
 }
 
-fn all_reads(history: &History) -> impl Iterator<Item = &Read> {
+fn all_reads(history: &History) -> impl Iterator<Item = &ConsumedRecord> {
     history.reads.values().flatten().chain(&history.final_reads)
 }
 
@@ -293,7 +298,7 @@ mod tests {
     use super::*;
     use crate::load::PLAIN;
     use crate::load::history::GroupEvent::{CommitUnknown, Committed, Fetched};
-    use crate::load::history::Sent;
+    use crate::load::history::SentRecord;
 
     fn record(number: u64) -> Record {
         Record {
@@ -304,8 +309,8 @@ mod tests {
     }
 
     /// Reads from pairs of a record's number and its offset.
-    fn reads(pairs: &[(u64, i64)]) -> Vec<Read> {
-        let read = |&(number, offset)| Read {
+    fn reads(pairs: &[(u64, i64)]) -> Vec<ConsumedRecord> {
+        let read = |&(number, offset)| ConsumedRecord {
             record: record(number),
             offset,
         };
@@ -315,8 +320,8 @@ mod tests {
     /// Records 0, 1, 2 and so on were acknowledged with these offsets, or got no response.
     fn history(offsets: &[Option<i64>], final_reads: &[(u64, i64)]) -> History {
         let sent = |&offset: &Option<i64>| {
-            let outcome = offset.map_or(Outcome::Unknown, |_| Outcome::Succeeded);
-            Sent { outcome, offset }
+            let outcome = offset.map_or(WriteOutcome::Unknown, |_| WriteOutcome::Succeeded);
+            SentRecord { outcome, offset }
         };
         History {
             sent: (0..).map(record).zip(offsets.iter().map(sent)).collect(),
@@ -330,12 +335,12 @@ mod tests {
         history
     }
 
-    fn with_transaction(mut history: History, outcome: Outcome) -> History {
+    fn with_transaction(mut history: History, outcome: WriteOutcome) -> History {
         history.transactions.insert(("w", 0), outcome);
         history
     }
 
-    fn kinds(history: History) -> Vec<Kind> {
+    fn kinds(history: History) -> Vec<AnomalyKind> {
         check(&history).iter().map(|it| it.kind).collect()
     }
 
@@ -348,27 +353,36 @@ mod tests {
 
     #[test]
     fn lost_records_are_found() {
-        assert_eq!(kinds(history(&[Some(0), Some(1)], &[(0, 0)])), [Kind::Lost]);
-        assert_eq!(kinds(history(&[Some(0), Some(1)], &[(1, 1)])), [Kind::Lost]);
+        assert_eq!(
+            kinds(history(&[Some(0), Some(1)], &[(0, 0)])),
+            [AnomalyKind::Lost]
+        );
+        assert_eq!(
+            kinds(history(&[Some(0), Some(1)], &[(1, 1)])),
+            [AnomalyKind::Lost]
+        );
         let only_read = with_reads(history(&[None], &[]), &[(0, 0)]);
-        assert_eq!(kinds(only_read), [Kind::Lost]);
+        assert_eq!(kinds(only_read), [AnomalyKind::Lost]);
     }
 
     #[test]
     fn only_committed_transactions_can_be_lost() {
         let found = |outcome| kinds(with_transaction(history(&[Some(0)], &[]), outcome));
-        assert_eq!(found(Outcome::Succeeded), [Kind::Lost]);
-        assert_eq!(found(Outcome::Aborted), []);
-        assert_eq!(found(Outcome::Unknown), []);
+        assert_eq!(found(WriteOutcome::Succeeded), [AnomalyKind::Lost]);
+        assert_eq!(found(WriteOutcome::Aborted), []);
+        assert_eq!(found(WriteOutcome::Unknown), []);
     }
 
     #[test]
     fn duplicates_are_found() {
         assert_eq!(
             kinds(history(&[None], &[(0, 0), (0, 1)])),
-            [Kind::Duplicated]
+            [AnomalyKind::Duplicated]
         );
-        assert_eq!(kinds(history(&[Some(0)], &[(0, 1)])), [Kind::Duplicated]);
+        assert_eq!(
+            kinds(history(&[Some(0)], &[(0, 1)])),
+            [AnomalyKind::Duplicated]
+        );
     }
 
     #[test]
@@ -378,39 +392,42 @@ mod tests {
             history.epochs = (0..).map(|offset| (("t", 0), offset)).zip(epochs).collect();
             kinds(history)
         };
-        assert_eq!(found(Some(2), [0, 0, 1, 1]), [Kind::SentInTwoEpochs; 2]);
-        assert_eq!(found(Some(2), [1, 1, 1, 1]), [Kind::Duplicated; 2]);
-        assert_eq!(found(Some(2), [1, 1, 0, 0]), [Kind::Duplicated; 2]);
-        assert_eq!(found(Some(0), [0, 0, 1, 1])[0], Kind::Duplicated);
+        assert_eq!(
+            found(Some(2), [0, 0, 1, 1]),
+            [AnomalyKind::SentInTwoEpochs; 2]
+        );
+        assert_eq!(found(Some(2), [1, 1, 1, 1]), [AnomalyKind::Duplicated; 2]);
+        assert_eq!(found(Some(2), [1, 1, 0, 0]), [AnomalyKind::Duplicated; 2]);
+        assert_eq!(found(Some(0), [0, 0, 1, 1])[0], AnomalyKind::Duplicated);
     }
 
     #[test]
     fn replaced_records_are_found() {
         let found = kinds(history(&[Some(0), Some(0)], &[(1, 0)]));
-        assert_eq!(found, [Kind::Lost, Kind::InconsistentOffset]);
+        assert_eq!(found, [AnomalyKind::Lost, AnomalyKind::InconsistentOffset]);
     }
 
     #[test]
     fn reordered_records_are_found() {
         assert_eq!(
             kinds(history(&[None, None], &[(1, 0), (0, 1)])),
-            [Kind::Reordered]
+            [AnomalyKind::Reordered]
         );
     }
 
     #[test]
     fn aborted_reads_are_found() {
-        let aborted = |log| with_transaction(history(&[Some(0)], log), Outcome::Aborted);
-        assert_eq!(kinds(aborted(&[(0, 0)])), [Kind::AbortedRead]);
+        let aborted = |log| with_transaction(history(&[Some(0)], log), WriteOutcome::Aborted);
+        assert_eq!(kinds(aborted(&[(0, 0)])), [AnomalyKind::AbortedRead]);
         assert_eq!(
             kinds(with_reads(aborted(&[]), &[(0, 0)])),
-            [Kind::AbortedRead]
+            [AnomalyKind::AbortedRead]
         );
     }
 
     #[test]
     fn records_that_were_never_sent_are_found() {
-        assert_eq!(kinds(history(&[], &[(0, 0)])), [Kind::NeverSent]);
+        assert_eq!(kinds(history(&[], &[(0, 0)])), [AnomalyKind::NeverSent]);
     }
 
     #[test]
@@ -423,8 +440,8 @@ mod tests {
         history.sent.insert(other, history.sent[&record(0)]);
         assert_eq!(kinds(history.clone()), []);
         assert_eq!(
-            kinds(with_transaction(history, Outcome::Unknown)),
-            [Kind::TornTransaction]
+            kinds(with_transaction(history, WriteOutcome::Unknown)),
+            [AnomalyKind::TornTransaction]
         );
     }
 
@@ -436,9 +453,12 @@ mod tests {
                 pairs,
             ))
         };
-        assert_eq!(found(&[(0, 0), (1, 1), (1, 1)]), [Kind::ReadWentBack]);
-        assert_eq!(found(&[(0, 0), (2, 2)]), [Kind::ReadSkipped]);
-        assert_eq!(found(&[(1, 1), (2, 2)]), [Kind::ReadSkipped]);
+        assert_eq!(
+            found(&[(0, 0), (1, 1), (1, 1)]),
+            [AnomalyKind::ReadWentBack]
+        );
+        assert_eq!(found(&[(0, 0), (2, 2)]), [AnomalyKind::ReadSkipped]);
+        assert_eq!(found(&[(1, 1), (2, 2)]), [AnomalyKind::ReadSkipped]);
     }
 
     #[test]
@@ -452,9 +472,9 @@ mod tests {
             })
         };
         assert_eq!(found(&[Some(2), Some(3)]), []);
-        assert_eq!(found(&[Some(1)]), [Kind::CommitWentBack]);
-        assert_eq!(found(&[None]), [Kind::CommitWentBack]);
-        assert_eq!(found(&[Some(3), Some(2)]), [Kind::CommitWentBack]);
+        assert_eq!(found(&[Some(1)]), [AnomalyKind::CommitWentBack]);
+        assert_eq!(found(&[None]), [AnomalyKind::CommitWentBack]);
+        assert_eq!(found(&[Some(3), Some(2)]), [AnomalyKind::CommitWentBack]);
     }
 
     /// Partition 0 of the topic without transactions has the records 0, 1, 2 and so on at these offsets.
@@ -465,12 +485,12 @@ mod tests {
                 partition: (PLAIN, 0),
                 ..record(number)
             };
-            let sent = Sent {
-                outcome: Outcome::Unknown,
+            let sent = SentRecord {
+                outcome: WriteOutcome::Unknown,
                 offset: None,
             };
             history.sent.insert(record, sent);
-            history.final_reads.push(Read { record, offset });
+            history.final_reads.push(ConsumedRecord { record, offset });
         }
         history
     }
@@ -478,7 +498,7 @@ mod tests {
     #[test]
     fn gaps_without_transactions_are_found() {
         assert_eq!(kinds(plain(&[0, 1])), []);
-        assert_eq!(kinds(plain(&[0, 2])), [Kind::OffsetGap]);
+        assert_eq!(kinds(plain(&[0, 2])), [AnomalyKind::OffsetGap]);
     }
 
     #[test]
@@ -496,12 +516,12 @@ mod tests {
         assert_eq!(found(&[read(0), read(0), read(1), commit(2)]), []);
         assert_eq!(
             found(&[read(0), read(1), commit(2), read(1)]),
-            [Kind::MemberWentBack]
+            [AnomalyKind::MemberWentBack]
         );
-        assert_eq!(found(&[read(1), commit(2)]), [Kind::MemberSkipped]);
+        assert_eq!(found(&[read(1), commit(2)]), [AnomalyKind::MemberSkipped]);
         assert_eq!(
             found(&[read(0), read(1), read(2), commit(2)]),
-            [Kind::MemberSkipped]
+            [AnomalyKind::MemberSkipped]
         );
     }
 
@@ -520,7 +540,7 @@ mod tests {
         };
         assert_eq!(found(&[0, 1]), []);
         for wrong in [&[0][..], &[0, 0], &[1, 0], &[0, 1, 1]] {
-            assert_eq!(found(wrong), [Kind::WrongCopy]);
+            assert_eq!(found(wrong), [AnomalyKind::WrongCopy]);
         }
     }
 }

@@ -9,13 +9,13 @@ use rdkafka::error::KafkaResult;
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::history::GroupEvent;
-use super::progress::Work;
-use super::{CALL_TIMEOUT, Context, PLAIN};
+use super::progress::ClientActivity;
+use super::{CALL_TIMEOUT, LoadContext, PLAIN};
 
 const BETWEEN_COMMITS: Duration = Duration::from_millis(200);
 
 /// Fetches and commits until the load is stopped.
-pub fn run(group: &'static str, context: &Context) {
+pub fn run(group: &'static str, context: &LoadContext) {
     let consumer: BaseConsumer = context
         .settings()
         .set("group.id", group)
@@ -41,7 +41,7 @@ pub fn run(group: &'static str, context: &Context) {
         match consumer.commit(&position(Offset::Offset(offset)), CommitMode::Sync) {
             Ok(()) => {
                 record(GroupEvent::Committed(offset));
-                context.progress.succeed(Work::Commit(group));
+                context.progress.succeed(ClientActivity::Commit(group));
             }
             Err(error) => {
                 record(GroupEvent::CommitUnknown(offset));

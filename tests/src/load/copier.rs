@@ -14,8 +14,8 @@ use rdkafka::error::KafkaError;
 use rdkafka::message::Message;
 use tempfile::NamedTempFile;
 
-use super::progress::Work;
-use super::{Context, PARTITIONS, PLAIN, decode_value, reader, text};
+use super::progress::ClientActivity;
+use super::{LoadContext, PARTITIONS, PLAIN, decode_value, reader, text};
 use crate::cluster::Cluster;
 use crate::java::{client_command, run_client};
 use crate::state::SOON;
@@ -35,7 +35,7 @@ pub struct Copier {
 
 impl Copier {
     /// Creates the topic and starts the process.
-    pub fn start(cluster: &Cluster, context: &Arc<Context>) -> Copier {
+    pub fn start(cluster: &Cluster, context: &Arc<LoadContext>) -> Copier {
         cluster.create_topic(COPIED, PARTITIONS);
         let bootstrap = &*context.bootstrap;
         let partitions = PARTITIONS.to_string();
@@ -52,7 +52,7 @@ impl Copier {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
                 let (id, result) = line.split_once(' ').expect("an id and a result");
                 match result {
-                    "committed" => context.progress.succeed(Work::Copy(copier(id))),
+                    "committed" => context.progress.succeed(ClientActivity::Copy(copier(id))),
                     error => context.progress.fail("copy", error),
                 }
             }
@@ -87,7 +87,7 @@ impl Drop for Copier {
 }
 
 /// Reads the committed copies into the history, up to the end and at least as many as `ends` says there are.
-pub fn read_copies(context: &Context, ends: &BTreeMap<i32, i64>) {
+pub fn read_copies(context: &LoadContext, ends: &BTreeMap<i32, i64>) {
     let consumer = reader::consumer(context, &[COPIED], true);
     let mut copies = BTreeMap::from(COPIERS.map(|id| (id, Vec::new())));
     let all = ends

@@ -8,14 +8,14 @@ use rdkafka::message::Message;
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::history::MemberEvent;
-use super::progress::Work;
-use super::{Context, GROUP, PLAIN};
+use super::progress::ClientActivity;
+use super::{GROUP, LoadContext, PLAIN};
 
 /// The time in which a member reads records before it commits.
 const BETWEEN_COMMITS: Duration = Duration::from_millis(100);
 
 /// Reads and commits until the group has reached the ends.
-pub fn run_member(context: &Context) {
+pub fn run_member(context: &LoadContext) {
     let consumer: BaseConsumer = context
         .settings()
         .set("group.id", GROUP)
@@ -50,7 +50,7 @@ pub fn run_member(context: &Context) {
                                 it.offset().to_raw().expect("an offset"),
                             )
                         }));
-                    context.progress.succeed(Work::Commit(GROUP));
+                    context.progress.succeed(ClientActivity::Commit(GROUP));
                     is_committed = true;
                 }
                 Err(error) => context.count_error("commit", &error),
@@ -59,7 +59,7 @@ pub fn run_member(context: &Context) {
     }
 }
 
-fn has_reached_the_ends(context: &Context) -> bool {
+fn has_reached_the_ends(context: &LoadContext) -> bool {
     context.ends.get().is_some_and(|ends| {
         let mut commits = ends
             .iter()

@@ -19,7 +19,7 @@ pub struct Record {
 
 /// What a writer knows about a record or a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum WriteOutcome {
     /// It was acknowledged, or committed.
     Succeeded,
     /// No commit of the transaction was requested.
@@ -30,15 +30,15 @@ pub enum Outcome {
 
 /// What a writer knows about a record, apart from its transaction.
 #[derive(Clone, Copy, Debug)]
-pub struct Sent {
-    pub outcome: Outcome,
+pub struct SentRecord {
+    pub outcome: WriteOutcome,
     /// librdkafka does not know it if the response was lost, and a later one implies the success.
     pub offset: Option<i64>,
 }
 
 /// A record that a `read_committed` consumer returned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Read {
+pub struct ConsumedRecord {
     pub record: Record,
     pub offset: i64,
 }
@@ -64,13 +64,13 @@ pub enum MemberEvent {
 /// The observations of all clients. It is displayed with one in each line.
 #[derive(Clone, Default)]
 pub struct History {
-    pub sent: BTreeMap<Record, Sent>,
+    pub sent: BTreeMap<Record, SentRecord>,
     /// By writer and number.
-    pub transactions: BTreeMap<(&'static str, u64), Outcome>,
+    pub transactions: BTreeMap<(&'static str, u64), WriteOutcome>,
     /// What each consumer read during the faults, in that order. All begin at offset 0 and never seek.
-    pub reads: BTreeMap<&'static str, Vec<Read>>,
+    pub reads: BTreeMap<&'static str, Vec<ConsumedRecord>>,
     /// What a new consumer read after the faults, from the beginning to the end.
-    pub final_reads: Vec<Read>,
+    pub final_reads: Vec<ConsumedRecord>,
     pub groups: BTreeMap<&'static str, Vec<GroupEvent>>,
     /// The producer epoch of each offset at the end, in the topic without transactions. Consumers do not return
     /// it, so it comes from the segments.
@@ -83,14 +83,14 @@ pub struct History {
 
 impl History {
     /// The outcome of a record's transaction, or else of the record; `None` if it was never sent.
-    pub fn outcome(&self, record: Record) -> Option<Outcome> {
+    pub fn outcome(&self, record: Record) -> Option<WriteOutcome> {
         let sent = self.sent.get(&record)?;
         let transaction = self.transactions.get(&(record.writer, record.number));
         Some(transaction.copied().unwrap_or(sent.outcome))
     }
 
     /// The final reads of the topic without transactions.
-    pub fn plain_reads(&self) -> impl Iterator<Item = &Read> {
+    pub fn plain_reads(&self) -> impl Iterator<Item = &ConsumedRecord> {
         self.final_reads
             .iter()
             .filter(|it| it.record.partition.0 == PLAIN)
@@ -115,7 +115,7 @@ impl History {
         let acknowledged = self
             .sent
             .values()
-            .filter(|it| it.outcome == Outcome::Succeeded);
+            .filter(|it| it.outcome == WriteOutcome::Succeeded);
         let events = self.groups.values().flatten();
         format!(
             "records: {} sent, {} acknowledged, {} read at the end\n\
@@ -125,9 +125,9 @@ impl History {
             self.sent.len(),
             acknowledged.count(),
             self.final_reads.len(),
-            count(Outcome::Succeeded),
-            count(Outcome::Aborted),
-            count(Outcome::Unknown),
+            count(WriteOutcome::Succeeded),
+            count(WriteOutcome::Aborted),
+            count(WriteOutcome::Unknown),
             events
                 .filter(|it| matches!(it, GroupEvent::Committed(_)))
                 .count(),
@@ -174,7 +174,7 @@ impl fmt::Display for Record {
     }
 }
 
-impl fmt::Display for Read {
+impl fmt::Display for ConsumedRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} at offset {}", self.record, self.offset)
     }

@@ -12,7 +12,7 @@ use crate::state::reach_in_steps;
 
 /// Work that goes on all the time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Work {
+pub enum ClientActivity {
     /// Records without a transaction are acknowledged.
     Produce(Partition),
     /// Transactions with this id are committed.
@@ -28,43 +28,43 @@ pub enum Work {
 }
 
 /// The successes and errors of all clients.
-pub struct Progress {
-    successes: Mutex<BTreeMap<Work, Vec<Instant>>>,
+pub struct LoadProgress {
+    successes: Mutex<BTreeMap<ClientActivity, Vec<Instant>>>,
     errors: Mutex<Vec<(Instant, String)>>,
 }
 
 /// Measurements of an interval.
 #[derive(Clone, Debug, Default)]
-pub struct Figures {
+pub struct IntervalStatistics {
     /// For each kind of work, the longest time without a success of one partition or client.
     gaps: BTreeMap<&'static str, Duration>,
     /// The number of errors of each kind. Errors are no anomalies.
     pub errors: BTreeMap<String, usize>,
 }
 
-impl Work {
+impl ClientActivity {
     fn name(self) -> &'static str {
         match self {
-            Work::Produce(_) => "acknowledgement",
-            Work::Transact(_) => "transaction",
-            Work::Commit(_) => "commit",
-            Work::Read(_) => "read",
-            Work::Copy(_) => "copy",
-            Work::Count => "Streams result",
+            ClientActivity::Produce(_) => "acknowledgement",
+            ClientActivity::Transact(_) => "transaction",
+            ClientActivity::Commit(_) => "commit",
+            ClientActivity::Read(_) => "read",
+            ClientActivity::Copy(_) => "copy",
+            ClientActivity::Count => "Streams result",
         }
     }
 }
 
-impl Progress {
-    pub(super) fn new(expected: impl Iterator<Item = Work>) -> Progress {
-        Progress {
+impl LoadProgress {
+    pub(super) fn new(expected: impl Iterator<Item = ClientActivity>) -> LoadProgress {
+        LoadProgress {
             successes: Mutex::new(expected.map(|work| (work, Vec::new())).collect()),
             errors: Mutex::default(),
         }
     }
 
     /// Adds a success, if the work is expected.
-    pub(super) fn succeed(&self, work: Work) {
+    pub(super) fn succeed(&self, work: ClientActivity) {
         if let Some(times) = self.successes().get_mut(&work) {
             times.push(Instant::now());
         }
@@ -82,12 +82,12 @@ impl Progress {
 
     /// Waits for a new acknowledgement in each partition without transactions.
     pub fn wait_for_acknowledgements(&self, deadline: Duration) {
-        self.wait_for(|work| matches!(work, Work::Produce(_)), deadline);
+        self.wait_for(|work| matches!(work, ClientActivity::Produce(_)), deadline);
     }
 
     /// The figures of the time from `begin` until now.
-    pub fn figures_since(&self, begin: Instant) -> Figures {
-        let (mut figures, end) = (Figures::default(), Instant::now());
+    pub fn figures_since(&self, begin: Instant) -> IntervalStatistics {
+        let (mut figures, end) = (IntervalStatistics::default(), Instant::now());
         let errors = self.errors.lock().expect("lock poisoned");
         for (_, text) in errors.iter().filter(|(at, _)| *at >= begin) {
             *figures.errors.entry(text.clone()).or_default() += 1;
@@ -98,7 +98,7 @@ impl Progress {
         figures
     }
 
-    fn wait_for(&self, is_wanted: fn(&Work) -> bool, deadline: Duration) {
+    fn wait_for(&self, is_wanted: fn(&ClientActivity) -> bool, deadline: Duration) {
         let begin = Instant::now();
         let wanted: Vec<_> = self.successes().keys().copied().filter(is_wanted).collect();
         for work in wanted {
@@ -108,7 +108,7 @@ impl Progress {
         }
     }
 
-    fn successes(&self) -> MutexGuard<'_, BTreeMap<Work, Vec<Instant>>> {
+    fn successes(&self) -> MutexGuard<'_, BTreeMap<ClientActivity, Vec<Instant>>> {
         self.successes.lock().expect("lock poisoned")
     }
 }
@@ -126,14 +126,14 @@ fn longest_gap(times: &[Instant], begin: Instant, end: Instant) -> Duration {
     gaps.max().unwrap_or_default()
 }
 
-impl Figures {
+impl IntervalStatistics {
     /// The longest time without an acknowledged record in one partition.
     pub fn acknowledgement_gap(&self) -> Duration {
         self.gaps["acknowledgement"]
     }
 
     /// Extends the interval by another one.
-    pub fn include(&mut self, other: &Figures) {
+    pub fn include(&mut self, other: &IntervalStatistics) {
         for (name, gap) in &other.gaps {
             self.add_gap(name, *gap);
         }
@@ -148,7 +148,7 @@ impl Figures {
     }
 }
 
-impl Display for Figures {
+impl Display for IntervalStatistics {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "longest gaps:")?;
         for (name, gap) in &self.gaps {

@@ -6,12 +6,16 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::message::Message;
 use rdkafka::{Offset, TopicPartitionList};
 
-use super::history::Read;
-use super::progress::Work;
-use super::{CALL_TIMEOUT, Context, LAST_WRITER, TOPICS, all_partitions, decode, partitions};
+use super::history::ConsumedRecord;
+use super::progress::ClientActivity;
+use super::{CALL_TIMEOUT, LAST_WRITER, LoadContext, TOPICS, all_partitions, decode, partitions};
 
 /// A consumer of all partitions of these topics, from offset 0. It reports their ends as errors if `reports_ends`.
-pub fn consumer(context: &Context, topics: &[&'static str], reports_ends: bool) -> BaseConsumer {
+pub fn consumer(
+    context: &LoadContext,
+    topics: &[&'static str],
+    reports_ends: bool,
+) -> BaseConsumer {
     let consumer: BaseConsumer = context
         .settings()
         .set("group.id", "unused")
@@ -33,15 +37,17 @@ pub fn consumer(context: &Context, topics: &[&'static str], reports_ends: bool) 
 }
 
 /// Passes all records to `observe`, from offset 0 to the last record of each partition.
-pub fn run(context: &Context, observe: impl Fn(Read)) {
+pub fn run(context: &LoadContext, observe: impl Fn(ConsumedRecord)) {
     let consumer = consumer(context, &TOPICS, false);
     let mut unfinished: BTreeSet<_> = all_partitions().collect();
     while !unfinished.is_empty() {
         match consumer.poll(CALL_TIMEOUT) {
             Some(Ok(message)) => {
                 let (record, offset) = (decode(&message), message.offset());
-                observe(Read { record, offset });
-                context.progress.succeed(Work::Read(record.partition));
+                observe(ConsumedRecord { record, offset });
+                context
+                    .progress
+                    .succeed(ClientActivity::Read(record.partition));
                 if record.writer == LAST_WRITER {
                     unfinished.remove(&record.partition);
                 }

@@ -16,8 +16,8 @@ use rdkafka::message::Message;
 use rdkafka::producer::{BaseRecord, DefaultProducerContext, ThreadedProducer};
 use tempfile::TempDir;
 
-use super::progress::Work;
-use super::{Context, PARTITIONS, reader, text};
+use super::progress::ClientActivity;
+use super::{LoadContext, PARTITIONS, reader, text};
 use crate::cluster::Cluster;
 
 const LINES: &str = "lines";
@@ -30,23 +30,23 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// The application and the thread that checks it.
 pub struct WordCount {
-    application: Application,
+    application: StreamsProcess,
     checker: JoinHandle<()>,
 }
 
 /// The process, which ends when this is dropped. If the test fails, its log is printed.
-struct Application {
+struct StreamsProcess {
     process: Child,
     directory: TempDir,
 }
 
 impl WordCount {
     /// Creates the topics and starts to count.
-    pub fn start(cluster: &Cluster, context: &Arc<Context>) -> WordCount {
+    pub fn start(cluster: &Cluster, context: &Arc<LoadContext>) -> WordCount {
         cluster.create_topic(LINES, PARTITIONS);
         cluster.create_topic(COUNTS, PARTITIONS);
         WordCount {
-            application: Application::start(&context.bootstrap),
+            application: StreamsProcess::start(&context.bootstrap),
             checker: context.spawn(|it| check(it)),
         }
     }
@@ -58,8 +58,8 @@ impl WordCount {
     }
 }
 
-impl Application {
-    fn start(bootstrap: &str) -> Application {
+impl StreamsProcess {
+    fn start(bootstrap: &str) -> StreamsProcess {
         let streams = target_directory().join("clients/streams");
         assert!(
             streams.exists(),
@@ -75,11 +75,11 @@ impl Application {
             .stderr(File::create(directory.path().join("log")).expect("the directory is writable"))
             .spawn()
             .expect("Java is installed");
-        Application { process, directory }
+        StreamsProcess { process, directory }
     }
 }
 
-impl Drop for Application {
+impl Drop for StreamsProcess {
     fn drop(&mut self) {
         // Both calls fail only if the process has already ended.
         let _ = self.process.kill();
@@ -92,7 +92,7 @@ impl Drop for Application {
 }
 
 /// Writes lines and reads counts until the load is stopped.
-fn check(context: &Context) {
+fn check(context: &LoadContext) {
     let producer: ThreadedProducer<DefaultProducerContext> = context
         .settings()
         .set("enable.idempotence", "true")
@@ -131,7 +131,7 @@ fn check(context: &Context) {
 }
 
 /// Reads the counts that have arrived.
-fn read_counts(consumer: &BaseConsumer, counts: &mut BTreeMap<String, i32>, context: &Context) {
+fn read_counts(consumer: &BaseConsumer, counts: &mut BTreeMap<String, i32>, context: &LoadContext) {
     while let Some(result) = consumer.poll(Duration::from_millis(1)) {
         match result {
             Ok(message) => {
@@ -139,7 +139,7 @@ fn read_counts(consumer: &BaseConsumer, counts: &mut BTreeMap<String, i32>, cont
                 let count = counts.entry(word.to_string()).or_default();
                 *count += 1;
                 assert_eq!(text(&message), count.to_string(), "the count of {word}");
-                context.progress.succeed(Work::Count);
+                context.progress.succeed(ClientActivity::Count);
             }
             Err(error) => context.count_error("read counts", &error),
         }

@@ -13,10 +13,10 @@ use rdkafka::error::KafkaResult;
 use rdkafka::message::Message;
 use rdkafka::producer::{BaseRecord, DeliveryResult, Producer, ProducerContext, ThreadedProducer};
 
-use super::history::{Outcome, Record, Sent};
-use super::progress::Work;
+use super::history::{Record, SentRecord, WriteOutcome};
+use super::progress::ClientActivity;
 use super::{
-    Acks, CALL_TIMEOUT, Context, LAST_WRITER, PLAIN, TOPICS, TRANSACTIONAL, decode, encode,
+    Acks, CALL_TIMEOUT, LAST_WRITER, LoadContext, PLAIN, TOPICS, TRANSACTIONAL, decode, encode,
     partitions,
 };
 
@@ -28,7 +28,7 @@ const TRANSACTIONS_PER_ABORT: u64 = 4;
 const IDEMPOTENT: (&str, &str) = ("enable.idempotence", "true");
 
 /// Writes without transactions until the load is stopped.
-pub fn write_plain(name: &'static str, context: &Arc<Context>) {
+pub fn write_plain(name: &'static str, context: &Arc<LoadContext>) {
     let setting = match context.options.acks {
         Acks::All => IDEMPOTENT,
         Acks::Leader => ("acks", "1"),
@@ -46,7 +46,7 @@ pub fn write_plain(name: &'static str, context: &Arc<Context>) {
 }
 
 /// Commits and aborts transactions until the load is stopped and none is open.
-pub fn write_transactions(name: &'static str, context: &Arc<Context>) {
+pub fn write_transactions(name: &'static str, context: &Arc<LoadContext>) {
     let mut numbers = 0..;
     // A new producer ends the transaction of the previous one.
     let start = || Writer::new(name, ("transactional.id", name), context);
@@ -56,7 +56,7 @@ pub fn write_transactions(name: &'static str, context: &Arc<Context>) {
 }
 
 /// Writes the record that ends each partition.
-pub fn write_last_records(context: &Arc<Context>) {
+pub fn write_last_records(context: &Arc<LoadContext>) {
     let writer = Writer::new(LAST_WRITER, IDEMPOTENT, context);
     for topic in TOPICS {
         writer.send(topic, 0).expect("the queue has room");
@@ -69,12 +69,12 @@ pub fn write_last_records(context: &Arc<Context>) {
 
 struct Writer<'a> {
     name: &'static str,
-    producer: ThreadedProducer<Deliveries>,
-    context: &'a Context,
+    producer: ThreadedProducer<DeliveryRecorder>,
+    context: &'a LoadContext,
 }
 
 impl<'a> Writer<'a> {
-    fn new(name: &'static str, (key, value): (&str, &str), context: &'a Arc<Context>) -> Self {
+    fn new(name: &'static str, (key, value): (&str, &str), context: &'a Arc<LoadContext>) -> Self {
         let timeout_ms = if context.options.short_timeouts {
             "2000"
         } else {
@@ -84,7 +84,7 @@ impl<'a> Writer<'a> {
             .settings()
             .set(key, value)
             .set("request.timeout.ms", timeout_ms)
-            .create_with_context(Deliveries(Arc::clone(context)))
+            .create_with_context(DeliveryRecorder(Arc::clone(context)))
             .expect("valid settings");
         Writer {
             name,
@@ -107,7 +107,7 @@ impl<'a> Writer<'a> {
                     .transactions
                     .insert((name, number), outcome)
             };
-            record(Outcome::Aborted);
+            record(WriteOutcome::Aborted);
             producer.begin_transaction()?;
             self.send(TRANSACTIONAL, number)?;
             let goes_on = context.goes_on_after(TRANSACTION_TIME);
@@ -116,10 +116,10 @@ impl<'a> Writer<'a> {
             if number.is_multiple_of(TRANSACTIONS_PER_ABORT) {
                 producer.abort_transaction(CALL_TIMEOUT)?;
             } else {
-                record(Outcome::Unknown);
+                record(WriteOutcome::Unknown);
                 producer.commit_transaction(CALL_TIMEOUT)?;
-                record(Outcome::Succeeded);
-                context.progress.succeed(Work::Transact(name));
+                record(WriteOutcome::Succeeded);
+                context.progress.succeed(ClientActivity::Transact(name));
             }
             if !goes_on {
                 break;
@@ -136,8 +136,8 @@ impl<'a> Writer<'a> {
                 writer: self.name,
                 number,
             };
-            let in_flight = Sent {
-                outcome: Outcome::Unknown,
+            let in_flight = SentRecord {
+                outcome: WriteOutcome::Unknown,
                 offset: None,
             };
             self.context.history().sent.insert(record, in_flight);
@@ -151,23 +151,25 @@ impl<'a> Writer<'a> {
     }
 }
 
-struct Deliveries(Arc<Context>);
+struct DeliveryRecorder(Arc<LoadContext>);
 
-impl ClientContext for Deliveries {}
+impl ClientContext for DeliveryRecorder {}
 
-impl ProducerContext for Deliveries {
+impl ProducerContext for DeliveryRecorder {
     type DeliveryOpaque = ();
 
     fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
         match result {
             Ok(message) => {
                 let record = decode(message);
-                let acknowledged = Sent {
-                    outcome: Outcome::Succeeded,
+                let acknowledged = SentRecord {
+                    outcome: WriteOutcome::Succeeded,
                     offset: Some(message.offset()).filter(|offset| *offset >= 0),
                 };
                 self.0.history().sent.insert(record, acknowledged);
-                self.0.progress.succeed(Work::Produce(record.partition));
+                self.0
+                    .progress
+                    .succeed(ClientActivity::Produce(record.partition));
             }
             Err((error, _)) => self.0.count_error("produce", error),
         }

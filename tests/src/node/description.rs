@@ -5,18 +5,18 @@ use crate::raw::{Body, Connection, METADATA};
 
 /// The brokers and partitions of a cluster.
 #[derive(Debug)]
-pub struct Description {
+pub struct ClusterDescription {
     /// The ids of the brokers that are alive.
     pub brokers: Vec<i32>,
     /// The id of the controller, or -1.
     pub controller: i32,
     /// All partitions of all topics.
-    pub partitions: Vec<Partition>,
+    pub partitions: Vec<PartitionDescription>,
 }
 
 /// The replicas of a partition.
 #[derive(Debug)]
-pub struct Partition {
+pub struct PartitionDescription {
     /// The name of the topic.
     pub topic: String,
     /// The number in the topic.
@@ -29,11 +29,11 @@ pub struct Partition {
     pub in_sync: Vec<i32>,
 }
 
-impl Description {
+impl ClusterDescription {
     /// Whether the cluster has this number of brokers and a controller, all replicas are in sync, and the
     /// preferred ones lead.
     pub fn is_settled(&self, brokers: usize) -> bool {
-        let is_settled = |it: &Partition| {
+        let is_settled = |it: &PartitionDescription| {
             it.in_sync.len() == it.replicas.len() && it.replicas.first() == Some(&it.leader)
         };
         self.brokers.len() == brokers
@@ -42,7 +42,7 @@ impl Description {
     }
 
     /// Partition 0 of a topic.
-    pub fn first_of(&self, topic: &str) -> Option<&Partition> {
+    pub fn first_of(&self, topic: &str) -> Option<&PartitionDescription> {
         let mut all = self.partitions.iter();
         all.find(|it| it.topic == topic && it.number == 0)
     }
@@ -57,7 +57,7 @@ impl Description {
 
 impl Node {
     /// Returns the node's description of its cluster, if it responds.
-    pub fn describe(&self) -> Option<Description> {
+    pub fn describe(&self) -> Option<ClusterDescription> {
         const ALL_TOPICS: i32 = -1;
         let mut client = Connection::open_at(self.address()).ok()?;
         let body = Body::new().i32(ALL_TOPICS);
@@ -79,7 +79,7 @@ impl Node {
                 response.i16(); // error
                 let (number, leader) = (response.i32(), response.i32());
                 let mut ids = || (0..response.i32()).map(|_| response.i32()).collect();
-                partitions.push(Partition {
+                partitions.push(PartitionDescription {
                     topic: topic.clone(),
                     number,
                     leader,
@@ -88,7 +88,7 @@ impl Node {
                 });
             }
         }
-        Some(Description {
+        Some(ClusterDescription {
             brokers,
             controller,
             partitions,

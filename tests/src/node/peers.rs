@@ -4,7 +4,7 @@
 //! The node is the first controller. If the test kills it, the others take over; a restart returns when it
 //! leads its partitions again.
 
-use super::{Description, Node, Setup};
+use super::{ClusterDescription, Node, Setup};
 use crate::cluster::{BrokerKind, Cluster, ClusterOptions, POLL};
 use crate::raw::Connection;
 use crate::state::{SOON, reach_in_steps};
@@ -72,7 +72,7 @@ impl Node {
         self.wait_until_all_say("the topic is known", |it| it.leader(topic, 0).is_some());
     }
 
-    fn wait_until_all_say(&self, what: &str, is_met: impl Fn(&Description) -> bool) {
+    fn wait_until_all_say(&self, what: &str, is_met: impl Fn(&ClusterDescription) -> bool) {
         if self.peers.is_none() {
             return;
         }
@@ -81,7 +81,7 @@ impl Node {
         }
     }
 
-    fn connect_to(&self, id: impl Fn(&Description) -> Option<i32>) -> Connection {
+    fn connect_to(&self, id: impl Fn(&ClusterDescription) -> Option<i32>) -> Connection {
         if self.peers.is_none() {
             return self.connect();
         }

@@ -21,7 +21,7 @@ const RESPONSE_BYTES_MAX: u64 = 1 << 30;
 
 /// When a wait for a broker ends.
 #[derive(Clone, Copy, Debug)]
-pub struct WaitLimits {
+pub struct ResponseTimeouts {
     /// After this time without data.
     pub timeout: Duration,
     /// This long after a signal.
@@ -31,7 +31,7 @@ pub struct WaitLimits {
 /// Reads a socket whose own timeout is [`CHECK_INTERVAL`].
 struct DeadlineReader<'a> {
     stream: &'a TcpStream,
-    limits: WaitLimits,
+    limits: ResponseTimeouts,
 }
 
 /// A connection to a broker whose supported versions are known.
@@ -52,7 +52,7 @@ impl ToolBrokerConnection {
         grace: Duration,
     ) -> ClientResult<ToolBrokerConnection> {
         let timeout = settings.connect_timeout.min(settings.request_timeout);
-        let limits = WaitLimits { timeout, grace };
+        let limits = ResponseTimeouts { timeout, grace };
         let stream = connect_unless_interrupted(address, settings, grace);
         let mut connection = ToolBrokerConnection {
             stream: stream.map_err(|error| failed(address, error, grace))?,
@@ -91,7 +91,7 @@ impl ToolBrokerConnection {
     /// Sends a request and waits for its response.
     pub fn send_within<E: ClientRequest>(
         &mut self,
-        limits: WaitLimits,
+        limits: ResponseTimeouts,
         request: &E,
         oldest: i16,
     ) -> ClientResult<E::Response> {
@@ -101,7 +101,7 @@ impl ToolBrokerConnection {
 
     fn send_in_version<E: ClientRequest>(
         &mut self,
-        limits: WaitLimits,
+        limits: ResponseTimeouts,
         request: &E,
         version: i16,
     ) -> ClientResult<E::Response> {
@@ -147,7 +147,7 @@ impl ToolBrokerConnection {
         Ok(encoder.finish().bytes)
     }
 
-    fn receive(&self, limits: WaitLimits) -> io::Result<Vec<u8>> {
+    fn receive(&self, limits: ResponseTimeouts) -> io::Result<Vec<u8>> {
         let stream = &self.stream;
         let mut reader = DeadlineReader { stream, limits };
         let mut length = [0; 4];

@@ -7,7 +7,7 @@ use super::{ClientError, ClientResult, ClusterClient, CoordinatorType};
 use crate::join::join;
 
 /// What the brokers returned.
-pub struct CoordinatorListing<T> {
+pub struct PartialListing<T> {
     /// The results by broker.
     pub found: Vec<(i32, T)>,
     /// Each part of the cluster that is not in the results, with the reason.
@@ -30,11 +30,11 @@ impl ClusterClient {
         &mut self,
         of: CoordinatorType,
         mut send: impl FnMut(&mut ClusterClient, i32) -> ClientResult<T>,
-    ) -> ClientResult<CoordinatorListing<T>> {
+    ) -> ClientResult<PartialListing<T>> {
         let deadline = self.deadline();
         let mut backoff = ExponentialBackoff::new(&self.settings);
         loop {
-            let mut listing = CoordinatorListing {
+            let mut listing = PartialListing {
                 found: Vec::new(),
                 lacking: self.retry(|client| client.without_coordinator(of))?,
             };

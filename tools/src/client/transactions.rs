@@ -11,8 +11,8 @@ use protocol::messages::write_txn_markers::{
 };
 
 use super::{
-    ClientError, ClientResult, ClientTopicPartition, ClusterClient, CoordinatorListing,
-    CoordinatorType, ResultsByPartition,
+    ClientError, ClientResult, ClientTopicPartition, ClusterClient, CoordinatorType,
+    PartialListing, ResultsByPartition,
 };
 
 /// The transaction to abort.
@@ -32,7 +32,7 @@ impl ClusterClient {
         &mut self,
         producers: &[i64],
         duration_millis: i64,
-    ) -> ClientResult<CoordinatorListing<Vec<list_transactions::TransactionState<'static>>>> {
+    ) -> ClientResult<PartialListing<Vec<list_transactions::TransactionState<'static>>>> {
         let request = ListTransactionsRequest {
             producer_id_filters: producers.to_vec(),
             duration_filter: duration_millis,

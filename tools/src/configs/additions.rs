@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::ConfigCommandOptions;
-use crate::failure::{ToolError, ToolResult};
 use crate::input_file;
+use crate::tool_error::{ToolError, ToolResult};
 
 /// Reads `--add-config-file` or `--add-config`.
 pub fn read(options: &ConfigCommandOptions) -> ToolResult<BTreeMap<String, String>> {

@@ -5,7 +5,7 @@ use clap::error::Error as ClapError;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
 use super::resources::ConfigResourceKind;
-use crate::failure::{ToolError, ToolResult};
+use crate::tool_error::{ToolError, ToolResult};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigEntityType {

@@ -15,9 +15,9 @@ use serde_json::{Value, json};
 use super::ConfigCommandOptions;
 use super::entity::ConfigEntitySelector;
 use crate::client::{ClientError, ClusterClient};
-use crate::failure::{ToolError, ToolResult};
 use crate::java_order::{java_hash, map_order};
 use crate::join::join;
+use crate::tool_error::{ToolError, ToolResult};
 
 /// The operation that sets a value.
 const SET: i8 = 0;

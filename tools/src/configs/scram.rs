@@ -15,8 +15,8 @@ use protocol::messages::describe_user_scram_credentials::{
 use serde_json::{Value, json};
 
 use crate::client::{ClientError, ClusterClient};
-use crate::failure::{ToolError, ToolResult};
 use crate::join::join;
+use crate::tool_error::{ToolError, ToolResult};
 
 const ITERATIONS_MIN: i32 = 4096;
 /// The length of a salt: 130 random bits, encoded in 32 letters and digits.

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 
 use super::fetcher::ConsumerRecord;
 use super::internal_records::InternalRecordKind;
-use crate::connect::OutputOptions;
-use crate::failure::{ToolError, ToolResult};
+use crate::connection_options::OutputOptions;
 use crate::note::note;
+use crate::tool_error::{ToolError, ToolResult};
 
 pub enum MessageFormatter {
     /// Prints the columns that the properties select.

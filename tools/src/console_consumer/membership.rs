@@ -45,7 +45,7 @@ pub struct ConsoleGroupMember {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ConsumerMemberState {
+pub enum HeartbeatOutcome {
     /// The member keeps its partitions.
     Stable,
     /// The member must join again.
@@ -207,9 +207,9 @@ impl ConsoleGroupMember {
     }
 
     /// Sends a heartbeat if one is due.
-    pub fn heartbeat(&mut self) -> ClientResult<ConsumerMemberState> {
+    pub fn heartbeat(&mut self) -> ClientResult<HeartbeatOutcome> {
         if Instant::now() < self.next_heartbeat {
-            return Ok(ConsumerMemberState::Stable);
+            return Ok(HeartbeatOutcome::Stable);
         }
         self.next_heartbeat = Instant::now() + self.settings.heartbeat_interval;
         let request = HeartbeatRequest {
@@ -221,9 +221,9 @@ impl ConsoleGroupMember {
         let response = self.client.send_to_broker(self.coordinator, &request);
         let checked = response.and_then(|response| ClientError::check(response.error_code, None));
         match checked {
-            Ok(()) => Ok(ConsumerMemberState::Stable),
+            Ok(()) => Ok(HeartbeatOutcome::Stable),
             Err(error) if is_of_old_generation(&error) || error.is_retriable() => {
-                Ok(ConsumerMemberState::MustJoin)
+                Ok(HeartbeatOutcome::MustJoin)
             }
             Err(error) => Err(error),
         }

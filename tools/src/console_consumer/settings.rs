@@ -8,9 +8,9 @@ use controller::config_values::ConfigValues;
 
 use super::{ConsoleConsumerOptions, ConsumerStartOffset};
 use crate::client::{ClientIsolationLevel, OffsetSpec, known_properties};
-use crate::connect::key_values;
-use crate::failure::{ToolError, ToolResult};
+use crate::connection_options::key_values;
 use crate::input_file;
+use crate::tool_error::{ToolError, ToolResult};
 
 #[derive(Clone, Debug)]
 pub struct ConsumerSettings {

@@ -3,7 +3,7 @@
 use controller::config_values::ConfigValues;
 use regex::Regex;
 
-use crate::failure::{ToolError, ToolResult};
+use crate::tool_error::{ToolError, ToolResult};
 
 /// A header: its name and value.
 pub type ProducerRecordHeader = (String, Option<Vec<u8>>);

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{ConsumerGroupsOptions, chosen_groups, print_error, topics};
 use crate::client::{ClientError, ClientResult, ClientTopicPartition, ClusterClient};
-use crate::failure::{ToolError, ToolResult};
+use crate::tool_error::{ToolError, ToolResult};
 
 /// Deletes groups, and prints the errors.
 pub fn delete_groups(

@@ -12,11 +12,11 @@ use crate::client::{
     ClientIsolationLevel, ClientTopicPartition, ClusterClient, ConsumerGroupDescription,
     GroupMemberDescription, OffsetSpec,
 };
-use crate::failure::{ToolError, ToolResult};
 use crate::java_order::{map_order, partition_hash};
 use crate::join::join;
 use crate::note::note;
 use crate::table::{NOTHING, or_nothing};
+use crate::tool_error::{ToolError, ToolResult};
 
 /// A row of the table of offsets.
 struct GroupOffsetRow {

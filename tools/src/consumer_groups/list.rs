@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::ConsumerGroupsOptions;
 use crate::client::ClusterClient;
-use crate::failure::{ToolError, ToolResult};
 use crate::java_order::{java_hash, map_order};
+use crate::tool_error::{ToolError, ToolResult};
 
 const STATES: [&str; 7] = [
     "PreparingRebalance",

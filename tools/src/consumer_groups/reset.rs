@@ -10,9 +10,9 @@ use super::reset_plan::{self, OffsetResetPlan};
 use super::{ConsumerGroupsOptions, chosen_groups, print_error, reset_time, topics};
 use crate::client::{ClientIsolationLevel, ClientTopicPartition, ClusterClient, OffsetSpec};
 use crate::clock::now_millis;
-use crate::failure::{ToolError, ToolResult};
 use crate::java_order::{map_order, partition_hash};
 use crate::note::note;
+use crate::tool_error::{ToolError, ToolResult};
 
 /// Resets offsets, or only prints the new ones.
 pub fn reset(

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::client::ClientTopicPartition;
-use crate::failure::{ToolError, ToolResult};
 use crate::input_file;
+use crate::tool_error::{ToolError, ToolResult};
 
 /// The new offset of each partition.
 pub type OffsetResetPlan = BTreeMap<ClientTopicPartition, i64>;

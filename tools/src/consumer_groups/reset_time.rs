@@ -3,7 +3,7 @@
 use chrono::NaiveDate;
 use regex::Regex;
 
-use crate::failure::{ToolError, ToolResult};
+use crate::tool_error::{ToolError, ToolResult};
 
 /// Parses a time to milliseconds since 1970. A time without a zone is UTC. As in Kafka's tool, text
 /// after the time is ignored, and digits after the seconds are a number of milliseconds: `.5` is 5

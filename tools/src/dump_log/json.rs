@@ -58,7 +58,7 @@ pub fn read_message(
         true => Layout::Flexible,
         false => Layout::Fixed,
     });
-    let mut reader = RecordJsonReader {
+    let mut reader = RecordJsonDecoder {
         input,
         message,
         version,
@@ -72,14 +72,14 @@ pub fn read_message(
     }
 }
 
-struct RecordJsonReader<'a> {
+struct RecordJsonDecoder<'a> {
     input: Decoder<'a>,
     message: &'static InternalRecordLayout,
     version: i16,
     flexible: bool,
 }
 
-impl RecordJsonReader<'_> {
+impl RecordJsonDecoder<'_> {
     /// After an error, the decoder returns default values, and the caller discards the result.
     fn read_struct(&mut self, name: &str) -> OrderedJsonValue {
         let fields = self.message.fields_of(name);

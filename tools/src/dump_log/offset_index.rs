@@ -7,7 +7,7 @@ use std::path::Path;
 use super::batch_line::last_offset;
 use super::fatal_error::{DumpResult, FatalDumpError};
 use super::index_file::DumpedIndexFile;
-use super::mismatches::IndexMismatches;
+use super::mismatches::DumpMismatches;
 use super::segment_file::DumpedSegmentFile;
 use super::{DumpLogOptions, absolute, sibling};
 
@@ -108,7 +108,7 @@ pub fn dump(
     path: &Path,
     options: &DumpLogOptions,
     out: &mut dyn Write,
-    mismatches: &mut IndexMismatches,
+    mismatches: &mut DumpMismatches,
 ) -> DumpResult {
     let log = DumpedSegmentFile::open(&sibling(path, "log"))?;
     let index = DumpedOffsetIndex::open(path)?;

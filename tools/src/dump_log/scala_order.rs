@@ -2,12 +2,12 @@
 //! tool: by bucket, and by hash within a bucket.
 
 /// A collection with the iteration order of Scala's.
-pub struct ScalaOrder<T> {
+pub struct ScalaOrderedSet<T> {
     buckets: usize,
     entries: Vec<(i32, T)>,
 }
 
-impl<T> Default for ScalaOrder<T> {
+impl<T> Default for ScalaOrderedSet<T> {
     fn default() -> Self {
         Self {
             buckets: 16,
@@ -16,7 +16,7 @@ impl<T> Default for ScalaOrder<T> {
     }
 }
 
-impl<T: PartialEq> ScalaOrder<T> {
+impl<T: PartialEq> ScalaOrderedSet<T> {
     /// Reserves capacity for `more` entries, as adding a collection does in Scala.
     pub fn reserve(&mut self, more: usize) {
         let wanted = (more + 1) * 4 / 3;

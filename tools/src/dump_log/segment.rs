@@ -9,9 +9,9 @@ use protocol::batch::{BatchHeader, sequence_after};
 use super::batch_line::{self, DumpedBatchFormat};
 use super::decoder::{RecordDecoder, RecordToDecode};
 use super::fatal_error::{DumpResult, FatalDumpError};
-use super::mismatches::IndexMismatches;
+use super::mismatches::DumpMismatches;
 use super::segment_file::{DumpedSegmentFile, UndecodedBatch};
-use super::{SegmentDumpOptions, legacy_messages, raft_control};
+use super::{SegmentDumpOptions, control_records, legacy_messages};
 
 /// The snapshot from which a new KRaft node starts.
 const BOOTSTRAP_SNAPSHOT: &str = "bootstrap.checkpoint";
@@ -23,7 +23,7 @@ pub fn dump(
     options: &SegmentDumpOptions,
     decoders: &RecordDecoder,
     out: &mut dyn Write,
-    mismatches: &mut IndexMismatches,
+    mismatches: &mut DumpMismatches,
 ) -> DumpResult {
     print_head(path, out)?;
     let file = DumpedSegmentFile::open(path)?;
@@ -79,7 +79,7 @@ struct RecordPrinter<'a> {
     path: &'a Path,
     options: &'a SegmentDumpOptions,
     decoders: &'a RecordDecoder,
-    mismatches: &'a mut IndexMismatches,
+    mismatches: &'a mut DumpMismatches,
     last_offset: i64,
 }
 
@@ -162,7 +162,7 @@ impl RecordPrinter<'_> {
             let names = header_names.join(",");
             write!(out, " sequence: {sequence} headerKeys: [{names}]")?;
             if header.attributes.is_control() {
-                raft_control::print(record, out)?;
+                control_records::print(record, out)?;
             }
         }
         if !header.attributes.is_control() {

@@ -7,7 +7,7 @@ use super::batch_line;
 use super::fatal_error::{DumpResult, FatalDumpError};
 use super::index_file::DumpedIndexFile;
 use super::legacy_messages;
-use super::mismatches::IndexMismatches;
+use super::mismatches::DumpMismatches;
 use super::offset_index::DumpedOffsetIndex;
 use super::segment_file::{DumpedSegmentFile, UndecodedBatch};
 use super::{DumpLogOptions, absolute, sibling};
@@ -72,7 +72,7 @@ pub fn dump(
     path: &Path,
     options: &DumpLogOptions,
     out: &mut dyn Write,
-    mismatches: &mut IndexMismatches,
+    mismatches: &mut DumpMismatches,
 ) -> DumpResult {
     let log = DumpedSegmentFile::open(&sibling(path, "log"))?;
     let offsets = DumpedOffsetIndex::open(&sibling(path, "index"))?;
@@ -105,7 +105,7 @@ fn check(
     previous: i64,
     log: &DumpedSegmentFile,
     offsets: &DumpedOffsetIndex,
-    mismatches: &mut IndexMismatches,
+    mismatches: &mut DumpMismatches,
 ) -> DumpResult {
     let start = log.check_position(offsets.position_of(entry.offset))?;
     for batch in log.batches(start, log.len()) {

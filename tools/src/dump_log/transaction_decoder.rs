@@ -5,7 +5,7 @@ use protocol::wire::Decoder;
 
 use super::decoder::{DecodedKeyAndPayload, RecordToDecode};
 use super::fatal_error::{DumpResult, FatalDumpError};
-use super::scala_order::ScalaOrder;
+use super::scala_order::ScalaOrderedSet;
 use crate::client::ClientTopicPartition;
 use crate::java_order::partition_hash;
 use crate::join::join;
@@ -70,7 +70,7 @@ fn value_text(bytes: &[u8]) -> DumpResult<String> {
             format!("Unknown transaction state id {status} from the transaction status message"),
         ));
     };
-    let mut partitions = ScalaOrder::default();
+    let mut partitions = ScalaOrderedSet::default();
     if *state != "Empty" {
         for topic in value.transaction_partitions.iter().flatten() {
             partitions.reserve(topic.partition_ids.len());

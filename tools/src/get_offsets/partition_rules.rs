@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::client::ClientTopicPartition;
-use crate::failure::{ToolError, ToolResult};
+use crate::tool_error::{ToolError, ToolResult};
 use crate::topic_filter::TopicFilter;
 
 /// Rules that select partitions. One matching rule is enough.

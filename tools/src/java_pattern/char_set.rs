@@ -3,7 +3,7 @@
 //! A set has a bit for each ASCII character and a single one for all others, since names of topics
 //! have only ASCII characters.
 
-use super::pattern_chars::{PatternChar, PatternChars};
+use super::pattern_chars::{PatternChar, PatternCharReader};
 
 /// A set of characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,7 +91,7 @@ impl CharSet {
 
     /// Parses a set including its `]`; the `[` was read.
     pub fn parse(
-        pattern_chars: &mut PatternChars,
+        pattern_chars: &mut PatternCharReader,
         ignores_case: bool,
         depth_max: usize,
     ) -> Result<CharSet, String> {
@@ -138,7 +138,10 @@ impl CharSet {
     }
 
     /// Parses a character, a range of characters, or a named set.
-    fn parse_item(pattern_chars: &mut PatternChars, ignores_case: bool) -> Result<CharSet, String> {
+    fn parse_item(
+        pattern_chars: &mut PatternCharReader,
+        ignores_case: bool,
+    ) -> Result<CharSet, String> {
         let first = CharSet::parse_char(pattern_chars, ignores_case)?;
         let is_range = pattern_chars.starts_with("-")
             && !["-]", "-["]
@@ -157,7 +160,10 @@ impl CharSet {
         Ok(set.in_any_case(ignores_case))
     }
 
-    fn parse_char(pattern_chars: &mut PatternChars, ignores_case: bool) -> Result<CharSet, String> {
+    fn parse_char(
+        pattern_chars: &mut PatternCharReader,
+        ignores_case: bool,
+    ) -> Result<CharSet, String> {
         match pattern_chars.next() {
             None => Err("a set of characters is not closed".to_owned()),
             Some(PatternChar::Plain('\\')) => CharSet::parse_escape(pattern_chars, ignores_case),
@@ -179,7 +185,7 @@ impl CharSet {
 
     /// Parses an escape sequence for one or more characters; the backslash was read.
     pub fn parse_escape(
-        pattern_chars: &mut PatternChars,
+        pattern_chars: &mut PatternCharReader,
         ignores_case: bool,
     ) -> Result<CharSet, String> {
         let Some(PatternChar::Plain(pattern_char) | PatternChar::Quoted(pattern_char)) =
@@ -220,7 +226,7 @@ impl CharSet {
 
     /// Parses `L` or `{Alpha}` after `\p`.
     fn parse_property(
-        pattern_chars: &mut PatternChars,
+        pattern_chars: &mut PatternCharReader,
         ignores_case: bool,
     ) -> Result<CharSet, String> {
         let mut name = String::new();

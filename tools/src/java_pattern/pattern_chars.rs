@@ -10,14 +10,14 @@ pub enum PatternChar {
 }
 
 /// Reads the characters of a pattern.
-pub struct PatternChars {
+pub struct PatternCharReader {
     pattern_chars: Vec<PatternChar>,
     at: usize,
 }
 
-impl PatternChars {
+impl PatternCharReader {
     /// Creates a reader for a pattern.
-    pub fn new(pattern: &str) -> PatternChars {
+    pub fn new(pattern: &str) -> PatternCharReader {
         let mut pattern_chars = Vec::new();
         let mut rest = pattern;
         while let Some(first) = rest.chars().next() {
@@ -35,7 +35,7 @@ impl PatternChars {
             pattern_chars.extend(rest[..length].chars().map(PatternChar::Plain));
             rest = &rest[length..];
         }
-        PatternChars {
+        PatternCharReader {
             pattern_chars,
             at: 0,
         }

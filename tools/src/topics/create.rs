@@ -9,8 +9,8 @@ use protocol::messages::create_topics::{
 
 use super::TopicCommandOptions;
 use crate::client::{ClientError, ClusterClient};
-use crate::connect::required;
-use crate::failure::{ToolError, ToolResult};
+use crate::connection_options::required;
+use crate::tool_error::{ToolError, ToolResult};
 
 pub fn create(
     client: &mut ClusterClient,

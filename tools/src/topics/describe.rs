@@ -17,9 +17,9 @@ use super::{TopicCommandOptions, chosen_topics, ensure_topic_exists};
 use crate::client::{
     ClientError, ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition, ClusterClient,
 };
-use crate::failure::{ToolError, ToolResult};
 use crate::java_order::{java_hash, map_order, sized_map_order};
 use crate::join::join;
+use crate::tool_error::{ToolError, ToolResult};
 
 /// The resource type of topics.
 const TOPIC: i8 = 2;

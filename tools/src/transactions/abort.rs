@@ -4,7 +4,7 @@ use clap::Args;
 
 use super::{failed, producers_of};
 use crate::client::{ClientTopicPartition, ClusterClient, HangingTransaction};
-use crate::failure::{ToolError, ToolResult};
+use crate::tool_error::{ToolError, ToolResult};
 
 /// The options that identify the transaction.
 #[derive(Args)]

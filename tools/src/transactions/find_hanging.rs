@@ -10,9 +10,9 @@ use protocol::messages::describe_producers::ProducerState;
 use super::{failed, partitions_of};
 use crate::client::{ClientTopicMetadata, ClientTopicPartition, ClusterClient};
 use crate::clock::now_millis;
-use crate::failure::{ToolError, ToolResult};
 use crate::java_order::{java_hash, map_order};
 use crate::table::TextTable;
+use crate::tool_error::{ToolError, ToolResult};
 
 /// The maximum number of partitions in a request.
 const PARTITIONS_PER_REQUEST: usize = 500;

@@ -23,7 +23,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// One run of a program.
 #[derive(Debug)]
-pub struct Job {
+pub struct CheckJob {
     /// The name in the report and of the file with the output.
     pub name: String,
     /// The program with its arguments and variables.
@@ -34,19 +34,19 @@ pub struct Job {
 
 /// The jobs of a check.
 #[derive(Debug)]
-pub struct Schedule {
+pub struct CheckSchedule {
     /// These run one by one, before all others.
-    pub exclusive: Vec<Job>,
+    pub exclusive: Vec<CheckJob>,
     /// These start in this order, [`PROGRAMS_AT_A_TIME`] at a time.
-    pub queued: Vec<Job>,
+    pub queued: Vec<CheckJob>,
 }
 
 /// Runs all jobs. The failure lists those that failed.
-pub fn run(schedule: Schedule) -> Result<(), XtaskError> {
+pub fn run(schedule: CheckSchedule) -> Result<(), XtaskError> {
     run_in(&target_directory().join("check"), schedule)
 }
 
-fn run_in(outputs: &Path, schedule: Schedule) -> Result<(), XtaskError> {
+fn run_in(outputs: &Path, schedule: CheckSchedule) -> Result<(), XtaskError> {
     fs::create_dir_all(outputs).map_err(XtaskError::at(outputs))?;
     println!("==> tests and lints, with output in {}", outputs.display());
     let failures = Mutex::new(Vec::new());
@@ -71,7 +71,7 @@ fn run_in(outputs: &Path, schedule: Schedule) -> Result<(), XtaskError> {
     Err(XtaskError::new(format!("failed:\n{}", failures.join("\n"))))
 }
 
-fn run_and_report(mut job: Job, outputs: &Path) -> Result<(), XtaskError> {
+fn run_and_report(mut job: CheckJob, outputs: &Path) -> Result<(), XtaskError> {
     let name = &job.name;
     let path = outputs.join(name.replace(['/', ':', ' '], "-") + ".log");
     let begin = Instant::now();
@@ -124,10 +124,10 @@ fn cpu_seconds_at_exit(child: &Child) -> io::Result<f64> {
 mod tests {
     use super::*;
 
-    fn job(name: &str, script: &str) -> Job {
+    fn job(name: &str, script: &str) -> CheckJob {
         let mut command = Command::new("sh");
         command.args(["-c", script]);
-        Job {
+        CheckJob {
             name: name.to_owned(),
             command,
             repeat_with: format!("repeat {name}"),
@@ -137,7 +137,7 @@ mod tests {
     #[test]
     fn all_jobs_run_and_all_failures_are_listed() {
         let outputs = tempfile::tempdir().expect("a temporary directory can be created");
-        let schedule = Schedule {
+        let schedule = CheckSchedule {
             exclusive: vec![job("a", "exit 1")],
             queued: vec![
                 job("b", "exit 2"),

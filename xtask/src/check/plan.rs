@@ -3,8 +3,8 @@
 use std::process::Command;
 
 use super::build::{TestProgram, cargo_for_check};
-use super::jobs::{Job, Schedule};
-use super::{Coverage, LINTS};
+use super::jobs::{CheckJob, CheckSchedule};
+use super::{LINTS, TestSelection};
 use crate::step::{XtaskError, workspace_root};
 
 /// It reads the source tree, in which tests of `ring` create and delete files.
@@ -68,13 +68,16 @@ const REPLICATION_SIMULATION: &[&str] = &[
     "--test=simulation",
     "random_schedules_keep",
 ];
-const REPLICATION_SEEDS: Variable = ("CHIPLOG_REPLICATION_SEEDS", "100000");
+const REPLICATION_SEEDS: EnvVariable = ("CHIPLOG_REPLICATION_SEEDS", "100000");
 
-type Variable = (&'static str, &'static str);
+type EnvVariable = (&'static str, &'static str);
 
 /// Returns the jobs for `programs`. Fails if one that this file names does not exist, since its
 /// additional runs would be lost.
-pub fn schedule(programs: &[TestProgram], coverage: Coverage) -> Result<Schedule, XtaskError> {
+pub fn schedule(
+    programs: &[TestProgram],
+    coverage: TestSelection,
+) -> Result<CheckSchedule, XtaskError> {
     let named = LONG_RUNS.iter().map(|(name, ..)| *name);
     for name in named.chain([TIDY, END_TO_END, MIXED, "ring"]) {
         if !programs.iter().any(|program| program.name() == name) {
@@ -106,7 +109,7 @@ pub fn schedule(programs: &[TestProgram], coverage: Coverage) -> Result<Schedule
         let arguments = ["test", "--workspace", "--doc", "--locked"];
         queued.push(cargo_job("doc tests", &arguments, &[]));
     }
-    if coverage == Coverage::Full {
+    if coverage == TestSelection::Full {
         let name = "long simulation of replication";
         queued.push(cargo_job(
             name,
@@ -114,12 +117,12 @@ pub fn schedule(programs: &[TestProgram], coverage: Coverage) -> Result<Schedule
             &[REPLICATION_SEEDS],
         ));
     }
-    Ok(Schedule { exclusive, queued })
+    Ok(CheckSchedule { exclusive, queued })
 }
 
-fn first_run(program: &TestProgram, coverage: Coverage) -> Job {
+fn first_run(program: &TestProgram, coverage: TestSelection) -> CheckJob {
     let name = program.name();
-    if coverage == Coverage::Standard {
+    if coverage == TestSelection::Standard {
         return test_job(name, program, &["--skip=long::"], &[]);
     }
     let long_runs = LONG_RUNS.iter().filter(|(of, ..)| *of == name);
@@ -131,21 +134,21 @@ fn first_run(program: &TestProgram, coverage: Coverage) -> Job {
 }
 
 /// The second run of a program that uses the ring, with epoll instead of io_uring.
-fn epoll_run(program: &TestProgram, coverage: Coverage) -> Option<Job> {
+fn epoll_run(program: &TestProgram, coverage: TestSelection) -> Option<CheckJob> {
     let name = program.name();
     let (mut arguments, mut variables) = (Vec::new(), vec![("CHIPLOG_IO", "epoll")]);
     match (name.as_str(), coverage) {
-        (END_TO_END, Coverage::Standard) => arguments.extend(EPOLL_END_TO_END),
-        (END_TO_END, Coverage::Full) => {
+        (END_TO_END, TestSelection::Standard) => arguments.extend(EPOLL_END_TO_END),
+        (END_TO_END, TestSelection::Full) => {
             arguments.extend(EPOLL_END_TO_END.iter().chain(EPOLL_END_TO_END_FULL));
         }
-        ("engine", Coverage::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
+        ("engine", TestSelection::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
         _ if ["ring", "engine"].contains(&program.directory.as_str()) => {}
         _ => return None,
     }
     match coverage {
-        Coverage::Standard => arguments.push("--skip=long::"),
-        Coverage::Full => variables.push(("CHIPLOG_FULL", "1")),
+        TestSelection::Standard => arguments.push("--skip=long::"),
+        TestSelection::Full => variables.push(("CHIPLOG_FULL", "1")),
     }
     let name = format!("{name} with epoll");
     Some(test_job(name, program, &arguments, &variables))
@@ -156,8 +159,8 @@ fn test_job(
     name: String,
     program: &TestProgram,
     arguments: &[&str],
-    variables: &[Variable],
-) -> Job {
+    variables: &[EnvVariable],
+) -> CheckJob {
     let package = workspace_root().join(&program.directory);
     let mut command = Command::new(&program.path);
     command
@@ -167,24 +170,24 @@ fn test_job(
         .current_dir(package);
     let manifest = format!("--manifest-path={}/Cargo.toml", program.directory);
     let selection = ["test", &manifest, &program.selection, "--"];
-    Job {
+    CheckJob {
         name,
         command,
         repeat_with: cargo_line(&[&selection, arguments].concat(), variables),
     }
 }
 
-fn cargo_job(name: &str, arguments: &[&str], variables: &[Variable]) -> Job {
+fn cargo_job(name: &str, arguments: &[&str], variables: &[EnvVariable]) -> CheckJob {
     let mut command = cargo_for_check(arguments);
     command.envs(variables.iter().copied());
-    Job {
+    CheckJob {
         name: name.to_owned(),
         command,
         repeat_with: cargo_line(arguments, variables),
     }
 }
 
-fn cargo_line(arguments: &[&str], variables: &[Variable]) -> String {
+fn cargo_line(arguments: &[&str], variables: &[EnvVariable]) -> String {
     let assignments = variables
         .iter()
         .map(|(key, value)| format!("{key}={value} "));

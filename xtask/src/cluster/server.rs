@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use super::layout::LocalClusterLayout;
+use super::options::LocalClusterOptions;
 use super::process::DetachedProcess;
 use crate::peers;
 use crate::step::{XtaskError, target_directory, workspace_root};
@@ -78,7 +78,7 @@ impl LocalClusterServer {
     /// Creates the directory with the configuration.
     pub fn configure(
         &self,
-        layout: LocalClusterLayout,
+        layout: LocalClusterOptions,
         chiplog: Option<&Path>,
     ) -> Result<(), XtaskError> {
         let failed = || XtaskError::at(&self.directory);

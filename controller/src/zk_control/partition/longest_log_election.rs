@@ -27,7 +27,7 @@ use std::cmp::Reverse;
 
 use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 
-use super::{ControlledPartition, DecisionContext, PendingReplicaEvents};
+use super::{ControlledPartition, PartitionDecisionContext, PendingReplicaEvents};
 use crate::zk_control::event::ReplicaLogEnd;
 use crate::zk_control::leader_election::ElectedLeaderAndIsr;
 use crate::zookeeper::{LogCondition, PartitionState};
@@ -41,7 +41,7 @@ pub(super) enum LogEndQueryState {
     Unknown,
 }
 
-impl DecisionContext<'_> {
+impl PartitionDecisionContext<'_> {
     /// The size of the ISR below which a leader with these replicas commits nothing.
     pub(super) fn min_insync(&self, replicas: &[BrokerId]) -> usize {
         self.min_insync_replicas.min(replicas.len()).max(1)
@@ -62,7 +62,7 @@ impl PendingReplicaEvents {
 
 impl ControlledPartition {
     /// The brokers that have to be queried for the ends of their logs.
-    pub fn query_log_ends(&mut self, context: &DecisionContext<'_>) -> Vec<BrokerId> {
+    pub fn query_log_ends(&mut self, context: &PartitionDecisionContext<'_>) -> Vec<BrokerId> {
         let mut brokers = self.awaited_log_ends(context);
         brokers.retain(|id| !self.log_ends.contains_key(id));
         let requested = brokers.iter().map(|id| (*id, LogEndQueryState::Requested));
@@ -82,7 +82,7 @@ impl ControlledPartition {
     /// The eligible replicas once `isr` has replaced the ISR of `now`.
     pub(super) fn eligible(
         &self,
-        context: &DecisionContext<'_>,
+        context: &PartitionDecisionContext<'_>,
         now: &PartitionState,
         isr: &[BrokerId],
         replicas: &[BrokerId],
@@ -95,7 +95,7 @@ impl ControlledPartition {
     }
 
     /// The brokers for whose responses the election waits.
-    pub(super) fn awaited_log_ends(&self, context: &DecisionContext<'_>) -> Vec<BrokerId> {
+    pub(super) fn awaited_log_ends(&self, context: &PartitionDecisionContext<'_>) -> Vec<BrokerId> {
         let state = self.stored.as_ref().map(|stored| &stored.state);
         let Some(now) = state.filter(|now| now.leader.is_none() && !self.is_deleted) else {
             return Vec::new();
@@ -134,7 +134,7 @@ impl ControlledPartition {
     /// losses that `min.insync.replicas` allows for, so one candidate less is needed, but at least one.
     pub(super) fn candidates_needed(
         &self,
-        context: &DecisionContext<'_>,
+        context: &PartitionDecisionContext<'_>,
         now: &PartitionState,
     ) -> usize {
         let mut candidates = self.assignment.replicas.clone();
@@ -150,7 +150,7 @@ impl ControlledPartition {
     /// not replace an ISR that is only absent: it may have records that were written with acks=1.
     pub(super) fn compared(
         &self,
-        context: &DecisionContext<'_>,
+        context: &PartitionDecisionContext<'_>,
         now: &PartitionState,
     ) -> Vec<BrokerId> {
         let mut online = self.assignment.replicas.clone();
@@ -173,7 +173,7 @@ impl ControlledPartition {
     /// Elects the longest log of those `compared`; `None` until all have responded.
     pub(super) fn longest_log(
         &self,
-        context: &DecisionContext<'_>,
+        context: &PartitionDecisionContext<'_>,
         now: &PartitionState,
         compared: &[BrokerId],
     ) -> Option<ElectedLeaderAndIsr> {
@@ -200,7 +200,7 @@ impl ControlledPartition {
     /// The end by which a log is ranked; `None` until its broker has responded.
     fn log_end(
         &self,
-        context: &DecisionContext<'_>,
+        context: &PartitionDecisionContext<'_>,
         now: &PartitionState,
         id: BrokerId,
     ) -> Option<ReplicaLogEnd> {

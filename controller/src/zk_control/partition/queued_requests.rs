@@ -7,21 +7,23 @@ use protocol::ids::BrokerId;
 
 use super::{ControlledPartition, ElectionType, InFlightStateWrite};
 use crate::zk_control::isr_proposal::LeaderIsrProposal;
-use crate::zk_control::pending_responses::{AlterResultPosition, ElectionResult, ResultPosition};
+use crate::zk_control::pending_responses::{
+    AlterResultPosition, ElectionResult, PartitionResultPosition,
+};
 
 /// What was requested since the write in flight began.
 #[derive(Debug, Default)]
 pub(in crate::zk_control) struct QueuedPartitionRequests {
     pub proposals: VecDeque<QueuedIsrProposal>,
     /// Elections that are to follow, each with the place of its result.
-    pub elections: Vec<(ElectionType, Option<ResultPosition>)>,
+    pub elections: Vec<(ElectionType, Option<PartitionResultPosition>)>,
 }
 
 /// The positions of the results of requests that were aborted.
 #[derive(Debug)]
 pub(in crate::zk_control) struct AbortedPartitionRequests {
     pub proposals: Vec<AlterResultPosition>,
-    pub elections: Vec<ResultPosition>,
+    pub elections: Vec<PartitionResultPosition>,
 }
 
 /// A proposal with its origin.
@@ -42,7 +44,7 @@ impl ControlledPartition {
     pub fn on_election_request(
         &mut self,
         election_type: ElectionType,
-        place: Option<ResultPosition>,
+        place: Option<PartitionResultPosition>,
     ) {
         self.waiting.elections.push((election_type, place));
     }
@@ -57,7 +59,7 @@ impl ControlledPartition {
     pub(super) fn end_elections(
         &mut self,
         is_online: impl Fn(BrokerId) -> bool,
-    ) -> Vec<(ResultPosition, ElectionResult)> {
+    ) -> Vec<(PartitionResultPosition, ElectionResult)> {
         let preferred = self.assignment.replicas.first().copied();
         let leader = self.leader().filter(|leader| is_online(*leader));
         let elections = self.waiting.elections.drain(..);

@@ -13,7 +13,7 @@
 use protocol::ids::BrokerId;
 
 use super::next_leader_and_isr::LeaderAndIsrChange;
-use super::{ControlledPartition, DecisionContext};
+use super::{ControlledPartition, PartitionDecisionContext};
 use crate::zk_control::leader_election::{ElectionCandidates, ElectionStrategy, choose};
 use crate::zk_control::state_machines::ReplicaPhase;
 use crate::zookeeper::{PartitionState, ReplicaAssignment};
@@ -56,7 +56,7 @@ impl ControlledPartition {
     /// The next step towards the end of a reassignment, if one is possible.
     pub(super) fn reduce(
         &self,
-        context: &DecisionContext<'_>,
+        context: &PartitionDecisionContext<'_>,
         now: &PartitionState,
     ) -> Option<LeaderAndIsrChange> {
         let remaining = self.remaining(context, now)?;
@@ -95,7 +95,7 @@ impl ControlledPartition {
     /// The assignment without the replicas that can leave now; `None` if it stays as it is.
     fn remaining(
         &self,
-        context: &DecisionContext<'_>,
+        context: &PartitionDecisionContext<'_>,
         now: &PartitionState,
     ) -> Option<ReplicaAssignment> {
         if !self.assignment.is_reassigning() || context.awaits_assignment {

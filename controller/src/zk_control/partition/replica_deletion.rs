@@ -4,7 +4,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use super::next_leader_and_isr::LeaderAndIsrChange;
-use super::{ControlledPartition, DecisionContext};
+use super::{ControlledPartition, PartitionDecisionContext};
 use crate::zk_control::state_machines::{ReplicaPhase, ReplicaTransitionEffect};
 
 impl ControlledPartition {
@@ -22,7 +22,10 @@ impl ControlledPartition {
     /// The state in which a deleted partition waits for the deletion of its replicas; `None` if it has no leader.
     /// Kafka's controller arrives there by removing one replica after another from the ISR, each in an epoch of
     /// its own.
-    pub(super) fn last_state(&self, context: &DecisionContext<'_>) -> Option<LeaderAndIsrChange> {
+    pub(super) fn last_state(
+        &self,
+        context: &PartitionDecisionContext<'_>,
+    ) -> Option<LeaderAndIsrChange> {
         let now = &self.stored.as_ref()?.state;
         now.leader?;
         let mut change = self.change_to(context, now, None, vec![*now.isr.iter().max()?]);

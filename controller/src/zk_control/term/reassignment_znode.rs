@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::ids::BrokerId;
 
 use super::reassignments::{RequestedReassignment, check_replicas};
-use super::{ControllerTerm, PendingActions};
+use super::{ControllerTerm, PendingControllerActions};
 use crate::zk_control::event::{ControllerAction, ReassignmentsSnapshot, ZkTopicPartition};
 use crate::zookeeper::{AdminReassignments, PartitionReassignment};
 
@@ -40,7 +40,7 @@ impl ControllerTerm {
     pub(super) fn on_reassignments(
         &mut self,
         found: Option<ReassignmentsSnapshot>,
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) {
         let before = std::mem::take(&mut self.requested_by_znode);
         next.concerned.extend(before.replaced.iter().cloned());
@@ -75,7 +75,7 @@ impl ControllerTerm {
         &mut self,
         name: &ZkTopicPartition,
         target: &[BrokerId],
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) -> bool {
         let is_valid = check_replicas(target).and(self.check_exists(name)).is_ok();
         if is_valid {

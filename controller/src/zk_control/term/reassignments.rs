@@ -12,17 +12,17 @@ use std::sync::Arc;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
 
-use super::{ControllerLogEvent, ControllerTerm, PendingActions};
+use super::{ControllerTerm, PendingControllerActions, StateChangeLogEntry};
 use crate::decision::{ApiError, ErrorMessageBudget, listed};
 use crate::zk_control::event::{
     ControllerAction, ControllerRequestId, TopicSnapshot, ZkTopicPartition,
 };
-use crate::zk_control::pending_responses::ResultPosition;
+use crate::zk_control::pending_responses::PartitionResultPosition;
 use crate::zookeeper::{ReplicaAssignment, TopicAssignment};
 
 /// A topic's znode, and the changes of it.
 #[derive(Debug, Default)]
-pub(super) struct TopicZnode {
+pub(super) struct TopicAssignmentState {
     pub version: i32,
     pub partitions: BTreeMap<PartitionIndex, ReplicaAssignment>,
     /// The partitions that are or were reassigned in this term. Their replicas are written again if a
@@ -40,7 +40,7 @@ pub(super) struct PartitionReassignmentQueue {
     writing: Option<(ReplicaAssignment, usize)>,
     /// Fulfilled requests. Their responses follow the steps that need no broker, so that a cancelled
     /// reassignment is no longer listed.
-    written: Vec<ResultPosition>,
+    written: Vec<PartitionResultPosition>,
 }
 
 #[derive(Debug)]
@@ -48,10 +48,10 @@ pub(super) struct RequestedReassignment {
     /// The new replicas; `None` cancels.
     pub target: Option<Vec<BrokerId>>,
     /// The place of the result; `None` for `/admin/reassign_partitions`.
-    pub place: Option<ResultPosition>,
+    pub place: Option<PartitionResultPosition>,
 }
 
-impl TopicZnode {
+impl TopicAssignmentState {
     /// Whether the write in flight fulfils a request for this partition.
     pub fn is_assigning(&self, name: &ZkTopicPartition) -> bool {
         self.moves.get(name).is_some_and(|it| it.writing.is_some())
@@ -60,7 +60,7 @@ impl TopicZnode {
 
 impl PartitionReassignmentQueue {
     /// Applies the requests to `assignment`. Removes and returns those that have nothing to cancel.
-    fn plan(&mut self, mut assignment: ReplicaAssignment) -> Vec<ResultPosition> {
+    fn plan(&mut self, mut assignment: ReplicaAssignment) -> Vec<PartitionResultPosition> {
         let mut rejected = Vec::new();
         self.requested.retain(|requested| {
             assignment = match &requested.target {
@@ -93,7 +93,7 @@ impl ControllerTerm {
         &mut self,
         request: ControllerRequestId,
         partitions: Vec<(ZkTopicPartition, Option<Vec<BrokerId>>)>,
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) {
         let response = self
             .responses
@@ -101,7 +101,7 @@ impl ControllerTerm {
         next.actions.extend(response);
         let mut messages = ErrorMessageBudget::default();
         for (position, (name, target)) in partitions.into_iter().enumerate() {
-            let place = ResultPosition { request, position };
+            let place = PartitionResultPosition { request, position };
             let checked = match &target {
                 Some(target) => check_replicas(target)
                     .and_then(|()| self.check_alive(&name, target))
@@ -155,7 +155,7 @@ impl ControllerTerm {
         &mut self,
         name: ZkTopicPartition,
         requested: RequestedReassignment,
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) {
         let topic = self.topics.get_mut(&name.topic).expect("it was checked");
         let known = topic.znode.moves.entry(name.clone()).or_default();
@@ -167,7 +167,7 @@ impl ControllerTerm {
         &mut self,
         topic: &Arc<str>,
         found: Option<TopicSnapshot>,
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) {
         if !self.topics.get(topic).is_some_and(|it| it.znode.is_writing) {
             return;
@@ -198,7 +198,7 @@ impl ControllerTerm {
                 && before.get(&name.index) != Some(now)
             {
                 self.reports
-                    .push(ControllerLogEvent::Reassigned(name.clone(), now.clone()));
+                    .push(StateChangeLogEntry::Reassigned(name.clone(), now.clone()));
             }
             next.concerned.insert(name.clone());
         }

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
-use super::{ControllerTerm, PendingActions};
+use super::{ControllerTerm, PendingControllerActions};
 use crate::zk_control::event::{ControllerRequestId, ZkTopicPartition};
 use crate::zk_control::partition::{ControlledPartition, ElectionType, LeaderlessReason};
-use crate::zk_control::pending_responses::ResultPosition;
+use crate::zk_control::pending_responses::PartitionResultPosition;
 
 impl ControllerTerm {
     /// The partitions that have begun to wait for a leader since the last call, or wait for another reason.
@@ -41,7 +41,7 @@ impl ControllerTerm {
         request: ControllerRequestId,
         election_type: ElectionType,
         partitions: Option<Vec<ZkTopicPartition>>,
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) {
         let partitions = partitions.unwrap_or_else(|| {
             let needed = self.partitions.iter().filter(|(_, partition)| {
@@ -52,7 +52,7 @@ impl ControllerTerm {
         let response = self.responses.begin_elections(request, partitions.clone());
         next.actions.extend(response);
         for (position, name) in partitions.into_iter().enumerate() {
-            let place = ResultPosition { request, position };
+            let place = PartitionResultPosition { request, position };
             let rejection = match self.partitions.get(&name) {
                 None => Some(ErrorCode::UnknownTopicOrPartition),
                 Some(it) if it.is_deleted() => Some(ErrorCode::InvalidTopicException),
@@ -84,7 +84,7 @@ impl ControllerTerm {
 
     /// Has brokers lead their preferred partitions again, where others lead more than this percentage of
     /// them.
-    pub(super) fn on_balance(&mut self, percentage_max: i32, next: &mut PendingActions) {
+    pub(super) fn on_balance(&mut self, percentage_max: i32, next: &mut PendingControllerActions) {
         let mut brokers: BTreeMap<BrokerId, (i64, Vec<&ZkTopicPartition>)> = BTreeMap::new();
         for (name, partition) in &self.partitions {
             let Some(preferred) = partition.assignment.replicas.first() else {

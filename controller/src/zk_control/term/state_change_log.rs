@@ -12,7 +12,7 @@ use crate::zookeeper::{PartitionState, ReplicaAssignment};
 
 /// Something that an operator may want to know.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ControllerLogEvent {
+pub enum StateChangeLogEntry {
     /// The leader or the ISR of a partition changed; it has this leader epoch now.
     State(ZkTopicPartition, LeaderEpoch, LoggedStateChange),
     /// A reassignment began, was changed or has ended; the partition has these replicas now.
@@ -92,7 +92,7 @@ impl PartitionBeforeWrite {
 
 impl ControllerTerm {
     /// Returns what has happened since the last call, in order.
-    pub fn take_reports(&mut self) -> Vec<ControllerLogEvent> {
+    pub fn take_reports(&mut self) -> Vec<StateChangeLogEntry> {
         std::mem::take(&mut self.reports)
     }
 
@@ -117,7 +117,7 @@ impl ControllerTerm {
             leader,
             isr,
         };
-        self.reports.push(ControllerLogEvent::State(
+        self.reports.push(StateChangeLogEntry::State(
             name.clone(),
             new.leader_epoch,
             change,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex};
 
-use super::{ControllerLogEvent, ControllerTerm, PendingActions};
+use super::{ControllerTerm, PendingControllerActions, StateChangeLogEntry};
 use crate::zk_control::event::{
     ControllerAction, DeletionSkipReason, RequestedDeletions, ZkTopicPartition,
 };
@@ -35,7 +35,11 @@ impl ControllerTerm {
     }
 
     /// Begins a deletion that waited for a write of the topic's znode, if that has ended.
-    pub(super) fn resume_deletion(&mut self, topic: &Arc<str>, next: &mut PendingActions) {
+    pub(super) fn resume_deletion(
+        &mut self,
+        topic: &Arc<str>,
+        next: &mut PendingControllerActions,
+    ) {
         if self.is_deleting(topic) && self.topics[topic].deletion.is_none() {
             self.delete_if_requested(topic, next);
         }
@@ -54,7 +58,7 @@ impl ControllerTerm {
     pub(super) fn on_deletions(
         &mut self,
         requested: RequestedDeletions,
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) {
         self.deletions = requested;
         for topic in self.deletions.keys().cloned().collect::<Vec<_>>() {
@@ -65,7 +69,12 @@ impl ControllerTerm {
         }
     }
 
-    fn drop_deletion(&self, topic: &Arc<str>, why: DeletionSkipReason, next: &mut PendingActions) {
+    fn drop_deletion(
+        &self,
+        topic: &Arc<str>,
+        why: DeletionSkipReason,
+        next: &mut PendingControllerActions,
+    ) {
         if let Some(requested_at) = self.deletions.get(topic) {
             next.actions.push(ControllerAction::DropDeletion {
                 topic: topic.clone(),
@@ -76,7 +85,11 @@ impl ControllerTerm {
     }
 
     /// Begins the deletion of a known topic, or tries failed ones again.
-    pub(super) fn delete_if_requested(&mut self, topic: &Arc<str>, next: &mut PendingActions) {
+    pub(super) fn delete_if_requested(
+        &mut self,
+        topic: &Arc<str>,
+        next: &mut PendingControllerActions,
+    ) {
         let known = &self.topics[topic];
         let Some(requested_at) = self.deletions.get(topic) else {
             return;
@@ -102,7 +115,7 @@ impl ControllerTerm {
         &mut self,
         topic: &Arc<str>,
         partitions: &[ZkTopicPartition],
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) {
         let known = self.topics.get_mut(topic).expect("the topic is known");
         known.deletion = Some(TopicDeletionProgress {
@@ -123,7 +136,7 @@ impl ControllerTerm {
                 topic_id,
             });
         }
-        self.reports.push(ControllerLogEvent::DeletionBegan {
+        self.reports.push(StateChangeLogEntry::DeletionBegan {
             topic: topic.clone(),
             unavailable: awaited.into_iter().collect(),
         });
@@ -133,7 +146,7 @@ impl ControllerTerm {
     }
 
     /// A topic does not exist any more.
-    pub(super) fn on_topic_gone(&mut self, topic: &Arc<str>, next: &mut PendingActions) {
+    pub(super) fn on_topic_gone(&mut self, topic: &Arc<str>, next: &mut PendingControllerActions) {
         self.forget(topic, next);
         self.drop_deletion(topic, DeletionSkipReason::Unknown, next);
     }
@@ -142,7 +155,7 @@ impl ControllerTerm {
         &mut self,
         broker: BrokerId,
         results: Vec<(ZkTopicPartition, ErrorCode)>,
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) {
         for (name, code) in results {
             let Some(partition) = self.partitions.get_mut(&name) else {

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::{ControlledTopic, ControllerTerm, PendingActions};
+use super::{ControlledTopic, ControllerTerm, PendingControllerActions};
 use crate::zk_control::event::{TopicSnapshot, ZkTopicPartition};
 use crate::zk_control::partition::ControlledPartition;
 
 impl ControllerTerm {
-    pub(super) fn on_topic(&mut self, topic: TopicSnapshot, next: &mut PendingActions) {
+    pub(super) fn on_topic(&mut self, topic: TopicSnapshot, next: &mut PendingControllerActions) {
         let known = self.topics.get(&topic.name);
         let age = (topic.created_at, topic.version);
         if known.is_some_and(|known| (known.created_at, known.znode.version) > age) {
@@ -48,7 +48,7 @@ impl ControllerTerm {
         known
     }
 
-    pub(super) fn forget(&mut self, topic: &Arc<str>, next: &mut PendingActions) {
+    pub(super) fn forget(&mut self, topic: &Arc<str>, next: &mut PendingControllerActions) {
         let known = self.topics.remove(topic).unwrap_or_default();
         self.end_moves(known.znode.moves, &mut next.actions);
         if let Some(id) = known.id {
@@ -76,7 +76,7 @@ impl ControllerTerm {
     pub(super) fn with_topic(
         &mut self,
         topic: &Arc<str>,
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
         change: impl FnOnce(&mut ControlledTopic),
     ) {
         if let Some(known) = self.topics.get_mut(topic) {

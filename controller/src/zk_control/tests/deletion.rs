@@ -98,7 +98,7 @@ fn replicas_that_are_not_available_are_deleted_later() {
 }
 
 #[test]
-fn a_broker_that_restarts_is_asked_again() {
+fn a_broker_that_restarts_gets_the_request_again() {
     let mut cluster = Cluster::new(&[&[1, 2]]);
     let deletion = ControllerEvent::Deletions([("t".into(), 100)].into());
     let write = cluster.term.on([deletion]).remove(0);

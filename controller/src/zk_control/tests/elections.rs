@@ -82,7 +82,7 @@ fn elect(
 type Elected = Result<i32, ErrorCode>;
 
 #[test]
-fn requested_elections_are_answered_for_each_partition() {
+fn requested_elections_have_a_result_for_each_partition() {
     let mut cluster = Cluster::new(&[&[1, 2], &[2, 1], &[1, 3]]);
     cluster.change_brokers(&[1], &[1]);
     assert!(cluster.propose(&[2, 1], |_| ()).is_ok());
@@ -120,7 +120,7 @@ fn requested_unclean_elections_need_a_replica() {
 }
 
 #[test]
-fn an_election_is_answered_after_the_write_in_flight() {
+fn an_election_completes_after_the_write_in_flight() {
     let mut cluster = Cluster::new(&[&[1, 2, 3]]);
     cluster.change_brokers(&[1], &[1]);
     assert!(cluster.propose(&[2, 3, 1], |_| ()).is_ok());

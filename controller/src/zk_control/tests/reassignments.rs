@@ -233,9 +233,9 @@ fn both_ends_of_a_reassignment_are_reported() {
     let (mut replicas, mut last_cause) = (Vec::new(), None);
     for report in cluster.term.take_reports() {
         match report {
-            ControllerLogEvent::Reassigned(_, now) => replicas.push(now.replicas),
-            ControllerLogEvent::State(_, _, change) => last_cause = Some(change.cause),
-            ControllerLogEvent::DeletionBegan { .. } => panic!("nothing is deleted"),
+            StateChangeLogEntry::Reassigned(_, now) => replicas.push(now.replicas),
+            StateChangeLogEntry::State(_, _, change) => last_cause = Some(change.cause),
+            StateChangeLogEntry::DeletionBegan { .. } => panic!("nothing is deleted"),
         }
     }
     assert_eq!(replicas, [ids(&[2, 1]), ids(&[2])]);

@@ -6,8 +6,8 @@ impl Cluster {
     fn changes(&mut self) -> Vec<LoggedStateChange> {
         let reports = self.term.take_reports().into_iter();
         let changes = reports.filter_map(|report| match report {
-            ControllerLogEvent::State(_, _, change) => Some(change),
-            ControllerLogEvent::Reassigned(..) | ControllerLogEvent::DeletionBegan { .. } => None,
+            StateChangeLogEntry::State(_, _, change) => Some(change),
+            StateChangeLogEntry::Reassigned(..) | StateChangeLogEntry::DeletionBegan { .. } => None,
         });
         changes.collect()
     }
@@ -109,7 +109,7 @@ fn a_deletion_reports_the_brokers_that_it_waits_for() {
     let mut cluster = Cluster::new(&[&[1, 2]]);
     cluster.change_brokers(&[2], &[]);
     cluster.delete();
-    let began = ControllerLogEvent::DeletionBegan {
+    let began = StateChangeLogEntry::DeletionBegan {
         topic: "t".into(),
         unavailable: ids(&[2]),
     };

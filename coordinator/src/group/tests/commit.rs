@@ -103,7 +103,7 @@ fn large_commits_take_several_turns() {
 }
 
 #[test]
-fn unfinished_large_commits_are_answered_on_unload() {
+fn unfinished_large_commits_get_a_response_on_unload() {
     let mut harness = Harness::new();
     let token = harness.begin_commit("", -1, ("t", 250), None);
     let second = harness.begin_commit("", -1, ("u", 150), None);

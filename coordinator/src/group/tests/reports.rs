@@ -4,7 +4,7 @@ use protocol::messages::join_group::JoinGroupRequest;
 use protocol::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 
 use super::{Harness, of_consumer};
-use crate::group::log_events::{RebalanceCauseKind, RebalanceEvent};
+use crate::group::logged_events::{RebalanceCauseKind, RebalanceEvent};
 use crate::group::request::GroupRequest;
 
 /// A stable group of one member, whose id is returned.

@@ -203,7 +203,7 @@ fn decisions_are_completed_after_a_reload() {
 }
 
 #[test]
-fn waiting_requests_are_answered_on_unload() {
+fn waiting_requests_get_a_response_on_unload() {
     let mut harness = Harness::new();
     let producer = harness.ongoing();
     let ending = harness.ask(end(producer, Commit));

@@ -10,7 +10,7 @@ const UNKNOWN_TAGS_MAX: u32 = 64 * 1024;
 
 /// The remaining tagged fields of a struct.
 #[derive(Debug)]
-pub struct Tags {
+pub struct TaggedFieldsReader {
     left: u32,
     least: u32,
     /// The number of bytes that must remain after the current field.
@@ -20,12 +20,12 @@ pub struct Tags {
 impl Decoder<'_> {
     /// Begins the tagged fields of a struct; the fixed layout has none.
     #[inline]
-    pub fn tags(&mut self) -> Tags {
+    pub fn tags(&mut self) -> TaggedFieldsReader {
         let left = match self.layout {
             Layout::Fixed => 0,
             Layout::Flexible => self.unsigned_varint(),
         };
-        Tags {
+        TaggedFieldsReader {
             left,
             least: 0,
             end: self.rest.len(),
@@ -34,7 +34,7 @@ impl Decoder<'_> {
 
     /// The next tag, whose value the caller reads or [skips](Self::skip_tag); `None` after the last
     /// one.
-    pub fn next_tag(&mut self, tags: &mut Tags) -> Option<u32> {
+    pub fn next_tag(&mut self, tags: &mut TaggedFieldsReader) -> Option<u32> {
         if self.rest.len() != tags.end {
             self.fail(DecodeError::TagSize);
         }
@@ -50,7 +50,7 @@ impl Decoder<'_> {
             self.fail(DecodeError::Truncated);
             return None;
         };
-        *tags = Tags {
+        *tags = TaggedFieldsReader {
             left: tags.left - 1,
             least: tag.saturating_add(1),
             end,
@@ -59,7 +59,7 @@ impl Decoder<'_> {
     }
 
     /// Skips the value of an unknown tagged field.
-    pub fn skip_tag(&mut self, tags: &Tags) {
+    pub fn skip_tag(&mut self, tags: &TaggedFieldsReader) {
         self.unknown_tags += 1;
         if self.unknown_tags > UNKNOWN_TAGS_MAX {
             self.fail(DecodeError::TooManyTags);

@@ -1,7 +1,7 @@
 //! The fault "ZooKeeper goes back in time", with chiplog's controller. Brokers check the restored ZooKeeper by the
 //! server's rule (`controller::zk_broker::LastSeenZkState`). If all accept it, the cluster goes on with it. Otherwise leaders and
 //! followers work without ZooKeeper, until the right one is back or an operator recovers the restored one from the logs
-//! (`controller::zookeeper::recovery`).
+//! (`controller::zookeeper::recover_from_logs`).
 //!
 //! A known limit is left out (docs/cluster_protocol.md): some brokers use the restored ZooKeeper, and
 //! others reject it.

@@ -21,7 +21,7 @@ const OTHER_CHAINS_MAX: usize = 16;
 
 /// The operations of one runtime, by disk and kind.
 #[derive(Default)]
-pub(super) struct DiskOperationChains {
+pub(super) struct DiskOperationQueues {
     queues: Vec<DiskOperationQueue>,
 }
 
@@ -33,7 +33,7 @@ struct DiskOperationQueue {
     ends: Vec<OperationKey>,
 }
 
-impl DiskOperationChains {
+impl DiskOperationQueues {
     pub(super) fn add(
         &mut self,
         disk: Disk,
@@ -120,13 +120,13 @@ mod tests {
 
     const HEAD: u64 = u64::MAX;
 
-    fn add_write(chains: &mut DiskOperationChains, device: u64, number: u64) {
+    fn add_write(chains: &mut DiskOperationQueues, device: u64, number: u64) {
         let entry = opcode::Nop::new().build().user_data(number);
         let key = OperationKey::from_user_data(number);
         chains.add(Disk::of_device(device), DiskCallKind::Write, key, entry);
     }
 
-    fn next(chains: &mut DiskOperationChains, room: usize) -> Vec<u64> {
+    fn next(chains: &mut DiskOperationQueues, room: usize) -> Vec<u64> {
         let mut chain = Vec::new();
         chains.take_next(room, HEAD, |entry| chain.push(entry.get_user_data()));
         chain
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn the_writes_of_a_turn_form_one_chain_for_each_disk() {
-        let mut chains = DiskOperationChains::default();
+        let mut chains = DiskOperationQueues::default();
         for number in 0..7 {
             add_write(&mut chains, number % 2, number);
         }
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_stalled_disk_takes_few_workers() {
-        let mut chains = DiskOperationChains::default();
+        let mut chains = DiskOperationQueues::default();
         for number in 0..WRITE_CHAINS_MAX as u64 {
             add_write(&mut chains, 0, number);
             assert_eq!(next(&mut chains, 256), [HEAD, number]);

@@ -13,7 +13,7 @@ fn found(words: &str) -> Result<Option<DirectoryContents>, String> {
         real_path: PathBuf::new(),
         identity: None,
         was_used: false,
-        metadata_log: MetadataLogFiles::None,
+        metadata_log: MetadataLogStatus::None,
         partitions: Vec::new(),
     };
     let identity = |version, node, cluster: &str| {
@@ -35,10 +35,11 @@ fn found(words: &str) -> Result<Option<DirectoryContents>, String> {
             "node-2" => contents.identity = identity(MetaPropertiesVersion::V1, 2, "c"),
             "cluster-d" => contents.identity = identity(MetaPropertiesVersion::V1, 1, "d"),
             "damaged" => contents.identity = Some(Err("/a/meta.properties: no version".to_owned())),
-            "begun" => contents.metadata_log = MetadataLogFiles::Empty,
-            "metadata" => contents.metadata_log = MetadataLogFiles::Used,
+            "begun" => contents.metadata_log = MetadataLogStatus::Empty,
+            "metadata" => contents.metadata_log = MetadataLogStatus::Used,
             "cut" => {
-                contents.metadata_log = MetadataLogFiles::Damaged("it ends at offset 7".to_owned());
+                contents.metadata_log =
+                    MetadataLogStatus::Damaged("it ends at offset 7".to_owned());
             }
             partition => contents.partitions.push(partition.to_owned()),
         }

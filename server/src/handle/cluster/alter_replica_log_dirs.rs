@@ -18,8 +18,8 @@ use crate::directories::LogDirStatus;
 use crate::handle::request_fields::partition_key;
 use crate::log_dir_moves::{RequestedLogDir, StartLogDirMoves};
 use crate::request::{ApiRequest, RequestOutcome};
-use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
+use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// The longest file name; `-<partition>.<32 hex>-future` is appended to the topic.
 const FUTURE_NAME_BYTES_MAX: usize = 255;

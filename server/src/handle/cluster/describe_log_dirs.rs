@@ -22,11 +22,11 @@ use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{Shard, ShardId};
 
 /// The requested replicas; `None` is all.
-type RequestedReplicas = Option<Arc<HashSet<PartitionKey>>>;
+type LogDirPartitionFilter = Option<Arc<HashSet<PartitionKey>>>;
 
 /// Requests from a shard the sizes of its replicas.
 struct ReplicaSizesShardRequest {
-    requested: RequestedReplicas,
+    requested: LogDirPartitionFilter,
 }
 
 struct ReplicaSize {
@@ -108,7 +108,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     request.respond(&response, DescribeLogDirsResponse::encode)
 }
 
-fn requested(shard: &Shard, body: &DescribeLogDirsRequest<'_>) -> RequestedReplicas {
+fn requested(shard: &Shard, body: &DescribeLogDirsRequest<'_>) -> LogDirPartitionFilter {
     let topics = body.topics.as_ref()?;
     let image = shard.image();
     let mut keys = HashSet::new();

@@ -23,9 +23,9 @@ use crate::shard::{METADATA_SHARD, Shard};
 const NODES_SINCE: i16 = 2;
 
 /// Requests the leader epoch and the end offset of the metadata log.
-struct MetadataEndShardRequest;
+struct MetadataLogEndShardRequest;
 
-impl ShardRequest for MetadataEndShardRequest {
+impl ShardRequest for MetadataLogEndShardRequest {
     type Response = Option<(LeaderEpoch, Offset)>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
@@ -56,7 +56,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         return request.respond(&response, DescribeQuorumResponse::encode);
     }
     let end = shard
-        .send_request(METADATA_SHARD, MetadataEndShardRequest)
+        .send_request(METADATA_SHARD, MetadataLogEndShardRequest)
         .await;
     let image = shard.image();
     let me = image.broker(shard.node.broker_id);

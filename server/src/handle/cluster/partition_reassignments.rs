@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::rc::Rc;
 
-use controller::standalone_reassignments::{RequestedReplicas, in_progress, reassign};
+use controller::standalone_reassignments::{ReassignmentTarget, in_progress, reassign};
 use controller::zookeeper::ReplicaAssignment;
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
@@ -32,7 +32,7 @@ pub async fn alter(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         });
         (topic.name.to_string(), requests.collect())
     });
-    let requests: Vec<(String, Vec<RequestedReplicas>)> = requests.collect();
+    let requests: Vec<(String, Vec<ReassignmentTarget>)> = requests.collect();
     let results = match shard.node.zk_broker() {
         Some(_) => admin_operations::reassign(&shard, requests).await,
         None => {

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::zk_broker::{ControlRequestEpochs, StoppedPartition, stopped_partitions};
+use controller::zk_broker::{ControlRequestEpochs, PartitionToStop, stopped_partitions};
 use protocol::error::ErrorCode;
 use protocol::messages::stop_replica::{
     StopReplicaPartitionError, StopReplicaRequest, StopReplicaResponse,
@@ -21,7 +21,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         Ok((ControlRequestEpochs::from(&body), stopped_partitions(&body)))
     });
     let (epochs, partitions) = decoded.await?;
-    let partitions: Arc<[StoppedPartition]> = partitions.into();
+    let partitions: Arc<[PartitionToStop]> = partitions.into();
     let stop = StopReplicaShardRequest {
         epochs,
         partitions: partitions.clone(),

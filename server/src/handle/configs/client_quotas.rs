@@ -7,7 +7,7 @@ use std::rc::Rc;
 use controller::quotas::{
     ClientQuotaAlteration, QuotaFilterComponent, QuotaNameFilter, alter, describe,
 };
-use controller::topics::{ExecutionMode, RECORDS_PER_REQUEST_MAX};
+use controller::topics::{CommitOrValidate, RECORDS_PER_REQUEST_MAX};
 use controller::zookeeper::of_client;
 use controller::{ApiError, ErrorMessageBudget};
 use protocol::messages::alter_client_quotas::{
@@ -99,7 +99,9 @@ pub async fn alter_client_quotas(shard: Rc<Shard>, request: ApiRequest) -> Reque
     let body = request.body(AlterClientQuotasRequest::decode)?;
     let mode = execution_mode(body.validate_only);
     let alterations: Vec<ClientQuotaAlteration> = body.entries.iter().map(alteration).collect();
-    let written = alterations.iter().filter(|_| mode == ExecutionMode::Commit);
+    let written = alterations
+        .iter()
+        .filter(|_| mode == CommitOrValidate::Commit);
     let entities = written
         .take(RECORDS_PER_REQUEST_MAX)
         .filter_map(|alteration| {

@@ -11,7 +11,7 @@ use protocol::messages::delete_groups::{
 };
 
 use crate::coordination::groups;
-use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
@@ -29,7 +29,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
                 Ok(GroupResponse::Delete(error)) | Err(error) => error,
                 Ok(_) => unreachable!("unexpected reply to a deletion"),
             };
-            static LINES: LogRateLimit = LogRateLimit::new(1000, 5);
+            static LINES: LogLineLimiter = LogLineLimiter::new(1000, 5);
             if error == ErrorCode::None
                 && let Some(more) = LINES.due(id)
             {

@@ -12,7 +12,7 @@ use protocol::messages::find_coordinator::{Coordinator, FindCoordinatorResponse}
 use crate::coordination::internal_topic;
 use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
 use crate::handle::partition_walker::yield_between_steps;
-use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
 use crate::node::BrokerAddress;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -145,7 +145,7 @@ async fn find(
         }
         None => "its partition has no leader",
     };
-    static LINES: LogRateLimit = LogRateLimit::few();
+    static LINES: LogLineLimiter = LogLineLimiter::few();
     let is_new = state.is_none_or(|state| state.leader_epoch.0 < 0);
     if let Some(more) = LINES.due((topic, reason, is_new)) {
         let key = QuotedText(key);

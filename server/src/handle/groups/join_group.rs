@@ -13,7 +13,7 @@ use protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 
 use crate::coordination::groups;
 use crate::entropy::random_uuid;
-use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -59,7 +59,7 @@ pub async fn handle(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOutcome
             ..Default::default()
         },
     };
-    static REJECTIONS: LogRateLimit = LogRateLimit::few();
+    static REJECTIONS: LogLineLimiter = LogLineLimiter::few();
     if let Some(reason) = lasting_rejection(response.error_code)
         && let Some(more) = REJECTIONS.due((&group_id, reason))
     {

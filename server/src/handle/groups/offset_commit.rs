@@ -67,7 +67,7 @@ pub fn batch_bytes_max(shard: &Shard, partitions: usize) -> Option<usize> {
 }
 
 type OwnedOffsetCommitTopic = OffsetCommitRequestTopic<'static>;
-type CommitResults = Vec<OffsetCommitResponseTopic<'static>>;
+type OffsetCommitTopicResults = Vec<OffsetCommitResponseTopic<'static>>;
 
 /// Splits the partitions into existing and unknown ones.
 async fn split(
@@ -101,7 +101,10 @@ async fn split(
 }
 
 /// Returns a result with this error code for each partition.
-async fn topic_results(topics: &[OffsetCommitRequestTopic<'_>], error: ErrorCode) -> CommitResults {
+async fn topic_results(
+    topics: &[OffsetCommitRequestTopic<'_>],
+    error: ErrorCode,
+) -> OffsetCommitTopicResults {
     let mut results = Vec::with_capacity(topics.len());
     let mut step = 0;
     for topic in topics {
@@ -125,7 +128,10 @@ async fn topic_results(topics: &[OffsetCommitRequestTopic<'_>], error: ErrorCode
 }
 
 /// Sets this error code for every partition.
-async fn failed(mut topics: CommitResults, error: ErrorCode) -> CommitResults {
+async fn failed(
+    mut topics: OffsetCommitTopicResults,
+    error: ErrorCode,
+) -> OffsetCommitTopicResults {
     let partitions = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
     for (step, partition) in partitions.enumerate() {
         partition.error_code = error.code();
@@ -135,7 +141,7 @@ async fn failed(mut topics: CommitResults, error: ErrorCode) -> CommitResults {
 }
 
 /// Merges duplicate topics.
-fn merged(mut topics: CommitResults) -> CommitResults {
+fn merged(mut topics: OffsetCommitTopicResults) -> OffsetCommitTopicResults {
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     topics.dedup_by(|next, kept| {
         let same = next.name == kept.name;
@@ -147,7 +153,7 @@ fn merged(mut topics: CommitResults) -> CommitResults {
     topics
 }
 
-fn respond(request: &ApiRequest, topics: CommitResults) -> RequestOutcome {
+fn respond(request: &ApiRequest, topics: OffsetCommitTopicResults) -> RequestOutcome {
     let response = OffsetCommitResponse {
         topics,
         ..Default::default()

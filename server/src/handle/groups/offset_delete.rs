@@ -12,7 +12,7 @@ use protocol::messages::offset_delete::{
 
 use crate::coordination::groups;
 use crate::handle::request_fields::partition_key;
-use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -56,7 +56,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
             ..Default::default()
         },
     };
-    static LINES: LogRateLimit = LogRateLimit::new(1000, 5);
+    static LINES: LogLineLimiter = LogLineLimiter::new(1000, 5);
     let results = response.topics.iter().flat_map(|topic| &topic.partitions);
     let partitions = results
         .filter(|it| it.error_code == ErrorCode::None.code())

@@ -19,9 +19,9 @@ use crate::handle::request_fields::partition_key;
 use crate::maintenance::checkpoints::WriteCheckpoints;
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
-use crate::routing::delete_records::{DeleteRecordsShardRequest, DeleteRecordsTarget};
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{METADATA_SHARD, Shard};
+use crate::shard_requests::delete_records::{DeleteRecordsShardRequest, DeleteRecordsTarget};
 
 /// The low watermark in the response for a partition with an error.
 const NO_LOW_WATERMARK: i64 = -1;

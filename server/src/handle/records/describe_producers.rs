@@ -18,20 +18,21 @@ use crate::handle::duplicates::REPEATS_BYTES_MAX;
 use crate::handle::request_fields::partition_key;
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
-use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 type ActiveProducersResult = Result<Vec<ActiveProducer>, ApiError>;
 
 /// Requests from a shard the producers of its partitions.
-struct ProducersShardRequest(Vec<PartitionKey>);
+struct DescribeProducersShardRequest(Vec<PartitionKey>);
 
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(DescribeProducersRequest::decode)?;
     let image = shard.image();
     let (scatter, mut requested) = plan(&shard, &image, &body);
-    let found: Vec<ActiveProducersResult> = scatter.gather(&shard, ProducersShardRequest).await;
+    let found: Vec<ActiveProducersResult> =
+        scatter.gather(&shard, DescribeProducersShardRequest).await;
     let mut found = found.into_iter();
     let mut next = || found.next().expect("one answer for each partition");
     let version = request.version();
@@ -108,7 +109,7 @@ fn plan(
     (scatter, requested)
 }
 
-impl ShardRequest for ProducersShardRequest {
+impl ShardRequest for DescribeProducersShardRequest {
     type Response = Vec<ActiveProducersResult>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<ActiveProducersResult>>) {

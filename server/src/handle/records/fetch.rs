@@ -23,20 +23,21 @@ use protocol::messages::fetch::in_frame::FetchRequest;
 use crate::handle::records::fetch::down_conversion::{DownConversionTarget, convert};
 use crate::handle::records::fetch::response::{respond, session_error};
 use crate::handle::records::fetch::session::{
-    FetchPartitionKey, FetchPartitionParams, FetchSessionCache, FetchSessionMetadata, TopicNaming,
+    FetchPartitionKey, FetchSessionCache, FetchSessionMetadata, RequestedFetchPartition,
+    TopicNaming,
 };
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
-use crate::routing::delayed_fetches::DelayedFetches;
-use crate::routing::fetch_records::{
-    FetchAttempt, FetchIsolation, FetchShardRequest, FetchingReplica, FirstBatchLimit,
-    LogReadResult, ReadPartition, SupportedFormats, available_bytes,
-};
-use crate::routing::fetch_watchers::{DelayedFetchId, FetchWatchers};
-use crate::routing::leader_throttle::count_sent;
-use crate::routing::readable_replicas::ReadableReplicas;
-use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::{Shard, ShardId};
+use crate::shard_requests::delayed_fetches::DelayedFetches;
+use crate::shard_requests::fetch_records::{
+    ClientRecordFormats, FetchAttempt, FetchIsolation, FetchShardRequest, FetchingReplica,
+    FirstBatchLimit, LogReadResult, PartitionToRead, available_bytes,
+};
+use crate::shard_requests::fetch_watchers::{DelayedFetchId, FetchWatchers};
+use crate::shard_requests::leader_throttle::count_sent;
+use crate::shard_requests::readable_replicas::ReadableReplicas;
+use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// The first version with fetch sessions.
 const SESSIONS_SINCE: i16 = 7;
@@ -58,7 +59,7 @@ const STORAGE_ERROR_SINCE: i16 = 6;
 /// The parameters of a fetch that apply to all its partitions.
 struct FetchParams {
     isolation: FetchIsolation,
-    supports: SupportedFormats,
+    supports: ClientRecordFormats,
     max_bytes: usize,
     min_bytes: usize,
     first_batch: FirstBatchLimit,
@@ -176,7 +177,7 @@ fn limits_of(shard: &Shard, request: &ApiRequest, body: &FetchRequest<'_>) -> Fe
     };
     FetchParams {
         isolation,
-        supports: SupportedFormats {
+        supports: ClientRecordFormats {
             batches: request.version() >= FORMAT_2_SINCE,
             zstd: request.version() >= ZSTD_SINCE,
         },
@@ -204,7 +205,7 @@ fn limits_of(shard: &Shard, request: &ApiRequest, body: &FetchRequest<'_>) -> Fe
 async fn read_until_enough(
     shard: &Rc<Shard>,
     limits: &FetchParams,
-    partitions: &[FetchPartitionParams],
+    partitions: &[RequestedFetchPartition],
 ) -> Vec<LogReadResult> {
     let fixed: Vec<Option<ErrorCode>> = partitions.iter().map(|part| reject(shard, part)).collect();
     let waits = shard.service::<DelayedFetches>();
@@ -267,7 +268,11 @@ struct FetchWatchGuard {
 }
 
 impl FetchWatchGuard {
-    fn new(shard: &Rc<Shard>, partitions: &[FetchPartitionParams], ticket: DelayedFetchId) -> Self {
+    fn new(
+        shard: &Rc<Shard>,
+        partitions: &[RequestedFetchPartition],
+        ticket: DelayedFetchId,
+    ) -> Self {
         let keys = partitions.iter().filter_map(|part| part.target.key(shard));
         let mut owners: Vec<ShardId> = keys.map(|key| shard.owner(&key)).collect();
         owners.sort_unstable();
@@ -292,7 +297,7 @@ impl Drop for FetchWatchGuard {
 }
 
 /// Returns an error if the partition cannot be read.
-fn reject(shard: &Shard, part: &FetchPartitionParams) -> Option<ErrorCode> {
+fn reject(shard: &Shard, part: &RequestedFetchPartition) -> Option<ErrorCode> {
     let image = shard.image();
     if part.target.topic.is_empty() {
         return Some(ErrorCode::UnknownTopicId);
@@ -311,7 +316,7 @@ fn reject(shard: &Shard, part: &FetchPartitionParams) -> Option<ErrorCode> {
 
 async fn read_once(
     shard: &Rc<Shard>,
-    partitions: &[FetchPartitionParams],
+    partitions: &[RequestedFetchPartition],
     fixed: &[Option<ErrorCode>],
     limits: &FetchParams,
     (attempt, watch): (FetchAttempt, Option<(DelayedFetchId, u64)>),
@@ -347,8 +352,8 @@ async fn read_once(
     reads
 }
 
-fn read_part(key: PartitionKey, part: &FetchPartitionParams) -> ReadPartition {
-    ReadPartition {
+fn read_part(key: PartitionKey, part: &RequestedFetchPartition) -> PartitionToRead {
+    PartitionToRead {
         key,
         fetch_offset: part.fetch_offset,
         current_leader_epoch: part.current_leader_epoch,
@@ -377,7 +382,7 @@ fn limit(allowance: &mut FetchByteBudget, max_bytes: u32, read: &mut LogReadResu
 /// Converts records and error codes for clients of old versions.
 async fn convert_for_old_client(
     version: i16,
-    partitions: &[FetchPartitionParams],
+    partitions: &[RequestedFetchPartition],
     reads: &mut [LogReadResult],
 ) {
     let magic = match version {

@@ -15,7 +15,7 @@ use protocol::messages::list_offsets::{
 };
 use protocol::wire::Encoder;
 
-use super::list_segment_offsets::list_segment_offsets;
+use super::list_offsets_v0::list_segment_offsets;
 use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
 use crate::handle::partition_walker::{
     TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
@@ -23,9 +23,9 @@ use crate::handle::partition_walker::{
 use crate::handle::request_fields::partition_key;
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
-use crate::routing::fetch_records::FetchIsolation;
-use crate::routing::offset_lookup::{ListOffsetsShardRequest, OffsetLookupPartition};
 use crate::shard::Shard;
+use crate::shard_requests::fetch_records::FetchIsolation;
+use crate::shard_requests::offset_lookup::{ListOffsetsShardRequest, OffsetLookupPartition};
 
 /// The id in place of a broker's. Tools that compare replicas have another negative one.
 const CONSUMER: i32 = -1;

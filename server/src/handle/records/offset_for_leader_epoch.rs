@@ -17,8 +17,8 @@ use protocol::wire::Encoder;
 use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
 use crate::handle::request_fields::partition_key;
 use crate::request::{ApiRequest, RequestOutcome};
-use crate::routing::offset_lookup::{EpochEndsShardRequest, EpochLookupPartition};
 use crate::shard::Shard;
+use crate::shard_requests::offset_lookup::{EpochEndsShardRequest, EpochLookupPartition};
 
 type EpochEndResult = Result<Option<LeaderEpochEnd>, ErrorCode>;
 

@@ -2,8 +2,8 @@
 //! done (KIP-98, KIP-467, KIP-890, KIP-951).
 //!
 //! The steps of a produce with acks=all:
-//! 1. This handler checks the request, and `routing/split_by_shard` splits it by shard.
-//! 2. `routing/append_records` rejects a partition that this node does not lead with `min.insync.replicas` in sync.
+//! 1. This handler checks the request, and `shard_requests/split_by_shard` splits it by shard.
+//! 2. `shard_requests/append_records` rejects a partition that this node does not lead with `min.insync.replicas` in sync.
 //! 3. `partition/append_as_leader` checks the batches and queues them in the log.
 //! 4. `partition/write_appends` writes the queue at the end of the shard's turn, and wakes the followers' fetches.
 //! 5. The followers append the records and fetch again (`inter_broker/replica_fetcher` lists those steps).
@@ -35,14 +35,14 @@ use crate::handle::partition_walker::{
     TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
 };
 use crate::handle::request_fields::partition_key;
-use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
 use crate::node::rejected_first_batches::ProducedBatch;
 use crate::partition::{Acks, AppendOutcome, PartitionKey};
 use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
-use crate::routing::append_records::{AppendPartition, AppendShardRequest};
-use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
+use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
+use crate::shard_requests::split_by_shard::PartitionsByShard;
 
 /// The first version that supports TRANSACTION_ABORTABLE.
 const ABORTABLE_SINCE: i16 = 11;
@@ -126,7 +126,7 @@ async fn append<'a>(
                     Err(rejected) => scatter.add_result(rejected),
                     Ok(records) => {
                         let batches = request.frame.slice_ref(records);
-                        let part = AppendPartition {
+                        let part = PartitionToAppend {
                             key,
                             batches,
                             origin,
@@ -179,7 +179,7 @@ async fn append<'a>(
 }
 
 fn log_rejection(request: &ApiRequest, (topic, partition): (&str, i32), outcome: &AppendOutcome) {
-    static LINES: LogRateLimit = LogRateLimit::few();
+    static LINES: LogLineLimiter = LogLineLimiter::few();
     // The client finds the new leader by itself, or the partition logs the cause.
     let is_explained = matches!(
         outcome.error,

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use controller::ApiError;
 use controller::topics::create_partitions::{CreatePartitionsResults, PartitionIncrease, grow};
-use controller::topics::{ExecutionMode, RECORDS_PER_REQUEST_MAX};
+use controller::topics::{CommitOrValidate, RECORDS_PER_REQUEST_MAX};
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 use protocol::messages::create_partitions::in_frame::{
@@ -20,7 +20,7 @@ use crate::entropy::random_u64;
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::error_fields::{code_of, message_of};
 use crate::handle::request_fields::execution_mode;
-use crate::handle::topics::await_change::TopicChangeDeadline;
+use crate::handle::topics::change_deadline::TopicChangeDeadline;
 use crate::metadata::change::ChangeMetadata;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -61,7 +61,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 async fn grow_chunk(
     shard: &Rc<Shard>,
     topics: &[CreatePartitionsTopic<'_>],
-    mode: ExecutionMode,
+    mode: CommitOrValidate,
     deadline: TopicChangeDeadline,
 ) -> CreatePartitionsResults {
     let busy = busy_topics(shard, topics.iter().map(|topic| &*topic.name)).await;
@@ -91,7 +91,7 @@ async fn grow_chunk(
             results.extend(names.map(|name| (name, Err(rejection.clone()))));
         }
     }
-    if mode == ExecutionMode::Commit {
+    if mode == CommitOrValidate::Commit {
         let grown = results.iter().filter(|(_, result)| result.is_ok());
         publish(shard, grown.map(|(name, _)| name.as_str())).await;
         let counts: HashMap<&str, i32> = allowed.iter().map(|it| (&*it.name, it.count)).collect();

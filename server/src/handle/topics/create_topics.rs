@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use controller::config_source::ConfigEntry;
 use controller::topics::create::{CreateTopicsResults, CreatedTopic, NewTopic};
-use controller::topics::{ExecutionMode, RECORDS_PER_REQUEST_MAX};
+use controller::topics::{CommitOrValidate, RECORDS_PER_REQUEST_MAX};
 use controller::{ApiError, topic_name};
 use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
@@ -19,7 +19,7 @@ use protocol::wire::Elements;
 
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::request_fields::execution_mode;
-use crate::handle::topics::await_change::TopicChangeDeadline;
+use crate::handle::topics::change_deadline::TopicChangeDeadline;
 use crate::metadata::change::ChangeMetadata;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -73,7 +73,7 @@ fn partitions_at_least(body: &CreateTopicsRequest<'_>) -> usize {
 async fn create_chunk<'a>(
     shard: &Rc<Shard>,
     chunk: &[CreatableTopic<'a>],
-    (mode, deadline): (ExecutionMode, TopicChangeDeadline),
+    (mode, deadline): (CommitOrValidate, TopicChangeDeadline),
     too_large: bool,
     version: i16,
 ) -> Vec<CreatableTopicResult<'a>> {
@@ -111,7 +111,7 @@ async fn create_chunk<'a>(
                 topics.extend(all.map(|name| rejected(&Cow::Owned(name), &rejection)));
             }
             Ok(mut results) => {
-                if mode == ExecutionMode::Commit {
+                if mode == CommitOrValidate::Commit {
                     complete(shard, &mut results, deadline).await;
                 }
                 topics.extend(results.into_iter().map(|(name, result)| match result {

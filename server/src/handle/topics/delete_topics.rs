@@ -15,7 +15,7 @@ use protocol::wire::Encoder;
 
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::partition_walker::yield_between_steps;
-use crate::handle::topics::await_change::TopicChangeDeadline;
+use crate::handle::topics::change_deadline::TopicChangeDeadline;
 use crate::metadata::change::ChangeMetadata;
 use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use controller::image::{MetadataImage, PartitionImage, TopicImage};
 use controller::topic_name;
-use controller::topics::ExecutionMode;
+use controller::topics::CommitOrValidate;
 use controller::topics::internal::new_topic;
 use controller::zk_broker::wire_topic_id;
 use engine::TopicPartition;
@@ -25,7 +25,7 @@ use crate::handle::authorized_operations;
 use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::topics::reachable_brokers::ReachableBrokers;
-use crate::logging::rate_limit::LogRateLimit;
+use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
 use crate::metadata::change::ChangeMetadata;
 use crate::partition::PartitionKey;
@@ -170,7 +170,7 @@ async fn create_missing(
 async fn create(shard: &Rc<Shard>, missing: Vec<String>) -> Vec<(String, ErrorCode)> {
     let settings = shard.config.internal_topics;
     let new = missing.iter().map(|it| new_topic(it, &settings)).collect();
-    let change = ChangeMetadata::new_topics(&shard.node, new, ExecutionMode::Commit);
+    let change = ChangeMetadata::new_topics(&shard.node, new, CommitOrValidate::Commit);
     let rejected: Vec<_> = match shard.send_request(METADATA_SHARD, change).await {
         Err(rejection) => missing
             .into_iter()
@@ -183,7 +183,7 @@ async fn create(shard: &Rc<Shard>, missing: Vec<String>) -> Vec<(String, ErrorCo
             .filter(|(_, rejection)| rejection.code != ErrorCode::TopicAlreadyExists)
             .collect(),
     };
-    static LINES: LogRateLimit = LogRateLimit::few();
+    static LINES: LogLineLimiter = LogLineLimiter::few();
     if let Some((name, rejection)) = rejected.first()
         && let Some(more) = LINES.due(name)
     {
@@ -352,7 +352,7 @@ fn known<'a>(
 }
 
 fn log_no_leader(topic: &str, index: PartitionIndex, state: &PartitionImage, error: ErrorCode) {
-    static LINES: LogRateLimit = LogRateLimit::few();
+    static LINES: LogLineLimiter = LogLineLimiter::few();
     let is_new = state.leader_epoch.0 < 0;
     let Some(more) = LINES.due((topic, is_new, state.leader)) else {
         return;

@@ -20,7 +20,7 @@ use protocol::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerState, RequestPartitionData,
     RequestTopicData, ResponsePartitionData,
 };
-use replication::{CommittedIsr, IsrChange};
+use replication::{CommittedIsr, IsrProposal};
 use ring::event::LocalNotify;
 
 use super::{ControllerClient, ControllerRequestError, isr_updates};
@@ -28,7 +28,7 @@ use crate::config::request_versions::ALTER_PARTITION_MAX;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::error_of;
 use crate::partition::PartitionKey;
-use crate::shard::trusted_keys::TrustedKeyMap;
+use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::{Shard, ShardId};
 
 /// The first version that identifies topics by id.
@@ -50,9 +50,9 @@ pub struct AlterPartitionManager {
 
 #[derive(Debug, Clone)]
 struct PendingIsrChange {
-    change: IsrChange,
+    change: IsrProposal,
     owner: ShardId,
-    /// The notification that [`IsrChange::needs_notification`] requires is not written yet.
+    /// The notification that [`IsrProposal::needs_notification`] requires is not written yet.
     is_unnotified: bool,
 }
 
@@ -72,7 +72,7 @@ impl AlterPartitionManager {
     }
 
     /// Takes the changes of a shard's partitions. They replace earlier ones of the same partitions.
-    pub fn add(&self, owner: ShardId, changes: Vec<(PartitionKey, IsrChange)>) {
+    pub fn add(&self, owner: ShardId, changes: Vec<(PartitionKey, IsrProposal)>) {
         let changes = changes.into_iter().map(|(key, change)| {
             let pending = PendingIsrChange {
                 is_unnotified: change.needs_notification,
@@ -248,7 +248,7 @@ fn request(
 
 fn partition_data(
     partition: PartitionIndex,
-    change: &IsrChange,
+    change: &IsrProposal,
     (me, own_epoch): (BrokerId, BrokerEpoch),
     version: i16,
 ) -> RequestPartitionData {

@@ -5,12 +5,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use protocol::error::ErrorCode;
-use replication::{CommittedIsr, IsrChange};
+use replication::{CommittedIsr, IsrProposal};
 
 use super::alter_partition::AlterPartitionManager;
 use crate::partition::PartitionKey;
-use crate::routing::isr_changes::ProposedIsrChanges;
 use crate::shard::{METADATA_SHARD, Shard};
+use crate::shard_requests::isr_changes::ProposedIsrChanges;
 
 /// The pause before a change is sent again on which the controller could not decide.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -52,7 +52,7 @@ pub async fn check_lag_forever(shard: Rc<Shard>) {
 pub fn on_response(
     shard: &Rc<Shard>,
     key: PartitionKey,
-    change: IsrChange,
+    change: IsrProposal,
     result: Result<CommittedIsr, ErrorCode>,
 ) {
     let changes = shard.service::<ProposedIsrChanges>();

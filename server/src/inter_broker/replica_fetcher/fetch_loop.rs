@@ -22,7 +22,7 @@ use crate::inter_broker::broker_connection::{
 use crate::inter_broker::endpoint::endpoint_of;
 use crate::partition::{Partition, PartitionKey};
 use crate::shard::Shard;
-use crate::shard::trusted_keys::{TrustedKeyHashBuilder, TrustedKeyMap};
+use crate::shard::integer_hash_map::{TrustedKeyHashBuilder, TrustedKeyMap};
 
 /// How long a fetch waits for writes. Most take less, and then all partitions are fetched together.
 const WRITE_WAIT_MAX: Duration = Duration::from_millis(2);

@@ -9,7 +9,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex};
 use protocol::messages::fetch::{FetchResponse, PartitionData};
 use protocol::wire::Records;
-use replication::{EpochEnd, FollowerAction, LeaderFetchResult};
+use replication::{EpochEnd, FetchResultAction, LeaderFetchResult};
 
 use super::fetch_loop::ReplicaFetcher;
 use super::fetch_state::{FollowerPartition, PartitionFetchState};
@@ -101,12 +101,12 @@ impl ReplicaFetcher {
         self: &Rc<Self>,
         shard: &Shard,
         replica: &Rc<FollowerPartition>,
-        step: FollowerAction,
+        step: FetchResultAction,
         fetched: Option<FetchedPartitionData>,
     ) {
         let pause = shard.config.replication.fetch_backoff;
         match step {
-            FollowerAction::Append { epoch_max } => {
+            FetchResultAction::Append { epoch_max } => {
                 let fetched = fetched.expect("only a fetch is followed by an append");
                 if fetched.records.is_empty() {
                     replica.partition.append_fetched(fetched, epoch_max, |_| {});
@@ -127,19 +127,19 @@ impl ReplicaFetcher {
                 let done = move |result| this.end_work(&written, result, pause);
                 replica.partition.append_fetched(fetched, epoch_max, done);
             }
-            FollowerAction::Truncate(end) => {
+            FetchResultAction::Truncate(end) => {
                 self.truncate(replica, TruncationTarget::To(end), pause)
             }
-            FollowerAction::BeginAt(start) => {
+            FetchResultAction::BeginAt(start) => {
                 self.truncate(replica, TruncationTarget::BeginAt(start), pause)
             }
-            FollowerAction::RequestRange => self.begin(replica, PartitionFetchState::OutOfRange),
-            FollowerAction::Fetch => self.begin(replica, PartitionFetchState::Fetching),
-            FollowerAction::Pause => {
+            FetchResultAction::RequestRange => self.begin(replica, PartitionFetchState::OutOfRange),
+            FetchResultAction::Fetch => self.begin(replica, PartitionFetchState::Fetching),
+            FetchResultAction::Pause => {
                 let pause = replica.retry.borrow_mut().on_failure(pause);
                 self.begin(replica, PartitionFetchState::paused_for(pause));
             }
-            FollowerAction::AwaitEpoch => self.begin(replica, PartitionFetchState::Stopped),
+            FetchResultAction::AwaitEpoch => self.begin(replica, PartitionFetchState::Stopped),
         }
     }
 

@@ -9,7 +9,7 @@ use controller::image::ConfigOverrides;
 use controller::producer_ids::next_block;
 use controller::standalone_bootstrap;
 use controller::standalone_reassignments::reassign;
-use controller::topics::ExecutionMode;
+use controller::topics::CommitOrValidate;
 use controller::topics::create::{NewTopic, NewTopicDefaults, create};
 use controller::topics::create_partitions::{PartitionIncrease, grow};
 use controller::topics::delete::{TopicToDelete, delete};
@@ -54,7 +54,7 @@ fn creation(name: &'static str, partitions: i32, id: u64) -> ChangeMetadata<()> 
             image,
             &defaults,
             &[topic],
-            ExecutionMode::Commit,
+            CommitOrValidate::Commit,
             &mut || id,
         )
     })
@@ -98,7 +98,7 @@ fn changes() -> Vec<ChangeMetadata<()>> {
             count: 5,
             assignments: Some(vec![vec![BrokerId(1)]; 3]),
         };
-        grow(image, &[growth], ExecutionMode::Commit, &mut || 1)
+        grow(image, &[growth], CommitOrValidate::Commit, &mut || 1)
     });
     let move_to_1 = change(|image| {
         let both = Some(vec![BrokerId(1), BrokerId(0)]);
@@ -210,7 +210,7 @@ fn a_decision_is_made_again_on_the_newer_image() {
 }
 
 #[test]
-fn what_others_changed_is_published_before_an_answer_that_rests_on_it() {
+fn changes_of_others_are_published_before_a_response_that_depends_on_them() {
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     runtime.block_on(async {
         let queue = MetadataChangeQueue::new(Box::new(InMemoryMetadataStore::new()));
@@ -235,7 +235,7 @@ fn what_others_changed_is_published_before_an_answer_that_rests_on_it() {
 }
 
 #[test]
-fn a_refused_change_is_answered_and_not_published() {
+fn a_rejected_change_gets_a_response_and_is_not_published() {
     let directory = tempfile::tempdir().unwrap();
     let changes = vec![
         creation("t", 1, 1),

@@ -24,8 +24,8 @@ use crate::clock;
 use crate::config::MetadataLogSettings;
 use crate::metadata::kraft::batches::in_batches;
 use crate::metadata::kraft::quorum;
-use crate::metadata::kraft::replay::{KraftVersion, replay};
-use crate::metadata::kraft::snapshots::MetadataSnapshots;
+use crate::metadata::kraft::replay::{KraftQuorumInfo, replay};
+use crate::metadata::kraft::snapshots::SnapshotGenerator;
 use crate::metadata::store::{
     MetadataStore, MetadataStoreError, MetadataStoreFuture, MetadataWriteOutcome,
     StandaloneMetadataStore,
@@ -39,10 +39,10 @@ pub struct KraftMetadataLog {
     /// `None` once the log is closed.
     log: RefCell<Option<Log>>,
     loader: RefCell<MetadataLoader>,
-    kraft: KraftVersion,
+    kraft: KraftQuorumInfo,
     /// The epoch in which this node leads; before it registers, the epoch of the last record.
     epoch: LeaderEpoch,
-    snapshots: MetadataSnapshots,
+    snapshots: SnapshotGenerator,
 }
 
 impl KraftMetadataLog {
@@ -53,7 +53,7 @@ impl KraftMetadataLog {
         settings: MetadataLogSettings,
     ) -> Result<KraftMetadataLog, MetadataStoreError> {
         let replayed = replay(cluster_id, &mut log)?;
-        let snapshots = MetadataSnapshots::new(log.directory(), settings, &replayed);
+        let snapshots = SnapshotGenerator::new(log.directory(), settings, &replayed);
         Ok(KraftMetadataLog {
             log: RefCell::new(Some(log)),
             loader: RefCell::new(replayed.loader),

@@ -18,7 +18,7 @@ use protocol::wire::Decoder;
 
 use crate::clock;
 use crate::metadata::kraft::batches::{control_batch, encoded, in_epoch};
-use crate::metadata::kraft::replay::KraftVersion;
+use crate::metadata::kraft::replay::KraftQuorumInfo;
 
 /// Why the node cannot lead the quorum.
 #[derive(Debug, thiserror::Error)]
@@ -38,7 +38,7 @@ pub enum QuorumError {
 pub fn begin_epoch(
     directory: &Path,
     last_epoch: LeaderEpoch,
-    kraft: &KraftVersion,
+    kraft: &KraftQuorumInfo,
     node: BrokerId,
 ) -> Result<(LeaderEpoch, Vec<u8>), QuorumError> {
     let former = QuorumState::read(directory)?;
@@ -79,7 +79,7 @@ pub fn start_records(
 fn check_voters(
     node: BrokerId,
     state: Option<&QuorumState>,
-    kraft: &KraftVersion,
+    kraft: &KraftQuorumInfo,
 ) -> Result<(), QuorumError> {
     let in_log = kraft.voters.as_deref().map(|body| {
         let voters = VotersRecord::decode(&mut Decoder::new(body), 0);

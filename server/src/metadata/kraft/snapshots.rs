@@ -18,21 +18,21 @@ use ring::{Disk, DiskCallKind};
 use crate::clock;
 use crate::config::metadata_log::MetadataLogSettings;
 use crate::metadata::kraft::batches;
-use crate::metadata::kraft::replay::{KraftVersion, ReplayedMetadata};
+use crate::metadata::kraft::replay::{KraftQuorumInfo, ReplayedMetadata};
 
 /// The state of the snapshots beside the metadata log.
-pub struct MetadataSnapshots {
+pub struct SnapshotGenerator {
     /// The file system of the metadata log.
     pub disk: Disk,
     directory: PathBuf,
     settings: MetadataLogSettings,
-    kraft: KraftVersion,
+    kraft: KraftQuorumInfo,
     bytes_since: Cell<u64>,
     taken_at: Cell<Instant>,
     last_timestamp: Cell<TimestampMs>,
 }
 
-impl MetadataSnapshots {
+impl SnapshotGenerator {
     /// Continues after a replay. Blocking.
     pub fn new(
         directory: &Path,

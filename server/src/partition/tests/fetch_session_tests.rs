@@ -1,7 +1,7 @@
 //! Tests the marks by which a follower's fetch session skips unchanged partitions.
 
 use super::*;
-use crate::partition::changed_partitions::{PartitionChangeMark, SessionChangeMarks};
+use crate::partition::changed_partitions::{FetchSessionChangeMarks, PartitionChangeMark};
 
 #[test]
 fn a_partition_is_marked_when_its_follower_has_to_know_something() {
@@ -11,7 +11,7 @@ fn a_partition_is_marked_when_its_follower_has_to_know_something() {
             LogConfig::default(),
             &metadata(3, ME, &[ME, OTHER]),
         );
-        let marks = SessionChangeMarks::new(OTHER);
+        let marks = FetchSessionChangeMarks::new(OTHER);
         let mark = PartitionChangeMark::new(&marks, partition.key, 0, ring::timer::now());
         partition.add_mark(&mark);
         let take = || {
@@ -57,7 +57,7 @@ fn a_follower_is_caught_up_until_its_last_fetch_although_that_did_not_read_the_p
             LogConfig::default(),
             &metadata(3, ME, &[ME, OTHER]),
         );
-        let marks = SessionChangeMarks::new(OTHER);
+        let marks = FetchSessionChangeMarks::new(OTHER);
         let begin = ring::timer::now();
         partition.add_mark(&PartitionChangeMark::new(&marks, partition.key, 0, begin));
         fetched_by_other(&partition, 0, 0);

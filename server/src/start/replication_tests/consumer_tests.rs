@@ -7,7 +7,7 @@ use protocol::wire::Records;
 use super::*;
 use crate::inter_broker::broker_connection::{BrokerConnection as Link, PendingResponse};
 use crate::inter_broker::endpoint::endpoint_of;
-use crate::routing::delayed_fetches::DelayedFetches;
+use crate::shard_requests::delayed_fetches::DelayedFetches;
 
 const RACK_AWARE: [(&str, &str); 1] = [(
     "replica.selector.class",
@@ -156,7 +156,7 @@ fn a_leader_sends_consumers_to_the_follower_in_their_rack() {
 }
 
 #[test]
-fn without_a_replica_selector_a_leader_answers_consumers_of_any_rack() {
+fn without_a_replica_selector_a_leader_serves_consumers_of_any_rack() {
     run(async || {
         let pair = Pair::start(&[]).await;
         pair.until_in_sync().await;
@@ -173,7 +173,7 @@ fn without_a_replica_selector_a_leader_answers_consumers_of_any_rack() {
 }
 
 #[test]
-fn a_follower_answers_consumers_with_what_it_knows_to_be_committed() {
+fn a_follower_returns_what_it_knows_to_be_committed() {
     run(async || {
         let pair = Pair::start(&[]).await;
         pair.until_in_sync().await;

@@ -79,7 +79,7 @@ fn damaged_records_are_not_copied_and_hold_no_other_partition_up() {
 }
 
 #[test]
-fn a_leader_that_does_not_know_its_epoch_yet_is_soon_asked_again() {
+fn a_fetch_is_soon_retried_if_the_leader_does_not_know_its_epoch_yet() {
     run(async || {
         let pair = Pair::start(&[("replica.fetch.backoff.ms", "600000")]).await;
         pair.until_in_sync().await;

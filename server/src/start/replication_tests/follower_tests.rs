@@ -113,7 +113,7 @@ fn a_followers_session_reads_what_has_changed() {
         // A second session of the follower. Returns the size of the records, if the partition is in the
         // response.
         let fetch = async |attempt, from: Option<i64>| {
-            let part = |fetch_offset| ReadPartition {
+            let part = |fetch_offset| PartitionToRead {
                 key: KEY,
                 fetch_offset: Offset(fetch_offset),
                 current_leader_epoch: LeaderEpoch(1),

@@ -4,12 +4,12 @@ use engine::{ListOffsetsQuery, TimestampAndOffset};
 use protocol::ids::TimestampMs;
 
 use super::*;
-use crate::routing::fetch_records::{
-    FetchAttempt, FetchIsolation, FetchShardRequest, FetchingReplica, FirstBatchLimit,
-    LogReadResult, ReadPartition, SupportedFormats,
+use crate::shard_requests::fetch_records::{
+    ClientRecordFormats, FetchAttempt, FetchIsolation, FetchShardRequest, FetchingReplica,
+    FirstBatchLimit, LogReadResult, PartitionToRead,
 };
-use crate::routing::offset_lookup::{ListOffsetsShardRequest, OffsetLookupPartition};
-use crate::routing::readable_replicas::ReadableReplicas;
+use crate::shard_requests::offset_lookup::{ListOffsetsShardRequest, OffsetLookupPartition};
+use crate::shard_requests::readable_replicas::ReadableReplicas;
 
 impl TestNode {
     async fn find(&self, query: ListOffsetsQuery) -> Result<Option<TimestampAndOffset>, ErrorCode> {
@@ -32,7 +32,7 @@ impl TestNode {
             broker_epoch: BrokerEpoch::NONE,
         });
         let shard_request = FetchShardRequest {
-            partitions: vec![ReadPartition {
+            partitions: vec![PartitionToRead {
                 key: KEY,
                 fetch_offset: Offset(offset),
                 current_leader_epoch: LeaderEpoch(epoch),
@@ -47,7 +47,7 @@ impl TestNode {
             follower,
             replicas: ReadableReplicas::Leader,
             attempt: FetchAttempt::First,
-            supports: SupportedFormats {
+            supports: ClientRecordFormats {
                 batches: true,
                 zstd: true,
             },

@@ -8,13 +8,13 @@ use controller::zk_broker::AssignedTopic;
 use controller::zookeeper::ConfigEntity;
 use ring::timer::timeout;
 
-use super::ControlQueue;
+use super::ControlRequestQueue;
 use crate::zk::metadata_reader::ZkMetadataReader;
 
 /// How long requests of the controller wait for ZooKeeper.
 const WITHIN: Duration = Duration::from_secs(1);
 
-impl ControlQueue {
+impl ControlRequestQueue {
     /// Reads the settings of the topics that `image` does not have. If ZooKeeper does not respond soon,
     /// they are read later (`zk/reregister_and_reload`).
     pub(super) async fn read_settings(&self, image: &MetadataImage, topics: &[AssignedTopic]) {

@@ -10,12 +10,12 @@ use std::sync::Arc;
 use protocol::ids::LeaderEpoch;
 use replication::control_request::ReplicaLogState;
 
-use super::{ControlQueue, replica};
+use super::{ControlRequestQueue, replica};
 use crate::partition::PartitionKey;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
-impl ControlQueue {
+impl ControlRequestQueue {
     /// Sets all logs of the topic aside that this node knows by this name. Returns false, and changes nothing,
     /// if one of its partitions has a role or cannot be used.
     pub(super) async fn set_aside(&self, shard: &Rc<Shard>, topic: &Arc<str>) -> bool {
@@ -27,7 +27,7 @@ impl ControlQueue {
             }
         }
         for key in partitions {
-            let shard_request = MarkLogStray(key);
+            let shard_request = MarkStrayShardRequest(key);
             shard.send_request(shard.owner(&key), shard_request).await;
             self.topics.remove(topic, key.partition);
         }
@@ -48,9 +48,9 @@ impl ShardRequest for IsUnassignedShardRequest {
 }
 
 /// Requests a shard to close the log of a partition and to rename it.
-struct MarkLogStray(PartitionKey);
+struct MarkStrayShardRequest(PartitionKey);
 
-impl ShardRequest for MarkLogStray {
+impl ShardRequest for MarkStrayShardRequest {
     type Response = ();
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<()>) {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use controller::zk_broker::{assigned_records, assigned_topics, stopped_partitions};
-use controller::zookeeper::{ConfigEntity, EntitySettings, Znode, ZnodeContent};
+use controller::zookeeper::{ConfigEntity, EntityConfigs, Znode, ZnodeContent};
 use engine::TopicPartition;
 use engine::append::AppendOrigin;
 use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
@@ -27,13 +27,13 @@ use crate::config::ServerConfig;
 use crate::directories::ZkDirectoryOpener;
 use crate::metadata::change::MetadataChangeQueue;
 use crate::node::Node;
-use crate::node::metadata_mode::{MetadataMode, ZkBroker, unassigned_partition};
+use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus, unassigned_partition};
 use crate::partition::{Acks, OpenPartitionArgs, Partition};
-use crate::routing::append_records::{AppendPartition, AppendShardRequest};
-use crate::shard::messaging::Outbox;
-use crate::shard::partition_observer::PartitionObserver;
-use crate::shard::services::Services;
+use crate::shard::messaging::ShardOutbox;
+use crate::shard::role_change_hooks::RoleChangeHook;
+use crate::shard::services::ShardServiceRegistry;
 use crate::shard::{METADATA_SHARD, ShardId};
+use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
 use crate::zk::store::ZooKeeperStore;
 use crate::zk::unwritable_partitions;
 use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
@@ -58,7 +58,7 @@ impl Recorder {
     }
 }
 
-impl PartitionObserver for Recorder {
+impl RoleChangeHook for Recorder {
     fn leadership_began(&self, shard: &Rc<Shard>, partition: &Rc<Partition>) {
         Recorder::record(shard, "leads", partition);
     }
@@ -102,17 +102,17 @@ fn with_log_dirs(log_dirs: &[&Path], test: impl AsyncFnOnce(Broker, &Path)) {
     let mut opening = ZkDirectoryOpener::begin(&config, None).unwrap();
     opening.lock().unwrap();
     let directories = opening.finish(image.cluster_id(), config.node_id).unwrap();
-    let metadata_mode = MetadataMode::ZooKeeper(ZkBroker::new(REGISTERED));
+    let metadata_mode = MetadataMode::ZooKeeper(ZkBrokerStatus::new(REGISTERED));
     let node = Arc::new(Node::new(config, metadata_mode, directories, &image));
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     runtime.block_on(async {
-        let live = Arc::new(LiveImage::new(image.clone()));
+        let live = Arc::new(LiveMetadataImage::new(image.clone()));
         let zookeeper = InMemoryZooKeeper::new();
         let shared = Arc::new(zookeeper.clone());
         let store = ZooKeeperStore::new(shared.clone(), live.clone(), 1);
-        let parts = Services::default()
+        let parts = ShardServiceRegistry::default()
             .with(Some(MetadataChangeQueue::new(Box::new(store))))
-            .with(Some(ControlQueue::new(
+            .with(Some(ControlRequestQueue::new(
                 live.clone(),
                 shared,
                 1,
@@ -120,8 +120,8 @@ fn with_log_dirs(log_dirs: &[&Path], test: impl AsyncFnOnce(Broker, &Path)) {
                 verifier(live),
             )))
             .with(Observed::default());
-        let outbox = Outbox::new(METADATA_SHARD, Vec::new());
-        let observers: &[&dyn PartitionObserver] = &[&Recorder];
+        let outbox = ShardOutbox::new(METADATA_SHARD, Vec::new());
+        let observers: &[&dyn RoleChangeHook] = &[&Recorder];
         let shard = Shard::new(ShardId(0), node, outbox, image.into(), parts, observers);
         test(Broker { shard, zookeeper }, log_dirs[0]).await;
     });
@@ -264,7 +264,7 @@ impl Broker {
     }
 }
 
-fn verifier(live: Arc<LiveImage>) -> Arc<ZkConnectionVerifier> {
+fn verifier(live: Arc<LiveMetadataImage>) -> Arc<ZkConnectionVerifier> {
     let seen = controller::zk_broker::LastSeenZkState {
         cluster_id: "cluster".into(),
         broker: BrokerId(1),
@@ -405,7 +405,7 @@ fn another_broker_leads_a_partition_that_cannot_be_written() {
         assert_eq!(broker.assign(TOPIC, vec![both]).await, [56]);
         let next = state(0, OTHER, 4);
         let published = assigned_topics(&broker.request(TOPIC, vec![next.clone()]));
-        let live = ControlQueue::of(&broker.shard).image.clone();
+        let live = ControlRequestQueue::of(&broker.shard).image.clone();
         live.change(|image| assigned_records(image, &published))
             .unwrap();
         publish(&broker.shard).await;
@@ -418,7 +418,7 @@ fn another_broker_leads_a_partition_that_cannot_be_written() {
 #[test]
 fn settings_of_a_new_topic_hold_from_the_first_record_on() {
     with_broker(async |broker, _| {
-        let settings = EntitySettings(vec![("min.insync.replicas".into(), "2".into())]);
+        let settings = EntityConfigs(vec![("min.insync.replicas".into(), "2".into())]);
         let created = broker.zookeeper.write(vec![ZkWriteOp::Create {
             znode: Znode::Config(ConfigEntity::Topic("t".into())),
             data: settings.to_bytes(),

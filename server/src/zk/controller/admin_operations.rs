@@ -8,7 +8,7 @@ use std::sync::Arc;
 use controller::standalone_elect_leaders::{
     ElectLeadersResults, ElectLeadersType, PartitionsToElect,
 };
-use controller::standalone_reassignments::RequestedReplicas;
+use controller::standalone_reassignments::ReassignmentTarget;
 use controller::zk_control::{ControllerAction, ControllerEvent, ElectionType, ZkTopicPartition};
 use controller::zookeeper::ReplicaAssignment;
 use controller::{ApiError, ErrorMessageBudget};
@@ -68,7 +68,7 @@ pub async fn elect(
 /// Begins or cancels reassignments. Of a partition that is named twice the last entry counts, as in Kafka.
 pub async fn reassign(
     shard: &Rc<Shard>,
-    topics: Vec<(String, Vec<RequestedReplicas>)>,
+    topics: Vec<(String, Vec<ReassignmentTarget>)>,
 ) -> Result<ElectLeadersResults, ApiError> {
     let mut targets = BTreeMap::new();
     for (topic, partitions) in topics {

@@ -22,8 +22,8 @@ use ring::event::{OneshotSender, oneshot};
 use super::broker_messages::{ControlRequestBuilder, list_log_ends, log_ends};
 use super::epoch_fence::{ControllerLoopError, ControllerLoopResult};
 use super::input::{ControllerInput, ControllerInputQueue};
-use super::queue::SingleReaderQueue;
 use super::scoped_task::ScopedTask;
+use super::single_reader_queue::SingleReaderQueue;
 use crate::config::ServerConfig;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::{BrokerConnection, BrokerConnectionError, error_of};
@@ -48,11 +48,11 @@ pub struct ControllerChannelManager {
 struct ControllerBrokerChannel {
     /// A broker may change its listeners while it runs.
     broker: Rc<RefCell<LiveBroker>>,
-    queue: Rc<SingleReaderQueue<BrokerQueueItem>>,
+    queue: Rc<SingleReaderQueue<ControllerChannelItem>>,
     _sending: ScopedTask,
 }
 
-enum BrokerQueueItem {
+enum ControllerChannelItem {
     Requests(BrokerControlRequests),
     LogEnds(LogEndQuery),
     /// Signals that all earlier requests have a response.
@@ -111,9 +111,9 @@ impl ControllerChannelManager {
         let sending = ScopedTask::spawn(async move {
             loop {
                 match of_task.pop().await {
-                    BrokerQueueItem::Requests(requests) => sender.send(&requests).await,
-                    BrokerQueueItem::LogEnds(query) => sender.request_log_ends(query).await,
-                    BrokerQueueItem::Mark(reached) => reached.send(()),
+                    ControllerChannelItem::Requests(requests) => sender.send(&requests).await,
+                    ControllerChannelItem::LogEnds(query) => sender.request_log_ends(query).await,
+                    ControllerChannelItem::Mark(reached) => reached.send(()),
                 }
             }
         });
@@ -127,19 +127,19 @@ impl ControllerChannelManager {
     /// Sends requests after all earlier ones for their broker.
     pub fn send(&self, requests: BrokerControlRequests) -> ControllerLoopResult<()> {
         let broker = (requests.broker, requests.broker_epoch);
-        self.enqueue(broker, BrokerQueueItem::Requests(requests))
+        self.enqueue(broker, ControllerChannelItem::Requests(requests))
     }
 
     /// Requests log end offsets from a broker, after all earlier requests for it.
     pub fn request_log_ends(&self, query: LogEndQuery) -> ControllerLoopResult<()> {
         let broker = (query.broker, query.broker_epoch);
-        self.enqueue(broker, BrokerQueueItem::LogEnds(query))
+        self.enqueue(broker, ControllerChannelItem::LogEnds(query))
     }
 
     fn enqueue(
         &self,
         broker: (BrokerId, BrokerEpoch),
-        queued: BrokerQueueItem,
+        queued: ControllerChannelItem,
     ) -> ControllerLoopResult<()> {
         if let Some(channel) = self.by_broker.get(&broker) {
             if channel.queue.len() >= QUEUED_MAX {
@@ -155,7 +155,7 @@ impl ControllerChannelManager {
         let marks = self.by_broker.iter().map(|((id, _), channel)| {
             let (mark, reached) = oneshot();
             if channel.queue.len() < QUEUED_MAX {
-                channel.queue.push(BrokerQueueItem::Mark(mark));
+                channel.queue.push(ControllerChannelItem::Mark(mark));
             }
             (*id == self.config.node_id, reached)
         });

@@ -22,13 +22,13 @@ use ring::mailbox::{Receiver, Sender};
 use super::broker_channels::ControllerChannelManager;
 use super::epoch_fence::{ControllerEpochFence, ControllerLoopError, ControllerLoopResult};
 use super::input::{
-    ControllerInput, ControllerInputQueue, ControllerRequest, REQUESTS_MAX, TopicZnodeOperation,
+    ControllerCall, ControllerInput, ControllerInputQueue, REQUESTS_MAX, TopicZnodeOperation,
     push_later,
 };
-use super::partition_states::{PartitionStateWrite, read_states, write_states};
-use super::queue::SingleReaderQueue;
 use super::report_leaderless;
 use super::scoped_task::ScopedTask;
+use super::single_reader_queue::SingleReaderQueue;
+use super::state_znodes::{PartitionStateWrite, read_states, write_states};
 use super::znode_events::{ControllerWatches, TASKS};
 use super::{report_decisions, topic_removal};
 use crate::config::ServerConfig;
@@ -54,7 +54,7 @@ struct ControllerEventLoop<'a> {
 pub async fn run(
     config: &Arc<ServerConfig>,
     fence: ControllerEpochFence<'_>,
-    mailbox: &mut Receiver<ControllerRequest>,
+    mailbox: &mut Receiver<ControllerCall>,
 ) -> ControllerLoopResult<Infallible> {
     let mut event_loop = ControllerEventLoop::take(config, fence).await?;
     let _balancing = ScopedTask::spawn(balance_forever(config.clone(), event_loop.inbox.clone()));
@@ -134,7 +134,7 @@ impl<'a> ControllerEventLoop<'a> {
     async fn serve(
         &mut self,
         inputs: Vec<ControllerInput>,
-        requests: Vec<ControllerRequest>,
+        requests: Vec<ControllerCall>,
     ) -> ControllerLoopResult<()> {
         let (mut changed, mut events) = (HashSet::new(), Vec::new());
         for input in inputs {
@@ -148,15 +148,15 @@ impl<'a> ControllerEventLoop<'a> {
         let (mut requested, mut looks, mut publishers) = (Vec::new(), Vec::new(), Vec::new());
         for request in requests {
             match request {
-                ControllerRequest::Decide(..) if self.pending_responses.len() >= REQUESTS_MAX => {}
-                ControllerRequest::Decide(event, response) => {
+                ControllerCall::Decide(..) if self.pending_responses.len() >= REQUESTS_MAX => {}
+                ControllerCall::Decide(event, response) => {
                     self.last_request += 1;
                     let id = ControllerRequestId(self.last_request);
                     self.pending_responses.insert(id, response);
                     requested.push(event(id));
                 }
-                ControllerRequest::Inspect(look) => looks.push(look),
-                ControllerRequest::Publish(topics, response) => {
+                ControllerCall::Inspect(look) => looks.push(look),
+                ControllerCall::Publish(topics, response) => {
                     changed.extend(topics.into_iter().map(Znode::Topic));
                     changed.insert(Znode::DeletedTopics);
                     publishers.push(response);

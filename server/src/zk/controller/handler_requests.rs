@@ -10,9 +10,9 @@ use controller::zk_control::{
 use protocol::error::ErrorCode;
 use ring::mailbox::{Sender, channel};
 
-use super::input::ControllerRequest;
+use super::input::ControllerCall;
 use crate::shard::{METADATA_SHARD, Shard};
-use crate::zk::ZkBrokerState;
+use crate::zk::ZkServices;
 
 /// Less than the 30 s that brokers and clients wait by default.
 const CONTROLLER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(25);
@@ -22,7 +22,7 @@ pub async fn decide(
     shard: &Rc<Shard>,
     event: impl FnOnce(ControllerRequestId) -> ControllerEvent + Send + 'static,
 ) -> Result<ControllerAction, ErrorCode> {
-    let request = |sender| ControllerRequest::Decide(Box::new(event), sender);
+    let request = |sender| ControllerCall::Decide(Box::new(event), sender);
     send_request(shard, request).await
 }
 
@@ -32,7 +32,7 @@ pub async fn inspect<T: Send + 'static>(
     look: impl FnOnce(&ControllerTerm) -> T + Send + 'static,
 ) -> Result<T, ErrorCode> {
     let request = |sender: Sender<T>| {
-        ControllerRequest::Inspect(Box::new(move |term| drop(sender.try_send(look(term)))))
+        ControllerCall::Inspect(Box::new(move |term| drop(sender.try_send(look(term)))))
     };
     send_request(shard, request).await
 }
@@ -42,13 +42,13 @@ pub async fn inspect<T: Send + 'static>(
 pub async fn publish(shard: &Rc<Shard>, topics: impl Iterator<Item = &str>) {
     let topics: Vec<_> = topics.map(str::to_owned).collect();
     if !topics.is_empty() {
-        let _ = send_request(shard, |sender| ControllerRequest::Publish(topics, sender)).await;
+        let _ = send_request(shard, |sender| ControllerCall::Publish(topics, sender)).await;
     }
 }
 
 async fn send_request<T: Send>(
     shard: &Rc<Shard>,
-    request: impl FnOnce(Sender<T>) -> ControllerRequest,
+    request: impl FnOnce(Sender<T>) -> ControllerCall,
 ) -> Result<T, ErrorCode> {
     if !shard.node.zk_broker().is_some_and(|it| it.is_elected()) {
         return Err(ErrorCode::NotController);
@@ -56,7 +56,7 @@ async fn send_request<T: Send>(
     let (response_sender, mut response_receiver) = channel(1);
     let request = request(response_sender);
     shard.post_to(METADATA_SHARD, |there| {
-        if let Some(thread) = ZkBrokerState::of(there).and_then(|it| it.controller.as_ref()) {
+        if let Some(thread) = ZkServices::of(there).and_then(|it| it.controller.as_ref()) {
             drop(thread.requests.try_send(request));
         }
     });

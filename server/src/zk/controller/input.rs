@@ -10,7 +10,7 @@ use controller::zk_control::{
 use controller::zookeeper::{TopicAssignment, Znode};
 use ring::mailbox::Sender;
 
-use super::queue::SingleReaderQueue;
+use super::single_reader_queue::SingleReaderQueue;
 
 /// The number of requests that may wait to be decided, and of those that may wait for their response. More are
 /// rejected with NOT_CONTROLLER, which their senders retry.
@@ -44,7 +44,7 @@ pub enum TopicZnodeOperation {
 }
 
 /// An input from a shard. Dropping it responds with NOT_CONTROLLER.
-pub enum ControllerRequest {
+pub enum ControllerCall {
     /// Creates an event, and is sent the action with its response.
     Decide(
         Box<dyn FnOnce(ControllerRequestId) -> ControllerEvent + Send>,

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use controller::zk_control::{
-    ControllerLogEvent, LoggedStateChange, StateChangeCause, UncleanElectionReason,
+    LoggedStateChange, StateChangeCause, StateChangeLogEntry, UncleanElectionReason,
 };
 use controller::zookeeper::ReplicaAssignment;
 use protocol::ids::BrokerId;
@@ -19,22 +19,22 @@ const LINES_MAX: usize = 200;
 type PartitionsByChange<T> = BTreeMap<T, Vec<String>>;
 
 /// Logs the reports of one decision.
-pub fn log(reports: Vec<ControllerLogEvent>) {
+pub fn log(reports: Vec<StateChangeLogEntry>) {
     let (mut changes, mut moves) = (PartitionsByChange::new(), PartitionsByChange::new());
     for report in reports {
         match report {
-            ControllerLogEvent::State(partition, epoch, change) => {
+            StateChangeLogEntry::State(partition, epoch, change) => {
                 let names = changes.entry(change).or_default();
                 names.push(format!("{partition}@{epoch}"));
             }
-            ControllerLogEvent::Reassigned(partition, replicas) => {
+            StateChangeLogEntry::Reassigned(partition, replicas) => {
                 let names = moves.entry(reassignment(&replicas)).or_default();
                 names.push(partition.to_string());
             }
-            ControllerLogEvent::DeletionBegan { topic, unavailable } if unavailable.is_empty() => {
+            StateChangeLogEntry::DeletionBegan { topic, unavailable } if unavailable.is_empty() => {
                 tracing::debug!(%topic, "deleting a topic");
             }
-            ControllerLogEvent::DeletionBegan { topic, unavailable } => tracing::warn!(
+            StateChangeLogEntry::DeletionBegan { topic, unavailable } => tracing::warn!(
                 %topic,
                 brokers = %listed(&unavailable),
                 "a deleted topic has replicas that are not available; its name stays in use until their \

@@ -18,7 +18,7 @@ const REGISTRATION: &str = r#"{"version":5,"jmx_port":-1,"endpoints":["OTHER://l
 /// Brokers 1 to 3, of which 1 takes part in elections once it is started.
 struct Cluster {
     zookeeper: InMemoryZooKeeper,
-    member: Rc<ZkBroker>,
+    member: Rc<ZkBrokerStatus>,
 }
 
 fn run(test: impl AsyncFnOnce(Cluster)) {
@@ -26,7 +26,7 @@ fn run(test: impl AsyncFnOnce(Cluster)) {
     runtime.block_on(async {
         let cluster = Cluster {
             zookeeper: InMemoryZooKeeper::new(),
-            member: Rc::new(ZkBroker::new(BrokerEpoch(1))),
+            member: Rc::new(ZkBrokerStatus::new(BrokerEpoch(1))),
         };
         for id in 1..=3 {
             cluster.register(id).await;
@@ -116,7 +116,7 @@ impl Cluster {
 }
 
 #[test]
-fn an_election_whose_answer_is_lost_is_won_once() {
+fn an_election_whose_response_is_lost_is_won_once() {
     run(async |cluster| {
         cluster.put("/controller_epoch", "7").await;
         cluster.put_topic(1).await;
@@ -165,7 +165,7 @@ fn a_fenced_controller_begins_a_new_term() {
 }
 
 #[test]
-fn states_whose_answer_is_lost_are_written_once() {
+fn states_whose_response_is_lost_are_written_once() {
     run(async |cluster| {
         let _running = cluster.start();
         let last = PARTITIONS_PER_WRITE_MAX + 1;

@@ -11,15 +11,15 @@ use controller::zk_control::{
     TopicSnapshot, ZkTopicPartition,
 };
 use controller::zookeeper::{
-    AdminPreferredElections, ConfigEntity, EntitySettings, IsrChangeNotification,
+    AdminPreferredElections, ConfigEntity, EntityConfigs, IsrChangeNotification,
     LogDirFailureNotification, NotificationKind, TopicAssignment, Znode, ZnodeContent, read,
 };
 use protocol::ids::{BrokerEpoch, PartitionIndex, Uuid};
 
 use super::epoch_fence::{ControllerEpochFence, ControllerLoopResult, retry_until_response};
 use super::input::{ControllerInput, ControllerInputQueue, push_later};
-use super::partition_states::read_states;
 use super::scoped_task::ScopedTask;
+use super::state_znodes::read_states;
 use crate::config::ServerConfig;
 use crate::entropy::random_uuid;
 use crate::zk::zookeeper::{VersionedZnode, ZkWriteOp, ZnodeChangeFuture};
@@ -357,7 +357,7 @@ fn election_settings(
     znode: &Znode,
     stored: Option<&VersionedZnode>,
 ) -> (Option<bool>, Option<usize>) {
-    let settings: EntitySettings = stored.and_then(|it| parse(znode, it)).unwrap_or_default();
+    let settings: EntityConfigs = stored.and_then(|it| parse(znode, it)).unwrap_or_default();
     let value = |key| settings.value(key).map(str::trim);
     (
         value(UNCLEAN_ELECTION).map(|text| text.eq_ignore_ascii_case("true")),

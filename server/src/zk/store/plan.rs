@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use controller::zookeeper::{
-    ConfigChangeNotification, ConfigEntity, ConfigEntityGroup, EntitySettings, NotificationKind,
+    ConfigChangeNotification, ConfigEntity, ConfigEntityGroup, EntityConfigs, NotificationKind,
     ProducerIdBlock, ReplicaAssignment, SettingChanges, TopicAssignment, ZkMetadataWrites, Znode,
     ZnodeContent, read, setting_records,
 };
@@ -150,7 +150,7 @@ impl ZnodeWritePlanner<'_> {
         let entity = ConfigEntity::Topic(name.to_owned());
         let mut changes = self.writes.settings.iter();
         let changes = changes.find(|(other, _)| *other == entity);
-        let mut settings = EntitySettings::default();
+        let mut settings = EntityConfigs::default();
         settings.change(changes.map_or(&Vec::new(), |(_, changes)| changes));
         let znode = Znode::Config(entity.clone());
         let left = self.stored.get(&znode).map(|left| left.version);

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use ring::event::{FirstFinished, first_of};
 use zookeeper_client::{Client, Error, SessionInfo};
 
-use super::addresses::ZkAddressResolver;
+use super::address_resolver::ZkAddressResolver;
 use super::connect_string::{ZkConnectString, ZkServerAddress};
 use super::connection::ZkConnection;
 use super::security::ZkClientSecurity;
@@ -66,7 +66,7 @@ pub struct AcceptedZkConnection {
 
 /// Whether the round has another server to try after a connection was rejected.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum AlternativeZkServer {
+pub enum RemainingZkServers {
     /// An address that may lead to another ZooKeeper.
     Untried,
     /// Only addresses that were rejected too, if any.
@@ -159,14 +159,14 @@ impl ZkServerSelector {
     }
 
     /// Notes that the connection to `server` is not used, although it has a session.
-    pub fn reject(&mut self, server: &str) -> AlternativeZkServer {
+    pub fn reject(&mut self, server: &str) -> RemainingZkServers {
         if !self.rejected.iter().any(|it| it == server) {
             self.rejected.push(server.to_owned());
         }
         let mut left = self.left.iter();
         match left.any(|it| !self.rejected.contains(&it.endpoint)) {
-            true => AlternativeZkServer::Untried,
-            false => AlternativeZkServer::None,
+            true => RemainingZkServers::Untried,
+            false => RemainingZkServers::None,
         }
     }
 

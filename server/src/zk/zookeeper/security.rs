@@ -10,7 +10,7 @@ use std::path::Path;
 
 use zookeeper_client::{Acls, Client, Connector, Error, SaslOptions};
 
-use self::login::{JavaOptions, ZkSaslLogin};
+use self::login::{KafkaJvmOptions, ZkSaslLogin};
 use self::tls::ZkTlsContext;
 use self::tls_diagnosis::TlsDiagnosis;
 use super::connect_string::ZkServerAddress;
@@ -31,7 +31,7 @@ impl ZkClientSecurity {
         servers: &[ZkServerAddress],
         java_options: &str,
     ) -> Result<ZkClientSecurity, String> {
-        let java_options = JavaOptions::parse(java_options);
+        let java_options = KafkaJvmOptions::parse(java_options);
         let login = match java_options.file() {
             Some(file) => {
                 let content = read(Path::new(file));

@@ -16,7 +16,7 @@ use controller::zookeeper::Znode;
 use ring::event::{FirstFinished, first_of};
 use zookeeper_client::{Client, SessionInfo};
 
-use super::address_selection::{AcceptedZkConnection, AlternativeZkServer, ZkServerSelector};
+use super::address_selection::{AcceptedZkConnection, RemainingZkServers, ZkServerSelector};
 use super::connect_string::ZkConnectString;
 use super::connection::ZkConnection;
 use super::current_connection::{CurrentZkConnection, ZkRetryPolicy};
@@ -24,7 +24,7 @@ use super::requests::ZkRequestSender;
 use super::security::ZkClientSecurity;
 use super::watches::{ZkConnectionNumber, ZkWatchManager};
 use super::{
-    VersionedZnode, ZkConnectionGuard, ZkResponseFuture, ZkSessionId, ZkWriteOp, ZnodeChangeFuture,
+    VersionedZnode, ZkConnectionCheck, ZkResponseFuture, ZkSessionId, ZkWriteOp, ZnodeChangeFuture,
     ZooKeeper,
 };
 use crate::config::ZooKeeperSettings;
@@ -47,7 +47,7 @@ pub struct ZkSession {
     security: Arc<ZkClientSecurity>,
     current: CurrentZkConnection,
     watches: ZkWatchManager,
-    guard: Mutex<Option<Arc<dyn ZkConnectionGuard>>>,
+    guard: Mutex<Option<Arc<dyn ZkConnectionCheck>>>,
 }
 
 /// Why the node cannot connect to ZooKeeper at startup.
@@ -135,7 +135,7 @@ impl ZkSession {
     }
 
     /// Has `guard` check each later connection before requests use it.
-    pub fn set_guard(&self, guard: Arc<dyn ZkConnectionGuard>) {
+    pub fn set_guard(&self, guard: Arc<dyn ZkConnectionCheck>) {
         *self.guard.lock().expect("lock poisoned") = Some(guard);
     }
 
@@ -288,7 +288,7 @@ impl ZkSessionKeepAlive {
         let requests = self.requests(connected.client.clone());
         let verifying = async {
             while guard.admits(&requests).await != Ok(true) {
-                if self.connecting.reject(&connected.server) == AlternativeZkServer::Untried {
+                if self.connecting.reject(&connected.server) == RemainingZkServers::Untried {
                     return false;
                 }
                 ring::timer::sleep(GUARD_INTERVAL).await;

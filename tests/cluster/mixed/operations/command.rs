@@ -3,7 +3,7 @@
 use std::fs;
 
 use chiplog_tests::command_line::chiplog_with_input;
-use chiplog_tests::java::{Run, Tool, run_with_input};
+use chiplog_tests::java::{Tool, ToolOutput, run_with_input};
 use chiplog_tests::node::Node;
 use tempfile::NamedTempFile;
 
@@ -24,7 +24,7 @@ const TOOLS: &[(&str, Tool)] = &[
 
 /// Runs a command with `broker` as its bootstrap server. A word in braces stands for a file: JSON, or replicas of
 /// partitions as in `{t:0=1,2;t:1=2,3}`. The words after `<` are the lines of standard input.
-pub fn run_tool(command: &str, broker: &Node) -> Run {
+pub fn run_tool(command: &str, broker: &Node) -> ToolOutput {
     let (command, input) = command.split_once(" < ").unwrap_or((command, ""));
     let input: String = input
         .split_whitespace()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use chiplog_tests::java::Run;
+use chiplog_tests::java::ToolOutput;
 use serde_json::Value;
 
 /// Paths with their data.
@@ -41,7 +41,7 @@ const LOG: &[&str] = &[
 ];
 
 /// The lines of a tool's output, without its log and stack traces, and its status unless that is 0.
-pub fn output(run: &Run) -> Vec<String> {
+pub fn output(run: &ToolOutput) -> Vec<String> {
     let lines = run.output.lines().chain(run.errors.lines());
     let is_log = |line: &str| {
         LOG.iter().any(|it| line.trim().starts_with(it)) || line.contains(" with args ")

@@ -5,7 +5,7 @@
 //!
 //! Invariant: since version 3 no partition's records begin with an incomplete batch.
 
-use crate::routing::fetch_records::FirstBatchLimit;
+use crate::shard_requests::fetch_records::FirstBatchLimit;
 
 /// The remaining part of a fetch's `max.bytes`.
 pub(super) struct FetchByteBudget {

@@ -1,6 +1,6 @@
 //! Fetches of followers, in a session (KIP-227). A session may have thousands of
 //! partitions: their state is kept by the shards that own them, which return only those that
-//! changed (`routing/shard_fetch_sessions`).
+//! changed (`shard_requests/shard_fetch_sessions`).
 //!
 //! Invariant: the epoch of a session counts its fetches; a fetch with another epoch is rejected.
 
@@ -16,28 +16,28 @@ use replication::fetch_linger::FetchLinger;
 use super::byte_budget::FetchByteBudget;
 use super::response::{respond, session_error};
 use super::session::{
-    CACHED_PARTITIONS_MAX, EVICTION_AFTER, FetchPartitionKey, FetchPartitionParams,
-    FetchSessionIds, FetchSessionMetadata, INITIAL_EPOCH, TopicNaming, next_epoch,
+    CACHED_PARTITIONS_MAX, EVICTION_AFTER, FetchPartitionKey, FetchSessionIdAllocator,
+    FetchSessionMetadata, INITIAL_EPOCH, RequestedFetchPartition, TopicNaming, next_epoch,
 };
 use super::{FetchParams, limit, read_part, reject};
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
-use crate::routing::delayed_fetches::DelayedFetches;
-use crate::routing::fetch_records::{FetchAttempt, LogReadResult, ReadPartition};
-use crate::routing::fetch_watchers::DelayedFetchId;
-use crate::routing::leader_throttle::count_sent;
-use crate::routing::shard_fetch_sessions::{
+use crate::shard::integer_hash_map::TrustedKeyMap;
+use crate::shard::{Shard, ShardId};
+use crate::shard_requests::delayed_fetches::DelayedFetches;
+use crate::shard_requests::fetch_records::{FetchAttempt, LogReadResult, PartitionToRead};
+use crate::shard_requests::fetch_watchers::DelayedFetchId;
+use crate::shard_requests::leader_throttle::count_sent;
+use crate::shard_requests::shard_fetch_sessions::{
     FollowerFetchShardRequest, FollowerFetchShardResponse, FollowerSessionKey, SessionReadResult,
     ShardFetchSessions,
 };
-use crate::shard::trusted_keys::TrustedKeyMap;
-use crate::shard::{Shard, ShardId};
 
 /// The sessions of followers whose connections are on one shard.
 pub struct FollowerSessionCache {
     by_id: HashMap<i32, FollowerFetchSession>,
     slots_max: usize,
-    ids: FetchSessionIds,
+    ids: FetchSessionIdAllocator,
     /// The number of sessions that have existed.
     count: u64,
 }
@@ -63,7 +63,7 @@ pub(super) struct FollowerFetchContext {
 
 impl FollowerSessionCache {
     /// A cache of up to `slots_max` sessions.
-    pub fn new(slots_max: usize, ids: FetchSessionIds) -> FollowerSessionCache {
+    pub fn new(slots_max: usize, ids: FetchSessionIdAllocator) -> FollowerSessionCache {
         FollowerSessionCache {
             by_id: HashMap::new(),
             slots_max,
@@ -188,10 +188,10 @@ pub(super) async fn fetch(
     request: &ApiRequest,
     mut session: FollowerFetchContext,
     limits: FetchParams,
-    (named, forgotten): (Vec<FetchPartitionParams>, Vec<FetchPartitionKey>),
+    (named, forgotten): (Vec<RequestedFetchPartition>, Vec<FetchPartitionKey>),
 ) -> RequestOutcome {
     let mut changes = FollowerSessionChanges::new(shard, named, forgotten);
-    let mut changed = ChangedPartitions {
+    let mut changed = FollowerResponsePartitions {
         reads: std::mem::take(&mut changes.rejected),
         places: TrustedKeyMap::default(),
     };
@@ -219,7 +219,7 @@ async fn read_until_enough(
     limits: &FetchParams,
     session: &mut FollowerFetchContext,
     mut changes: FollowerSessionChanges,
-    changed: &mut ChangedPartitions,
+    changed: &mut FollowerResponsePartitions,
 ) {
     let waits = shard.service::<DelayedFetches>();
     let waiting = waits.register();
@@ -279,7 +279,7 @@ async fn read_until_enough(
 
 /// The changes of a session in a request, by the shard that owns the partitions.
 struct FollowerSessionChanges {
-    named: Vec<Vec<ReadPartition>>,
+    named: Vec<Vec<PartitionToRead>>,
     forgotten: Vec<Vec<PartitionKey>>,
     /// A follower names these again later. Until then they are not in the session.
     rejected: Vec<SessionReadResult>,
@@ -288,7 +288,7 @@ struct FollowerSessionChanges {
 impl FollowerSessionChanges {
     fn new(
         shard: &Shard,
-        named: Vec<FetchPartitionParams>,
+        named: Vec<RequestedFetchPartition>,
         forgotten: Vec<FetchPartitionKey>,
     ) -> FollowerSessionChanges {
         let mut changes = FollowerSessionChanges {
@@ -334,12 +334,12 @@ impl FollowerSessionChanges {
 }
 
 /// The partitions with new records or a changed state for a follower.
-struct ChangedPartitions {
+struct FollowerResponsePartitions {
     reads: Vec<SessionReadResult>,
     places: TrustedKeyMap<PartitionKey, usize>,
 }
 
-impl ChangedPartitions {
+impl FollowerResponsePartitions {
     /// Adds a result, or replaces an earlier one of the same partition.
     fn add(&mut self, new: SessionReadResult) {
         let place = *self.places.entry(new.key).or_insert(self.reads.len());

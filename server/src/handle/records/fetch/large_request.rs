@@ -24,7 +24,8 @@ use crate::handle::partition_walker::{
 };
 use crate::handle::records::fetch::session;
 use crate::handle::records::fetch::session::{
-    FetchPartitionKey, FetchPartitionParams, FetchSessionCache, FetchSessionMetadata, TopicNaming,
+    FetchPartitionKey, FetchSessionCache, FetchSessionMetadata, RequestedFetchPartition,
+    TopicNaming,
 };
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
@@ -37,7 +38,7 @@ const COMPARED_MAX: usize = 16;
 /// Partitions in the order of the request, without duplicates.
 #[derive(Default)]
 struct UniqueFetchPartitions {
-    partitions: Vec<FetchPartitionParams>,
+    partitions: Vec<RequestedFetchPartition>,
     /// Empty for up to [`COMPARED_MAX`] partitions.
     places: HashMap<FetchPartitionKey, usize>,
 }
@@ -52,7 +53,7 @@ impl UniqueFetchPartitions {
     }
 
     /// Adds a partition. Of duplicates, the last one counts.
-    fn add(&mut self, part: FetchPartitionParams) {
+    fn add(&mut self, part: RequestedFetchPartition) {
         if let Some(place) = self.place_of(&part.target) {
             self.partitions[place] = part;
             return;
@@ -74,7 +75,7 @@ pub(super) async fn named_partitions(
     shard: &Shard,
     body: &FetchRequest<'_>,
     naming: TopicNaming,
-) -> Option<Vec<FetchPartitionParams>> {
+) -> Option<Vec<RequestedFetchPartition>> {
     let topics = body.forgotten_topics_data.iter();
     let forgotten: usize = topics.map(|topic| topic.partitions.len()).sum();
     if forgotten > STEPS_MAX {
@@ -190,8 +191,8 @@ fn topic_of(shard: &Shard, topic: &FetchTopic<'_>, naming: TopicNaming) -> Owned
     session::topic_of(shard, &topic.topic, topic.topic_id, naming)
 }
 
-fn named((name, topic_id): &OwnedTopicNameAndId, part: &FetchPartition) -> FetchPartitionParams {
-    FetchPartitionParams {
+fn named((name, topic_id): &OwnedTopicNameAndId, part: &FetchPartition) -> RequestedFetchPartition {
+    RequestedFetchPartition {
         target: FetchPartitionKey {
             topic: name.clone(),
             topic_id: *topic_id,
@@ -205,7 +206,7 @@ fn named((name, topic_id): &OwnedTopicNameAndId, part: &FetchPartition) -> Fetch
     }
 }
 
-fn exists(shard: &Shard, part: &FetchPartitionParams) -> bool {
+fn exists(shard: &Shard, part: &RequestedFetchPartition) -> bool {
     reject(shard, part).is_none()
 }
 

@@ -3,8 +3,8 @@
 
 use crate::config::replication::ReplicaSelector;
 use crate::request::ApiRequest;
-use crate::routing::readable_replicas::ReadableReplicas;
 use crate::shard::Shard;
+use crate::shard_requests::readable_replicas::ReadableReplicas;
 
 /// The first version whose clients read from followers, and send their rack.
 const ANY_REPLICA_SINCE: i16 = 11;

@@ -14,7 +14,7 @@ use ring::net::OutgoingChunk;
 
 use crate::handle::records::fetch::session::TopicNaming;
 use crate::request::{ApiRequest, RequestOutcome};
-use crate::routing::fetch_records::LogReadResult;
+use crate::shard_requests::fetch_records::LogReadResult;
 
 /// The id in place of a broker's.
 const NO_REPLICA: i32 = -1;

@@ -16,8 +16,8 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, Uuid};
 
 use crate::partition::PartitionKey;
-use crate::routing::fetch_records::LogReadResult;
 use crate::shard::Shard;
+use crate::shard_requests::fetch_records::LogReadResult;
 
 /// A session that was used within this time is only evicted for a larger one.
 pub(super) const EVICTION_AFTER: Duration = Duration::from_secs(120);
@@ -61,7 +61,7 @@ pub fn topic_of(shard: &Shard, name: &str, id: Uuid, naming: TopicNaming) -> (Ar
 
 /// Looks up the ids that were unknown when the client sent them. It does not send them again when the
 /// topic has been created.
-pub fn find_new_topics(image: &MetadataImage, partitions: &mut [FetchPartitionParams]) {
+pub fn find_new_topics(image: &MetadataImage, partitions: &mut [RequestedFetchPartition]) {
     for part in partitions {
         let target = &mut part.target;
         if target.topic.is_empty()
@@ -107,16 +107,16 @@ impl Hash for FetchPartitionKey {
 
 /// One partition of a fetch with its parameters.
 #[derive(Debug, Clone)]
-pub struct FetchPartitionParams {
+pub struct RequestedFetchPartition {
     pub target: FetchPartitionKey,
     /// The first offset to return.
     pub fetch_offset: Offset,
     pub max_bytes: i32,
-    /// See [`crate::routing::fetch_records::ReadPartition`].
+    /// See [`crate::shard_requests::fetch_records::PartitionToRead`].
     pub current_leader_epoch: LeaderEpoch,
-    /// See [`crate::routing::fetch_records::ReadPartition`].
+    /// See [`crate::shard_requests::fetch_records::PartitionToRead`].
     pub last_fetched_epoch: LeaderEpoch,
-    /// See [`crate::routing::fetch_records::ReadPartition`].
+    /// See [`crate::shard_requests::fetch_records::PartitionToRead`].
     pub log_start_offset: Offset,
 }
 
@@ -170,7 +170,7 @@ pub enum FetchSessionContext {
 /// A partition with its last response; the fields are `None` if it must be included in the next
 /// one.
 struct CachedPartition {
-    part: FetchPartitionParams,
+    part: RequestedFetchPartition,
     high_watermark: Option<Offset>,
     log_start_offset: Option<Offset>,
 }
@@ -192,21 +192,21 @@ pub struct FetchSessionCache {
     /// The number of partitions in all sessions.
     partitions: usize,
     slots_max: usize,
-    ids: FetchSessionIds,
+    ids: FetchSessionIdAllocator,
 }
 
 /// The ids that one of several caches gives to its sessions.
-pub struct FetchSessionIds {
+pub struct FetchSessionIdAllocator {
     first: i32,
     count: i32,
     given: i32,
 }
 
-impl FetchSessionIds {
+impl FetchSessionIdAllocator {
     /// The ids of one of `caches` caches.
-    pub fn new(cache: usize, caches: usize) -> FetchSessionIds {
+    pub fn new(cache: usize, caches: usize) -> FetchSessionIdAllocator {
         let count = i32::MAX / caches as i32 - 1;
-        FetchSessionIds {
+        FetchSessionIdAllocator {
             first: cache as i32 * count + 1,
             count,
             given: 0,
@@ -227,7 +227,7 @@ impl FetchSessionIds {
 
 impl FetchSessionCache {
     /// A cache of up to `slots_max` sessions.
-    pub fn new(slots_max: usize, ids: FetchSessionIds) -> FetchSessionCache {
+    pub fn new(slots_max: usize, ids: FetchSessionIdAllocator) -> FetchSessionCache {
         FetchSessionCache {
             sessions: HashMap::new(),
             partitions: 0,
@@ -240,10 +240,10 @@ impl FetchSessionCache {
     pub fn begin(
         &mut self,
         claim: FetchSessionMetadata,
-        named: Vec<FetchPartitionParams>,
+        named: Vec<RequestedFetchPartition>,
         forgotten: &[FetchPartitionKey],
         now: Instant,
-    ) -> Result<(FetchSessionContext, Vec<FetchPartitionParams>), ErrorCode> {
+    ) -> Result<(FetchSessionContext, Vec<RequestedFetchPartition>), ErrorCode> {
         if !claim.is_incremental() {
             self.forget(claim.id);
             let session_use = match claim.epoch {
@@ -297,7 +297,7 @@ impl FetchSessionCache {
     pub fn end(
         &mut self,
         session_use: FetchSessionContext,
-        partitions: &[FetchPartitionParams],
+        partitions: &[RequestedFetchPartition],
         reads: &[LogReadResult],
         now: Instant,
     ) -> Result<(i32, Vec<bool>), ErrorCode> {
@@ -336,7 +336,7 @@ impl FetchSessionCache {
     fn add(
         &mut self,
         mut session: FetchSession,
-        partitions: &[FetchPartitionParams],
+        partitions: &[RequestedFetchPartition],
         reads: &[LogReadResult],
     ) -> i32 {
         for (part, read) in partitions.iter().zip(reads) {
@@ -378,7 +378,7 @@ impl FetchSessionCache {
 }
 
 impl FetchSession {
-    fn update(&mut self, named: Vec<FetchPartitionParams>, forgotten: &[FetchPartitionKey]) {
+    fn update(&mut self, named: Vec<RequestedFetchPartition>, forgotten: &[FetchPartitionKey]) {
         for part in named {
             match self.places.get(&part.target) {
                 Some(place) => {
@@ -407,7 +407,7 @@ impl FetchSession {
     }
 
     /// Updates the last response of a partition. Returns whether it changed.
-    fn update_response(&mut self, part: &FetchPartitionParams, read: &LogReadResult) -> bool {
+    fn update_response(&mut self, part: &RequestedFetchPartition, read: &LogReadResult) -> bool {
         let Some(place) = self.places.get(&part.target).copied() else {
             return true;
         };
@@ -441,8 +441,8 @@ mod tests {
 
     use super::*;
 
-    fn fetch_partition(partition: i32, fetch_offset: i64) -> FetchPartitionParams {
-        FetchPartitionParams {
+    fn fetch_partition(partition: i32, fetch_offset: i64) -> RequestedFetchPartition {
+        RequestedFetchPartition {
             target: FetchPartitionKey {
                 topic: "t".into(),
                 topic_id: Uuid::ZERO,
@@ -473,7 +473,7 @@ mod tests {
     #[test]
     fn unknown_topic_ids_are_looked_up_again() {
         let now = Instant::now();
-        let mut sessions = FetchSessionCache::new(10, FetchSessionIds::new(0, 1));
+        let mut sessions = FetchSessionCache::new(10, FetchSessionIdAllocator::new(0, 1));
         let (id, by_id) = (Uuid([1; 16]), |id, epoch| FetchSessionMetadata {
             naming: TopicNaming::ById,
             ..claim(id, epoch)
@@ -528,7 +528,7 @@ mod tests {
     #[test]
     fn incremental_responses_contain_only_changes() {
         let now = Instant::now();
-        let mut sessions = FetchSessionCache::new(10, FetchSessionIds::new(1, 2));
+        let mut sessions = FetchSessionCache::new(10, FetchSessionIdAllocator::new(1, 2));
         let (session_use, partitions) = sessions
             .begin(
                 claim(0, 0),
@@ -565,7 +565,7 @@ mod tests {
     #[test]
     fn invalid_sessions_are_refused() {
         let now = Instant::now();
-        let mut sessions = FetchSessionCache::new(10, FetchSessionIds::new(0, 1));
+        let mut sessions = FetchSessionCache::new(10, FetchSessionIdAllocator::new(0, 1));
         let unknown = sessions.begin(claim(7, 1), vec![], &[], now);
         assert_eq!(unknown.unwrap_err(), ErrorCode::FetchSessionIdNotFound);
         let (session_use, partitions) = sessions
@@ -587,7 +587,7 @@ mod tests {
     #[test]
     fn a_full_cache_evicts_smaller_or_old_sessions() {
         let now = Instant::now();
-        let mut sessions = FetchSessionCache::new(1, FetchSessionIds::new(0, 1));
+        let mut sessions = FetchSessionCache::new(1, FetchSessionIdAllocator::new(0, 1));
         let mut open = |partitions: i32, is_follower, now| {
             let partitions: Vec<_> = (0..partitions)
                 .map(|partition| fetch_partition(partition, 0))

@@ -42,7 +42,7 @@ fn kafka_9235_a_leader_that_is_reassigned_away_resigns() {
             stall_max: None,
             acks: Acks::Leader,
             deadline: ring::timer::now(),
-            partitions: vec![AppendPartition {
+            partitions: vec![PartitionToAppend {
                 key,
                 batches: Bytes::new(),
                 origin: AppendOrigin::Client,
@@ -93,7 +93,7 @@ fn a_partition_that_was_given_up_is_deleted_with_its_topic() {
 }
 
 #[test]
-fn logs_that_nobody_assigned_give_way_to_a_new_topic_of_their_name() {
+fn unassigned_logs_give_way_to_a_new_topic_of_their_name() {
     with_broker(async |broker, directory| {
         for partition in [0, 1] {
             broker.open_unassigned(partition);

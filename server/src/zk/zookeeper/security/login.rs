@@ -19,7 +19,7 @@ pub struct ZkSaslLogin {
 }
 
 /// The options of Kafka's JVM that concern the login: `-Dname=value` in KAFKA_OPTS.
-pub struct JavaOptions(BTreeMap<String, String>);
+pub struct KafkaJvmOptions(BTreeMap<String, String>);
 
 const FILE: &str = "java.security.auth.login.config";
 const SECTION: &str = "zookeeper.sasl.clientconfig";
@@ -33,7 +33,7 @@ const WITH_PASSWORD: [&str; 3] = [
 ];
 const KERBEROS: &str = "com.sun.security.auth.module.Krb5LoginModule";
 
-impl JavaOptions {
+impl KafkaJvmOptions {
     /// The options in the value of KAFKA_OPTS. Kafka's scripts separate them at white space, whatever
     /// quotes are around it. The last one of a name counts.
     pub fn parse(options: &str) -> Self {
@@ -152,7 +152,7 @@ mod tests {
         org.apache.kafka.common.security.plain.PlainLoginModule required username=b password=c; };";
 
     fn find(options: &str, content: &str) -> Result<Option<(String, String)>, String> {
-        let login = JavaOptions::parse(options).login(FILE_NAME, content.as_bytes())?;
+        let login = KafkaJvmOptions::parse(options).login(FILE_NAME, content.as_bytes())?;
         Ok(login.map(|login| (login.user, login.password.0)))
     }
 
@@ -178,7 +178,11 @@ mod tests {
             ("-Dzookeeper.sasl.client=true", None),
             ("", None),
         ] {
-            assert_eq!(JavaOptions::parse(options).file(), expected, "{options}");
+            assert_eq!(
+                KafkaJvmOptions::parse(options).file(),
+                expected,
+                "{options}"
+            );
         }
     }
 

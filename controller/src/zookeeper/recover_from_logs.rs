@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, TimestampMs, Uuid};
 
 use super::{
-    ControllerEpoch, EntitySettings, PartitionState, ProducerIdBlock, ReplicaAssignment,
+    ControllerEpoch, EntityConfigs, PartitionState, ProducerIdBlock, ReplicaAssignment,
     ReportedLog, TopicAssignment,
 };
 use crate::image::LeaderRecoveryState;
@@ -44,7 +44,7 @@ pub struct RecoveredTopic {
     /// The new states. Partitions of which no broker has a log keep theirs, unless the topic is new.
     pub states: Vec<(PartitionIndex, PartitionState)>,
     /// The settings, if ZooKeeper did not have this topic: ones with which no record is deleted.
-    pub settings: Option<EntitySettings>,
+    pub settings: Option<EntityConfigs>,
     /// Brokers with logs of another topic of this name.
     pub with_other_id: BTreeSet<BrokerId>,
 }
@@ -185,7 +185,7 @@ fn supersedes(log: &ReportedLog, other: &ReportedLog) -> bool {
     }
 }
 
-fn settings(topic: &str, is_compacted: bool) -> EntitySettings {
+fn settings(topic: &str, is_compacted: bool) -> EntityConfigs {
     let settings: &[(&str, &str)] = match is_compacted || topic_name::is_internal(topic) {
         true => &[("cleanup.policy", "compact")],
         false => &[
@@ -195,7 +195,7 @@ fn settings(topic: &str, is_compacted: bool) -> EntitySettings {
         ],
     };
     let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
-    EntitySettings(settings.iter().map(owned).collect())
+    EntityConfigs(settings.iter().map(owned).collect())
 }
 
 #[cfg(test)]

@@ -11,16 +11,16 @@ use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
 use crate::partition::PartitionKey;
-use crate::partition::changed_partitions::{PartitionChangeMark, SessionChangeMarks};
-use crate::routing::fetch_records::{
-    FetchAttempt, FetchIsolation, FetchShardRequest, FetchingReplica, FirstBatchLimit,
-    LogReadResult, ReadPartition, ShardFetchProgress, SupportedFormats, available_bytes, watch_for,
-};
-use crate::routing::fetch_watchers::DelayedFetchId;
-use crate::routing::readable_replicas::ReadableReplicas;
+use crate::partition::changed_partitions::{FetchSessionChangeMarks, PartitionChangeMark};
+use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
-use crate::shard::trusted_keys::TrustedKeyMap;
 use crate::shard::{Shard, ShardId};
+use crate::shard_requests::fetch_records::{
+    ClientRecordFormats, FetchAttempt, FetchIsolation, FetchShardRequest, FetchingReplica,
+    FirstBatchLimit, LogReadResult, PartitionToRead, ShardFetchReader, available_bytes, watch_for,
+};
+use crate::shard_requests::fetch_watchers::DelayedFetchId;
+use crate::shard_requests::readable_replicas::ReadableReplicas;
 
 /// Identifies a follower's session on all shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -38,7 +38,7 @@ pub struct FollowerFetchShardRequest {
     /// Whether the fetch has waited.
     pub attempt: FetchAttempt,
     /// The partitions that the request names. They must exist.
-    pub named: Vec<ReadPartition>,
+    pub named: Vec<PartitionToRead>,
     /// The partitions that are removed from the session.
     pub forgotten: Vec<PartitionKey>,
     /// The byte limit of the response. Each partition is read as if it were the only one.
@@ -80,13 +80,13 @@ pub struct ShardFetchSessions {
 
 struct ShardFetchSession {
     follower: FetchingReplica,
-    marks: Rc<SessionChangeMarks>,
+    marks: Rc<FetchSessionChangeMarks>,
     partitions: TrustedKeyMap<PartitionKey, ShardSessionPartition>,
     next_place: u64,
 }
 
 struct ShardSessionPartition {
-    requested: ReadPartition,
+    requested: PartitionToRead,
     mark: Rc<PartitionChangeMark>,
     /// The high watermark and the log start offset in the last response; `None` if the partition must be in
     /// the next one.
@@ -120,7 +120,7 @@ impl ShardRequest for FollowerFetchShardRequest {
             follower: Some(self.follower),
             replicas: ReadableReplicas::Leader,
             attempt: self.attempt,
-            supports: SupportedFormats {
+            supports: ClientRecordFormats {
                 batches: true,
                 zstd: true,
             },
@@ -130,7 +130,7 @@ impl ShardRequest for FollowerFetchShardRequest {
         };
         drop(by_session);
         let owner_shard = shard.clone();
-        ShardFetchProgress::new(request, watch).run(shard, move |partitions, reads| {
+        ShardFetchReader::new(request, watch).run(shard, move |partitions, reads| {
             let sessions = owner_shard.service::<ShardFetchSessions>();
             let mut by_session = sessions.by_session.borrow_mut();
             let response = match by_session.get_mut(&self.session) {
@@ -171,7 +171,7 @@ impl ShardFetchSession {
     fn new(follower: FetchingReplica) -> ShardFetchSession {
         ShardFetchSession {
             follower,
-            marks: SessionChangeMarks::new(follower.broker),
+            marks: FetchSessionChangeMarks::new(follower.broker),
             partitions: TrustedKeyMap::default(),
             next_place: 0,
         }
@@ -216,7 +216,7 @@ impl ShardFetchSession {
     }
 
     /// The partitions to read.
-    fn take_marked(&self, shard: &Shard) -> Vec<ReadPartition> {
+    fn take_marked(&self, shard: &Shard) -> Vec<PartitionToRead> {
         let marked = self.marks.take().map(|key| {
             let known = &self.partitions[&key];
             known.mark.on_read();
@@ -231,7 +231,7 @@ impl ShardFetchSession {
     fn build_response(
         &mut self,
         shard: &Shard,
-        partitions: Vec<ReadPartition>,
+        partitions: Vec<PartitionToRead>,
         reads: Vec<LogReadResult>,
     ) -> FollowerFetchShardResponse {
         let reads = partitions.iter().zip(reads);
@@ -247,7 +247,7 @@ impl ShardFetchSession {
     fn record_result(
         &mut self,
         shard: &Shard,
-        requested: &ReadPartition,
+        requested: &PartitionToRead,
         read: LogReadResult,
     ) -> Option<SessionReadResult> {
         let known = self.partitions.get_mut(&requested.key)?;

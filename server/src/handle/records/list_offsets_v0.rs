@@ -15,8 +15,8 @@ use protocol::wire::Encoder;
 use super::list_offsets::{DuplicatePartitions, target};
 use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
 use crate::request::{ApiRequest, RequestOutcome};
-use crate::routing::segment_offsets::{SegmentOffsetsPartition, SegmentOffsetsShardRequest};
 use crate::shard::Shard;
+use crate::shard_requests::segment_offsets::{SegmentOffsetsPartition, SegmentOffsetsShardRequest};
 
 type SegmentOffsetsResult = Result<Vec<Offset>, ErrorCode>;
 

@@ -12,20 +12,20 @@ use crate::state::{SOON, reach};
 
 /// A proxy for the connections to one port.
 #[derive(Clone, Debug)]
-pub struct Link {
+pub struct TcpProxy {
     port: u16,
-    cuts: Arc<Cuts>,
+    cuts: Arc<ProxyInterruptions>,
 }
 
 /// The interruptions of a proxy, shared with the threads of its connections.
 #[derive(Debug, Default)]
-struct Cuts {
-    state: Mutex<State>,
+struct ProxyInterruptions {
+    state: Mutex<InterruptionRules>,
     changed: Condvar,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct InterruptionRules {
     /// The processes whose connections are interrupted.
     processes: BTreeSet<u32>,
     /// If set, all other processes are interrupted.
@@ -38,7 +38,7 @@ struct State {
 
 /// One direction of a connection.
 #[derive(Clone, Copy)]
-struct Flow {
+struct ProxiedDirection {
     /// The client's process.
     process: u32,
     /// The client's port.
@@ -46,12 +46,12 @@ struct Flow {
     is_from_client: bool,
 }
 
-impl Link {
+impl TcpProxy {
     /// Starts a proxy for the listener on `target`.
-    pub fn to(target: u16) -> Link {
+    pub fn to(target: u16) -> TcpProxy {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port is free");
         let port = listener.local_addr().expect("it is bound").port();
-        let cuts = Arc::new(Cuts::default());
+        let cuts = Arc::new(ProxyInterruptions::default());
         let shared = Arc::clone(&cuts);
         thread::spawn(move || {
             for client in listener.incoming().filter_map(Result::ok) {
@@ -59,7 +59,7 @@ impl Link {
                 let _ = connect(client, port, target, &shared);
             }
         });
-        Link { port, cuts }
+        TcpProxy { port, cuts }
     }
 
     /// The port of the proxy.
@@ -94,7 +94,7 @@ impl Link {
         self.cuts.changed.notify_all();
     }
 
-    /// Waits for the response to the request that [`Link::cut_at`] held back.
+    /// Waits for the response to the request that [`TcpProxy::cut_at`] held back.
     pub fn wait_for_response(&self) {
         reach("the request has a response", SOON, || {
             self.cuts.lock().in_flight.is_none().then_some(())
@@ -102,13 +102,13 @@ impl Link {
     }
 }
 
-impl Cuts {
-    fn lock(&self) -> MutexGuard<'_, State> {
+impl ProxyInterruptions {
+    fn lock(&self) -> MutexGuard<'_, InterruptionRules> {
         self.state.lock().expect("lock poisoned")
     }
 
     /// Interrupts the flow's process if `bytes` contain the trigger, and returns the trigger's position.
-    fn inspect(&self, flow: Flow, bytes: &[u8]) -> Option<usize> {
+    fn inspect(&self, flow: ProxiedDirection, bytes: &[u8]) -> Option<usize> {
         let mut state = self.lock();
         if !flow.is_from_client {
             state
@@ -125,7 +125,7 @@ impl Cuts {
     }
 
     fn wait_for_repair(&self, process: u32) {
-        let is_cut = |state: &mut State| {
+        let is_cut = |state: &mut InterruptionRules| {
             state.processes.contains(&process) || state.only.is_some_and(|it| it != process)
         };
         drop(self.changed.wait_while(self.lock(), is_cut));
@@ -133,7 +133,12 @@ impl Cuts {
 }
 
 /// Forwards both directions of a connection that was accepted on `port`.
-fn connect(client: TcpStream, port: u16, target: u16, cuts: &Arc<Cuts>) -> io::Result<()> {
+fn connect(
+    client: TcpStream,
+    port: u16,
+    target: u16,
+    cuts: &Arc<ProxyInterruptions>,
+) -> io::Result<()> {
     // First, since clients of a server that is down come often, and finding their process is slow.
     let server = TcpStream::connect((Ipv4Addr::LOCALHOST, target))?;
     let client_port = client.peer_addr()?.port();
@@ -144,7 +149,7 @@ fn connect(client: TcpStream, port: u16, target: u16, cuts: &Arc<Cuts>) -> io::R
     for (from, to, is_from_client) in [requests, (server, client, false)] {
         from.set_nodelay(true)?;
         let cuts = Arc::clone(cuts);
-        let flow = Flow {
+        let flow = ProxiedDirection {
             process,
             port: client_port,
             is_from_client,
@@ -154,7 +159,12 @@ fn connect(client: TcpStream, port: u16, target: u16, cuts: &Arc<Cuts>) -> io::R
     Ok(())
 }
 
-fn forward(mut from: TcpStream, mut to: TcpStream, flow: Flow, cuts: &Cuts) {
+fn forward(
+    mut from: TcpStream,
+    mut to: TcpStream,
+    flow: ProxiedDirection,
+    cuts: &ProxyInterruptions,
+) {
     let mut buffer = vec![0; 64 << 10];
     loop {
         let received = from.read(&mut buffer).unwrap_or(0);

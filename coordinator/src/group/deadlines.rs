@@ -10,12 +10,12 @@ use crate::time::ElapsedMs;
 
 /// One deadline, stored in the object that it belongs to.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub struct GroupAlarm {
+pub struct GroupDeadline {
     due: Option<ElapsedMs>,
     entry: Option<ElapsedMs>,
 }
 
-impl GroupAlarm {
+impl GroupDeadline {
     pub fn clear(&mut self) {
         self.due = None;
     }
@@ -23,11 +23,11 @@ impl GroupAlarm {
 
 /// All deadlines, in order. `K` identifies the object of each.
 #[derive(Clone, Debug)]
-pub struct GroupAlarmQueue<K> {
+pub struct DeadlineQueue<K> {
     entries: BTreeSet<(ElapsedMs, K)>,
 }
 
-impl<K: Ord> Default for GroupAlarmQueue<K> {
+impl<K: Ord> Default for DeadlineQueue<K> {
     fn default() -> Self {
         Self {
             entries: BTreeSet::new(),
@@ -35,9 +35,9 @@ impl<K: Ord> Default for GroupAlarmQueue<K> {
     }
 }
 
-impl<K: Ord + Clone> GroupAlarmQueue<K> {
+impl<K: Ord + Clone> DeadlineQueue<K> {
     /// Sets an alarm, to an earlier or later time.
-    pub fn set(&mut self, alarm: &mut GroupAlarm, at: ElapsedMs, key: K) {
+    pub fn set(&mut self, alarm: &mut GroupDeadline, at: ElapsedMs, key: K) {
         alarm.due = Some(at);
         if alarm.entry.is_none_or(|entry| at < entry) {
             if let Some(later) = alarm.entry.replace(at) {
@@ -48,7 +48,7 @@ impl<K: Ord + Clone> GroupAlarmQueue<K> {
     }
 
     /// Removes an alarm together with its entry.
-    pub fn forget(&mut self, alarm: &mut GroupAlarm, key: K) {
+    pub fn forget(&mut self, alarm: &mut GroupDeadline, key: K) {
         alarm.due = None;
         if let Some(at) = alarm.entry.take() {
             self.entries.remove(&(at, key));
@@ -75,7 +75,7 @@ impl<K: Ord + Clone> GroupAlarmQueue<K> {
     /// entry.
     pub fn is_due(
         &mut self,
-        alarm: &mut GroupAlarm,
+        alarm: &mut GroupDeadline,
         entry: ElapsedMs,
         now: ElapsedMs,
         key: K,
@@ -98,8 +98,8 @@ mod tests {
 
     #[test]
     fn a_postponed_alarm_fires_once() {
-        let mut alarms = GroupAlarmQueue::default();
-        let mut alarm = GroupAlarm::default();
+        let mut alarms = DeadlineQueue::default();
+        let mut alarm = GroupDeadline::default();
         let mut rang = Vec::new();
         alarms.set(&mut alarm, ElapsedMs(10), ());
         alarms.set(&mut alarm, ElapsedMs(15), ());
@@ -117,20 +117,20 @@ mod tests {
 
     #[test]
     fn a_removed_alarm_has_no_entry() {
-        let mut alarms = GroupAlarmQueue::default();
-        let mut alarm = GroupAlarm::default();
+        let mut alarms = DeadlineQueue::default();
+        let mut alarm = GroupDeadline::default();
         for at in [50, 40, 60, 30] {
             alarms.set(&mut alarm, ElapsedMs(at), ());
             assert_eq!(alarms.entries.len(), 1);
         }
         alarms.forget(&mut alarm, ());
-        assert_eq!((alarm, alarms.entries.len()), (GroupAlarm::default(), 0));
+        assert_eq!((alarm, alarms.entries.len()), (GroupDeadline::default(), 0));
     }
 
     #[test]
     fn an_alarm_can_be_moved_and_cleared() {
-        let mut alarms = GroupAlarmQueue::default();
-        let mut alarm = GroupAlarm::default();
+        let mut alarms = DeadlineQueue::default();
+        let mut alarm = GroupDeadline::default();
         alarms.set(&mut alarm, ElapsedMs(10), ());
         alarms.set(&mut alarm, ElapsedMs(5), ());
         assert_eq!(alarms.next(), Some(ElapsedMs(5)));

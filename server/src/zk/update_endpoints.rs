@@ -7,7 +7,7 @@ use controller::image::AdvertisedEndpoint;
 use controller::zookeeper::{ZkBrokerRegistration, Znode, ZnodeContent, read};
 use protocol::ids::{BrokerEpoch, BrokerId};
 
-use super::ZkBrokerState;
+use super::ZkServices;
 use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeper};
 use crate::logging::repeated;
 use crate::shard::Shard;
@@ -37,7 +37,7 @@ impl ChangedEndpoints {
         if self.registered_in == Some(epoch) {
             return;
         }
-        let Some(broker) = ZkBrokerState::of(shard) else {
+        let Some(broker) = ZkServices::of(shard) else {
             return;
         };
         let replaced = replace(&*broker.session, shard.node.broker_id, &self.endpoints);

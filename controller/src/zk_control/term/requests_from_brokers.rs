@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId};
 
-use super::{ControllerTerm, PendingActions};
+use super::{ControllerTerm, PendingControllerActions};
 use crate::zk_control::event::{
     ControllerAction, ControllerRequestId, IsrProposalRequest, LogEndQuery, ReplicaLogEnd,
     TopicNameOrId, ZkTopicPartition,
 };
 use crate::zk_control::partition::QueuedIsrProposal;
-use crate::zk_control::pending_responses::{AlterResultPosition, ResultPosition};
+use crate::zk_control::pending_responses::{AlterResultPosition, PartitionResultPosition};
 use crate::zk_control::request_batch::{ControlRequestBatch, StopReplicaEntry};
 use crate::zk_control::state_machines::{ReplicaPhase, ReplicaTransitionEffect};
 
@@ -20,7 +20,7 @@ impl ControllerTerm {
     pub(super) fn on_alter_partition(
         &mut self,
         request: IsrProposalRequest,
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) {
         let IsrProposalRequest {
             request,
@@ -38,7 +38,7 @@ impl ControllerTerm {
         next.actions.extend(response);
         for (position, (topic, index, proposal)) in partitions.into_iter().enumerate() {
             let result_position = AlterResultPosition {
-                place: ResultPosition { request, position },
+                place: PartitionResultPosition { request, position },
                 is_by_name: matches!(topic, TopicNameOrId::Name(_)),
             };
             let topic = match topic {
@@ -77,7 +77,7 @@ impl ControllerTerm {
         request: ControllerRequestId,
         broker: BrokerId,
         broker_epoch: BrokerEpoch,
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) {
         let rejection = match self.live_brokers.epoch(broker) {
             None => Some(ErrorCode::BrokerNotAvailable),
@@ -113,7 +113,7 @@ impl ControllerTerm {
         &mut self,
         broker: BrokerId,
         results: Vec<(ZkTopicPartition, ErrorCode)>,
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) {
         for (name, code) in results {
             let Some(partition) = self.partitions.get_mut(&name) else {
@@ -142,7 +142,7 @@ impl ControllerTerm {
         &mut self,
         query: LogEndQuery,
         ends: &[Option<ReplicaLogEnd>],
-        next: &mut PendingActions,
+        next: &mut PendingControllerActions,
     ) {
         if self.live_brokers.epoch(query.broker) != Some(query.broker_epoch) {
             return;

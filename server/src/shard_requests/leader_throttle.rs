@@ -1,8 +1,8 @@
 //! Withholds the records of throttled partitions from followers (`leader.replication.throttled.rate`).
 
 use crate::partition::Partition;
-use crate::routing::fetch_records::{FetchingReplica, LogReadResult};
 use crate::shard::Shard;
+use crate::shard_requests::fetch_records::{FetchingReplica, LogReadResult};
 
 /// Whether a follower gets no records now, because this node has sent more than allowed.
 pub fn is_held_back(

@@ -4,21 +4,21 @@ use std::collections::HashSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use controller::zk_broker::StoppedPartition;
+use controller::zk_broker::PartitionToStop;
 use protocol::error::ErrorCode;
 
-use super::{ControlQueue, replica};
+use super::{ControlRequestQueue, replica};
 use crate::partition::PartitionKey;
-use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard_requests::split_by_shard::PartitionsByShard;
 
-impl ControlQueue {
+impl ControlRequestQueue {
     /// Returns an error code for each partition.
     pub(super) async fn stop(
         &self,
         shard: &Rc<Shard>,
-        partitions: &Arc<[StoppedPartition]>,
+        partitions: &Arc<[PartitionToStop]>,
     ) -> Vec<ErrorCode> {
         self.topics.load(shard).await;
         let mut seen = HashSet::new();
@@ -46,7 +46,7 @@ impl ControlQueue {
 
 /// Requests a shard to stop its partitions. Returns an error code for each, in order.
 struct StopPartitionsShardRequest {
-    partitions: Arc<[StoppedPartition]>,
+    partitions: Arc<[PartitionToStop]>,
     /// The places in the request, with the partitions there.
     stopped: Vec<(usize, PartitionKey)>,
 }
@@ -70,7 +70,7 @@ impl ShardRequest for StopPartitionsShardRequest {
 
 async fn stop(
     shard: &Rc<Shard>,
-    stopped: &StoppedPartition,
+    stopped: &PartitionToStop,
     key: &PartitionKey,
 ) -> Result<(), ErrorCode> {
     replica(shard, key).on_stop(stopped.epoch)?;

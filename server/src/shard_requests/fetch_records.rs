@@ -14,19 +14,19 @@ use engine::log::Log;
 use engine::{LogRead, LogReadRange, TxnIndexLookup};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
-use replication::{EpochEnd, FetchPosition, FollowerFetch, diverging_end};
+use replication::{EpochEnd, FetchPosition, ValidatedFetch, diverging_end};
 
 use crate::config::topic_log::DownConversionSettings;
 use crate::partition::append_as_follower::end_of;
 use crate::partition::fetch_watcher::FetchWatcher;
 use crate::partition::{Partition, PartitionKey, kafka_error};
-use crate::routing::delayed_fetches::DelayedFetches;
-use crate::routing::fetch_watchers::{DelayedFetchId, FetchWatchers};
-use crate::routing::isr_changes::ProposedIsrChanges;
-use crate::routing::leader_throttle::is_held_back;
-use crate::routing::readable_replicas::ReadableReplicas;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard_requests::delayed_fetches::DelayedFetches;
+use crate::shard_requests::fetch_watchers::{DelayedFetchId, FetchWatchers};
+use crate::shard_requests::isr_changes::ProposedIsrChanges;
+use crate::shard_requests::leader_throttle::is_held_back;
+use crate::shard_requests::readable_replicas::ReadableReplicas;
 pub use read_result::LogReadResult;
 
 /// The isolation level of a fetch (KIP-98).
@@ -61,7 +61,7 @@ pub enum FetchAttempt {
 
 /// One partition of a fetch.
 #[derive(Debug, Clone)]
-pub struct ReadPartition {
+pub struct PartitionToRead {
     pub key: PartitionKey,
     /// The first offset to return.
     pub fetch_offset: Offset,
@@ -86,7 +86,7 @@ pub enum FirstBatchLimit {
 
 /// The formats and codecs that a client supports, by the version of its request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SupportedFormats {
+pub struct ClientRecordFormats {
     /// Record batches. Other clients need down-conversion to older formats.
     pub batches: bool,
     /// Zstandard (KIP-110).
@@ -95,7 +95,7 @@ pub struct SupportedFormats {
 
 /// One fetch's partitions on one shard, in the order of the request.
 pub struct FetchShardRequest {
-    pub partitions: Vec<ReadPartition>,
+    pub partitions: Vec<PartitionToRead>,
     pub isolation: FetchIsolation,
     /// The follower that fetches; `None` for a consumer.
     pub follower: Option<FetchingReplica>,
@@ -103,7 +103,7 @@ pub struct FetchShardRequest {
     pub replicas: ReadableReplicas,
     /// Whether the partitions are read again.
     pub attempt: FetchAttempt,
-    pub supports: SupportedFormats,
+    pub supports: ClientRecordFormats,
     /// The byte limit of the response. Each partition is read as if it were the only one.
     pub max_bytes: usize,
     /// Whether each partition's first batch ignores the limits.
@@ -119,7 +119,7 @@ impl ShardRequest for FetchShardRequest {
         // The watcher is registered before the read, so that bytes which arrive during a read from disk are
         // counted.
         let watch = self.watch.map(|watch| self.begin_watch(shard, watch));
-        ShardFetchProgress::new(self, watch).run(shard, |_, reads| done.put(reads));
+        ShardFetchReader::new(self, watch).run(shard, |_, reads| done.put(reads));
     }
 }
 
@@ -160,7 +160,7 @@ impl FetchShardRequest {
 }
 
 /// See [`LogReadResult::available_bytes`].
-fn available_in(requested: &ReadPartition, read: &LogReadResult) -> u64 {
+fn available_in(requested: &PartitionToRead, read: &LogReadResult) -> u64 {
     match &read.slice {
         None => 0,
         Some(slice) if slice.segment_end < read.upper_bound => u64::MAX,
@@ -182,16 +182,16 @@ struct PartitionReadPlan {
 }
 
 /// A fetch in progress on one shard. Its partitions are read one after another.
-pub(super) struct ShardFetchProgress {
+pub(super) struct ShardFetchReader {
     request: FetchShardRequest,
     watch: Option<Rc<FetchWatcher>>,
     reads: Vec<LogReadResult>,
 }
 
-impl ShardFetchProgress {
+impl ShardFetchReader {
     /// `watch` gets the number of bytes that are found.
     pub(super) fn new(request: FetchShardRequest, watch: Option<Rc<FetchWatcher>>) -> Self {
-        ShardFetchProgress {
+        ShardFetchReader {
             watch,
             reads: Vec::with_capacity(request.partitions.len()),
             request,
@@ -202,7 +202,7 @@ impl ShardFetchProgress {
     pub(super) fn run(
         mut self,
         shard: &Rc<Shard>,
-        done: impl FnOnce(Vec<ReadPartition>, Vec<LogReadResult>) + 'static,
+        done: impl FnOnce(Vec<PartitionToRead>, Vec<LogReadResult>) + 'static,
     ) {
         match self.read_warm(shard) {
             None => self.finish(done),
@@ -244,7 +244,7 @@ impl ShardFetchProgress {
         self.reads.push(read);
     }
 
-    fn finish(self, done: impl FnOnce(Vec<ReadPartition>, Vec<LogReadResult>)) {
+    fn finish(self, done: impl FnOnce(Vec<PartitionToRead>, Vec<LogReadResult>)) {
         if let Some(watch) = self.watch {
             match self.reads.iter().any(LogReadResult::is_urgent) {
                 true => watch.cancel(),
@@ -260,7 +260,7 @@ impl FetchShardRequest {
     fn fetch_partition(
         &self,
         shard: &Shard,
-        requested: &ReadPartition,
+        requested: &PartitionToRead,
     ) -> Result<PartitionReadPlan, ErrorCode> {
         let partition = shard.hosted(&requested.key)?;
         self.check_role(&partition, requested)?;
@@ -297,7 +297,7 @@ impl FetchShardRequest {
     fn plan_read(
         &self,
         log: &Log,
-        requested: &ReadPartition,
+        requested: &PartitionToRead,
         result: LogReadResult,
     ) -> Result<PartitionReadPlan, ErrorCode> {
         let from = LogReadRange {
@@ -317,7 +317,7 @@ impl FetchShardRequest {
 }
 
 /// See [`LogReadResult::diverging`].
-fn find_divergence(log: &Log, requested: &ReadPartition) -> Result<Option<EpochEnd>, ErrorCode> {
+fn find_divergence(log: &Log, requested: &PartitionToRead) -> Result<Option<EpochEnd>, ErrorCode> {
     let position = FetchPosition {
         leader_epoch: requested.current_leader_epoch,
         log_start: requested.log_start_offset,
@@ -402,10 +402,10 @@ fn commit_replicated(
     shard: &Shard,
     partition: &Partition,
     follower: FetchingReplica,
-    requested: &ReadPartition,
+    requested: &PartitionToRead,
     log_start: Offset,
 ) {
-    let fetch = FollowerFetch {
+    let fetch = ValidatedFetch {
         broker: follower.broker,
         broker_epoch: follower.broker_epoch,
         log_start: requested.log_start_offset,
@@ -422,7 +422,7 @@ fn commit_replicated(
 /// does not support batches.
 fn check_format(
     conversion: DownConversionSettings,
-    supports: SupportedFormats,
+    supports: ClientRecordFormats,
 ) -> Result<(), ErrorCode> {
     if conversion.needs_zstd && !supports.zstd {
         return Err(ErrorCode::UnsupportedCompressionType);

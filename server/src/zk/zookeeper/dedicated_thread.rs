@@ -6,20 +6,20 @@ use std::{io, thread};
 
 use ring::mailbox::{Sender, channel};
 
-type ControlThreadJob = Box<dyn FnOnce() + Send>;
+type DedicatedThreadJob = Box<dyn FnOnce() + Send>;
 
 const JOBS_MAX: usize = 16;
 /// Little is read and written here.
 const BUFFER_BYTES_MAX: usize = 1 << 20;
 
 /// The thread. It ends with the process.
-pub struct ControlThread {
-    jobs: Sender<ControlThreadJob>,
+pub struct DedicatedThread {
+    jobs: Sender<DedicatedThreadJob>,
 }
 
-impl ControlThread {
-    pub fn start(name: &str, interface: ring::IoInterface) -> io::Result<ControlThread> {
-        let (jobs, mut received) = channel::<ControlThreadJob>(JOBS_MAX);
+impl DedicatedThread {
+    pub fn start(name: &str, interface: ring::IoInterface) -> io::Result<DedicatedThread> {
+        let (jobs, mut received) = channel::<DedicatedThreadJob>(JOBS_MAX);
         let (started, start) = mpsc::channel();
         let run = move || {
             let runtime = ring::Runtime::new(ring::RuntimeOptions {
@@ -46,7 +46,7 @@ impl ControlThread {
         };
         thread::Builder::new().name(name.into()).spawn(run)?;
         start.recv().expect("the thread reports its start")?;
-        Ok(ControlThread { jobs })
+        Ok(DedicatedThread { jobs })
     }
 
     /// Runs a future on the thread.

@@ -15,7 +15,7 @@ use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
 /// One partition of a produce request.
-pub struct AppendPartition {
+pub struct PartitionToAppend {
     pub key: PartitionKey,
     /// The record set as received; formats 0 and 1 only below Produce version 3.
     pub batches: Bytes,
@@ -31,7 +31,7 @@ pub struct AppendShardRequest {
     pub deadline: Instant,
     /// How long a partition's disk may have stalled, if the shard that received the request is at its memory limit.
     pub stall_max: Option<Duration>,
-    pub partitions: Vec<AppendPartition>,
+    pub partitions: Vec<PartitionToAppend>,
 }
 
 impl ShardRequest for AppendShardRequest {
@@ -63,7 +63,7 @@ impl AppendShardRequest {
     }
 }
 
-impl AppendPartition {
+impl PartitionToAppend {
     /// The partition, if this node can append to it with these acks.
     fn partition(
         &self,

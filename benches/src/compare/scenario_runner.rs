@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use benches::clock::Nanos;
-use benches::process_cost::{ProcessCost, WorkCost};
+use benches::process_cost::{ProcessResourceUsage, WorkCost};
 use benches::{BenchError, IoContext, Result};
 use serde::Serialize;
 
@@ -18,7 +18,7 @@ use crate::options::BenchScenario::{
 };
 use crate::options::{BenchScenario, ComparisonOptions, ComparisonSide};
 use crate::summary::{RunSamples, SummaryRow};
-use crate::workloads::{self, FlushLoad, NamedMetrics};
+use crate::workloads::{self, GroupCommitLoad, NamedMetrics};
 use crate::zk_cluster::ZkBenchCluster;
 use crate::{child_process, cleaner_impact, fail_over, markdown, memory_warm_up};
 
@@ -244,7 +244,7 @@ impl ScenarioRunner<'_> {
     fn start_and_idle(&self, make: &BrokerImplementation, run: usize) -> Result<NamedMetrics> {
         let dir = self.dir.join(format!("startup-{}-{run}", make.name()));
         let broker = BenchBroker::start(make, &dir, self.options.server_placement())?;
-        let cost = || ProcessCost::of(broker.pid()).context("reading a broker's cost");
+        let cost = || ProcessResourceUsage::of(broker.pid()).context("reading a broker's cost");
         let started = cost()?;
         IDLE.pause();
         let idle = cost()?;
@@ -345,7 +345,7 @@ impl ScenarioRunner<'_> {
             return Ok(());
         }
         let mut figures = Vec::new();
-        for (number, kind) in FlushLoad::all(self.options).iter().enumerate() {
+        for (number, kind) in GroupCommitLoad::all(self.options).iter().enumerate() {
             let mut pair = [(kind.flushed, true), (kind.unflushed, false)];
             // The order alternates.
             if run % 2 == 1 {

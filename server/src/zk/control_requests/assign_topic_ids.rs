@@ -8,13 +8,13 @@ use engine::TopicPartition;
 use engine::log::Log;
 use protocol::ids::{Offset, Uuid};
 
-use super::ControlQueue;
+use super::ControlRequestQueue;
 use crate::node::metadata_mode::unassigned_partition;
 use crate::partition::{OpenPartitionArgs, PartitionKey};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 
-impl ControlQueue {
+impl ControlRequestQueue {
     /// The partitions begin again without a role: the request that names the id assigns them one.
     pub(super) async fn assign_topic_id(
         &self,

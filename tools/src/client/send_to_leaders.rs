@@ -17,7 +17,7 @@ use crate::note::note;
 pub type ResultsByPartition<T> = BTreeMap<ClientTopicPartition, ClientResult<T>>;
 
 /// The results of the partitions in a request, unless the whole request failed.
-type LeaderResponse<T> = ClientResult<ResultsByPartition<T>>;
+type LeaderPartitionResults<T> = ClientResult<ResultsByPartition<T>>;
 
 impl ClusterClient {
     /// Calls `send` for each leader with its partitions, and collects the results of the
@@ -26,7 +26,7 @@ impl ClusterClient {
     pub fn send_to_leaders<T>(
         &mut self,
         partitions: impl IntoIterator<Item = ClientTopicPartition>,
-        mut send: impl FnMut(&mut Self, i32, &[ClientTopicPartition]) -> LeaderResponse<T>,
+        mut send: impl FnMut(&mut Self, i32, &[ClientTopicPartition]) -> LeaderPartitionResults<T>,
     ) -> ClientResult<ResultsByPartition<T>> {
         let begin = Instant::now();
         let deadline = self.deadline();
@@ -73,7 +73,7 @@ impl ClusterClient {
     pub fn send_to_leaders_once<T>(
         &mut self,
         partitions: &[ClientTopicPartition],
-        mut send: impl FnMut(&mut Self, i32, &[ClientTopicPartition]) -> LeaderResponse<T>,
+        mut send: impl FnMut(&mut Self, i32, &[ClientTopicPartition]) -> LeaderPartitionResults<T>,
     ) -> ClientResult<ResultsByPartition<T>> {
         let failed = |partitions: &[ClientTopicPartition], error: &ClientError| {
             let partitions = partitions.iter().cloned();

@@ -9,9 +9,9 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 
 use crate::partition::{PartitionKey, kafka_error};
-use crate::routing::fetch_records::FetchIsolation;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
+use crate::shard_requests::fetch_records::FetchIsolation;
 
 /// One partition of a ListOffsets request.
 pub struct OffsetLookupPartition {

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
-use replication::IsrChange;
+use replication::IsrProposal;
 use ring::event::LocalNotify;
 
 use crate::partition::{Partition, PartitionKey};
@@ -13,8 +13,8 @@ use crate::partition::{Partition, PartitionKey};
 #[derive(Default)]
 pub struct ProposedIsrChanges {
     /// The latest change of each partition.
-    in_flight: RefCell<HashMap<PartitionKey, IsrChange>>,
-    unsent: RefCell<Vec<(PartitionKey, IsrChange)>>,
+    in_flight: RefCell<HashMap<PartitionKey, IsrProposal>>,
+    unsent: RefCell<Vec<(PartitionKey, IsrProposal)>>,
     /// Notified when there is something to send.
     pub added: LocalNotify,
 }
@@ -39,12 +39,12 @@ impl ProposedIsrChanges {
     }
 
     /// The changes to send.
-    pub fn take_unsent(&self) -> Vec<(PartitionKey, IsrChange)> {
+    pub fn take_unsent(&self) -> Vec<(PartitionKey, IsrProposal)> {
         std::mem::take(&mut *self.unsent.borrow_mut())
     }
 
     /// The controller responded to `change`. If nothing was decided, [`ProposedIsrChanges::collect`] takes it again.
-    pub fn on_response(&self, key: &PartitionKey, change: &IsrChange) {
+    pub fn on_response(&self, key: &PartitionKey, change: &IsrProposal) {
         let mut in_flight = self.in_flight.borrow_mut();
         if in_flight.get(key) == Some(change) {
             in_flight.remove(key);

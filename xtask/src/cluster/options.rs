@@ -10,7 +10,7 @@ const BROKERS_MAX: u16 = 32;
 
 /// The servers of a cluster. It is displayed as the options that select it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LocalClusterLayout {
+pub struct LocalClusterOptions {
     /// The number of brokers. Their ids begin at 1.
     pub brokers: u16,
     /// How many of them are Kafka: those with the highest ids.
@@ -20,10 +20,10 @@ pub struct LocalClusterLayout {
     pub zookeeper_port: u16,
 }
 
-impl LocalClusterLayout {
+impl LocalClusterOptions {
     /// Reads and checks the options.
-    pub fn parse(options: &[&str]) -> Result<LocalClusterLayout, XtaskError> {
-        let mut layout = LocalClusterLayout {
+    pub fn parse(options: &[&str]) -> Result<LocalClusterOptions, XtaskError> {
+        let mut layout = LocalClusterOptions {
             brokers: 3,
             kafka: 0,
             port: 9092,
@@ -44,7 +44,7 @@ impl LocalClusterLayout {
             *field = value.ok_or_else(invalid)?;
         }
         if layout.kafka > layout.brokers {
-            let LocalClusterLayout { kafka, brokers, .. } = layout;
+            let LocalClusterOptions { kafka, brokers, .. } = layout;
             return Err(XtaskError::new(format!(
                 "--kafka {kafka} is more than --brokers {brokers}, which includes Kafka's"
             )));
@@ -56,7 +56,7 @@ impl LocalClusterLayout {
     }
 }
 
-impl fmt::Display for LocalClusterLayout {
+impl fmt::Display for LocalClusterOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -70,8 +70,8 @@ impl fmt::Display for LocalClusterLayout {
 mod tests {
     use super::*;
 
-    fn parse(options: &str) -> Result<LocalClusterLayout, XtaskError> {
-        LocalClusterLayout::parse(&options.split(' ').collect::<Vec<_>>())
+    fn parse(options: &str) -> Result<LocalClusterOptions, XtaskError> {
+        LocalClusterOptions::parse(&options.split(' ').collect::<Vec<_>>())
     }
 
     #[test]

@@ -16,18 +16,18 @@ use protocol::ids::Uuid;
 use replication::control_request::{LeaderAndIsrEffect, RoleAssignment};
 use ring::timer::timeout;
 
-use super::{ControlQueue, replica};
+use super::{ControlRequestQueue, replica};
 use crate::directories::disk_stalls::STALL;
 use crate::logging::repeated;
-use crate::node::metadata_mode::ZkBroker;
+use crate::node::metadata_mode::ZkBrokerStatus;
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Partition, PartitionKey};
-use crate::routing::split_by_shard::PartitionsByShard;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::partition_lifecycle::MissingLogReason::{self, Missing, NewReplica};
+use crate::shard_requests::split_by_shard::PartitionsByShard;
 
-impl ControlQueue {
+impl ControlRequestQueue {
     /// Returns an error code for each partition.
     pub(super) async fn assign(
         &self,
@@ -259,7 +259,10 @@ async fn take_role_or_go_offline(
 async fn take_role(shard: &Rc<Shard>, partition: &Rc<Partition>, state: &image::PartitionImage) {
     let is_behind = is_behind_log(partition, state);
     shard.update_role(partition, state).await;
-    let is_leaving = shard.node.zk_broker().is_some_and(ZkBroker::is_leaving);
+    let is_leaving = shard
+        .node
+        .zk_broker()
+        .is_some_and(ZkBrokerStatus::is_leaving);
     if is_behind || (is_leaving && !state.isr.contains(&shard.node.broker_id)) {
         shard.stop_following(partition);
     }

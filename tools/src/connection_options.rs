@@ -9,9 +9,9 @@ use clap::{Args, ValueEnum};
 use controller::config_values::ConfigValues;
 
 use crate::client::{ClientSettings, ClusterClient, known_properties, unknown};
-use crate::failure::{ToolError, ToolResult};
 use crate::input_file;
 use crate::note::note;
+use crate::tool_error::{ToolError, ToolResult};
 
 /// A short timeout of calls shortens that of a single response to no less than this.
 const REQUEST_TIMEOUT_MIN: Duration = Duration::from_secs(5);

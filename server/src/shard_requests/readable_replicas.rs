@@ -7,7 +7,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::BrokerId;
 
 use crate::partition::Partition;
-use crate::routing::fetch_records::{FetchShardRequest, ReadPartition};
+use crate::shard_requests::fetch_records::{FetchShardRequest, PartitionToRead};
 
 /// The replicas that may serve a fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,7 +26,7 @@ impl FetchShardRequest {
     pub(super) fn check_role(
         &self,
         partition: &Partition,
-        requested: &ReadPartition,
+        requested: &PartitionToRead,
     ) -> Result<(), ErrorCode> {
         if self.replicas != ReadableReplicas::Leader {
             return partition.check_epoch(requested.current_leader_epoch);
@@ -44,7 +44,7 @@ impl FetchShardRequest {
     pub(super) fn nearer_replica(
         &self,
         partition: &Partition,
-        requested: &ReadPartition,
+        requested: &PartitionToRead,
     ) -> Option<BrokerId> {
         let ReadableReplicas::Near(near) = &self.replicas else {
             return None;

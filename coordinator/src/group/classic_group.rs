@@ -11,7 +11,7 @@ use protocol::records::consumer_protocol::ConsumerProtocolSubscription;
 use protocol::records::group::GroupMetadataValue;
 use protocol::wire::Decoder;
 
-use super::alarm::GroupAlarm;
+use super::deadlines::GroupDeadline;
 use super::member::GroupMember;
 use super::offsets::GroupOffsets;
 use super::state::GroupState;
@@ -38,7 +38,7 @@ pub enum RebalanceJoinWait {
 
 /// A group of the classic protocol: its members, generation and committed offsets.
 #[derive(Default)]
-pub struct ConsumerGroup {
+pub struct ClassicGroup {
     state: GroupState,
     /// When it entered its state; none if not recorded.
     pub state_since: Option<PastEventTime>,
@@ -53,7 +53,7 @@ pub struct ConsumerGroup {
     members: BTreeMap<Rc<str>, GroupMember>,
     statics: BTreeMap<String, Rc<str>>,
     /// Ids of clients that must rejoin with them.
-    pub pending: BTreeMap<Rc<str>, GroupAlarm>,
+    pub pending: BTreeMap<Rc<str>, GroupDeadline>,
     joining_count: usize,
     /// Number of members that support each protocol.
     supported: BTreeMap<String, usize>,
@@ -66,15 +66,15 @@ pub struct ConsumerGroup {
     /// A member joined during the initial delay.
     pub new_member_added: bool,
     /// End of the wait for JoinGroup requests.
-    pub join_alarm: GroupAlarm,
+    pub join_alarm: GroupDeadline,
     /// End of the wait for SyncGroup requests.
-    pub sync_alarm: GroupAlarm,
+    pub sync_alarm: GroupDeadline,
     pub offsets: GroupOffsets,
 }
 
-impl ConsumerGroup {
+impl ClassicGroup {
     pub fn of_record(value: &GroupMetadataValue<'_>, members: Vec<(Rc<str>, GroupMember)>) -> Self {
-        let mut group = ConsumerGroup {
+        let mut group = ClassicGroup {
             state: match members.is_empty() {
                 true => GroupState::Empty,
                 false => GroupState::Stable,
@@ -85,7 +85,7 @@ impl ConsumerGroup {
             protocol: value.protocol.as_deref().map(str::to_owned),
             generation: value.generation,
             leader: value.leader.as_deref().map(Rc::from),
-            ..ConsumerGroup::default()
+            ..ClassicGroup::default()
         };
         for (id, member) in members {
             group.add(id, member);

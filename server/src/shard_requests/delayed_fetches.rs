@@ -17,7 +17,7 @@ pub struct DelayedFetches {
 /// A waiting fetch; it is removed on drop.
 pub struct DelayedFetch<'a> {
     waits: &'a DelayedFetches,
-    /// The number of the fetch, for a [`super::fetch_watchers::DelayedFetchId`].
+    /// The number of the fetch, for a [`shard_requests::fetch_watchers::DelayedFetchId`].
     pub number: u64,
     /// Notified when bytes have arrived.
     pub woken: Rc<LocalNotify>,
