@@ -162,9 +162,15 @@ impl LogDirectories {
             let loaded = loaded.or_else(|source| {
                 let path = directory.path().to_owned();
                 directory.health().fail(&source.to_string());
-                if self.fatal_failure().is_some() { return Err(LogDirectoriesError::Io { path, source }); }
-tracing::error!(directory = %path.display(), error = %source, "log directory is offline");
-Ok(DirectoryLoadResult::default())
+                if self.fatal_failure().is_some() {
+                    return Err(LogDirectoriesError::Io { path, source });
+                }
+                tracing::error!(
+                    directory = %path.display(),
+                    error = %source,
+                    "log directory is offline"
+                );
+                Ok(DirectoryLoadResult::default())
             })?;
             for (path, error) in loaded.failed {
                 tracing::error!(
