@@ -10,13 +10,15 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::Instant;
 
-use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+use rustix::process::{Pid, WaitId, WaitIdOptions, nice, waitid};
 
 use crate::step::{TEST_THREADS, XtaskError, target_directory};
 
 /// The number of test programs at a time, each with one test for each core. Most tests wait for
 /// servers. With more at a time, sessions expire, and cleaners, which use only idle time, starve.
 const PROGRAMS_AT_A_TIME: usize = 2;
+
+const LOWEST_PRIORITY: i32 = 19;
 
 /// The unit of the times in /proc.
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -39,6 +41,8 @@ pub struct CheckSchedule {
     pub exclusive: Vec<CheckJob>,
     /// These start in this order, [`PROGRAMS_AT_A_TIME`] at a time.
     pub queued: Vec<CheckJob>,
+    /// This runs beside the queued jobs with the lowest priority, mostly while they wait for servers.
+    pub background: CheckJob,
 }
 
 /// Runs all jobs. The failure lists those that failed.
@@ -60,6 +64,12 @@ fn run_in(outputs: &Path, schedule: CheckSchedule) -> Result<(), XtaskError> {
     let queue = Mutex::new(schedule.queued.into_iter());
     let next = || queue.lock().expect("lock poisoned").next();
     thread::scope(|scope| {
+        scope.spawn(|| {
+            // On Linux the priority belongs to this thread, and the processes that it starts inherit it.
+            // If it cannot be lowered, the job only competes with the tests.
+            let _ = nice(LOWEST_PRIORITY);
+            run_job(schedule.background);
+        });
         for _ in 0..PROGRAMS_AT_A_TIME {
             scope.spawn(|| std::iter::from_fn(next).for_each(run_job));
         }
@@ -144,13 +154,18 @@ mod tests {
                 job("c", "kill -9 $$"),
                 job("d/e", "echo out; echo error >&2"),
             ],
+            background: job("f", "nice; exit 3"),
         };
         let failure = run_in(outputs.path(), schedule).expect_err("jobs fail");
         let failure = failure.to_string();
         let listed = |name: &&str| failure.contains(&format!("repeat {name}"));
-        let failed: Vec<_> = ["a", "b", "c", "d/e"].into_iter().filter(listed).collect();
-        assert_eq!(failed, ["a", "b", "c"]);
+        let failed: Vec<_> = ["a", "b", "c", "d/e", "f"]
+            .into_iter()
+            .filter(listed)
+            .collect();
+        assert_eq!(failed, ["a", "b", "c", "f"]);
         let output = |name| fs::read_to_string(outputs.path().join(name)).expect("it is kept");
         assert_eq!(output("d-e.log"), "out\nerror\n");
+        assert_eq!(output("f.log"), "19\n");
     }
 }

@@ -103,8 +103,6 @@ pub fn schedule(
     let (mut exclusive, mut queued): (_, Vec<_>) =
         runs.into_iter().partition(|job| job.name == TIDY);
     exclusive.extend(with_cleaner);
-    // Compilers use all cores, so they follow the tests that start servers.
-    queued.push(cargo_job("lints", LINTS, &[]));
     if programs.iter().any(|program| program.has_doc_tests) {
         let arguments = ["test", "--workspace", "--doc", "--locked"];
         queued.push(cargo_job("doc tests", &arguments, &[]));
@@ -117,7 +115,11 @@ pub fn schedule(
             &[REPLICATION_SEEDS],
         ));
     }
-    Ok(CheckSchedule { exclusive, queued })
+    Ok(CheckSchedule {
+        exclusive,
+        queued,
+        background: cargo_job("lints", LINTS, &[]),
+    })
 }
 
 fn first_run(program: &TestProgram, coverage: TestSelection) -> CheckJob {
