@@ -255,7 +255,11 @@ fn apply(
     match step {
         NextLogCopyStep::Piece(piece) => match copy.copy_blocking(&piece, log_start, now) {
             Err(FutureLogCopyError::DoesNotFit(at)) => {
-                tracing::warn!(%partition, offset = at.0, "restarting the copy: it does not match the log");
+                tracing::warn!(
+                    %partition,
+                    offset = at.0,
+                    "restarting the copy: it does not match the log"
+                );
                 copy.restart_copy_at(log_start, now)?;
             }
             copied => return Ok(CopyStepOutcome::Copied(copied?)),

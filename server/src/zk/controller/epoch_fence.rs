@@ -103,7 +103,11 @@ impl ControllerEpochFence<'_> {
         match written {
             Err(ControllerLoopError::ZooKeeper(error)) if error.is_conflict() => Ok(true),
             Err(ControllerLoopError::ZooKeeper(ZooKeeperError::Rejected { step, why })) => {
-                tracing::error!(znode = steps[step].path(), error = %why, "the controller cannot write to ZooKeeper");
+                tracing::error!(
+                    znode = steps[step].path(),
+                    error = %why,
+                    "the controller cannot write to ZooKeeper"
+                );
                 Ok(false)
             }
             result => result.map(|_| true),
