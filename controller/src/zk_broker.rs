@@ -3,18 +3,18 @@
 //! The controller publishes changes, not records: they are converted to records here, so that a
 //! broker's image is only ever changed by records.
 
+mod assigned_partitions;
 mod epoch_fence;
-mod leader_and_isr;
+mod partitions_to_stop;
 mod startup_log_check;
-mod stop_replica;
 mod substitute_topic_id;
-mod update_metadata;
+mod update_metadata_records;
 mod zookeeper_identity;
 
+pub use assigned_partitions::{AssignedPartition, AssignedTopic, assigned_topics};
 pub use epoch_fence::{ControlRequestEpochs, ControllerFence};
-pub use leader_and_isr::{AssignedPartition, AssignedTopic, assigned_topics};
-pub use startup_log_check::{LogAtStartup, StartupLogVerdict, is_older_copy};
-pub use stop_replica::{PartitionToStop, stopped_partitions};
+pub use partitions_to_stop::{PartitionToStop, stopped_partitions};
+pub use startup_log_check::{LogAtStartup, LogIntegrityAtStartup, is_older_copy};
 pub use substitute_topic_id::{substitute_id, wire_topic_id};
-pub use update_metadata::{assigned_records, epoch_records, published_records};
+pub use update_metadata_records::{assigned_records, epoch_records, published_records};
 pub use zookeeper_identity::{LastSeenZkState, ZkStateMismatch};

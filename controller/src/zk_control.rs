@@ -36,10 +36,10 @@ mod pending_responses;
 #[cfg(test)]
 mod random_tests;
 mod request_batch;
-mod state_machines;
 mod term;
 #[cfg(test)]
 mod tests;
+mod valid_transitions;
 
 pub use event::{
     ControllerAction, ControllerEvent, ControllerRequestId, DeletionSkipReason, IsrProposalRequest,
@@ -54,10 +54,10 @@ pub use request_batch::{
     BrokerControlRequests, ControlPartitionState, DeletedPartition, LeaderAndIsrEntry,
     StopReplicaEntry, UpdateMetadataContent,
 };
-pub use state_machines::{
-    PartitionPhase, PartitionTransitionEffect, ReplicaPhase, ReplicaTransitionEffect,
-};
 pub use term::{
     ClusterSnapshot, ControllerTerm, ControllerTermSettings, LoggedStateChange, StateChangeCause,
     StateChangeLogEntry, UncleanElectionReason,
+};
+pub use valid_transitions::{
+    PartitionPhase, PartitionTransitionEffect, ReplicaPhase, ReplicaTransitionEffect,
 };

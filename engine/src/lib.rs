@@ -6,12 +6,12 @@
 //! `OffsetLookup`) and run on the core's ring, or blocking functions, named or documented as such,
 //! for start-up and `ring::offload`.
 //!
-//! - An append: `append` (types) → `append/check_and_enqueue` (first checks) → `append/validate_and_convert` (only if
-//!   records must be checked or encoded again) → `append/assign_offsets` (sequence numbers, offsets,
+//! - An append: `append` (types) → `append/check_batches_and_enqueue` (first checks) → `append/validate_and_convert` (only if
+//!   records must be checked or encoded again) → `append/sequences_and_offsets` (sequence numbers, offsets,
 //!   one write of everything queued) → `append/write` (and `roll`) → `append/finish`.
 //! - A read: `read` → `read/recent_batches`, or an index (`index/active`, `index/mapped`) and
 //!   `read/search` → `read/log_slice`.
-//! - A start: `directory` → `open/load` → `open/leftover_files`, `recover_segments`, `recovery`,
+//! - A start: `directory` → `open/load` → `open/leftover_files`, `select_segments_to_recover`, `recover_one_segment`,
 //!   `producers/load`.
 //! - A move into another log directory: `move_log/future_log` (the copy) → `move_log/exchange`
 //!   (replaces the log).
@@ -25,7 +25,7 @@ mod disk;
 mod index;
 mod leader_epochs;
 pub mod log;
-pub mod metadata;
+pub mod metadata_log_files;
 mod move_log;
 mod open;
 mod producers;
@@ -33,12 +33,12 @@ mod random;
 mod read;
 mod retention;
 mod segment;
+mod standalone_tail;
 #[cfg(test)]
 mod tests;
 mod truncate;
-mod unreplicated_tail;
 
-pub use append::check_and_enqueue::{AppendCheckOutcome, QueuedAppend};
+pub use append::check_batches_and_enqueue::{AppendCheckOutcome, QueuedAppend};
 pub use append::finish::CompletedAppend;
 pub use append::flush::{CompletedFlush, FlushTarget, LogFlush};
 pub use append::validate_and_convert::UnvalidatedAppend;
@@ -55,7 +55,7 @@ pub use directory::zookeeper_checkpoint::ZooKeeperCheckpoint;
 pub use disk::error::DiskError;
 pub use index::transactions::{AbortedTransaction, TxnIndexLookup};
 pub use leader_epochs::LeaderEpochEnd;
-pub use metadata::quorum_state::QuorumState;
+pub use metadata_log_files::quorum_state::QuorumState;
 pub use move_log::exchange::{CompletedFutureLogSwap, FutureLogSwap, FutureLogSwapError};
 pub use move_log::future_log::{
     FutureLogChunk, FutureLogCopyError, FutureLogOnDisk, FutureLogRead,

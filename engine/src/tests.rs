@@ -20,8 +20,8 @@ mod read;
 mod recovery;
 mod retention;
 mod scenarios;
+mod standalone_tail;
 mod truncate;
-mod unreplicated_tail;
 mod world;
 mod zeroes_ahead;
 

@@ -27,8 +27,8 @@ mod missing_directories;
 mod missing_logs;
 mod open_standalone;
 mod open_zk;
+mod reject_standalone_start;
 mod replica_conditions;
-mod standalone_guard;
 mod standalone_period;
 mod state_by_path;
 

@@ -34,9 +34,9 @@ mod stop;
 mod tests;
 mod zk;
 
-pub use start::recover_zookeeper::{RecoverZooKeeperError, recover_zookeeper};
+pub use start::recover_zookeeper_command::{RecoverZooKeeperError, recover_zookeeper};
 pub use start::{ServeError, serve};
-pub use zk::rebuild_from_logs::ZkRecoveryProgress;
+pub use zk::offline_recovery::ZkRecoveryProgress;
 
 const _: () = assert!(
     !replication::IS_DEFECTIVE || cfg!(all(feature = "bug-early-ack", debug_assertions)),

@@ -5,10 +5,10 @@ mod kernel_interface;
 mod load_logs;
 pub(crate) mod log_loss_check;
 mod reconcile_standalone_logs;
-pub(crate) mod recover_zookeeper;
+pub(crate) mod recover_zookeeper_command;
 #[cfg(test)]
 mod replication_tests;
-mod services;
+mod shard_service_list;
 mod standalone;
 mod zk_broker;
 
@@ -44,8 +44,8 @@ use crate::shard::role_change_hooks::RoleChangeHook;
 use crate::shard::{METADATA_SHARD, Shard, ShardId};
 use crate::start::load_logs::ShardAssignedLog;
 use crate::stop;
-use crate::zk::broker_startup::{JoinClusterError, RegisteredZkBroker};
 use crate::zk::reregister_and_reload;
+use crate::zk::startup_steps::{JoinClusterError, RegisteredZkBroker};
 
 /// The parts of the server that follow changes to a shard's partitions.
 const OBSERVERS: &[&dyn RoleChangeHook] =
@@ -273,7 +273,7 @@ fn build(
     joined: Option<&RegisteredZkBroker>,
 ) -> (Rc<Shard>, Receiver<ShardMessage>) {
     let outbox = ShardOutbox::new(setup.id, setup.senders);
-    let parts = services::of_shard(setup.id, &setup.node, setup.store, joined);
+    let parts = shard_service_list::of_shard(setup.id, &setup.node, setup.store, joined);
     let image = setup.image.clone();
     let shard = Shard::new(setup.id, setup.node, outbox, setup.image, parts, OBSERVERS);
     for ShardAssignedLog { key, log, copy } in setup.logs {

@@ -18,7 +18,7 @@ use crate::coordination;
 use crate::directories::CheckpointOffsets;
 use crate::inter_broker::controller_client::controlled_shutdown;
 use crate::log_dir_moves::LogDirMoves;
-use crate::metadata::change::{ChangeMetadata, MetadataChangeQueue};
+use crate::metadata::change::{MetadataChangeQueue, MetadataChangeShardRequest};
 use crate::node::metadata_mode::ZkBrokerStatus;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
@@ -156,7 +156,7 @@ pub async fn stop_node(shard: &Rc<Shard>) {
     let metadata = shard.metadata_service::<Rc<MetadataChangeQueue>>();
     let epoch = shard.node.broker_epoch(&shard.image());
     let node = shard.node.broker_id;
-    let stopped = ChangeMetadata::new(move |_| {
+    let stopped = MetadataChangeShardRequest::new(move |_| {
         let record = standalone_bootstrap::advance(node, epoch, NodeLifecycleStage::Stopped);
         Ok(MetadataDecision {
             records: vec![record],

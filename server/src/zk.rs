@@ -1,30 +1,30 @@
 //! ZooKeeper mode: this node as a broker of a Kafka cluster. It is used only if `zookeeper.connect` is set.
 //!
-//! `broker_startup` registers the broker, `reregister_and_reload` follows ZooKeeper, `store` writes to it.
-//! `connection_verifier` detects a wrong or outdated ZooKeeper, which `rebuild_from_logs` can rebuild.
+//! `startup_steps` registers the broker, `reregister_and_reload` follows ZooKeeper, `metadata_store` writes to it.
+//! `detect_wrong_zookeeper` detects a wrong or outdated ZooKeeper, which `offline_recovery` can rebuild.
 //! `control_requests` serves the controller's requests; `controller` sends them if this broker is elected.
 //!
 //! Invariant: roles of partitions come from the controller's LeaderAndIsr requests. The metadata in
 //! [`live_image`] is for clients and for settings.
 
-pub(crate) mod broker_startup;
 mod change_count;
-mod connection_verifier;
+mod cluster_and_broker_id;
 pub(crate) mod control_requests;
 pub(crate) mod controller;
-mod identity;
+mod detect_wrong_zookeeper;
 mod internal_partition_count;
 pub(crate) mod isr_notification;
 pub(crate) mod live_image;
 pub(crate) mod lost_topic_ids;
 mod metadata_reader;
+mod metadata_store;
+pub(crate) mod offline_recovery;
 mod offline_replicas;
 mod peer_registrations;
-pub(crate) mod rebuild_from_logs;
 mod registration;
 pub(crate) mod reregister_and_reload;
 pub(crate) mod standalone_records;
-mod store;
+pub(crate) mod startup_steps;
 mod stored_change_count;
 mod unreadable_settings;
 pub(crate) mod unwritable_partitions;
@@ -43,7 +43,7 @@ const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
 /// The state of a broker in ZooKeeper mode, on the metadata shard.
 pub struct ZkServices {
     session: Arc<zookeeper::session::ZkSession>,
-    verifier: Arc<connection_verifier::ZkConnectionVerifier>,
+    verifier: Arc<detect_wrong_zookeeper::ZkConnectionVerifier>,
     stored_count: stored_change_count::ChangeCountTracker,
     /// `None` if the broker takes no part in the controller's election.
     controller: Option<controller::ControllerThreadHandle>,

@@ -33,7 +33,7 @@ pub struct LogAtStartup {
 
 /// What has happened to the log of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum StartupLogVerdict {
+pub enum LogIntegrityAtStartup {
     /// Nothing was lost.
     Intact,
     /// The last process did not close it, or it has records that the checkpoints do not know.
@@ -52,30 +52,30 @@ pub enum StartupLogVerdict {
 
 impl LogAtStartup {
     /// What has happened to the log.
-    pub fn judge(&self) -> StartupLogVerdict {
+    pub fn judge(&self) -> LogIntegrityAtStartup {
         // A follower may have removed flushed records since the last periodic checkpoint.
         let closed_at = self.recovery_point.filter(|_| self.was_clean);
         if Some(self.end) < closed_at.max(self.high_watermark) {
-            StartupLogVerdict::Shortened
+            LogIntegrityAtStartup::Shortened
         } else if self.is_in_older_copy {
-            StartupLogVerdict::OlderCopy
+            LogIntegrityAtStartup::OlderCopy
         } else if self.was_incomplete {
-            StartupLogVerdict::FoundBefore
+            LogIntegrityAtStartup::FoundBefore
         } else if closed_at == Some(self.end) {
-            StartupLogVerdict::Intact
+            LogIntegrityAtStartup::Intact
         } else {
-            StartupLogVerdict::Unclean
+            LogIntegrityAtStartup::Unclean
         }
     }
 
     /// Whether the records below the checkpoint of the high watermark are committed. A log that ends before
     /// its checkpoints may be another one than they were written for.
     pub fn trusts_high_watermark(&self) -> bool {
-        self.judge() != StartupLogVerdict::Shortened
+        self.judge() != LogIntegrityAtStartup::Shortened
     }
 }
 
-impl StartupLogVerdict {
+impl LogIntegrityAtStartup {
     /// What the broker reports to the controller.
     pub fn condition(self) -> LogCondition {
         match self {
@@ -118,26 +118,29 @@ mod tests {
             was_incomplete: false,
         };
         type Change = fn(&mut LogAtStartup);
-        let cases: [(Change, StartupLogVerdict); 8] = [
-            (|_| (), StartupLogVerdict::Intact),
-            (|it| it.end = Offset(99), StartupLogVerdict::Shortened),
-            (|it| it.end = Offset(101), StartupLogVerdict::Unclean),
-            (|it| it.recovery_point = None, StartupLogVerdict::Unclean),
+        let cases: [(Change, LogIntegrityAtStartup); 8] = [
+            (|_| (), LogIntegrityAtStartup::Intact),
+            (|it| it.end = Offset(99), LogIntegrityAtStartup::Shortened),
+            (|it| it.end = Offset(101), LogIntegrityAtStartup::Unclean),
+            (
+                |it| it.recovery_point = None,
+                LogIntegrityAtStartup::Unclean,
+            ),
             (
                 |it| (it.was_clean, it.end) = (false, Offset(90)),
-                StartupLogVerdict::Unclean,
+                LogIntegrityAtStartup::Unclean,
             ),
             (
                 |it| (it.was_clean, it.end) = (false, Offset(89)),
-                StartupLogVerdict::Shortened,
+                LogIntegrityAtStartup::Shortened,
             ),
             (
                 |it| it.is_in_older_copy = true,
-                StartupLogVerdict::OlderCopy,
+                LogIntegrityAtStartup::OlderCopy,
             ),
             (
                 |it| it.was_incomplete = true,
-                StartupLogVerdict::FoundBefore,
+                LogIntegrityAtStartup::FoundBefore,
             ),
         ];
         for (change, expected) in cases {

@@ -3,7 +3,7 @@
 mod leaderless;
 mod longest_log_election;
 mod next_leader_and_isr;
-mod queued_requests;
+mod queued_proposals_and_elections;
 mod reassignment;
 mod replica_deletion;
 mod replica_events;
@@ -19,11 +19,11 @@ use super::live_brokers::LiveBrokers;
 use super::pending_responses::{
     AlterPartitionResult, AlterResultPosition, ElectionResult, PartitionResultPosition,
 };
-use super::state_machines::{ReplicaPhase, ReplicaTransitionEffect};
+use super::valid_transitions::{ReplicaPhase, ReplicaTransitionEffect};
 use crate::zookeeper::{ControllerEpoch, LogCondition, PartitionState, ReplicaAssignment};
 pub use leaderless::LeaderlessReason;
 use longest_log_election::LogEndQueryState;
-use queued_requests::QueuedPartitionRequests;
+use queued_proposals_and_elections::QueuedPartitionRequests;
 use reassignment::ReassignmentProgress;
 use replica_events::PendingReplicaEvents;
 
@@ -60,7 +60,7 @@ impl PartitionDecisionContext<'_> {
     }
 }
 
-pub(super) use queued_requests::{AbortedPartitionRequests, QueuedIsrProposal};
+pub(super) use queued_proposals_and_elections::{AbortedPartitionRequests, QueuedIsrProposal};
 
 /// The controller's state of one partition. It has at most one write in flight.
 #[derive(Debug)]

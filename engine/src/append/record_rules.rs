@@ -2,7 +2,7 @@
 //! configured or needed: keys on compacted topics, timestamps, content of control records.
 
 use crate::append::AppendError::InvalidRecord;
-use crate::append::check_and_enqueue::to_append_error;
+use crate::append::check_batches_and_enqueue::to_append_error;
 use crate::append::{AppendError, RecordError};
 use crate::config::{LogConfig, MessageTimestampType};
 use protocol::batch::control::ControlRecordType::{Abort, Commit};

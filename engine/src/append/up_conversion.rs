@@ -2,7 +2,7 @@
 //! one batch of format 2, with the compression they came with unless the topic has its own.
 
 use crate::append::AppendError::{Corrupt, InvalidRecord};
-use crate::append::check_and_enqueue::require_size;
+use crate::append::check_batches_and_enqueue::require_size;
 use crate::append::record_rules::{BatchTimestampRange, RecordValidator};
 use crate::append::{AppendError, AppendRequest};
 use crate::config::LogConfig;

@@ -5,7 +5,7 @@
 //! largest batch: see [`record_rules::decompressed_bytes_max`]. Invariant: the result needs only
 //! the checks that depend on the log's state.
 
-use crate::append::check_and_enqueue::{
+use crate::append::check_batches_and_enqueue::{
     QueuedAppend, QueuedBatch, TimestampCheck, require_size, to_append_error,
 };
 use crate::append::record_rules::BatchTimestampRange;

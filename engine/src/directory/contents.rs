@@ -6,7 +6,7 @@ use crate::directory::meta_properties::MetaProperties;
 use crate::directory::partition_name::{PartitionDirectoryKind, TopicPartition};
 use crate::directory::{METADATA_TOPIC, lock, meta_properties};
 use crate::disk;
-use crate::metadata::integrity::{self, MetadataLogIntegrity};
+use crate::metadata_log_files::integrity::{self, MetadataLogIntegrity};
 use std::io;
 use std::path::{Path, PathBuf};
 

@@ -3,7 +3,7 @@
 //!
 //! Blocking: for start-up code and `ring::offload`. After a clean shutdown only the batches after
 //! the last index entry are read; otherwise every segment from the recovery point on is checked
-//! (`recover_segments`).
+//! (`select_segments_to_recover`).
 
 use crate::append::preallocate::SegmentPreallocation;
 use crate::append::roll;
@@ -22,7 +22,7 @@ use crate::leader_epochs::LeaderEpochCache;
 use crate::log::{Log, LogSegments, ProducerSnapshots, UnflushedLogFiles};
 use crate::open::error::LogOpenError;
 use crate::open::leftover_files;
-use crate::open::recover_segments::RecoveryExtent;
+use crate::open::select_segments_to_recover::RecoveryExtent;
 use crate::producers::load::ProducerStateReplay;
 use crate::producers::table::ProducerStateTable;
 use crate::read::recent_batches::RecentBatchCache;

@@ -2,7 +2,7 @@
 
 use crate::directory::meta_properties::MetaProperties;
 use crate::directory::{checkpoint, partition_files};
-use crate::metadata::quorum_state::QuorumState;
+use crate::metadata_log_files::quorum_state::QuorumState;
 use std::fmt::Debug;
 use std::path::Path;
 use std::{fs, io};

@@ -1,7 +1,7 @@
 //! Appends whose records are checked one by one, or whose batches are encoded again.
 
 use super::*;
-use crate::append::check_and_enqueue::AppendCheckOutcome;
+use crate::append::check_batches_and_enqueue::AppendCheckOutcome;
 use crate::config::{BatchValidationLevel, CleanupPolicy, MessageTimestampType, StoredCompression};
 use proptest::prelude::*;
 use protocol::batch::{BatchView, Compression, TimestampType as BatchTimestampType};

@@ -11,9 +11,9 @@ use crate::directory::contents::{DirectoryContents, MetadataLogStatus};
 use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
 use crate::directory::partition_name::PartitionDirectoryKind;
 use crate::disk::fault;
-use crate::metadata::quorum_state::QuorumState;
-use crate::metadata::snapshot;
-use crate::metadata::snapshot::SnapshotId;
+use crate::metadata_log_files::quorum_state::QuorumState;
+use crate::metadata_log_files::snapshot;
+use crate::metadata_log_files::snapshot::SnapshotId;
 use protocol::ids::{BrokerEpoch, BrokerId};
 use std::io;
 use std::ops::ControlFlow;
@@ -64,7 +64,7 @@ pub(super) const ALL: &[Scenario] = &[
     Scenario {
         name: "log end",
         before: filled,
-        steps: super::unreplicated_tail::copy_and_set_epoch,
+        steps: super::standalone_tail::copy_and_set_epoch,
     },
     Scenario {
         name: "retention",

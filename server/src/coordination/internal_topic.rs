@@ -9,7 +9,7 @@ use controller::topics::internal::new_topic;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex};
 
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::node::metadata_mode::MetadataMode;
 use crate::partition::PartitionKey;
 use crate::shard::{METADATA_SHARD, Shard};
@@ -63,7 +63,8 @@ pub async fn ensure(shard: &Rc<Shard>, topic: &str) -> Result<(), ErrorCode> {
         return Ok(());
     }
     let new = new_topic(topic, &shard.config.internal_topics);
-    let change = ChangeMetadata::new_topics(&shard.node, vec![new], CommitOrValidate::Commit);
+    let change =
+        MetadataChangeShardRequest::new_topics(&shard.node, vec![new], CommitOrValidate::Commit);
     let created = shard.send_request(METADATA_SHARD, change).await;
     let rejection = match created {
         Err(rejection) => Some(rejection),

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use controller::image::PartitionImage;
-use controller::zk_broker::{LogAtStartup, StartupLogVerdict};
+use controller::zk_broker::{LogAtStartup, LogIntegrityAtStartup};
 use engine::log::Log;
 use engine::{ReplicaCheckpoint, TopicPartition};
 use protocol::ids::{BrokerId, TimestampMs};
@@ -66,7 +66,7 @@ impl LogDirectories {
         &self,
         replicas: Vec<StartingReplica<'_>>,
         older_copies: &[bool],
-    ) -> Vec<(TopicPartition, StartupLogVerdict)> {
+    ) -> Vec<(TopicPartition, LogIntegrityAtStartup)> {
         let (before, is_changed) = self.read_replica_checkpoints(older_copies);
         let mut lists = ReplicaConditionLists {
             is_changed,
@@ -79,7 +79,7 @@ impl LogDirectories {
             let partition = replica.partition;
             let Some(log) = replica.log else {
                 let finding = self.assess_absent(&partition, older_copies, &before);
-                if finding == StartupLogVerdict::FoundBefore {
+                if finding == LogIntegrityAtStartup::FoundBefore {
                     lists.kept.incomplete.insert(partition.clone());
                 }
                 findings.push((partition, finding));
@@ -91,7 +91,7 @@ impl LogDirectories {
             }
             let found = self.found_log(log, older_copies, &before);
             let finding = found.judge();
-            let is_incomplete = finding > StartupLogVerdict::Missing;
+            let is_incomplete = finding > LogIntegrityAtStartup::Missing;
             if is_incomplete {
                 lists.kept.incomplete.insert(partition.clone());
             }
@@ -232,15 +232,15 @@ impl LogDirectories {
         partition: &TopicPartition,
         older_copies: &[bool],
         before: &ReplicaCheckpoint,
-    ) -> StartupLogVerdict {
+    ) -> LogIntegrityAtStartup {
         let is_in = |n: usize| self.missing.is_unopened_in(partition, n);
         match (0..self.all.len()).find(|n| is_in(*n)) {
             Some(n) if older_copies[n] || before.incomplete.contains(partition) => {
-                StartupLogVerdict::FoundBefore
+                LogIntegrityAtStartup::FoundBefore
             }
-            Some(_) => StartupLogVerdict::Unavailable,
-            None if self.is_one_unavailable() => StartupLogVerdict::Unavailable,
-            None => StartupLogVerdict::Missing,
+            Some(_) => LogIntegrityAtStartup::Unavailable,
+            None if self.is_one_unavailable() => LogIntegrityAtStartup::Unavailable,
+            None => LogIntegrityAtStartup::Missing,
         }
     }
 

@@ -20,7 +20,7 @@ mod fetch_response;
 mod fetch_state;
 mod follower_throttle;
 mod leader_log_range;
-mod topic_names;
+mod topic_id_mapping;
 
 use std::cell::RefCell;
 use std::collections::HashMap;

@@ -25,7 +25,7 @@ use ring::rate_limiter::RateLimiter;
 use super::{LogDirMove, permit};
 use crate::clock;
 use crate::log_dir_moves::LogDirMoves;
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::partition::PartitionFilesGuard;
 use crate::shard::{METADATA_SHARD, Shard};
 use error::LogDirMoveError;
@@ -433,7 +433,7 @@ async fn make_durable(held: &PartitionFilesGuard, mut copy: Log) -> (Result<(), 
 async fn assign(shard: &Rc<Shard>, log_move: &LogDirMove, directory: Uuid) -> Result<(), ApiError> {
     let broker = shard.node.broker_id;
     let assignment = [log_move.partition.key.assigned_to(directory)];
-    let change = ChangeMetadata::new(move |image| {
+    let change = MetadataChangeShardRequest::new(move |image| {
         Ok(replica_directories::assign(image, broker, &assignment))
     });
     shard.send_request(METADATA_SHARD, change).await

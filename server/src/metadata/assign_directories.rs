@@ -8,7 +8,7 @@ use controller::image;
 use controller::replica_directories::{self, AssignedDirectory, directory_of};
 use engine::log::Log;
 
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::node::Node;
 use crate::partition::PartitionKey;
 use crate::shard::{METADATA_SHARD, Shard};
@@ -31,8 +31,9 @@ pub fn report_directories(shard: &Rc<Shard>, assigned: Vec<AssignedDirectory>) {
         return; // Metadata in ZooKeeper has no log directories.
     }
     let node = shard.node.broker_id;
-    let change =
-        ChangeMetadata::new(move |image| Ok(replica_directories::assign(image, node, &assigned)));
+    let change = MetadataChangeShardRequest::new(move |image| {
+        Ok(replica_directories::assign(image, node, &assigned))
+    });
     let recorded = shard.send_request(METADATA_SHARD, change);
     ring::spawn(async move {
         if let Err(rejection) = recorded.await {

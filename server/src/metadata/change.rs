@@ -30,18 +30,18 @@ type MetadataChangeFn<T> =
 
 /// A request to the metadata shard to change the metadata. The response is the decision's outcome, sent once
 /// every shard uses an image with the change.
-pub struct ChangeMetadata<T> {
+pub struct MetadataChangeShardRequest<T> {
     decide: MetadataChangeFn<T>,
     is_of_controller: bool,
     entities: Vec<ConfigEntity>,
 }
 
-impl<T> ChangeMetadata<T> {
+impl<T> MetadataChangeShardRequest<T> {
     /// A change with the records that `decide` returns for the newest image.
     pub fn new(
         decide: impl Fn(&MetadataImage) -> Result<MetadataDecision<T>, ApiError> + Send + 'static,
-    ) -> ChangeMetadata<T> {
-        ChangeMetadata {
+    ) -> MetadataChangeShardRequest<T> {
+        MetadataChangeShardRequest {
             decide: Box::new(decide),
             is_of_controller: false,
             entities: Vec::new(),
@@ -50,24 +50,24 @@ impl<T> ChangeMetadata<T> {
 
     /// The same change, decided on the stored settings of these entities. On older ones it might seem to
     /// change nothing, and succeed without a write.
-    pub fn of_settings(self, entities: Vec<ConfigEntity>) -> ChangeMetadata<T> {
-        ChangeMetadata { entities, ..self }
+    pub fn of_settings(self, entities: Vec<ConfigEntity>) -> MetadataChangeShardRequest<T> {
+        MetadataChangeShardRequest { entities, ..self }
     }
 
     /// The same change, which in a cluster only the controller makes.
-    pub fn by_controller(self) -> ChangeMetadata<T> {
-        ChangeMetadata {
+    pub fn by_controller(self) -> MetadataChangeShardRequest<T> {
+        MetadataChangeShardRequest {
             is_of_controller: true,
             ..self
         }
     }
 }
 
-impl ChangeMetadata<CreateTopicsResults> {
+impl MetadataChangeShardRequest<CreateTopicsResults> {
     /// Creates topics. The outcome is one result for each topic.
     pub fn new_topics(node: &Arc<Node>, topics: Vec<NewTopic>, mode: CommitOrValidate) -> Self {
         let node = node.clone();
-        ChangeMetadata::new(move |image| {
+        MetadataChangeShardRequest::new(move |image| {
             node.with_topic_defaults(image, |defaults| {
                 create(image, defaults, &topics, mode, &mut random_u64)
             })
@@ -75,7 +75,7 @@ impl ChangeMetadata<CreateTopicsResults> {
     }
 }
 
-impl<T: Send + 'static> ShardRequest for ChangeMetadata<T> {
+impl<T: Send + 'static> ShardRequest for MetadataChangeShardRequest<T> {
     type Response = Result<T, ApiError>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
@@ -124,7 +124,7 @@ impl MetadataChangeQueue {
     /// Queues a change and passes its outcome to the callback.
     fn submit<T: 'static>(
         self: Rc<Self>,
-        change: ChangeMetadata<T>,
+        change: MetadataChangeShardRequest<T>,
         publish: impl AsyncFnOnce() + 'static,
         respond: impl FnOnce(Result<T, ApiError>) + 'static,
     ) {
@@ -137,7 +137,7 @@ impl MetadataChangeQueue {
 
     /// Waits for the queued changes, applies a last one and closes the store, which rejects later changes.
     /// Returns the log that holds the metadata, if it is one of this node's.
-    pub async fn end(&self, change: ChangeMetadata<()>) -> Option<Log> {
+    pub async fn end(&self, change: MetadataChangeShardRequest<()>) -> Option<Log> {
         self.queue.wait_until_idle().await;
         if let Err(rejection) = self.commit(change, async || ()).await {
             tracing::error!(
@@ -150,7 +150,7 @@ impl MetadataChangeQueue {
 
     async fn commit<T>(
         &self,
-        change: ChangeMetadata<T>,
+        change: MetadataChangeShardRequest<T>,
         publish: impl AsyncFnOnce(),
     ) -> Result<T, ApiError> {
         self.store.refresh(&change.entities).await?;

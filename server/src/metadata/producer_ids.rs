@@ -11,7 +11,7 @@ use std::rc::Rc;
 use protocol::error::ErrorCode;
 use protocol::ids::ProducerId;
 
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::shard::{METADATA_SHARD, Shard};
 
 /// The unused ids of the shard's block.
@@ -29,7 +29,7 @@ impl ProducerIdManager {
                 return Ok(ProducerId(id));
             }
             let node = shard.node.clone();
-            let change = ChangeMetadata::new(move |image| {
+            let change = MetadataChangeShardRequest::new(move |image| {
                 let epoch = node.broker_epoch(image);
                 controller::producer_ids::next_block(image, node.broker_id, epoch)
             });

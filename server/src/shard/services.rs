@@ -1,10 +1,10 @@
 //! Holds the services that other modules of the server keep on each shard: one value of each type. This way
-//! the shard does not depend on them. `start/services` has the list.
+//! the shard does not depend on them. `start/shard_service_list` has the list.
 
 use std::any::{Any, type_name};
 
 /// A type of which every shard has a value in every mode. For what only some shards have it is an
-/// `Option`. Only the list in `start/services` implements it, so a request for another type does not compile.
+/// `Option`. Only the list in `start/shard_service_list` implements it, so a request for another type does not compile.
 pub trait ShardService: 'static {}
 
 /// A shard's services, looked up by type.

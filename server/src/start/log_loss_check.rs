@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use controller::MetadataImage;
-use controller::zk_broker::StartupLogVerdict;
+use controller::zk_broker::LogIntegrityAtStartup;
 use controller::zookeeper::LogConditions;
 use engine::TopicPartition;
 use protocol::ids::BrokerId;
@@ -54,28 +54,28 @@ pub fn judge(
     LogConditions::of(&conditions.collect::<Vec<_>>())
 }
 
-fn report(findings: &[(TopicPartition, StartupLogVerdict)]) {
-    let mut by_finding: BTreeMap<StartupLogVerdict, Vec<_>> = BTreeMap::new();
+fn report(findings: &[(TopicPartition, LogIntegrityAtStartup)]) {
+    let mut by_finding: BTreeMap<LogIntegrityAtStartup, Vec<_>> = BTreeMap::new();
     for (partition, finding) in findings {
         by_finding.entry(*finding).or_default().push(partition);
     }
     for (finding, partitions) in by_finding {
         let what = match finding {
             // The loading of the logs has reported these.
-            StartupLogVerdict::Intact
-            | StartupLogVerdict::Unclean
-            | StartupLogVerdict::Unavailable => continue,
-            StartupLogVerdict::Missing => {
+            LogIntegrityAtStartup::Intact
+            | LogIntegrityAtStartup::Unclean
+            | LogIntegrityAtStartup::Unavailable => continue,
+            LogIntegrityAtStartup::Missing => {
                 "are missing: they were assigned or deleted while this broker was down, or their files are gone"
             }
-            StartupLogVerdict::Shortened => {
+            LogIntegrityAtStartup::Shortened => {
                 "end before their checkpoints: files were lost, removed or replaced"
             }
-            StartupLogVerdict::OlderCopy => {
+            LogIntegrityAtStartup::OlderCopy => {
                 "are in a log directory that is not as this broker left it: a backup, a snapshot, another \
                  broker's directory, or one that was offline"
             }
-            StartupLogVerdict::FoundBefore => {
+            LogIntegrityAtStartup::FoundBefore => {
                 "were found incomplete before, and no controller knows that yet"
             }
         };

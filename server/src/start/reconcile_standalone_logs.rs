@@ -16,8 +16,8 @@ use super::ServeError;
 use super::load_logs::LoadedLogs;
 use crate::clock;
 use crate::directories::{LogDirectories, StandalonePeriod};
-use crate::zk::broker_startup::ZkBrokerStartup;
 use crate::zk::standalone_records::StandaloneRecordsDecision;
+use crate::zk::startup_steps::ZkBrokerStartup;
 
 /// A broker that rejoins its cluster after running as a standalone node.
 pub struct RejoiningBroker<'a> {

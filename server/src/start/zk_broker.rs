@@ -21,8 +21,8 @@ use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
 use crate::node::Node;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
-use crate::zk::broker_startup::ZkBrokerStartup;
 use crate::zk::lost_topic_ids::with_other_id;
+use crate::zk::startup_steps::ZkBrokerStartup;
 
 /// Joins the cluster, and opens everything that the shards need.
 pub fn prepare(

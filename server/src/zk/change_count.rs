@@ -1,5 +1,5 @@
 //! Raises this broker's change count after its start and after each change of the cluster's metadata: first in
-//! ZooKeeper, then in the log directories. `connection_verifier` recognizes an older ZooKeeper by it.
+//! ZooKeeper, then in the log directories. `detect_wrong_zookeeper` recognizes an older ZooKeeper by it.
 //!
 //! Runs on the metadata shard. Only a shutdown waits for it (`stored_change_count`).
 
@@ -14,7 +14,7 @@ use ring::event::{LocalNotify, first_of};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper};
-use super::{PAUSE_AFTER_ERROR, ZkServices, identity};
+use super::{PAUSE_AFTER_ERROR, ZkServices, cluster_and_broker_id};
 use crate::logging::repeated;
 use crate::shard::Shard;
 
@@ -88,7 +88,9 @@ async fn raise(zookeeper: &dyn ZooKeeper, seen: &LastSeenZkState) -> ZkResult<Me
         // After the znodes of the whole cluster were deleted, the count must not suggest that they are complete.
         Err(error)
             if error.rejected() == Some(&ZkRejectionReason::Missing)
-                && identity::read_cluster_id(zookeeper).await?.as_ref()
+                && cluster_and_broker_id::read_cluster_id(zookeeper)
+                    .await?
+                    .as_ref()
                     == Some(&seen.cluster_id) =>
         {
             zookeeper.create_parents(&znode).await?;

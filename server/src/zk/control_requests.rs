@@ -36,7 +36,7 @@ use crate::partition::PartitionKey;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::task_queue::SerialTaskQueue;
-use crate::zk::connection_verifier::ZkConnectionVerifier;
+use crate::zk::detect_wrong_zookeeper::ZkConnectionVerifier;
 use crate::zk::live_image::LiveMetadataImage;
 use crate::zk::zookeeper::ZooKeeper;
 use hosted_topics::HostedTopics;

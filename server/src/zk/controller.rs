@@ -1,6 +1,6 @@
 //! This broker as the controller of its cluster: carries out what `controller::zk_control` decides.
 //!
-//! `election` waits until this broker is elected. `event_loop` runs one term: `znode_events` turns changed
+//! `controller_election` waits until this broker is elected. `event_loop` runs one term: `znode_events` turns changed
 //! znodes into events, `state_znodes` and `topic_removal` write the decisions behind an `epoch_fence`,
 //! and `broker_channels` sends them to the brokers, this one included. Handlers reach the controller through
 //! `handler_requests` and `admin_operations`. The `report_*` modules write its log lines.
@@ -21,7 +21,7 @@
 pub(crate) mod admin_operations;
 mod broker_channels;
 mod broker_messages;
-mod election;
+mod controller_election;
 mod epoch_fence;
 mod event_loop;
 pub(crate) mod handler_requests;
@@ -48,7 +48,7 @@ use super::zookeeper::dedicated_thread::DedicatedThread;
 use crate::config::ServerConfig;
 use crate::node::Node;
 use crate::node::metadata_mode::ZkBrokerStatus;
-use election::ControllerCandidate;
+use controller_election::ControllerCandidate;
 use input::{ControllerCall, REQUESTS_MAX};
 
 /// The handle for sending requests to the controller's thread, on the metadata shard.

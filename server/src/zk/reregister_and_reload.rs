@@ -16,14 +16,14 @@ use controller::zookeeper::{
 use protocol::ids::TimestampMs;
 use ring::event::{FirstFinished, first_of};
 
-use super::broker_startup::{RegisteredZkBroker, registration_timeout};
 use super::change_count::{count_forever, follow_producer_ids};
-use super::connection_verifier::watch_cluster_id;
 use super::control_requests::ControlRequestQueue;
 use super::controller::report_no_controller;
+use super::detect_wrong_zookeeper::watch_cluster_id;
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::registration::{BrokerRegistrationError, register, replace};
+use super::startup_steps::{RegisteredZkBroker, registration_timeout};
 use super::zookeeper::session::ZkSession;
 use super::zookeeper::{
     VersionedZnode, ZkResult, ZkSessionId, ZkWriteOp, ZnodeChangeFuture, ZooKeeper,

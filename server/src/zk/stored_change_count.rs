@@ -22,7 +22,7 @@ use ring::event::LocalNotify;
 use ring::timer::{sleep, timeout};
 
 use super::PAUSE_AFTER_ERROR;
-use super::connection_verifier::ZkConnectionVerifier;
+use super::detect_wrong_zookeeper::ZkConnectionVerifier;
 use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeper, read_valid};
 use crate::logging::repeated;
 

@@ -9,7 +9,7 @@ use crate::image::LeaderRecoveryState;
 use crate::zk_control::leader_election::{
     ElectedLeaderAndIsr, ElectionCandidates, ElectionStrategy, choose,
 };
-use crate::zk_control::state_machines::{PartitionPhase, PartitionTransitionEffect};
+use crate::zk_control::valid_transitions::{PartitionPhase, PartitionTransitionEffect};
 use crate::zookeeper::PartitionState;
 
 /// A new state with the replicas that are sent it.

@@ -15,7 +15,7 @@ use protocol::ids::BrokerId;
 use super::next_leader_and_isr::LeaderAndIsrChange;
 use super::{ControlledPartition, PartitionDecisionContext};
 use crate::zk_control::leader_election::{ElectionCandidates, ElectionStrategy, choose};
-use crate::zk_control::state_machines::ReplicaPhase;
+use crate::zk_control::valid_transitions::ReplicaPhase;
 use crate::zookeeper::{PartitionState, ReplicaAssignment};
 
 /// What the write of a state means for a reassignment.

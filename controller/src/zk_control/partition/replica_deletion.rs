@@ -5,7 +5,7 @@ use protocol::ids::BrokerId;
 
 use super::next_leader_and_isr::LeaderAndIsrChange;
 use super::{ControlledPartition, PartitionDecisionContext};
-use crate::zk_control::state_machines::{ReplicaPhase, ReplicaTransitionEffect};
+use crate::zk_control::valid_transitions::{ReplicaPhase, ReplicaTransitionEffect};
 
 impl ControlledPartition {
     /// The topic is deleted. The partition loses its leader, and nothing else is decided from now on.

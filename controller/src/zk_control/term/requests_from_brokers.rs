@@ -14,7 +14,7 @@ use crate::zk_control::event::{
 use crate::zk_control::partition::QueuedIsrProposal;
 use crate::zk_control::pending_responses::{AlterResultPosition, PartitionResultPosition};
 use crate::zk_control::request_batch::{ControlRequestBatch, StopReplicaEntry};
-use crate::zk_control::state_machines::{ReplicaPhase, ReplicaTransitionEffect};
+use crate::zk_control::valid_transitions::{ReplicaPhase, ReplicaTransitionEffect};
 
 impl ControllerTerm {
     pub(super) fn on_alter_partition(

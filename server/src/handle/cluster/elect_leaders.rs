@@ -11,7 +11,7 @@ use protocol::messages::elect_leaders::{
 };
 
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::admin_operations;
@@ -29,7 +29,8 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
             admin_operations::elect(&shard, election, requested).await
         }
         Ok(election) => {
-            let change = ChangeMetadata::new(move |image| elect(image, election, &requested));
+            let change =
+                MetadataChangeShardRequest::new(move |image| elect(image, election, &requested));
             shard.send_request(METADATA_SHARD, change).await
         }
         Err(rejection) => Err(rejection),

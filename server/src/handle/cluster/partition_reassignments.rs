@@ -17,7 +17,7 @@ use protocol::messages::list_partition_reassignments::{
 };
 
 use crate::handle::error_fields::{code_of, message_of};
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::admin_operations::{self, PartitionValuesByTopic};
@@ -36,7 +36,7 @@ pub async fn alter(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let results = match shard.node.zk_broker() {
         Some(_) => admin_operations::reassign(&shard, requests).await,
         None => {
-            let change = ChangeMetadata::new(move |image| reassign(image, &requests));
+            let change = MetadataChangeShardRequest::new(move |image| reassign(image, &requests));
             shard.send_request(METADATA_SHARD, change).await
         }
     };

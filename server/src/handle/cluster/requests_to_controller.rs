@@ -22,7 +22,7 @@ use protocol::messages::controlled_shutdown::{
     ControlledShutdownRequest, ControlledShutdownResponse, RemainingPartition,
 };
 
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::handler_requests::{decide, inspect};
@@ -148,7 +148,7 @@ async fn allocated(
     if registered.ok_or(ErrorCode::BrokerIdNotRegistered)? != epoch {
         return Err(ErrorCode::StaleBrokerEpoch);
     }
-    let change = ChangeMetadata::new(move |image| next_block(image, broker, epoch));
+    let change = MetadataChangeShardRequest::new(move |image| next_block(image, broker, epoch));
     let block = shard.send_request(METADATA_SHARD, change).await;
     block.map_err(|rejection| rejection.code)
 }

@@ -7,7 +7,7 @@ use protocol::ids::BrokerId;
 use protocol::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
@@ -21,7 +21,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
             Err(invalid_request(text))
         }
         false => {
-            let change = ChangeMetadata::new(move |image| unregister(image, broker));
+            let change = MetadataChangeShardRequest::new(move |image| unregister(image, broker));
             shard.send_request(METADATA_SHARD, change).await
         }
     };

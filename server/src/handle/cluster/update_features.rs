@@ -11,7 +11,7 @@ use protocol::messages::update_features::{
 
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
 use crate::handle::request_fields::execution_mode;
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
@@ -26,8 +26,8 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let updates: Vec<FeatureUpdate> = updates.collect();
     let me = shard.node.broker_id;
     let change = match shard.node.zk_broker() {
-        Some(_) => ChangeMetadata::new(move |_| Ok(reject_all(&updates))),
-        None => ChangeMetadata::new(move |image| Ok(update(image, me, &updates, mode))),
+        Some(_) => MetadataChangeShardRequest::new(move |_| Ok(reject_all(&updates))),
+        None => MetadataChangeShardRequest::new(move |image| Ok(update(image, me, &updates, mode))),
     };
     let change = change.by_controller();
     let changed = shard.send_request(METADATA_SHARD, change).await;

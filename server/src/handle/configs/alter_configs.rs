@@ -25,7 +25,7 @@ use crate::config::dynamic::{self, DynamicConfigScope};
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
 use crate::logging::levels;
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::node::Node;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -196,7 +196,7 @@ async fn alter(
     let (node, count) = (shard.node.clone(), requested.len());
     let written = requested.iter().filter(|_| !validate_only);
     let entities = written.filter_map(|it| it.entity(&shard.image())).collect();
-    let change = ChangeMetadata::new(move |image| {
+    let change = MetadataChangeShardRequest::new(move |image| {
         let mut times: HashMap<(i8, &str), usize> = HashMap::new();
         for resource in &requested {
             *times.entry((resource.kind, &resource.name)).or_default() += 1;

@@ -15,7 +15,7 @@ use protocol::messages::alter_user_scram_credentials::{
 
 use crate::handle::error_fields::{code_of, message_of};
 use crate::handle::partition_walker::yield_between_steps;
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
@@ -45,7 +45,8 @@ async fn altered<'a>(
         return Err(too_large());
     }
     let alterations = alterations(body).await;
-    let change = ChangeMetadata::new(move |image| alter(image, &alterations)).by_controller();
+    let change =
+        MetadataChangeShardRequest::new(move |image| alter(image, &alterations)).by_controller();
     let results = shard.send_request(METADATA_SHARD, change).await?;
     let results = results.into_iter();
     let results = results.map(|(at, result)| user_result(user(body, at), result));

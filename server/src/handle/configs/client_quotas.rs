@@ -21,7 +21,7 @@ use protocol::messages::describe_client_quotas::{
 
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
 use crate::handle::request_fields::execution_mode;
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 
@@ -110,8 +110,8 @@ pub async fn alter_client_quotas(shard: Rc<Shard>, request: ApiRequest) -> Reque
             of_client(&client)
         });
     let entities = entities.collect();
-    let change =
-        ChangeMetadata::new(move |image| alter(image, &alterations, mode)).of_settings(entities);
+    let change = MetadataChangeShardRequest::new(move |image| alter(image, &alterations, mode))
+        .of_settings(entities);
     let results = match shard.send_request(METADATA_SHARD, change).await {
         Ok(results) => results,
         Err(rejection) => {

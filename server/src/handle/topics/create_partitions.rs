@@ -21,7 +21,7 @@ use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::error_fields::{code_of, message_of};
 use crate::handle::request_fields::execution_mode;
 use crate::handle::topics::change_deadline::TopicChangeDeadline;
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::admin_operations::busy_topics;
@@ -82,7 +82,9 @@ async fn grow_chunk(
     }
     let before = shard.image();
     let increases: Vec<PartitionIncrease> = allowed.iter().copied().map(increase).collect();
-    let change = ChangeMetadata::new(move |image| grow(image, &increases, mode, &mut random_u64));
+    let change = MetadataChangeShardRequest::new(move |image| {
+        grow(image, &increases, mode, &mut random_u64)
+    });
     let change = change.by_controller();
     match shard.send_request(METADATA_SHARD, change).await {
         Ok(decided) => results.extend(decided),

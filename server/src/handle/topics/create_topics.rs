@@ -20,7 +20,7 @@ use protocol::wire::Elements;
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::request_fields::execution_mode;
 use crate::handle::topics::change_deadline::TopicChangeDeadline;
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::admin_operations::busy_topics;
@@ -104,7 +104,8 @@ async fn create_chunk<'a>(
     }
     if !allowed.is_empty() {
         let names: Vec<String> = allowed.iter().map(|topic| topic.name.clone()).collect();
-        let change = ChangeMetadata::new_topics(&shard.node, allowed, mode).by_controller();
+        let change =
+            MetadataChangeShardRequest::new_topics(&shard.node, allowed, mode).by_controller();
         match shard.send_request(METADATA_SHARD, change).await {
             Err(rejection) => {
                 let all = names.into_iter();

@@ -16,7 +16,7 @@ use protocol::wire::Encoder;
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::topics::change_deadline::TopicChangeDeadline;
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::handler_requests::publish;
@@ -113,7 +113,8 @@ async fn delete_chunk(
         return rejected(to_delete, &ApiError::silent(error));
     }
     let requested: Vec<TopicToDelete> = to_delete.clone();
-    let change = ChangeMetadata::new(move |image| Ok(delete(image, &requested))).by_controller();
+    let change =
+        MetadataChangeShardRequest::new(move |image| Ok(delete(image, &requested))).by_controller();
     match shard.send_request(METADATA_SHARD, change).await {
         Ok(mut deleted) => {
             let accepted = deleted.iter().filter(|topic| topic.result.is_ok());

@@ -27,7 +27,7 @@ use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::topics::reachable_brokers::ReachableBrokers;
 use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
-use crate::metadata::change::ChangeMetadata;
+use crate::metadata::change::MetadataChangeShardRequest;
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -170,7 +170,7 @@ async fn create_missing(
 async fn create(shard: &Rc<Shard>, missing: Vec<String>) -> Vec<(String, ErrorCode)> {
     let settings = shard.config.internal_topics;
     let new = missing.iter().map(|it| new_topic(it, &settings)).collect();
-    let change = ChangeMetadata::new_topics(&shard.node, new, CommitOrValidate::Commit);
+    let change = MetadataChangeShardRequest::new_topics(&shard.node, new, CommitOrValidate::Commit);
     let rejected: Vec<_> = match shard.send_request(METADATA_SHARD, change).await {
         Err(rejection) => missing
             .into_iter()

@@ -14,7 +14,7 @@ use replication::fetch_session::FetchSessionHandler;
 use ring::event::{FirstFinished, LocalNotify, first_of};
 
 use super::fetch_state::{FollowerPartition, PartitionFetchState};
-use super::topic_names::FetchedTopicNames;
+use super::topic_id_mapping::FetchedTopicNames;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::{
     BrokerConnection, BrokerConnectionError, CONNECT_TIMEOUT,

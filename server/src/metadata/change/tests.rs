@@ -22,8 +22,8 @@ use crate::metadata::testing::{InMemoryMetadataStore, kraft_log, registration};
 /// A change that returns nothing.
 fn change<T>(
     decide: impl Fn(&MetadataImage) -> Result<MetadataDecision<T>, ApiError> + Send + 'static,
-) -> ChangeMetadata<()> {
-    ChangeMetadata::new(move |image| {
+) -> MetadataChangeShardRequest<()> {
+    MetadataChangeShardRequest::new(move |image| {
         let MetadataDecision { records, .. } = decide(image)?;
         Ok(MetadataDecision {
             records,
@@ -33,7 +33,7 @@ fn change<T>(
 }
 
 /// Creates a topic; `id` is its only source of random numbers.
-fn creation(name: &'static str, partitions: i32, id: u64) -> ChangeMetadata<()> {
+fn creation(name: &'static str, partitions: i32, id: u64) -> MetadataChangeShardRequest<()> {
     change(move |image| {
         let (none, fixed) = (ConfigOverrides::new(), BTreeMap::new());
         let defaults = NewTopicDefaults {
@@ -60,7 +60,7 @@ fn creation(name: &'static str, partitions: i32, id: u64) -> ChangeMetadata<()> 
     })
 }
 
-fn retention(topic: &'static str, value: &'static str) -> ChangeMetadata<()> {
+fn retention(topic: &'static str, value: &'static str) -> MetadataChangeShardRequest<()> {
     change(move |image| {
         let none = ConfigOverrides::new();
         let sources = BrokerConfigSources {
@@ -79,7 +79,7 @@ fn retention(topic: &'static str, value: &'static str) -> ChangeMetadata<()> {
 }
 
 /// Changes of every kind in a cluster of brokers 0 and 1.
-fn changes() -> Vec<ChangeMetadata<()>> {
+fn changes() -> Vec<MetadataChangeShardRequest<()>> {
     let second_broker = change(|_| {
         let registration = registration(1);
         let ready = standalone_bootstrap::advance(
@@ -130,7 +130,7 @@ fn changes() -> Vec<ChangeMetadata<()>> {
 /// that each change got.
 fn made(
     mut store: Box<dyn StandaloneMetadataStore>,
-    changes: Vec<ChangeMetadata<()>>,
+    changes: Vec<MetadataChangeShardRequest<()>>,
 ) -> (Arc<MetadataImage>, Vec<Vec<bool>>) {
     store.register(registration(0)).unwrap();
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
@@ -199,8 +199,9 @@ fn a_decision_is_made_again_on_the_newer_image() {
         let queue = MetadataChangeQueue::new(Box::new(InMemoryMetadataStore::new()));
         let mut end = 0;
         for n in 1..10 {
-            let change =
-                ChangeMetadata::new(|image| next_block(image, BrokerId(0), BrokerEpoch(0)));
+            let change = MetadataChangeShardRequest::new(|image| {
+                next_block(image, BrokerId(0), BrokerEpoch(0))
+            });
             let block = queue.commit(change, async || ()).await.unwrap();
             let others = if n % 2 == 1 && n > 1 { 1000 } else { 0 };
             assert_eq!(block.start, end + others, "block {n}");
@@ -217,7 +218,7 @@ fn changes_of_others_are_published_before_a_response_that_depends_on_them() {
         let published = RefCell::new(Vec::new());
         for ids_wanted in [1000, 2000, 3000, 3000] {
             // Another broker allocates the third block, after which there are enough ids.
-            let change = ChangeMetadata::new(move |image| {
+            let change = MetadataChangeShardRequest::new(move |image| {
                 let mut decision = next_block(image, BrokerId(0), BrokerEpoch(0))?;
                 if image.next_producer_id().0 >= ids_wanted {
                     decision.records.clear();

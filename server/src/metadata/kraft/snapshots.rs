@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use controller::MetadataImage;
-use engine::metadata::snapshot;
-use engine::metadata::snapshot::SnapshotId;
+use engine::metadata_log_files::snapshot;
+use engine::metadata_log_files::snapshot::SnapshotId;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs};
 use protocol::records::raft::SnapshotHeaderRecord;
 use protocol::wire::Decoder;

@@ -34,7 +34,7 @@ use crate::shard::role_change_hooks::RoleChangeHook;
 use crate::shard::services::ShardServiceRegistry;
 use crate::shard::{METADATA_SHARD, ShardId};
 use crate::shard_requests::append_records::{AppendShardRequest, PartitionToAppend};
-use crate::zk::store::ZooKeeperStore;
+use crate::zk::metadata_store::ZooKeeperStore;
 use crate::zk::unwritable_partitions;
 use crate::zk::zookeeper::in_memory::InMemoryZooKeeper;
 use crate::zk::zookeeper::{ZkWriteOp, ZnodeCreateMode};

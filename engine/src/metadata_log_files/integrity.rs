@@ -7,7 +7,7 @@
 
 use crate::directory::{METADATA_TOPIC, RECOVERY_POINTS, checkpoint};
 use crate::disk;
-use crate::metadata::snapshot::SnapshotId;
+use crate::metadata_log_files::snapshot::SnapshotId;
 use crate::segment::file_name::{SegmentFileKind, SegmentFileName, SegmentFileStage};
 use crate::segment::scan::{SegmentScan, SegmentScanError};
 use protocol::batch::{BATCH_OVERHEAD, BatchHeader, BatchView, LOG_OVERHEAD};

@@ -22,9 +22,9 @@ use crate::shard_requests::fetch_watchers::FetchWatchers;
 use crate::shard_requests::isr_changes::ProposedIsrChanges;
 use crate::shard_requests::shard_fetch_sessions::ShardFetchSessions;
 use crate::zk::ZkServices;
-use crate::zk::broker_startup::RegisteredZkBroker;
 use crate::zk::control_requests::ControlRequestQueue;
 use crate::zk::isr_notification;
+use crate::zk::startup_steps::RegisteredZkBroker;
 
 /// Makes each type a [`ShardService`] and adds its value, so that neither can be forgotten.
 macro_rules! parts {

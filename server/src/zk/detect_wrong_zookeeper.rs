@@ -14,7 +14,7 @@ use protocol::ids::BrokerId;
 use super::live_image::LiveMetadataImage;
 use super::zookeeper::session::ZkSession;
 use super::zookeeper::{ZkConnectionCheck, ZkResult, ZooKeeper, ZooKeeperError, read_valid};
-use super::{PAUSE_AFTER_ERROR, identity};
+use super::{PAUSE_AFTER_ERROR, cluster_and_broker_id};
 use crate::logging::repeated;
 
 /// What an operator can do about a [`ZkStateMismatch`].
@@ -121,7 +121,7 @@ type ZkVerificationResult = ZkResult<Result<(), ZkStateMismatch>>;
 
 /// Checks that ZooKeeper has the cluster and the count that a broker has seen.
 pub async fn check(zookeeper: &dyn ZooKeeper, seen: &LastSeenZkState) -> ZkVerificationResult {
-    let cluster_id = identity::read_cluster_id(zookeeper).await?;
+    let cluster_id = cluster_and_broker_id::read_cluster_id(zookeeper).await?;
     let count = read_count(zookeeper, seen.broker).await?;
     Ok(seen.check(cluster_id.as_deref(), count))
 }

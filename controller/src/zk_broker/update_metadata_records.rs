@@ -10,7 +10,7 @@ use protocol::messages::update_metadata::{
     UpdateMetadataBroker, UpdateMetadataPartitionState, UpdateMetadataRequest,
 };
 
-use super::leader_and_isr::AssignedTopic;
+use super::assigned_partitions::AssignedTopic;
 use super::substitute_topic_id::{substitute_id, wire_topic_id};
 use crate::image::{
     AdvertisedEndpoint, DIRECTORY_LOST, DIRECTORY_MIGRATING, LeaderRecoveryState, MetadataImage,

@@ -15,7 +15,7 @@ use crate::index::entry::{IndexEntry, OffsetIndexEntry, TimeIndexEntry};
 use crate::index::transactions;
 use crate::open::error::LogOpenError;
 use crate::open::load::{LogLoader, SegmentOnDisk};
-use crate::open::recovery::recover_segment;
+use crate::open::recover_one_segment::recover_segment;
 use crate::segment::file_name::SegmentFileKind;
 use crate::segment::removal;
 use protocol::ids::Offset;

@@ -1,5 +1,5 @@
 //! Reads the logs of a stopped broker as a start does, and reports them to a ZooKeeper that is being recovered
-//! (`zk/rebuild_from_logs`).
+//! (`zk/offline_recovery`).
 
 use std::collections::HashMap;
 
@@ -12,8 +12,8 @@ use protocol::ids::{BrokerId, LeaderEpoch, Offset};
 use super::{kernel_interface, load_logs, raise_file_limit};
 use crate::config::ServerConfig;
 use crate::directories::{LogDirectories, LogDirectoriesError, ZkDirectoryOpener};
-use crate::zk::broker_startup::{JoinClusterError, ZkBrokerStartup};
-use crate::zk::rebuild_from_logs::{self, ZkRecoveryProgress};
+use crate::zk::offline_recovery::{self, ZkRecoveryProgress};
+use crate::zk::startup_steps::{JoinClusterError, ZkBrokerStartup};
 
 /// Why the logs of a broker are not reported.
 #[derive(Debug, thiserror::Error)]
@@ -65,7 +65,7 @@ pub fn recover_zookeeper(
         ZkBrokerStartup::begin(settings, kernel_interface::choose(config.kernel_interface)?)?;
     let id = cluster_id.clone();
     joining.with_session(async move |session| {
-        Ok(rebuild_from_logs::check_unused(session, &id).await?)
+        Ok(offline_recovery::check_unused(session, &id).await?)
     })?;
     let change_count = opening.last_seen(&cluster_id).map(|seen| seen.count);
     let directories = opening.finish(&cluster_id, me)?;
@@ -93,11 +93,11 @@ pub fn recover_zookeeper(
     };
     let (brokers, reserved_max) = (brokers.to_vec(), settings.generated_ids_above);
     Ok(joining.with_session(async move |session| {
-        rebuild_from_logs::check_unused(session, &report.cluster_id).await?;
+        offline_recovery::check_unused(session, &report.cluster_id).await?;
         session.create_root().await?;
-        let progress = rebuild_from_logs::report(session, me, &report, &brokers).await?;
+        let progress = offline_recovery::report(session, me, &report, &brokers).await?;
         if let Some(reserved_max) = reserved_max {
-            rebuild_from_logs::skip_broker_ids(session, &brokers, reserved_max).await?;
+            offline_recovery::skip_broker_ids(session, &brokers, reserved_max).await?;
         }
         Ok(progress)
     })?)

@@ -5,7 +5,7 @@ use protocol::messages::leader_and_isr::{
 };
 use protocol::messages::update_metadata::{UpdateMetadataEndpoint, UpdateMetadataTopicState};
 
-use super::super::leader_and_isr::assigned_topics;
+use super::super::assigned_partitions::assigned_topics;
 use super::*;
 use crate::record::ConfigRecord;
 use crate::testing::apply;

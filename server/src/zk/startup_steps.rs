@@ -18,15 +18,15 @@ use ring::event::{FirstFinished, first_of};
 use ring::signal::TerminationSignal;
 
 use super::ZkServices;
-use super::connection_verifier::{self, ADVICE, ZkConnectionVerifier};
+use super::cluster_and_broker_id;
 use super::control_requests::ControlRequestQueue;
 use super::controller::ControllerThreadHandle;
-use super::identity;
+use super::detect_wrong_zookeeper::{self, ADVICE, ZkConnectionVerifier};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::rebuild_from_logs::{self, ZkRecoveryError};
+use super::metadata_store::ZooKeeperStore;
+use super::offline_recovery::{self, ZkRecoveryError};
 use super::registration::{self, BrokerRegistrationError};
-use super::store::ZooKeeperStore;
 use super::stored_change_count::{self, ChangeCountTracker};
 use super::zookeeper::dedicated_thread::DedicatedThread;
 use super::zookeeper::session::{ZkConnectError, ZkSession};
@@ -101,8 +101,10 @@ impl ZkBrokerStartup {
         let of_session = settings.clone();
         let (session, cluster_id) = run(&control, async move || {
             let session = ZkSession::open(of_session).await?;
-            let cluster_id =
-                retry_until_response(async || identity::read_cluster_id(&*session).await).await?;
+            let cluster_id = retry_until_response(async || {
+                cluster_and_broker_id::read_cluster_id(&*session).await
+            })
+            .await?;
             Ok((session, cluster_id))
         })?;
         Ok(ZkBrokerStartup {
@@ -123,7 +125,7 @@ impl ZkBrokerStartup {
     pub fn verify(&mut self, last_seen: Option<LastSeenZkState>) -> Result<(), JoinClusterError> {
         self.last_seen.clone_from(&last_seen);
         self.with_session(async move |session| {
-            let reported = async || rebuild_from_logs::reported(session).await;
+            let reported = async || offline_recovery::reported(session).await;
             if let Some(reported) = retry_until_response(reported).await? {
                 let brokers = reported.iter().map(|id| id.0).collect();
                 return Err(JoinClusterError::Recovering(brokers));
@@ -141,12 +143,14 @@ impl ZkBrokerStartup {
         let cluster_id = self.with_session(async move |session| {
             let create = async || {
                 // The connection may have moved to another ZooKeeper since the directories were checked.
-                if known.is_some() && identity::read_cluster_id(session).await? != known {
+                if known.is_some()
+                    && cluster_and_broker_id::read_cluster_id(session).await? != known
+                {
                     return Ok(None);
                 }
                 session.create_root().await?;
-                identity::create_znodes(session).await?;
-                identity::cluster_id(session).await.map(Some)
+                cluster_and_broker_id::create_znodes(session).await?;
+                cluster_and_broker_id::cluster_id(session).await.map(Some)
             };
             let created = retry_until_response(create).await?;
             let own = known.unwrap_or_default();
@@ -171,7 +175,7 @@ impl ZkBrokerStartup {
             (None, reserved_max) => reserved_max.expect("the configuration was checked"),
         };
         let id = self.with_zookeeper(async move |zookeeper| {
-            identity::generate_broker_id(zookeeper, reserved_max).await
+            cluster_and_broker_id::generate_broker_id(zookeeper, reserved_max).await
         })?;
         tracing::info!(
             broker = id.0,
@@ -210,7 +214,7 @@ impl ZkBrokerStartup {
     ) -> Result<Arc<ZkConnectionVerifier>, JoinClusterError> {
         let (cluster_id, last_seen) = (self.known_cluster_id(), self.last_seen.clone());
         self.with_session(async move |session| {
-            let read = async || connection_verifier::read_count(session, broker).await;
+            let read = async || detect_wrong_zookeeper::read_count(session, broker).await;
             let count = retry_until_response(read).await?;
             let seen = LastSeenZkState {
                 cluster_id,
@@ -356,7 +360,7 @@ async fn check_last_seen(
     session: &ZkSession,
     seen: &LastSeenZkState,
 ) -> Result<(), JoinClusterError> {
-    let check = async || connection_verifier::check(session, seen).await;
+    let check = async || detect_wrong_zookeeper::check(session, seen).await;
     Ok(retry_until_response(check).await??)
 }
 

@@ -5,7 +5,7 @@
 //! Invariant: a write goes to one segment; if a new segment is needed, the write begins by closing
 //! the old one.
 
-use crate::append::check_and_enqueue::{QueuedAppend, QueuedBatch, TimestampCheck};
+use crate::append::check_batches_and_enqueue::{QueuedAppend, QueuedBatch, TimestampCheck};
 use crate::append::write::LogWrite;
 use crate::append::write_buffers::WriteBuffers;
 use crate::append::{AppendError, AppendOrigin, LogAppendInfo};

@@ -15,8 +15,8 @@ use controller::zookeeper::{
 };
 use protocol::ids::BrokerId;
 
-use super::connection_verifier::read_count;
-use super::identity;
+use super::cluster_and_broker_id;
+use super::detect_wrong_zookeeper::read_count;
 use super::zookeeper::{
     VersionedZnode, ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper, ZooKeeperError, read_all,
     read_valid,
@@ -66,7 +66,7 @@ pub async fn check_unused(
     zookeeper: &dyn ZooKeeper,
     cluster_id: &str,
 ) -> Result<(), ZkRecoveryError> {
-    if let Some(found) = identity::read_cluster_id(zookeeper).await?
+    if let Some(found) = cluster_and_broker_id::read_cluster_id(zookeeper).await?
         && found != cluster_id
     {
         let own = cluster_id.to_owned();
@@ -91,7 +91,7 @@ pub async fn skip_broker_ids(
     let count = generated.filter(|count| *count <= GENERATED_IDS_MAX).max();
     let sequence = zookeeper.read(&Znode::BrokerSequence).await?;
     for _ in sequence.map_or(0, |it| it.version)..count.unwrap_or(0) {
-        identity::generate_broker_id(zookeeper, reserved_max).await?;
+        cluster_and_broker_id::generate_broker_id(zookeeper, reserved_max).await?;
     }
     Ok(())
 }
@@ -148,7 +148,7 @@ async fn write_report(
     zookeeper.create_parents(&Znode::ClusterId).await?;
     let cluster_id = ClusterId(own.cluster_id.clone());
     put_all(zookeeper, vec![(Znode::ClusterId, cluster_id.to_bytes())]).await?;
-    identity::create_znodes(zookeeper).await?;
+    cluster_and_broker_id::create_znodes(zookeeper).await?;
     let mut earlier = zookeeper.children(&Znode::Recovery).await?;
     earlier.retain(|znode| matches!(znode, Znode::LogReport(id, _) if *id == me));
     if !earlier.is_empty() {
