@@ -37,16 +37,16 @@ def fetch(connection, topic, partition, offset):
     request = header + body
     connection.sendall(struct.pack(">i", len(request)) + request)
     (size,) = struct.unpack(">i", receive(connection, 4))
-    answer = receive(connection, size)
+    response = receive(connection, size)
     # Correlation, throttle time, number of topics; the topic; number of partitions; the partition.
     at = 4 + 4 + 4 + 2 + len(topic) + 4
-    found, error = struct.unpack_from(">ih", answer, at)
+    found, error = struct.unpack_from(">ih", response, at)
     assert (found, error) == (partition, 0), (found, error)
     at += 4 + 2 + 8 + 8
-    (aborted,) = struct.unpack_from(">i", answer, at)
+    (aborted,) = struct.unpack_from(">i", response, at)
     at += 4 + 16 * max(aborted, 0)
-    (size,) = struct.unpack_from(">i", answer, at)
-    return answer[at + 4 : at + 4 + size]
+    (size,) = struct.unpack_from(">i", response, at)
+    return response[at + 4 : at + 4 + size]
 
 
 def main():

@@ -127,7 +127,7 @@ async fn client(address: SocketAddr) {
         assert_eq!(
             buffer[..],
             expected[at..at + buffer.len()],
-            "wrong answer at {at}"
+            "wrong response at {at}"
         );
         at += buffer.len();
     }

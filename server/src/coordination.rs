@@ -182,7 +182,7 @@ pub async fn call_coordinator_as<C: ShardCoordinator>(
     let parts = vec![(key, request)];
     let request = CoordinatorShardRequest::<C> { parts, origin };
     let pending = shard.send_request(shard.owner(&key), request);
-    pending.await.pop().expect("one answer for each part")
+    pending.await.pop().expect("one result for each partition")
 }
 
 /// Sends requests to the machines of several partitions. The results are in the order of `parts`.

@@ -131,7 +131,7 @@ fn members_stay_while_their_coordinator_moves() {
                     let committed = consumer.commit(&offsets(last), CommitMode::Sync);
                     committed.ok()
                 });
-                let found = reach("the coordinator answers", SOON, || {
+                let found = reach("the coordinator responds", SOON, || {
                     committed(&consumer).ok()
                 });
                 assert_eq!(found, Offset::Offset(last));

@@ -90,7 +90,7 @@ fn ask(tool: Tool, broker: &Node, arguments: &[&str]) -> String {
 
 /// Waits until both brokers describe the same, and that contains `expected`.
 fn reach_same(cluster: &Cluster, tool: Tool, arguments: &[&str], expected: &[&str]) {
-    reach_in_steps(POLL, &format!("both answer {arguments:?}"), SOON, || {
+    reach_in_steps(POLL, &format!("both respond {arguments:?}"), SOON, || {
         // A tool fails while a broker does not know yet what it is asked to describe.
         let [kafka, chiplog] = [KAFKA, CHIPLOG].map(|id| {
             let bootstrap = cluster[id].bootstrap();

@@ -42,7 +42,7 @@ fn topics_are_the_same_on_all_brokers() {
     let cluster = super::start();
     let create = ["--create", "--topic", "t", "--config", "retention.ms=5000"];
     let spread = ["--replica-assignment", "1,2,2,1"];
-    // Through chiplog, whose answers lead the tool to the controller.
+    // Through chiplog, whose responses lead the tool to the controller.
     let create = [&create[..], &spread].concat();
     ask(Tool::Topics, &cluster[CHIPLOG], &create);
     let grow = ["--alter", "--topic", "t", "--partitions", "6"];

@@ -237,7 +237,7 @@ fn with_own_listener(setup: Setup, id: i32) -> (Setup, String) {
     (setup, format!("127.0.0.1:{port}"))
 }
 
-/// Whether any broker can answer. Then each is asked alone.
+/// Whether any broker can respond. Then each is asked alone.
 fn is_for_any_broker(tool: Tool, command: &str) -> bool {
     let is_for_controller = command.contains("--entity-type users");
     let is_for_all = command.contains("--entity-type brokers") && !command.contains('#');
@@ -258,7 +258,7 @@ fn tools_print_the_same_with_chiplog_as_with_kafka() {
     });
     let (kafka, kafka_only) = with_own_listener(cluster.setup(KAFKA, BrokerKind::Kafka), KAFKA);
     let (chiplog, chiplog_only) = with_own_listener(member(&cluster), CHIPLOG);
-    // chiplog registers first, since it refuses to start without a listener that all others have. It answers once
+    // chiplog registers first, since it refuses to start without a listener that all others have. It responds once
     // Kafka is the controller.
     cluster.add(vec![(CHIPLOG, chiplog), (KAFKA, kafka)]);
     let (kafka, chiplog) = (&cluster[KAFKA], &cluster[CHIPLOG]);

@@ -77,7 +77,10 @@ fn consumers_that_do_not_read_use_no_memory() -> io::Result<()> {
     let (mut client, sent) = clients.swap_remove(17);
     for correlation in sent {
         let response = client.receive_response(correlation)?;
-        assert!(response.rest().len() > 50 * MIB as usize, "a whole answer");
+        assert!(
+            response.rest().len() > 50 * MIB as usize,
+            "a whole response"
+        );
     }
     drop(clients);
     assert_not_under_pressure(&node, before, 64 * MIB)

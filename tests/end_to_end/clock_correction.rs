@@ -41,7 +41,7 @@ fn commit(client: &mut Connection, group: &str, retention_ms: i64) {
 
 fn committed(client: &mut Connection, group: &str) -> i64 {
     let one = Body::new().string(group).i32(1).string("t").i32(1).i32(0);
-    reach("the coordinator answers", SOON, || {
+    reach("the coordinator responds", SOON, || {
         let mut response = client.ask(OFFSET_FETCH, 2, &one);
         partition_of(&mut response);
         let offset = response.i64();

@@ -100,7 +100,7 @@ fn a_full_disk_loses_no_acknowledged_records() -> io::Result<()> {
     fs::remove_file(&ballast)?;
     let offset = reach("writes succeed when space has returned", SOON, || {
         let batch = batch(&[&value(acknowledged)]);
-        let (error, offset) = produce_to(&mut client, TOPIC, &batch).expect("an answer");
+        let (error, offset) = produce_to(&mut client, TOPIC, &batch).expect("a response");
         (error == 0).then_some(offset)
     });
     assert_eq!(offset, acknowledged, "offsets go on without a gap");

@@ -265,7 +265,7 @@ fn write_transactions(node: &Node) {
         .expect("valid settings");
     producer
         .init_transactions(SOON)
-        .expect("the coordinator answers");
+        .expect("the coordinator responds");
     for end_of_transaction in [
         BaseProducer::commit_transaction,
         BaseProducer::abort_transaction,

@@ -1,5 +1,5 @@
 //! Shows: a fetch session (KIP-227) has each partition once, even if the client names it twice. Fetches of
-//! other brokers are answered on any connection.
+//! other brokers get responses on any connection.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
 //! Shows: fetches wait for `fetch.min.bytes`, but at most for `max.wait.ms`. Requests on the same
-//! connection are accepted in the meantime, and answered in order.
+//! connection are accepted in the meantime, and completed in order.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -265,7 +265,7 @@ fn pipelined_requests_get_responses_in_order() -> io::Result<()> {
     node.create_topic("tail", 1);
     let mut client = node.connect();
     let mut sent = Vec::new();
-    // The first request waits. Later ones may be processed, but not answered before it.
+    // The first request waits. Later ones may be processed, but not completed before it.
     sent.push(client.send(FETCH, 4, &fetch(Duration::from_millis(200), 1, 0))?);
     for _ in 0..200 {
         sent.push(client.send(API_VERSIONS, 0, &Body::new())?);

@@ -14,7 +14,7 @@ fn start_time_and_memory_are_bounded() {
         let after = node.first_response_after().min(node.processor_time());
         assert!(
             after < Duration::from_secs(3),
-            "first answer after {after:?}"
+            "first response after {after:?}"
         );
         let resident = node.resident_bytes();
         assert!(

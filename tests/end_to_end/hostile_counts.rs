@@ -1,5 +1,5 @@
 //! Shows: for all APIs, a frame with millions of elements uses at most a small multiple of its size
-//! for decoding, processing and the response. All elements are answered, and other connections are
+//! for decoding, processing and the response. All elements get responses, and other connections are
 //! served in the meantime.
 
 mod frames;
@@ -48,7 +48,7 @@ fn assert_bounded_on(node: &Node, cases: Vec<Case>) -> io::Result<()> {
         let grown = node.peak_bytes().saturating_sub(before);
         let frame = case.body.0.len() as u64;
         println!(
-            "{}: frame {} KiB, {:.1} times as much memory, {:.2} of what it may, answer {} MiB, {:?}, others waited {waited:?}",
+            "{}: frame {} KiB, {:.1} times as much memory, {:.2} of what it may, response {} MiB, {:?}, others waited {waited:?}",
             case.what,
             frame / 1024,
             grown as f64 / frame as f64,
@@ -56,7 +56,7 @@ fn assert_bounded_on(node: &Node, cases: Vec<Case>) -> io::Result<()> {
             response.as_ref().map_or(0, Vec::len) as u64 / MIB,
             began.elapsed(),
         );
-        let response = response.unwrap_or_else(|| panic!("{}: no answer", case.what));
+        let response = response.unwrap_or_else(|| panic!("{}: no response", case.what));
         if let Some(bytes) = case.response_bytes {
             assert_eq!(response.len(), bytes, "{}", case.what);
         }

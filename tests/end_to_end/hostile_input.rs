@@ -105,7 +105,7 @@ fn socket_request_max_bytes_is_enforced() -> io::Result<()> {
     client.send_frame(&request(&records))?;
     assert!(
         client.receive()?.is_some(),
-        "a frame of the limit is answered"
+        "a frame of the limit gets a response"
     );
     attacked.stored += 1;
     attacked.assert_unharmed();

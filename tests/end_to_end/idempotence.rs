@@ -15,7 +15,7 @@ const INVALID_PRODUCER_EPOCH: i16 = 47;
 fn new_producer(node: &mut Connection) -> (i64, i16) {
     let request = Body::new().i16(-1).i32(60_000);
     // Kafka may not be ready for this right after its start.
-    reach("InitProducerId is answered without error", SOON, || {
+    reach("InitProducerId gets a response without error", SOON, || {
         let mut response = node.ask(INIT_PRODUCER_ID, 0, &request);
         response.i32(); // throttle time
         (response.i16() == 0).then(|| (response.i64(), response.i16()))

@@ -48,7 +48,7 @@ fn listeners_are_added_and_removed_at_run_time() {
     let map = "listener.security.protocol.map=[PLAINTEXT:PLAINTEXT,EXTRA:PLAINTEXT]";
     let change = format!("{map},{listeners}");
     alter(&node, &["--add-config", &change]).succeeded();
-    reach("the new listener answers", SOON, || {
+    reach("the new listener responds", SOON, || {
         is_served(more).then_some(())
     });
     node.kill();
@@ -69,7 +69,7 @@ fn listeners_are_added_and_removed_at_run_time() {
     let again = listeners.replace("EXTRA", "OTHER");
     let change = format!("{},{again}", map.replace("EXTRA", "OTHER"));
     alter(&node, &["--add-config", &change]).succeeded();
-    reach("another listener answers there", SOON, || {
+    reach("another listener responds there", SOON, || {
         is_served(more).then_some(())
     });
 }

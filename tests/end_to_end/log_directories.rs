@@ -182,7 +182,7 @@ fn partitions_are_created_when_their_directory_returns() -> io::Result<()> {
     fs::rename(&away, &second)?;
     let offset = reach("the partition exists", SOON, || {
         let produced = produce_to(&mut client, topic, &batch(&[b"yes"]));
-        let (error, offset) = produced.expect("an answer");
+        let (error, offset) = produced.expect("a response");
         (error == 0).then_some(offset)
     });
     assert_eq!(offset, 0);

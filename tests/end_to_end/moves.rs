@@ -373,7 +373,7 @@ fn produce_until_rejected(node: &Node, topic: &str) -> i16 {
     let mut client = node.connect();
     reach("the directory has failed", SOON, || {
         let produced = produce_to(&mut client, topic, &batch(&[&[7; 50_000]]));
-        Some(produced.expect("an answer").0).filter(|error| *error != 0)
+        Some(produced.expect("a response").0).filter(|error| *error != 0)
     })
 }
 

@@ -39,7 +39,7 @@ fn new_topics_accept_records_at_once() -> io::Result<()> {
             for client in &mut clients {
                 scope.spawn(move || {
                     while topic_error(client, name) == UNKNOWN_TOPIC_OR_PARTITION {}
-                    let (error, _) = produce_to(client, name, &batch(&[b"x"])).expect("an answer");
+                    let (error, _) = produce_to(client, name, &batch(&[b"x"])).expect("a response");
                     assert_eq!(error, 0, "{name}");
                 });
             }

@@ -65,7 +65,7 @@ fn pipelined_reads_see_committed_offsets() -> io::Result<()> {
     reach("it takes commits", SOON, || {
         let change = (OFFSET_COMMIT, 3, &commit("simple", "source", 0));
         let fetched = offset_after(&mut client, change, &fetch("simple", "source"));
-        fetched.expect("an answer").filter(|offset| *offset == 0)
+        fetched.expect("a response").filter(|offset| *offset == 0)
     });
     for offset in 1..50 {
         let change = (OFFSET_COMMIT, 3, &commit("simple", "source", offset));

@@ -194,7 +194,7 @@ fn offsets_are_found_by_timestamp() {
             .expect("valid");
         let response = consumer
             .offsets_for_times(asked, SOON)
-            .expect("ListOffsets is answered");
+            .expect("ListOffsets gets a response");
         response.elements()[0].offset()
     };
     assert_eq!(found(0), Offset::Offset(0));
@@ -205,7 +205,7 @@ fn offsets_are_found_by_timestamp() {
 
     let (low, high) = consumer
         .fetch_watermarks("times", 0, SOON)
-        .expect("ListOffsets is answered");
+        .expect("ListOffsets gets a response");
     assert_eq!((low, high), (0, 5_000));
     let mut next = 4_321;
     read_to_ends(

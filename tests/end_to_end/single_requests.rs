@@ -37,7 +37,7 @@ fn finding_a_coordinator_creates_its_topic() {
             Some(())
         });
         assert_eq!(metadata_error(&mut client, topic), 0, "{topic}");
-        let rejected = produce_to(&mut client, topic, &batch(&[b"x"])).expect("an answer");
+        let rejected = produce_to(&mut client, topic, &batch(&[b"x"])).expect("a response");
         assert_eq!(
             rejected.0, INVALID_TOPIC,
             "only the coordinator writes to {topic}"
@@ -71,7 +71,7 @@ fn topics_are_created_on_demand_only_if_allowed() {
             UNKNOWN_TOPIC_OR_PARTITION
         );
     }
-    let (error, _) = produce_to(&mut client, "absent", &batch(&[b"x"])).expect("an answer");
+    let (error, _) = produce_to(&mut client, "absent", &batch(&[b"x"])).expect("a response");
     assert_eq!(error, UNKNOWN_TOPIC_OR_PARTITION);
 
     let node = Node::start_with(Setup::new().set("num.partitions", "7"));

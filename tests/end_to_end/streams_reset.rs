@@ -15,7 +15,9 @@ use crate::librdkafka::{Sender, assert_all_delivered, consumer};
 const INTERNAL: [&str; 2] = ["counter-store-changelog", "counter-by-word-repartition"];
 
 fn topics(client: &BaseConsumer) -> BTreeSet<String> {
-    let metadata = client.fetch_metadata(None, SOON).expect("the node answers");
+    let metadata = client
+        .fetch_metadata(None, SOON)
+        .expect("the node responds");
     let names = metadata.topics().iter().map(|topic| topic.name());
     names
         .filter(|name| !name.starts_with("__"))
@@ -28,7 +30,7 @@ fn committed(client: &BaseConsumer) -> Vec<Offset> {
     asked.add_partition_range("lines", 0, 1);
     let offsets = client
         .committed_offsets(asked, SOON)
-        .expect("the coordinator answers");
+        .expect("the coordinator responds");
     offsets
         .elements()
         .iter()

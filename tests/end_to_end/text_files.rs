@@ -147,7 +147,7 @@ fn saved(text: &str) -> [(&'static str, Vec<u8>); 10] {
     ]
 }
 
-/// Runs the command with the file in this form, and returns an error if the answer is missing.
+/// Runs the command with the file in this form, and returns an error if the response is missing.
 fn check(
     node: &Node,
     file: &GivenFile,

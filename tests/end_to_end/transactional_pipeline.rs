@@ -81,13 +81,13 @@ fn verified_requests_do_not_wait_for_earlier_responses() -> io::Result<()> {
         assert_eq!(produced(first), [(0, 0)]);
 
         // The fetch is sent first and waits for the records of all later requests, which are
-        // therefore not answered before it.
+        // therefore not completed before it.
         let all = (1 + IN_FLIGHT) * batch(0).len();
         let mut requests = vec![(FETCH, 4, fetch(&topic, partition, all))];
         requests.extend((1..=5).map(request));
         let mut responses = send_together(&mut client, &requests)?.into_iter();
-        let fetched = responses.next().expect("the fetch is answered");
-        assert_eq!(fetched_bytes(fetched), all, "none waited for an answer");
+        let fetched = responses.next().expect("the fetch gets a response");
+        assert_eq!(fetched_bytes(fetched), all, "none waited for a response");
         let offsets: Vec<_> = responses.flat_map(produced).collect();
         assert_eq!(offsets, (1..=5).map(|at| (0, at)).collect::<Vec<_>>());
         producer.end(&mut client, true);

@@ -304,7 +304,7 @@ fn abandoned_transactions_are_aborted_after_a_crash() {
     let client = reader(&node, "read_committed");
     let (_, end) = client
         .fetch_watermarks("orphan", 0, SOON)
-        .expect("it answers");
+        .expect("it responds");
     assert!(end > 4, "a marker is in the log: {end}");
 }
 
@@ -319,7 +319,7 @@ fn offsets_are_committed_atomically_with_their_transaction() {
         let mut asked = TopicPartitionList::new();
         asked.add_partition("source", 0);
         let offsets = group.committed_offsets(asked, SOON);
-        offsets.expect("the coordinator answers").elements()[0].offset()
+        offsets.expect("the coordinator responds").elements()[0].offset()
     };
     for (offset, commits) in [(3, true), (7, false), (9, true), (12, false)] {
         let before = committed(&group);

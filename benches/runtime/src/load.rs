@@ -173,7 +173,7 @@ impl FrameLoadRun {
             let responses;
             (responses, buffer) = self.receive_responses(&stream, buffer).await;
             for _ in 0..responses {
-                let sent = in_flight.pop_front().expect("one answer a frame");
+                let sent = in_flight.pop_front().expect("one response a frame");
                 self.record_response(sent);
             }
             may_send += responses;
@@ -209,7 +209,7 @@ impl FrameLoadRun {
             let responses;
             (responses, buffer) = self.receive_responses(&stream, buffer).await;
             for _ in 0..responses {
-                let due = sent.borrow_mut().pop_front().expect("one answer a frame");
+                let due = sent.borrow_mut().pop_front().expect("one response a frame");
                 self.record_response(due);
             }
         }
@@ -222,7 +222,7 @@ impl FrameLoadRun {
     ) -> (usize, PooledBuffer) {
         let (received, mut buffer) = stream.recv(buffer).await;
         assert_ne!(
-            received.expect("the server answers"),
+            received.expect("the server responds"),
             0,
             "the server closed the connection"
         );

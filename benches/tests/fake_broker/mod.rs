@@ -143,7 +143,7 @@ fn produce(frame: &[u8], head: Head, partitions: &Partitions) -> Vec<u8> {
     let written = handshake::write(ApiKey::Produce, head, |out| {
         response.encode(out, head.version)
     });
-    written.expect("an answer").bytes
+    written.expect("a response").bytes
 }
 
 impl Log {
@@ -221,5 +221,5 @@ fn fetch(frame: &[u8], head: Head, partitions: &Partitions) -> Vec<u8> {
     let written = handshake::write(ApiKey::Fetch, head, |out| {
         response.encode(out, head.version)
     });
-    written.expect("an answer").bytes
+    written.expect("a response").bytes
 }

@@ -441,7 +441,7 @@ impl Cluster {
                     _ => panic!("expected one result: {results:?}"),
                 }
             }
-            _ => panic!("expected one answer: {:?}", self.responses),
+            _ => panic!("expected one response: {:?}", self.responses),
         }
     }
 }

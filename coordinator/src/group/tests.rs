@@ -102,7 +102,7 @@ impl Harness {
                     assert_eq!(
                         self.responses.insert(token, response),
                         None,
-                        "requests are answered once"
+                        "requests get responses once"
                     );
                 }
                 CoordinatorAction::Append(append) if self.held.is_some() => {
@@ -171,7 +171,7 @@ impl Harness {
     }
 
     fn rejection(&self, token: CoordinatorRequestId) -> ErrorCode {
-        let response = self.joined(token).expect("an answered request");
+        let response = self.joined(token).expect("a completed request");
         ErrorCode::from_code(response.error_code).expect("a code")
     }
 
@@ -209,7 +209,7 @@ impl Harness {
     /// The partitions and error codes of a commit's response, if available.
     fn codes(&self, token: CoordinatorRequestId) -> Option<Vec<(i32, i16)>> {
         let GroupResponse::Commit(response) = self.responses.get(&token)? else {
-            panic!("a commit is answered as one");
+            panic!("a commit gets the response of a commit");
         };
         let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         Some(

@@ -153,7 +153,7 @@ impl Harness {
     fn done(&mut self, request: TxnRequest) -> TxnResponse {
         let token = self.ask(request);
         self.settle();
-        self.response_to(token).expect("answered")
+        self.response_to(token).expect("completed")
     }
 
     fn settle(&mut self) {

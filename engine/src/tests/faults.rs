@@ -144,7 +144,7 @@ fn an_io_error_or_failed_truncation_takes_the_log_offline() {
         let mut done = Vec::new();
         log.finish_write(run(write.run()), &mut done);
         assert!(log.is_offline());
-        let write = log.start_write(NOW).expect("queued appends are answered");
+        let write = log.start_write(NOW).expect("queued appends get responses");
         log.finish_write(run(write.run()), &mut done);
         assert_eq!(
             done.iter().map(|(token, _)| *token).collect::<Vec<_>>(),

@@ -348,7 +348,7 @@ impl<C: ShardCoordinator> CoordinatorDriver<C> {
         match action {
             CoordinatorAction::Response(token, response) => {
                 let waiting = self.state.borrow_mut().waiting.remove(&token);
-                let (gather, slot) = waiting.expect("a request is answered once");
+                let (gather, slot) = waiting.expect("a request gets a response once");
                 gather.put(slot, Ok(response));
             }
             CoordinatorAction::Append(append) => match append.producer {

@@ -94,7 +94,7 @@ impl<'a, T, P> TopicPartitionWalker<'a, T, P> {
                     TopicPartitionStep::Topic(topic) => TopicPartitionStep::Topic(topic),
                     TopicPartitionStep::Partition(part) => TopicPartitionStep::Partition((
                         part,
-                        responses.next().expect("one answer for each partition"),
+                        responses.next().expect("one response for each partition"),
                     )),
                     TopicPartitionStep::End => TopicPartitionStep::End,
                 });

@@ -33,7 +33,7 @@ impl<T> ResultCollector<T> {
     /// If it is filled already.
     pub fn put(&self, index: usize, value: T) {
         let before = self.slots.borrow_mut()[index].replace(value);
-        assert!(before.is_none(), "slot {index} answered twice");
+        assert!(before.is_none(), "slot {index} filled twice");
         self.missing.set(self.missing.get() - 1);
         if self.missing.get() == 0 {
             let slots = self.slots.take().into_iter();

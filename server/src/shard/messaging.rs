@@ -86,7 +86,7 @@ impl<A> Future for PendingShardResponse<A> {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<A> {
         let response = ready!(Pin::new(&mut self.receiver).poll(context));
-        Poll::Ready(response.expect("every question is answered"))
+        Poll::Ready(response.expect("every request gets a response"))
     }
 }
 
@@ -166,7 +166,7 @@ impl ShardOutbox {
         };
         let sender = sender
             .downcast::<OneshotSender<A>>()
-            .expect("an answer has its question's type");
+            .expect("a response has its request's type");
         sender.send(response);
     }
 }

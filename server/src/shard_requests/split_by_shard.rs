@@ -103,9 +103,9 @@ impl<A> PendingShardResponses<A> {
         }
         let in_order = self.sources.into_iter().map(|source| match source {
             PartitionResultSource::Known(result) => result,
-            PartitionResultSource::Shard(shard) => {
-                results[shard.0].next().expect("every part is answered")
-            }
+            PartitionResultSource::Shard(shard) => results[shard.0]
+                .next()
+                .expect("every partition has a result"),
         });
         in_order.collect()
     }

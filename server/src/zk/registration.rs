@@ -317,7 +317,7 @@ mod tests {
             let again = register_again(&zookeeper, None, REGISTRATION_TIMEOUT)
                 .await
                 .unwrap();
-            assert_eq!(first, again, "the answer to the first request was lost");
+            assert_eq!(first, again, "the response to the first request was lost");
             let former = Some(zookeeper.session());
             zookeeper.begin_session();
             let next = register_again(&zookeeper, former, REGISTRATION_TIMEOUT)

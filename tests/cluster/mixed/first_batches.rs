@@ -16,7 +16,7 @@ fn no_batch_overtakes_a_refused_first_one() {
     let mut client = cluster[3].connect();
     let mut send = |topic, sequence| {
         let response = produce_to(&mut client, topic, &batch_by(7, 0, sequence, &[b"a"]));
-        response.expect("the broker answers").0
+        response.expect("the broker responds").0
     };
     let second_first_second = |rejection| match BrokerKind::selected() {
         BrokerKind::Chiplog => [rejection, 0, 0],

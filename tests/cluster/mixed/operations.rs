@@ -195,7 +195,7 @@ fn fill(leader: &Node, topic: &str) {
     let mut client = leader.connect();
     for _ in 1..200 {
         let response = produce_to(&mut client, topic, &batch(&[&[b'x'; 1000]]));
-        assert_eq!(response.expect("the leader answers").0, 0);
+        assert_eq!(response.expect("the leader responds").0, 0);
     }
 }
 

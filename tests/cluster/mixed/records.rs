@@ -16,7 +16,7 @@ pub fn write(leader: &Node, topic: &str, numbers: Range<usize>) {
     for number in numbers {
         let records = batch(&[number.to_string().as_bytes()]);
         reach_in_steps(POLL, &format!("{topic} takes a record"), SOON, || {
-            let (error, _) = produce_to(&mut client, topic, &records).expect("the leader answers");
+            let (error, _) = produce_to(&mut client, topic, &records).expect("the leader responds");
             (error == 0).then_some(())
         });
     }

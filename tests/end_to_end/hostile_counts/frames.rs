@@ -80,7 +80,7 @@ pub fn fetch(version: i16, topic: &str) -> Case {
             .i32(1 << 20)
     });
     let head = head.i32(1).string(topic).i32(count as i32);
-    // Repeated partitions are answered once if they exist.
+    // Repeated partitions are in the response once if they exist.
     let responded = if topic == TOPIC { 1 } else { count };
     Case {
         what: "partitions of Fetch",

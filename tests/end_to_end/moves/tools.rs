@@ -72,7 +72,7 @@ fn kafka_reassign_partitions_moves_and_verifies() {
 
     for _ in 0..20 {
         let produced = produce_to(&mut node.connect(), "ships", &batch(&[&[7; 50_000]]));
-        assert_eq!(produced.expect("an answer").0, 0);
+        assert_eq!(produced.expect("a response").0, 0);
     }
     throttle(&node, Some(1));
     let back = elsewhere(&node, "ships");

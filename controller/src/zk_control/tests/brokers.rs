@@ -155,7 +155,7 @@ fn a_failed_log_directory_ends_only_its_replicas() {
     assert_eq!(
         cluster.state(0),
         (1, 0, vec![1, 2]),
-        "another process answered"
+        "another process responded"
     );
     let epoch = cluster.brokers[&BrokerId(1)];
     responded(&mut cluster, epoch);

@@ -75,7 +75,7 @@ fn elect(
             let results = results.map(|(name, result)| (name.index.0, result.map(|id| id.0)));
             results.collect()
         }
-        _ => panic!("expected one answer: {:?}", cluster.responses),
+        _ => panic!("expected one response: {:?}", cluster.responses),
     }
 }
 

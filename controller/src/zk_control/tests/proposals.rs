@@ -47,7 +47,7 @@ fn proposals_are_checked_in_order() {
     let accepted = cluster.propose(&[1, 2, 3], |_| ()).unwrap();
     assert_eq!(Some(accepted), cluster.znodes.read(&name(0)));
     assert_eq!(cluster.state(0), (1, 1, vec![1, 2, 3]));
-    assert_eq!(cluster.roles(), [], "the answer tells the leader");
+    assert_eq!(cluster.roles(), [], "the response tells the leader");
     let published = cluster
         .sent
         .iter()

@@ -14,7 +14,7 @@ impl Cluster {
     fn reassign(&mut self, index: i32, target: Option<&[i32]>) -> Result<(), ErrorCode> {
         self.on(request(index, target));
         let Some(ControllerAction::ReassignResponse(_, results)) = self.responses.first() else {
-            panic!("expected an answer: {:?}", self.responses);
+            panic!("expected a response: {:?}", self.responses);
         };
         results[0].clone().map_err(|rejection| rejection.code)
     }

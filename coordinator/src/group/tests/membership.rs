@@ -16,7 +16,7 @@ fn new_members_must_rejoin_with_their_id_since_version_4() {
     let mut harness = Harness::new();
     let first = harness.join(of_consumer(&[("range", "t")]), 4);
     assert_eq!(harness.rejection(first), ErrorCode::MemberIdRequired);
-    let id = harness.joined(first).expect("answered").member_id.clone();
+    let id = harness.joined(first).expect("completed").member_id.clone();
     assert!(id.starts_with("client-"), "{id}");
     let again = harness.join(
         JoinGroupRequest {
@@ -36,7 +36,7 @@ fn new_members_must_rejoin_with_their_id_since_version_4() {
     assert_eq!((response.generation_id, &response.leader), (1, &id));
     // An id without a second JoinGroup expires.
     let other = harness.join(of_consumer(&[("range", "t")]), 4);
-    let other_id = harness.joined(other).expect("answered").member_id.clone();
+    let other_id = harness.joined(other).expect("completed").member_id.clone();
     harness.pass(60_000);
     let late = JoinGroupRequest {
         member_id: other_id,
@@ -143,7 +143,7 @@ fn removed_members_have_no_deadlines() {
             if version >= 4 {
                 let id = harness
                     .joined(token)
-                    .expect("answered")
+                    .expect("completed")
                     .member_id
                     .to_string();
                 leave(&mut harness, &id);

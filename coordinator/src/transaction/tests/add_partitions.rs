@@ -160,6 +160,6 @@ fn ids_are_listed_by_producer_state_and_age() {
 impl Harness {
     fn done_without_appends(&mut self, request: TxnRequest) -> TxnResponse {
         let token = self.ask(request);
-        self.response_to(token).expect("answered at once")
+        self.response_to(token).expect("completed at once")
     }
 }

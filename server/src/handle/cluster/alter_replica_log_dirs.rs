@@ -62,7 +62,10 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         let partitions = topic.partitions.iter();
         let partitions = partitions.map(|index| AlterReplicaLogDirPartitionResult {
             partition_index: *index,
-            error_code: errors.next().expect("one answer for each partition").code(),
+            error_code: errors
+                .next()
+                .expect("one response for each partition")
+                .code(),
         });
         AlterReplicaLogDirTopicResult {
             topic_name: topic.name.clone(),

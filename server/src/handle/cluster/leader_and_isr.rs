@@ -53,7 +53,7 @@ fn response<'a>(
         };
         let errors = topic.partitions.iter().map(|partition| {
             let error = match results {
-                Ok(_) => each.next().expect("one answer for each partition"),
+                Ok(_) => each.next().expect("one response for each partition"),
                 Err(error) => error,
             };
             LeaderAndIsrPartitionError {

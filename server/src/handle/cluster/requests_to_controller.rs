@@ -83,7 +83,7 @@ async fn altered(
     };
     match decide(shard, event).await? {
         ControllerAction::AlterPartitionResponse(_, results) => results,
-        other => unreachable!("{other:?} does not answer AlterPartition"),
+        other => unreachable!("{other:?} is no response to AlterPartition"),
     }
 }
 
@@ -162,7 +162,7 @@ pub async fn controlled_shutdown(shard: Rc<Shard>, request: ApiRequest) -> Reque
     };
     let still_led = match decide(&shard, event).await {
         Ok(ControllerAction::ControlledShutdownResponse(_, still_led)) => still_led,
-        Ok(other) => unreachable!("{other:?} does not answer ControlledShutdown"),
+        Ok(other) => unreachable!("{other:?} is no response to ControlledShutdown"),
         // As in Kafka.
         Err(ErrorCode::NotController) => Err(ErrorCode::StaleControllerEpoch),
         Err(error) => Err(error),

@@ -41,7 +41,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
             } else if is_again {
                 continue;
             } else {
-                let last = of_id.remove(&**id).expect("every group has an answer");
+                let last = of_id.remove(&**id).expect("every group has a response");
                 last.write(&mut encoder, version);
             }
             count += 1;

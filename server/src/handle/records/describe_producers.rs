@@ -34,7 +34,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let found: Vec<ActiveProducersResult> =
         scatter.gather(&shard, DescribeProducersShardRequest).await;
     let mut found = found.into_iter();
-    let mut next = || found.next().expect("one answer for each partition");
+    let mut next = || found.next().expect("one response for each partition");
     let version = request.version();
     let mut encoder = request.begin_response();
     let response = DescribeProducersResponse::default();

@@ -154,7 +154,7 @@ fn made(
                         .differences(&of_store.store.image())
                         .topics
                         .len();
-                    assert_eq!(differences, 0, "what is answered is published");
+                    assert_eq!(differences, 0, "what is acknowledged is published");
                     responses.borrow_mut()[n].push(response.is_ok());
                 });
         }

@@ -44,7 +44,7 @@ pub async fn elect(
     };
     let response = decide(shard, event).await.map_err(ApiError::silent)?;
     let ControllerAction::ElectLeadersResponse(_, results) = response else {
-        unreachable!("a request is answered by the action of its kind");
+        unreachable!("a request is completed by the action of its kind");
     };
     let mut messages = ErrorMessageBudget::default();
     Ok(by_topic(results.into_iter().map(|(partition, result)| {
@@ -84,7 +84,7 @@ pub async fn reassign(
     };
     let response = decide(shard, event).await.map_err(ApiError::silent)?;
     let ControllerAction::ReassignResponse(_, results) = response else {
-        unreachable!("a request is answered by the action of its kind");
+        unreachable!("a request is completed by the action of its kind");
     };
     let mut messages = ErrorMessageBudget::default();
     let results = results.into_iter().map(|result| messages.admit(result));
