@@ -3,6 +3,7 @@
 //! aborted. Open transactions block read_committed consumers until the coordinator of the next
 //! owner aborts them. Producers continue with their transactional ids.
 
+use chiplog_tests::is_full_check;
 use chiplog_tests::node::{Node, Target};
 use chiplog_tests::state::{SOON, reach};
 use chiplog_tests::zookeeper::ZooKeeper;
@@ -61,12 +62,15 @@ fn migrate_transactions(kafka: Target) {
     node.create_topic("moved", 1);
     let mut expected = Vec::new();
     owner(&node, "Kafka", &mut expected);
-    for (target, name, cleanly) in [
+    let owners = [
         (Target::Chiplog, "chiplog", true),
         (kafka, "Kafka again", true),
         (Target::Chiplog, "chiplog after a crash", false),
         (kafka, "Kafka after a crash", false),
-    ] {
+    ];
+    // `prepared_transactions` has migrations after a crash in every check.
+    let count = if is_full_check() { owners.len() } else { 2 };
+    for (target, name, cleanly) in owners.into_iter().take(count) {
         match cleanly {
             true => drop(node.stop()),
             false => node.kill(),

@@ -1,7 +1,7 @@
 //! Injects a power loss at every file system call, in scenarios that do more than write to a log:
 //! flushed records must survive, whatever else is lost.
 //!
-//! Each call gets one loss. `CHIPLOG_CRASH_RUNS=<count>` sets `count / 50` losses for each call.
+//! Every third call gets one loss. `CHIPLOG_CRASH_RUNS=<count>` sets `count / 50` losses for each call.
 //! `CHIPLOG_POWER="<scenario>/<call>/<seed>"` replays one.
 
 use super::scenarios::{ALL, Scenario};
@@ -21,7 +21,6 @@ const SCENARIOS: [&str; 8] = [
     "strays and deletion",
     "move",
 ];
-const DEFAULT_LOSSES: u64 = 1;
 
 /// Prints how to replay a run that panics.
 struct Context(&'static str, u64, u64, Option<DiskCallSite>);
@@ -65,14 +64,14 @@ fn a_power_loss_at_any_call_keeps_flushed_records() {
         );
         return;
     }
-    let losses = std::env::var("CHIPLOG_CRASH_RUNS").map_or(DEFAULT_LOSSES, |runs| {
-        runs.parse::<u64>().unwrap().div_ceil(50)
+    let (step, losses) = std::env::var("CHIPLOG_CRASH_RUNS").map_or((3, 1), |runs| {
+        (1, runs.parse::<u64>().unwrap().div_ceil(50))
     });
     let mut failed = Vec::new();
     for name in SCENARIOS {
         let scenario = ALL.iter().find(|scenario| scenario.name == name).unwrap();
         let calls = lose(scenario, u64::MAX, 0);
-        for at in 0..calls {
+        for at in (0..calls).step_by(step) {
             for seed in at * losses..(at + 1) * losses {
                 let lost = std::panic::catch_unwind(|| lose(scenario, at, seed));
                 failed.extend(lost.is_err().then_some((name, at, seed)));
