@@ -23,7 +23,7 @@ use protocol::wire::{EncodeError, Encoder};
 use crate::clock::Nanos;
 use crate::frames::{self, DecodeFn, VersionedApi};
 use crate::{BenchError, IoContext, Result};
-pub use leaders::{LeaderAndIsrView, LiveBrokersView, PartitionName};
+pub use leaders::{LiveBrokersView, PartitionLeaderStatus, PartitionName};
 pub use topics::BenchTopicSpec;
 
 /// The timeout of a response.

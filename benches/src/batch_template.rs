@@ -28,7 +28,7 @@ const RECORDS_MAX: usize = 1_000_000;
 
 /// The properties of a template's records.
 #[derive(Clone, Copy, Debug)]
-pub struct RecordShape {
+pub struct BatchTemplateSpec {
     /// The size of a value in bytes.
     pub record_bytes: usize,
     /// The fraction of a value that is random, from 0 to 1.
@@ -50,7 +50,7 @@ const KEY_STEP: u64 = 2_654_435_761;
 
 /// The records that all batches of a run share.
 pub struct BatchTemplate {
-    shape: RecordShape,
+    shape: BatchTemplateSpec,
     values: Vec<Vec<u8>>,
     /// The end of each record, relative to the first one's start; `ends[0]` is 0.
     ends: Vec<usize>,
@@ -115,7 +115,7 @@ impl ProducerSequencer {
 
 impl BatchTemplate {
     /// Builds the records of the largest batch.
-    pub fn new(shape: RecordShape) -> Self {
+    pub fn new(shape: BatchTemplateSpec) -> Self {
         let mut noise = PayloadRng::new(shape.seed);
         let mut values = Vec::new();
         let mut ends = vec![0];
@@ -323,7 +323,7 @@ mod tests {
     use protocol::batch::BatchView;
 
     fn template(record_bytes: usize, compression: Compression) -> BatchTemplate {
-        BatchTemplate::new(RecordShape {
+        BatchTemplate::new(BatchTemplateSpec {
             record_bytes,
             random_ratio: 0.5,
             seed: 1,
@@ -389,7 +389,7 @@ mod tests {
     #[test]
     fn keyed_batches_are_valid() {
         for record_bytes in [8, 63, 64, 1000] {
-            let template = BatchTemplate::new(RecordShape {
+            let template = BatchTemplate::new(BatchTemplateSpec {
                 record_bytes,
                 keys: 50,
                 ..template(record_bytes, Compression::None).shape

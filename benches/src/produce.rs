@@ -22,7 +22,7 @@ pub use report::ProduceReport;
 
 use crate::acknowledged_offsets::AcknowledgedOffsets;
 use crate::admin_client::{BenchAdminClient, BenchOffsetSpec, BenchTopic, BenchTopicSpec};
-use crate::batch_template::{BatchTemplate, ProducerSequencer, RecordShape};
+use crate::batch_template::{BatchTemplate, BatchTemplateSpec, ProducerSequencer};
 use crate::clock::Nanos;
 use crate::connection::BenchConnection;
 use crate::consume::tail;
@@ -30,7 +30,7 @@ use crate::latency::LatencyHistogram;
 use crate::measurement_window::MeasurementWindow;
 use crate::schedule::{OpenLoopSchedule, share_of};
 use crate::{BenchError, IoContext, Result};
-use feed::{LeaderPartitions, PacedFeed, ProduceRequestLimits, RecordFeed, UnthrottledFeed};
+use feed::{LeaderPartitionCursor, PacedFeed, ProduceRequestLimits, RecordFeed, UnthrottledFeed};
 use load::{BenchProducer, ProduceRunContext, ProduceThreadStats, ProducerThread};
 use request::BenchProduceSettings;
 
@@ -111,7 +111,7 @@ fn wire(
 }
 
 fn template(options: &ProduceBenchOptions) -> Result<BatchTemplate> {
-    let template = BatchTemplate::new(RecordShape {
+    let template = BatchTemplate::new(BatchTemplateSpec {
         record_bytes: options.record_size,
         random_ratio: options.random_ratio,
         seed: options.seed,
@@ -188,7 +188,7 @@ fn loads<'a>(
         let feed = feed(options, at, topic.leaders.len(), plan.begin);
         let leaders = partitions_by_leader.iter().zip(connections);
         let own_leaders = leaders.map(|((address, partitions), connection)| {
-            let partitions = LeaderPartitions::new(partitions.clone(), at);
+            let partitions = LeaderPartitionCursor::new(partitions.clone(), at);
             (*address, connection, partitions)
         });
         loads[at % threads].add(BenchProducer { feed, sender }, own_leaders)?;

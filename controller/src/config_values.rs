@@ -12,12 +12,12 @@ pub type ConfigKeyLookup = fn(&str) -> Option<&'static ConfigKey>;
 
 /// The checked values of a configuration.
 #[derive(Clone, Debug)]
-pub struct ConfigValues {
+pub struct ValidatedConfigValues {
     given: BTreeMap<String, String>,
     find: ConfigKeyLookup,
 }
 
-impl ConfigValues {
+impl ValidatedConfigValues {
     /// Checks the values of all known keys. Unknown keys are kept, for a warning.
     pub fn new(
         given: BTreeMap<String, String>,

@@ -81,7 +81,7 @@ pub struct MetadataImage {
     configs: Arc<SharedMap<(ConfigResourceType, String), Arc<ConfigOverrides>>>,
     next_producer_id: Option<ProducerId>,
     migration_state: i8,
-    preserved: Arc<preserved_records::PreservedRecords>,
+    preserved: Arc<preserved_records::SecurityAndQuotaRecords>,
     hashed_partitions: Arc<BTreeMap<String, usize>>,
 }
 

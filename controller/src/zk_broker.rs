@@ -12,7 +12,7 @@ mod update_metadata_records;
 mod zookeeper_identity;
 
 pub use assigned_partitions::{AssignedPartition, AssignedTopic, assigned_topics};
-pub use epoch_fence::{ControlRequestEpochs, ControllerFence};
+pub use epoch_fence::{ControlRequestEpochFence, ControlRequestEpochs};
 pub use partitions_to_stop::{PartitionToStop, stopped_partitions};
 pub use startup_log_check::{LogAtStartup, LogIntegrityAtStartup, is_older_copy};
 pub use substitute_topic_id::{substitute_id, wire_topic_id};

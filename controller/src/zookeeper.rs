@@ -13,7 +13,6 @@
 //! ACLs (`/kafka-acl*`), delegation tokens (`/delegation_token`) and the state of a migration to KRaft
 //! (`/migration`) have no type here, and must be kept as they are.
 
-mod active_controller;
 mod admin_znodes;
 mod adoptable_logs;
 mod broker_registration;
@@ -22,6 +21,7 @@ mod client_settings;
 mod cluster_and_producer_ids;
 mod config_entity;
 mod content;
+mod election_znodes;
 mod entity_settings;
 mod finalized_features;
 mod image_records;
@@ -36,7 +36,6 @@ mod topic_assignment;
 mod writes;
 mod znode;
 
-pub use active_controller::{ActiveController, ControllerEpoch};
 pub use admin_znodes::{AdminPreferredElections, AdminReassignments, PartitionReassignment};
 pub use adoptable_logs::AdoptableLogs;
 pub(crate) use broker_registration::SECURITY_PROTOCOLS;
@@ -46,6 +45,7 @@ pub use client_settings::{credential, credential_text, quota_text, quotas};
 pub use cluster_and_producer_ids::{ClusterId, ProducerIdBlock};
 pub use config_entity::{ConfigEntity, ConfigEntityGroup};
 pub use content::{InvalidZnode, InvalidZnodeContent, ZnodeContent, read};
+pub use election_znodes::{ActiveController, ControllerEpoch};
 pub use entity_settings::EntityConfigs;
 pub use finalized_features::{FeatureStatus, FeaturesFormat, FinalizedFeatures};
 pub use image_records::{

@@ -43,12 +43,12 @@ use protocol::ids::{Offset, ProducerId};
 
 use crate::state_machine::{
     CoordinatorAction, CoordinatorReplayError, CoordinatorRequestId, CoordinatorStateMachine,
-    CoordinatorWriteId, ReplayedBatchInfo, TxnBatchProducer,
+    CoordinatorWriteId, ProducerIdAndEpoch, ReplayedBatchInfo,
 };
 use crate::time::{CoordinatorTime, ElapsedMs};
 use classic_group::ClassicGroup;
 use context::{GroupEventContext, GroupTimerKey, InFlightGroupWrites};
-use deadlines::{DeadlineQueue, GroupDeadline};
+use deadlines::{DeadlineQueue, GroupTimerState};
 use heartbeat_and_leave::on_session_alarm;
 use large_commit::LargeOffsetCommits;
 use pending_write::PendingGroupWrite;
@@ -66,7 +66,7 @@ pub struct GroupCoordinator {
     alarms: DeadlineQueue<GroupTimerKey>,
     large_commits: LargeOffsetCommits,
     /// The next check for expired offsets.
-    retention: GroupDeadline,
+    retention: GroupTimerState,
     /// Where a check in progress continues.
     retention_at: Option<delete_and_expire::OffsetRetentionCursor>,
 }
@@ -84,7 +84,7 @@ impl GroupCoordinator {
             writes: InFlightGroupWrites::default(),
             alarms: DeadlineQueue::default(),
             large_commits: LargeOffsetCommits::default(),
-            retention: GroupDeadline::default(),
+            retention: GroupTimerState::default(),
             retention_at: None,
         }
     }
@@ -173,7 +173,7 @@ impl CoordinatorStateMachine for GroupCoordinator {
 
     fn replay_marker(
         &mut self,
-        producer: TxnBatchProducer,
+        producer: ProducerIdAndEpoch,
         result: TransactionResult,
         _offset: Offset,
     ) {

@@ -46,7 +46,7 @@ pub(crate) fn encoded(
 
 /// The producer of a transactional batch.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct TxnBatchProducer {
+pub struct ProducerIdAndEpoch {
     /// Id of the producer.
     pub id: ProducerId,
     /// Epoch of the producer.
@@ -61,14 +61,14 @@ pub struct CoordinatorAppend {
     /// At least one record, in the order of the log.
     pub records: Vec<CoordinatorRecord>,
     /// The producer if the batch is transactional.
-    pub producer: Option<TxnBatchProducer>,
+    pub producer: Option<ProducerIdAndEpoch>,
 }
 
 /// Properties of a replayed batch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReplayedBatchInfo {
     /// The producer if the batch is transactional.
-    pub producer: Option<TxnBatchProducer>,
+    pub producer: Option<ProducerIdAndEpoch>,
     /// The batch's largest timestamp.
     pub timestamp: TimestampMs,
 }
@@ -120,7 +120,7 @@ pub trait CoordinatorStateMachine {
     /// appended.
     fn replay_marker(
         &mut self,
-        producer: TxnBatchProducer,
+        producer: ProducerIdAndEpoch,
         result: TransactionResult,
         offset: Offset,
     );

@@ -43,7 +43,7 @@ use protocol::ids::{LeaderEpoch, PartitionIndex};
 use protocol::messages::{describe_transactions, list_transactions};
 
 use crate::page::ListingPage;
-use crate::state_machine::{CoordinatorRequestId, TxnBatchProducer};
+use crate::state_machine::{CoordinatorRequestId, ProducerIdAndEpoch};
 
 /// A partition of any topic, by the topic's name.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -81,14 +81,14 @@ pub enum TxnRequest {
         /// Timeout of its transactions, in milliseconds.
         timeout_ms: i32,
         /// The producer's current id and epoch, if it continues after an error (KIP-360).
-        expected: Option<TxnBatchProducer>,
+        expected: Option<ProducerIdAndEpoch>,
     },
     /// Adds partitions to the transaction. Returns [`TxnResponse::Done`].
     AddPartitions {
         /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
         /// The requesting producer.
-        producer: TxnBatchProducer,
+        producer: ProducerIdAndEpoch,
         /// The partitions to add.
         partitions: BTreeSet<TxnTopicPartition>,
     },
@@ -98,7 +98,7 @@ pub enum TxnRequest {
         /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
         /// The producer that writes to them.
-        producer: TxnBatchProducer,
+        producer: ProducerIdAndEpoch,
         /// The partitions that the producer is about to write to.
         partitions: BTreeSet<TxnTopicPartition>,
     },
@@ -108,7 +108,7 @@ pub enum TxnRequest {
         /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
         /// The requesting producer.
-        producer: TxnBatchProducer,
+        producer: ProducerIdAndEpoch,
         /// Commit or abort.
         result: TransactionResult,
     },
@@ -156,7 +156,7 @@ pub enum TxnResponse {
     /// The request was rejected.
     Rejected(ErrorCode),
     /// The assigned producer id and epoch.
-    Producer(TxnBatchProducer),
+    Producer(ProducerIdAndEpoch),
     /// The change is recorded.
     Done,
     /// Each partition of the request, with NONE or TRANSACTION_ABORTABLE.
@@ -189,7 +189,7 @@ pub struct TxnMarkers {
     /// Passed to [`TransactionCoordinator::on_markers`].
     pub id: TxnMarkersId,
     /// The producer of the transaction.
-    pub producer: TxnBatchProducer,
+    pub producer: ProducerIdAndEpoch,
     /// Commit or abort.
     pub result: TransactionResult,
     /// The coordinator epoch in the markers.

@@ -34,14 +34,15 @@ pub(crate) use key_map::SLOT_BYTES as KEY_BYTES;
 
 pub use dirty_range::{CleanableRange, DirtyRangeCheck};
 pub use run::{
-    CleanedSegmentGroup, CompactionLimits, CompactionProgress, CompactionStats, LogCompactionRun,
+    CleanedSegmentGroup, CompactionResources, CompactionStats, CompactionStepResult,
+    LogCompactionRun,
 };
-pub use swap::{CompletedSegmentSwap, SegmentSwap};
+pub use swap::{SegmentSwap, SegmentsSwappedOnDisk};
 pub use throttle::{CompactionStopSignal, CompactionThrottler};
 
 /// The consequence of a failed compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CompactionFailure {
+pub enum CompactionFailureSeverity {
     /// Space, files or memory ran out. The compaction can be repeated later.
     Shortage,
     /// The log is not compacted until the next start.
@@ -86,18 +87,18 @@ impl Log {
 
     /// Decides whether a compaction that failed with `error` can be repeated. If not, it disables
     /// compaction of this log until the next start.
-    pub fn fail_compaction(&mut self, error: &io::Error) -> CompactionFailure {
+    pub fn fail_compaction(&mut self, error: &io::Error) -> CompactionFailureSeverity {
         let partition = &self.topic_partition;
         if is_transient(error) {
             tracing::warn!(%partition, %error, "compaction failed; retrying later");
-            return CompactionFailure::Shortage;
+            return CompactionFailureSeverity::Shortage;
         }
         tracing::error!(
             %partition, %error,
             "compaction failed; this log will not be compacted until the next start"
         );
         self.compaction.failed = true;
-        CompactionFailure::Uncleanable
+        CompactionFailureSeverity::Uncleanable
     }
 }
 

@@ -2,7 +2,7 @@
 //! leader epochs, producer states, recovery, and log directories.
 //!
 //! Knows nothing of the network, of replicas or of other partitions. A [`log::Log`] belongs to one
-//! core. Operations on files are either plans that own what they need (`LogWrite`, `LogRead`, `LogFlush`,
+//! core. Operations on files are either plans that own what they need (`LogWrite`, `LogReadPlan`, `LogFlush`,
 //! `OffsetLookup`) and run on the core's ring, or blocking functions, named or documented as such,
 //! for start-up and `ring::offload`.
 //!
@@ -40,7 +40,7 @@ mod truncate;
 
 pub use append::check_batches_and_enqueue::{AppendCheckOutcome, QueuedAppend};
 pub use append::finish::CompletedAppend;
-pub use append::flush::{CompletedFlush, FlushTarget, LogFlush};
+pub use append::flush::{CompletedFlush, FlushScope, LogFlush};
 pub use append::validate_and_convert::UnvalidatedAppend;
 pub use append::write::{CompletedWrite, LogWrite};
 pub use close::ClosedLogCheckpoint;
@@ -48,12 +48,12 @@ pub use directory::contents::{DirectoryContents, MetadataLogStatus, identity_fil
 pub use directory::health::DirectoryHealth;
 pub use directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
 pub use directory::partition_name::{PartitionDirectoryKind, TopicPartition};
-pub use directory::replica_checkpoint::ReplicaCheckpoint;
+pub use directory::replica_checkpoint::ReplicaCompletenessCheckpoint;
 pub use directory::scan_partitions::PartitionOnDisk;
 pub use directory::space::DiskSpace;
 pub use directory::zookeeper_checkpoint::ZooKeeperCheckpoint;
 pub use disk::error::DiskError;
-pub use index::transactions::{AbortedTransaction, TxnIndexLookup};
+pub use index::transactions::{AbortedTransaction, PlannedTxnIndexLookup};
 pub use leader_epochs::LeaderEpochEnd;
 pub use metadata_log_files::quorum_state::QuorumState;
 pub use move_log::exchange::{CompletedFutureLogSwap, FutureLogSwap, FutureLogSwapError};
@@ -66,7 +66,7 @@ pub use producers::verification::VerificationGuard;
 pub use read::log_slice::LogSlice;
 pub use read::offset_lookup::{ListOffsetsQuery, OffsetLookup, TimestampAndOffset};
 pub use read::segment_offsets::SegmentListView;
-pub use read::{LogRead, LogReadError, LogReadRange, PendingLogRead};
-pub use retention::{ExpiredRange, ExpiredSegments, RetentionCheck};
+pub use read::{LogReadError, LogReadPlan, LogReadRange, PendingLogRead};
+pub use retention::{ExpiredRange, RetentionCheck, SegmentsPendingDeletion};
 pub use segment::open_files::set_open_segments_max;
 pub use segment::removal::DelayedFileRemoval;

@@ -2,7 +2,7 @@
 //!
 //! A [`Log`] is owned by one shard. It is `Send`, so that another thread can load it and
 //! `ring::offload` can borrow it. Operations on files are either plans that own what they need
-//! (`LogWrite`, `LogRead`, `LogFlush`, `OffsetLookup`) or documented as blocking. The steps of an append are
+//! (`LogWrite`, `LogReadPlan`, `LogFlush`, `OffsetLookup`) or documented as blocking. The steps of an append are
 //! in `check_batches_and_enqueue`, `sequences_and_offsets`, `write` and `finish`.
 //!
 //! Invariants: `log_start <= recovery_point <= log_end`; the active segment contains the end of the

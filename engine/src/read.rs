@@ -1,7 +1,7 @@
 //! Reads: find the slice of a segment's file for an offset.
 //!
 //! Reads near the end of the log, or where an earlier read ended, are served from memory
-//! ([`LogRead::Ready`]). Otherwise the read becomes a plan that owns what it needs: the segment's
+//! ([`LogReadPlan::Ready`]). Otherwise the read becomes a plan that owns what it needs: the segment's
 //! index returns a position before the batch, and a walk over headers finds the batch. The walk
 //! does not block while the pages are cached, and uses the ring otherwise. A read never returns
 //! more than one segment or records beyond the upper bound.
@@ -15,7 +15,7 @@ mod search;
 pub(crate) mod segment_offsets;
 
 use crate::disk;
-use crate::index::entry::{IndexFloor, floor, relative_to_search};
+use crate::index::entry::{PositionWithOffsetBounds, floor, relative_to_search};
 use crate::index::mapped::MappedIndex;
 use crate::index::repair;
 use crate::log::Log;
@@ -79,7 +79,7 @@ impl LogReadError {
 
 /// A read of a valid range: its slice is known already, or must be searched for in the file.
 #[derive(Debug)]
-pub enum LogRead {
+pub enum LogReadPlan {
     /// The slice was located without file access.
     Ready(LogSlice),
     /// Needs the file.
@@ -126,7 +126,7 @@ struct SegmentReadView {
 
 impl Log {
     /// Plans a read, or serves it from memory.
-    pub fn read(&self, from: LogReadRange) -> Result<LogRead, LogReadError> {
+    pub fn read(&self, from: LogReadRange) -> Result<LogReadPlan, LogReadError> {
         let (offset, log_start, log_end) = (from.offset, self.log_start, self.log_end);
         if offset < log_start || offset > log_end {
             return Err(LogReadError::OffsetOutOfRange {
@@ -141,12 +141,12 @@ impl Log {
         };
         if offset >= from.upper_bound {
             let file = self.segments.active.file.clone();
-            return Ok(LogRead::Ready(LogSlice::empty(file)));
+            return Ok(LogReadPlan::Ready(LogSlice::empty(file)));
         }
         if let Some(slice) = self.read_tail(&from).or_else(|| self.continue_read(&from)) {
-            return Ok(LogRead::Ready(slice));
+            return Ok(LogReadPlan::Ready(slice));
         }
-        Ok(LogRead::Pending(Box::new(self.plan_read(from))))
+        Ok(LogReadPlan::Pending(Box::new(self.plan_read(from))))
     }
 
     fn read_tail(&self, from: &LogReadRange) -> Option<LogSlice> {
@@ -236,7 +236,7 @@ impl Log {
     }
 }
 
-impl LogRead {
+impl LogReadPlan {
     /// Searches the segment's file for the first batch and returns the slice that starts there.
     pub async fn run(self) -> io::Result<LogSlice> {
         match self {
@@ -308,14 +308,14 @@ impl PendingLogRead {
             }
             None => {
                 repair::mark_damaged(&self.active.index_damaged, &self.active.offset_index);
-                IndexFloor::BEGINNING
+                PositionWithOffsetBounds::BEGINNING
             }
         };
         let walk = BatchHeaderWalk::new(repaired.position, view.end);
         find(&view.file, walk, |b| b.last_offset >= offset).await
     }
 
-    async fn floor(&self, at: usize, offset: Offset) -> io::Result<IndexFloor> {
+    async fn floor(&self, at: usize, offset: Offset) -> io::Result<PositionWithOffsetBounds> {
         match self.sealed.get(at) {
             Some(segment) => segment.floor(offset, self.disk()).await,
             None if offset == self.from.offset => self.resolve(&self.active.start, offset).await,
@@ -351,7 +351,11 @@ impl PendingLogRead {
     }
 
     /// Where a look-up in the active segment starts.
-    async fn resolve(&self, start: &SegmentSearchStart, offset: Offset) -> io::Result<IndexFloor> {
+    async fn resolve(
+        &self,
+        start: &SegmentSearchStart,
+        offset: Offset,
+    ) -> io::Result<PositionWithOffsetBounds> {
         if let SegmentSearchStart::At(floor) = start {
             return Ok(*floor);
         }
@@ -364,7 +368,9 @@ impl PendingLogRead {
         let target = relative_to_search(offset, self.active.base_offset);
         let known = index.entries().map(|it| it.read(|e| floor(e, target)));
         // Without the index the walk starts at the beginning of the segment.
-        Ok(known.and_then(Result::ok).unwrap_or(IndexFloor::BEGINNING))
+        Ok(known
+            .and_then(Result::ok)
+            .unwrap_or(PositionWithOffsetBounds::BEGINNING))
     }
 }
 

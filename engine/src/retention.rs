@@ -56,7 +56,7 @@ pub struct ExpiredRange {
 /// Segments removed from the log, whose files must be renamed.
 #[derive(Debug)]
 #[must_use = "the files must be renamed"]
-pub struct ExpiredSegments {
+pub struct SegmentsPendingDeletion {
     partition: TopicPartition,
     directory: Arc<Path>,
     segments: Vec<Arc<SealedSegment>>,
@@ -107,7 +107,7 @@ impl Log {
 
     /// Removes the segments from the log and increases its start offset; `None` if there are none.
     /// The active segment stays.
-    pub fn drop_expired(&mut self, expired: ExpiredRange) -> Option<ExpiredSegments> {
+    pub fn drop_expired(&mut self, expired: ExpiredRange) -> Option<SegmentsPendingDeletion> {
         let before = expired.before.min(self.segments.active.base_offset);
         let ends = (0..).map_while(|at| self.segments.next_base(at));
         let count = ends.take_while(|end| *end <= before).count();
@@ -126,7 +126,7 @@ impl Log {
             partition = %self.topic_partition, segments = count, log_start = %self.log_start,
             "deleting expired segments"
         );
-        Some(ExpiredSegments {
+        Some(SegmentsPendingDeletion {
             partition: self.topic_partition.clone(),
             directory: self.directory.clone(),
             segments,
@@ -244,7 +244,7 @@ impl RetentionCheck {
     }
 }
 
-impl ExpiredSegments {
+impl SegmentsPendingDeletion {
     /// Renames the files, so that the next start ignores them. They can be removed when no reader
     /// uses them any more.
     pub fn run_blocking(self) -> io::Result<DelayedFileRemoval> {

@@ -6,8 +6,8 @@ mod append;
 use bytes::Bytes;
 use engine::TopicPartition;
 use engine::compact::{
-    CleanableRange, CompactionLimits, CompactionProgress, CompactionStats, CompactionStopSignal,
-    CompactionThrottler,
+    CleanableRange, CompactionResources, CompactionStats, CompactionStepResult,
+    CompactionStopSignal, CompactionThrottler,
 };
 use engine::config::{CleanupPolicy, LogConfig};
 use engine::directory::LogDirectory;
@@ -34,8 +34,8 @@ const OTHER_BYTES_MAX: usize = 768 << 10;
 /// A record's key, with offset and value of its newest record.
 type Newest = BTreeMap<Vec<u8>, (i64, Vec<u8>)>;
 
-fn limits() -> CompactionLimits {
-    CompactionLimits {
+fn limits() -> CompactionResources {
+    CompactionResources {
         key_map_bytes: KEY_MAP_BYTES,
         load_factor: 0.9,
         io_buffer_bytes: IO_BUFFER_BYTES,
@@ -119,12 +119,12 @@ fn compact(log: &mut Log, cleanable: CleanableRange) -> (CompactionStats, u64) {
         let mut compaction = compaction.unwrap();
         cleaned = loop {
             match compaction.step_blocking().unwrap() {
-                CompactionProgress::Group(group) => {
+                CompactionStepResult::Group(group) => {
                     let (swapped, removal) = log.start_swap(group).unwrap().run_blocking().unwrap();
                     log.finish_swap(swapped);
                     removal.run_blocking();
                 }
-                CompactionProgress::Finished(cleaned) => break Some(cleaned),
+                CompactionStepResult::Finished(cleaned) => break Some(cleaned),
             }
         };
     });

@@ -7,7 +7,7 @@ mod small_segments;
 
 use engine::directory::LogDirectory;
 use engine::log::Log;
-use engine::{FlushTarget, TopicPartition};
+use engine::{FlushScope, TopicPartition};
 use protocol::ids::{Offset, PartitionIndex, Uuid};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -65,7 +65,7 @@ fn open_files_of_unflushed_segments_are_limited() {
     assert!(open > PARTITIONS, "unflushed segments stay open");
     for log in &mut logs {
         assert_eq!(log.segment_count(), SEGMENTS);
-        assert_eq!(log.flush_due(), Some(FlushTarget::ActiveSegment));
+        assert_eq!(log.flush_due(), Some(FlushScope::SealedSegments));
         flush(&mut runtime, log);
         assert_eq!(log.recovery_point(), Offset(SEGMENTS as i64 - 1));
     }

@@ -8,7 +8,7 @@ mod lz4;
 mod snappy;
 
 pub use crate::batch::Compression;
-pub(crate) use lz4::Lz4HeaderChecksum;
+pub(crate) use lz4::Lz4HeaderChecksumPolicy;
 
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
@@ -53,7 +53,7 @@ pub fn decompress(
         }
         Compression::Gzip => gunzip(input, limit, out),
         Compression::Snappy => snappy::decompress(input, limit, out),
-        Compression::Lz4 => lz4::decompress(input, Lz4HeaderChecksum::Checked, limit, out),
+        Compression::Lz4 => lz4::decompress(input, Lz4HeaderChecksumPolicy::Checked, limit, out),
         Compression::Zstd => unzstd(input, limit, out),
     }
 }
@@ -69,7 +69,7 @@ pub(crate) fn decompress_magic_0(
         return decompress(compression, input, limit, out);
     }
     out.clear();
-    lz4::decompress(input, Lz4HeaderChecksum::Ignored, limit, out)
+    lz4::decompress(input, Lz4HeaderChecksumPolicy::Ignored, limit, out)
 }
 
 /// Replaces the header checksum of an LZ4 frame with the wrong one that clients of magic 0 expect.

@@ -23,7 +23,7 @@ const TRIAL_INTERVAL_MAX: u32 = 512;
 
 /// Adapts how many appends a leader waits for before it responds to one follower.
 #[derive(Debug, Clone)]
-pub struct FetchLinger {
+pub struct FetchResponseLinger {
     last_response_at: Option<Instant>,
     /// The number of appends to wait for.
     expected: u32,
@@ -49,9 +49,9 @@ pub fn count(appends: usize, bytes: u64) -> u32 {
     by_size.max(appends as u64).min(u64::from(APPENDS_MAX)) as u32
 }
 
-impl Default for FetchLinger {
-    fn default() -> FetchLinger {
-        FetchLinger {
+impl Default for FetchResponseLinger {
+    fn default() -> FetchResponseLinger {
+        FetchResponseLinger {
             last_response_at: None,
             expected: 1,
             fewer: (0, 0),
@@ -61,7 +61,7 @@ impl Default for FetchLinger {
     }
 }
 
-impl FetchLinger {
+impl FetchResponseLinger {
     /// How long to delay the next response; `None` if it is sent at once.
     pub fn next(&self, now: Instant) -> Option<LingerLimit> {
         let until = self.last_response_at? + LINGER_TIME;
@@ -108,7 +108,7 @@ mod tests {
 
     /// A follower whose leader gets appends, and the time that each append waited.
     struct Replicated {
-        linger: FetchLinger,
+        linger: FetchResponseLinger,
         now: Instant,
         responses: u32,
     }
@@ -116,7 +116,7 @@ mod tests {
     impl Replicated {
         fn new() -> Replicated {
             Replicated {
-                linger: FetchLinger::default(),
+                linger: FetchResponseLinger::default(),
                 now: Instant::now(),
                 responses: 0,
             }

@@ -15,7 +15,7 @@ use crate::isr::{CommittedIsr, IsrProposal, IsrState};
 
 /// The replicas of a partition, as the controller published them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PublishedReplicas<'a> {
+pub struct AssignedReplicasAndIsr<'a> {
     /// The assigned brokers, including the leader.
     pub assigned: &'a [BrokerId],
     /// Those in sync, including the leader.
@@ -32,7 +32,7 @@ pub struct MakeLeaderParams<'a> {
     /// This broker, the new leader.
     pub me: BrokerId,
     /// The partition's replicas.
-    pub replicas: PublishedReplicas<'a>,
+    pub replicas: AssignedReplicasAndIsr<'a>,
     /// The last known high watermark, from the checkpoint.
     pub high_watermark: Offset,
     /// The end of the leader's log.
@@ -62,7 +62,7 @@ pub struct LeaderState {
 impl LeaderState {
     /// Starts leading.
     pub fn new(election: &MakeLeaderParams<'_>) -> LeaderState {
-        let PublishedReplicas {
+        let AssignedReplicasAndIsr {
             assigned,
             isr,
             partition_epoch,
@@ -175,7 +175,7 @@ impl LeaderState {
 
     /// The controller published the partition's replicas again, in the same leader epoch. Returns the new
     /// high watermark if it changed: without a slow replica it may increase.
-    pub fn on_replicas_change(&mut self, replicas: PublishedReplicas<'_>) -> Option<Offset> {
+    pub fn on_replicas_change(&mut self, replicas: AssignedReplicasAndIsr<'_>) -> Option<Offset> {
         if !self
             .isr
             .on_published(replicas.isr, replicas.partition_epoch)
@@ -453,8 +453,8 @@ mod tests {
         }
     }
 
-    fn replicas(isr: &[BrokerId], partition_epoch: i32) -> PublishedReplicas<'_> {
-        PublishedReplicas {
+    fn replicas(isr: &[BrokerId], partition_epoch: i32) -> AssignedReplicasAndIsr<'_> {
+        AssignedReplicasAndIsr {
             assigned: &ALL,
             isr,
             partition_epoch: PartitionEpoch(partition_epoch),
@@ -466,7 +466,7 @@ mod tests {
         let mut leader = LeaderState::new(&MakeLeaderParams {
             epoch: LeaderEpoch(0),
             me: ME,
-            replicas: PublishedReplicas {
+            replicas: AssignedReplicasAndIsr {
                 assigned: &[ME],
                 isr: &[ME],
                 partition_epoch: PartitionEpoch(0),

@@ -21,7 +21,7 @@
 //! | the response's records are appended | `on_fetched` |
 //! | the log was truncated | `on_truncated` |
 //!
-//! [`role_transition`] lists the work that begins and ends with a role, [`fetch_session`] tracks which partitions a
+//! [`role_change_effects`] lists the work that begins and ends with a role, [`fetch_session`] tracks which partitions a
 //! fetch names, and [`throttle`] limits the rate of replication.
 
 pub mod control_request;
@@ -34,13 +34,13 @@ pub mod isr;
 pub mod leader;
 pub mod log_divergence;
 pub mod role;
-pub mod role_transition;
+pub mod role_change_effects;
 pub mod throttle;
 
 pub use follower::{FetchPosition, FetchResultAction, FollowerState, LeaderFetchResult};
 pub use follower_progress::ValidatedFetch;
 pub use isr::{CommittedIsr, IsrProposal};
-pub use leader::{LeaderState, MakeLeaderParams, PublishedReplicas};
+pub use leader::{AssignedReplicasAndIsr, LeaderState, MakeLeaderParams};
 pub use log_divergence::{EpochEnd, diverging_end};
 pub use role::ReplicaRole;
 

@@ -136,14 +136,14 @@ mod tests {
     use protocol::ids::{BrokerId, PartitionEpoch};
 
     use super::*;
-    use crate::leader::{MakeLeaderParams, PublishedReplicas};
+    use crate::leader::{AssignedReplicasAndIsr, MakeLeaderParams};
 
     fn roles(epoch: i32) -> [ReplicaRole; 3] {
         let (epoch, me, end) = (LeaderEpoch(epoch), BrokerId(0), Offset(5));
         let election = MakeLeaderParams {
             epoch,
             me,
-            replicas: PublishedReplicas {
+            replicas: AssignedReplicasAndIsr {
                 assigned: &[me],
                 isr: &[me],
                 partition_epoch: PartitionEpoch(0),

@@ -22,7 +22,7 @@ mod pool;
 mod tests;
 
 use pool::BufferBlock;
-pub use pool::{BufferPool, MemoryCharge, POISON, pool};
+pub use pool::{BufferPoolCounters, MemoryCharge, POISON, pool};
 
 /// The sizes of pooled blocks. A buffer grows from one to the next, at most four-fold, so that an
 /// incomplete frame uses at most a small multiple of the bytes received.

@@ -175,13 +175,13 @@ pub(crate) fn drain(driver: &RefCell<IoDriver>) {
 ///
 /// Dropping it requests the operation's cancellation. The memory that the kernel may access stays
 /// in the slab until the kernel reports its completion.
-pub(crate) struct IoOperation {
+pub(crate) struct IoOperationFuture {
     key: Option<OperationKey>,
     /// The slab belongs to this thread.
     _local: PhantomData<*const ()>,
 }
 
-impl IoOperation {
+impl IoOperationFuture {
     /// Starts `call` on the descriptor in `held`. The result is available at the end of the turn at
     /// the earliest.
     ///
@@ -203,7 +203,7 @@ impl IoOperation {
     }
 }
 
-impl Future for IoOperation {
+impl Future for IoOperationFuture {
     type Output = IoCompletion;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<IoCompletion> {
@@ -219,7 +219,7 @@ impl Future for IoOperation {
     }
 }
 
-impl Drop for IoOperation {
+impl Drop for IoOperationFuture {
     fn drop(&mut self) {
         let Some(key) = self.key else { return };
         let done = crate::executor::with_core_if_any(|core| {

@@ -8,7 +8,7 @@
 use crate::buffer::PooledBuffer;
 use crate::descriptor::SharedFd;
 use crate::disk::{Disk, DiskCallKind};
-use crate::driver::{IoOperation, Syscall};
+use crate::driver::{IoOperationFuture, Syscall};
 use crate::file_system;
 use crate::in_flight::OperationResources;
 use crate::page_cache;
@@ -122,7 +122,7 @@ impl File {
         (read, buffer)
     }
 
-    fn start_read(&self, mut buffer: PooledBuffer, len: usize, position: u64) -> IoOperation {
+    fn start_read(&self, mut buffer: PooledBuffer, len: usize, position: u64) -> IoOperationFuture {
         let (into, spare) = buffer.spare_pointer();
         let read = Syscall::Read {
             into,
@@ -131,7 +131,7 @@ impl File {
         };
         let held = OperationResources::Buffer(self.descriptor.clone(), buffer);
         // SAFETY: the spare capacity is on the heap behind the buffer that is held.
-        unsafe { IoOperation::start(read, held) }
+        unsafe { IoOperationFuture::start(read, held) }
     }
 
     /// Reads from the page cache without blocking. `None` if the data is not cached, and perhaps if
@@ -258,7 +258,7 @@ impl File {
     }
 
     async fn run(&self, call: Syscall) -> io::Result<()> {
-        IoOperation::on_descriptor(call, self.descriptor.clone())
+        IoOperationFuture::on_descriptor(call, self.descriptor.clone())
             .await
             .result()
             .map(drop)

@@ -53,6 +53,6 @@ pub use executor::{Runtime, RuntimeOptions, spawn, yield_now, yield_to_end_of_tu
 pub use file_map::MappedFile;
 pub use io_interface::IoInterface;
 pub use offload::{
-    BackgroundThreadPool, COMPUTING_THREADS_MAX, compute, offload, offload_concurrent,
+    COMPUTING_THREADS_MAX, LowPriorityThreadPool, compute, offload, offload_concurrent,
 };
 pub use uring_setup::UringSetupError;

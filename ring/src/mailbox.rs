@@ -27,15 +27,15 @@ use std::task::{Poll, Waker};
 
 /// The queue is full, or its receiver was dropped. Contains the message.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct MailboxFull<T>(pub T);
+pub struct MailboxSendError<T>(pub T);
 
-impl<T> std::fmt::Debug for MailboxFull<T> {
+impl<T> std::fmt::Debug for MailboxSendError<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Full")
     }
 }
 
-impl<T> std::fmt::Display for MailboxFull<T> {
+impl<T> std::fmt::Display for MailboxSendError<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("the mailbox is full")
     }
@@ -101,10 +101,10 @@ pub struct Receiver<T> {
 
 impl<T: Send> Sender<T> {
     /// Puts `message` into the mailbox, and wakes the receiver if it waits.
-    pub fn try_send(&self, message: T) -> Result<(), MailboxFull<T>> {
+    pub fn try_send(&self, message: T) -> Result<(), MailboxSendError<T>> {
         let shared = &*self.shared;
         if shared.receiver_gone.load(Ordering::Relaxed) {
-            return Err(MailboxFull(message));
+            return Err(MailboxSendError(message));
         }
         let mask = shared.cells.len() - 1;
         let mut place = shared.tail.0.load(Ordering::Relaxed);
@@ -120,7 +120,7 @@ impl<T: Send> Sender<T> {
                         Err(now) => place = now,
                     }
                 }
-                ..0 => return Err(MailboxFull(message)),
+                ..0 => return Err(MailboxSendError(message)),
                 1.. => place = shared.tail.0.load(Ordering::Relaxed),
             }
         };

@@ -6,7 +6,7 @@
 
 use crate::buffer::PooledBuffer;
 use crate::descriptor::{SharedFd, owned_or_errno};
-use crate::driver::{IoOperation, Syscall};
+use crate::driver::{IoOperationFuture, Syscall};
 use crate::in_flight::{OperationResources, RawSocketAddress};
 use crate::offload::offload_lookup;
 use std::io;
@@ -70,7 +70,7 @@ impl TcpListener {
         };
         let held = OperationResources::Accept(self.descriptor.clone(), peer);
         // SAFETY: name and length are on the heap behind the address that is held.
-        let accepted = unsafe { IoOperation::start(accept, held) }.await;
+        let accepted = unsafe { IoOperationFuture::start(accept, held) }.await;
         let raw = accepted.result()?;
         // SAFETY: the kernel just created it, and nothing else owns it.
         let fd = unsafe { OwnedFd::from_raw_fd(raw as i32) };
@@ -121,7 +121,7 @@ pub async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     };
     let held = OperationResources::Address(descriptor.clone(), name);
     // SAFETY: the name is on the heap behind the address that is held.
-    unsafe { IoOperation::start(connect, held) }
+    unsafe { IoOperationFuture::start(connect, held) }
         .await
         .result()?;
     TcpStream::from_descriptor(descriptor)
@@ -171,7 +171,7 @@ impl TcpStream {
             let receive = Syscall::Receive { into, len };
             let held = OperationResources::Buffer(self.descriptor().clone(), buffer);
             // SAFETY: the spare capacity is on the heap behind the buffer that is held.
-            let done = unsafe { IoOperation::start(receive, held) }.await;
+            let done = unsafe { IoOperationFuture::start(receive, held) }.await;
             let received = done.result();
             let OperationResources::Buffer(_, returned) = done.held else {
                 unreachable!("a receive")
@@ -204,7 +204,7 @@ impl TcpStream {
 
     /// Waits until the socket is ready for `events` or has failed.
     pub(crate) async fn ready(&self, events: libc::c_short) -> io::Result<()> {
-        IoOperation::on_descriptor(Syscall::WaitReady { events }, self.descriptor().clone())
+        IoOperationFuture::on_descriptor(Syscall::WaitReady { events }, self.descriptor().clone())
             .await
             .result()
             .map(drop)

@@ -5,7 +5,7 @@
 //! Calls for one file system use the threads of its [`Disk`](crate::Disk); the threads here are for
 //! calls that concern several or none. Lookups of host names, which wait for other machines, and
 //! computations have their own threads. A thread is started when a call finds none idle, and may run
-//! on any core. Long blocking background work uses its own [`BackgroundThreadPool`], which only gets CPU time
+//! on any core. Long blocking background work uses its own [`LowPriorityThreadPool`], which only gets CPU time
 //! that other threads leave.
 
 use crate::affinity;
@@ -42,7 +42,7 @@ static COMPUTING: LazyLock<HelperThreads> = LazyLock::new(|| {
 /// Threads of the lowest priority for one kind of background work. They end when this is dropped
 /// and their calls are finished.
 #[derive(Debug)]
-pub struct BackgroundThreadPool {
+pub struct LowPriorityThreadPool {
     helpers: HelperThreads,
 }
 
@@ -107,7 +107,7 @@ pub fn compute<T: Send + 'static>(
     COMPUTING.run(call)
 }
 
-impl BackgroundThreadPool {
+impl LowPriorityThreadPool {
     /// Starts `threads` threads.
     ///
     /// # Panics

@@ -46,7 +46,7 @@ pub enum OutgoingChunk {
 
 /// What follows the bytes.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum FollowingChunk {
+enum NextChunkKind {
     Nothing,
     Slice,
 }
@@ -63,7 +63,7 @@ impl TcpStream {
                     position,
                     len,
                 } => {
-                    self.send_gathered(std::mem::take(&mut run), FollowingChunk::Slice)
+                    self.send_gathered(std::mem::take(&mut run), NextChunkKind::Slice)
                         .await?;
                     self.send_slice(&file, position, u64::from(len)).await?;
                 }
@@ -72,7 +72,7 @@ impl TcpStream {
         match run.len() {
             0 => Ok(()),
             1 => self.send(run.swap_remove(0)).await,
-            _ => self.send_gathered(run, FollowingChunk::Nothing).await,
+            _ => self.send_gathered(run, NextChunkKind::Nothing).await,
         }
     }
 
@@ -98,9 +98,9 @@ impl TcpStream {
     }
 
     /// Sends all of `pieces`, in few system calls.
-    async fn send_gathered(&self, pieces: Vec<Bytes>, next: FollowingChunk) -> io::Result<()> {
+    async fn send_gathered(&self, pieces: Vec<Bytes>, next: NextChunkKind) -> io::Result<()> {
         let mut gather = VectoredBuffers::new(pieces);
-        let more = if next == FollowingChunk::Slice {
+        let more = if next == NextChunkKind::Slice {
             libc::MSG_MORE
         } else {
             0

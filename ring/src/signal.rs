@@ -4,7 +4,7 @@
 //! `main` must call [`block`] before it starts a second thread.
 
 use crate::descriptor::{SharedFd, owned_or_errno};
-use crate::driver::{IoOperation, Syscall};
+use crate::driver::{IoOperationFuture, Syscall};
 use std::io;
 
 /// A request to end the process.
@@ -43,7 +43,7 @@ pub async fn terminated() -> io::Result<TerminationSignal> {
     let fd = unsafe { libc::signalfd(-1, &set, libc::SFD_CLOEXEC) };
     let signals = SharedFd::new(owned_or_errno(fd)?);
     let events = libc::POLLIN;
-    IoOperation::on_descriptor(Syscall::WaitReady { events }, signals.clone())
+    IoOperationFuture::on_descriptor(Syscall::WaitReady { events }, signals.clone())
         .await
         .result()?;
     // SAFETY: signalfd_siginfo is plain data for which zeroes are valid.

@@ -5,7 +5,7 @@
 //! uses the ring for the duration [`RING_TIME`], and is blocked at most about once in that time;
 //! otherwise only the writer of that file waits.
 
-use crate::driver::{IoOperation, Syscall};
+use crate::driver::{IoOperationFuture, Syscall};
 use crate::executor::yield_now;
 use crate::file::{File, FileWriteMode, position_for_call};
 use crate::in_flight::{OperationResources, VectoredBuffers};
@@ -76,7 +76,7 @@ impl File {
         };
         let held = OperationResources::Gather(self.descriptor.clone(), gather);
         // SAFETY: vectors and pieces are on the heap behind the gather that is held.
-        let done = unsafe { IoOperation::start(write, held) }.await;
+        let done = unsafe { IoOperationFuture::start(write, held) }.await;
         let written = done.result().map(|bytes| bytes as usize);
         let OperationResources::Gather(_, gather) = done.held else {
             unreachable!("a vectored write")

@@ -1,7 +1,7 @@
 //! Mailboxes between threads: no message is lost or duplicated, order is kept, and the capacity is
 //! respected.
 
-use ring::mailbox::{MailboxFull, Receiver, Sender, channel};
+use ring::mailbox::{MailboxSendError, Receiver, Sender, channel};
 use ring::{Runtime, RuntimeOptions};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -20,7 +20,7 @@ fn receive<T: Send>(mut receiver: Receiver<T>, mut each: impl FnMut(T)) {
 
 /// Retries until the mailbox has room.
 fn send<T: Send>(sender: &Sender<T>, mut message: T) {
-    while let Err(MailboxFull(back)) = sender.try_send(message) {
+    while let Err(MailboxSendError(back)) = sender.try_send(message) {
         message = back;
         thread::yield_now();
     }
@@ -78,7 +78,7 @@ fn a_full_mailbox_returns_the_message() {
     for i in 0..4 {
         sender.try_send(i).unwrap();
     }
-    assert_eq!(sender.try_send(4), Err(MailboxFull(4)));
+    assert_eq!(sender.try_send(4), Err(MailboxSendError(4)));
     let mut batch = Vec::new();
     assert_eq!(receiver.try_recv_batch(&mut batch), 4);
     assert_eq!(batch, [0, 1, 2, 3]);
@@ -87,7 +87,7 @@ fn a_full_mailbox_returns_the_message() {
     drop(receiver);
     assert_eq!(
         sender.try_send(5),
-        Err(MailboxFull(5)),
+        Err(MailboxSendError(5)),
         "the receiver was dropped"
     );
 }

@@ -35,11 +35,11 @@ pub(crate) mod zookeeper_tls;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub(crate) use controller::config_values::ConfigValues;
+pub(crate) use controller::config_values::ValidatedConfigValues;
 use controller::topics::internal::InternalTopicSettings;
 use protocol::ids::{BrokerId, Uuid};
 
-pub(crate) use connections::ConnectionSettings;
+pub(crate) use connections::ConnectionLimitSettings;
 pub(crate) use coordinators::{GroupSettings, TransactionSettings};
 pub(crate) use engine::config::BatchValidationLevel;
 pub(crate) use listeners::ListenerEndpoint;
@@ -55,7 +55,7 @@ pub(crate) use zookeeper_tls::ZooKeeperTls;
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
     /// All keys that are set, for DescribeConfigs.
-    pub(crate) values: ConfigValues,
+    pub(crate) values: ValidatedConfigValues,
     /// Warnings for the operator, such as unknown keys.
     pub(crate) warnings: Vec<String>,
 
@@ -94,7 +94,7 @@ pub struct ServerConfig {
     pub(crate) socket_listen_backlog_size: u32,
     /// `connections.max.idle.ms`; `None` never closes idle connections.
     pub(crate) connections_max_idle: Option<Duration>,
-    pub(crate) connections: ConnectionSettings,
+    pub(crate) connections: ConnectionLimitSettings,
     pub(crate) fetch_max_bytes: usize,
     pub(crate) max_incremental_fetch_session_cache_slots: usize,
     pub(crate) request_timeout: Duration,

@@ -21,7 +21,7 @@ use ring::net::{OutgoingChunk, TcpStream};
 
 use crate::connection::dispatch::RequestAdmissionGuards;
 use crate::connection::response_queue::ResponseQueue;
-use crate::connection::shard_affinity::ShardAffinity;
+use crate::connection::shard_affinity::PreferredShardHint;
 use crate::handle::RequestOrdering;
 use crate::logging::repeated;
 use crate::request::ConnectionCloseReason;
@@ -181,13 +181,13 @@ impl ClientConnection {
                 && let [request] = &frames[..]
             {
                 match shard_affinity::shard_affinity_of(request, shard.count()) {
-                    ShardAffinity::Unknown => {}
-                    ShardAffinity::Owner(owner) if owner != shard.id => {
+                    PreferredShardHint::Unknown => {}
+                    PreferredShardHint::Owner(owner) if owner != shard.id => {
                         self.first_request.set(frames.pop());
                         self.moves_to.set(Some(owner));
                         return;
                     }
-                    ShardAffinity::Any | ShardAffinity::Owner(_) => may_move = false,
+                    PreferredShardHint::Any | PreferredShardHint::Owner(_) => may_move = false,
                 }
             }
             for frame in frames.drain(..) {

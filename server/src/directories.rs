@@ -38,7 +38,7 @@ pub use open_standalone::StandaloneDirectoryOpener;
 pub use open_zk::ZkDirectoryOpener;
 use replica_conditions::ReplicaConditions;
 pub use replica_conditions::StartingReplica;
-pub use standalone_period::{StandaloneMetadataLog, StandalonePeriod};
+pub use standalone_period::{LeftoverStandaloneMetadataLog, StandalonePeriod};
 pub use state_by_path::{LogDirDescription, LogDirStatus};
 
 /// Why the log directories cannot be used.
@@ -70,7 +70,7 @@ fn at(path: &Path) -> impl FnOnce(io::Error) -> LogDirectoriesError {
 
 /// The entries of a log in the checkpoint files.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CheckpointOffsets {
+pub struct PartitionCheckpointOffsets {
     pub partition: TopicPartition,
     /// The id of its log directory.
     pub directory: Uuid,
@@ -317,9 +317,9 @@ impl LogDirectories {
     }
 
     /// The checkpoint entries of a log at this time.
-    pub fn checkpoint_of(&self, log: &Log, high_watermark: Offset) -> CheckpointOffsets {
+    pub fn checkpoint_of(&self, log: &Log, high_watermark: Offset) -> PartitionCheckpointOffsets {
         let log_start = log.log_start_offset();
-        CheckpointOffsets {
+        PartitionCheckpointOffsets {
             partition: log.topic_partition().clone(),
             directory: self.id_of(log),
             recovery_point: log.recovery_point(),
@@ -350,20 +350,25 @@ impl LogDirectories {
     }
 
     /// Writes the checkpoint files of all directories.
-    pub fn write_checkpoints(&self, logs: &[CheckpointOffsets]) -> io::Result<()> {
+    pub fn write_checkpoints(&self, logs: &[PartitionCheckpointOffsets]) -> io::Result<()> {
         let mut ids = self.ids.iter();
         ids.try_for_each(|id| self.write_checkpoints_in(*id, logs))
     }
 
     /// Writes the checkpoint files of the directory with the id `of`, unless it has failed.
-    pub fn write_checkpoints_in(&self, of: Uuid, logs: &[CheckpointOffsets]) -> io::Result<()> {
+    pub fn write_checkpoints_in(
+        &self,
+        of: Uuid,
+        logs: &[PartitionCheckpointOffsets],
+    ) -> io::Result<()> {
         let Some(n) = self.index_of(of).filter(|n| self.is_usable(*n)) else {
             return Ok(());
         };
         let (directory, unopened) = (&self.all[n], self.unopened_checkpoints(n)?);
-        let offsets = |offset: fn(&CheckpointOffsets) -> Option<Offset>| -> Vec<_> {
+        let offsets = |offset: fn(&PartitionCheckpointOffsets) -> Option<Offset>| -> Vec<_> {
             let here = logs.iter().filter(|log| log.directory == of);
-            let entry = |log: &CheckpointOffsets| Some((log.partition.clone(), offset(log)?));
+            let entry =
+                |log: &PartitionCheckpointOffsets| Some((log.partition.clone(), offset(log)?));
             here.chain(&unopened).filter_map(entry).collect()
         };
         directory.write_recovery_points(&offsets(|log| Some(log.recovery_point)))?;
@@ -373,10 +378,10 @@ impl LogDirectories {
     }
 
     /// The unchanged checkpoints of logs that could not be opened.
-    fn unopened_checkpoints(&self, n: usize) -> io::Result<Vec<CheckpointOffsets>> {
+    fn unopened_checkpoints(&self, n: usize) -> io::Result<Vec<PartitionCheckpointOffsets>> {
         let checkpoint = |partition: TopicPartition| {
             let found = self.all[n].initial_checkpoint(&partition)?;
-            Ok(CheckpointOffsets {
+            Ok(PartitionCheckpointOffsets {
                 partition,
                 directory: self.ids[n],
                 recovery_point: found.recovery_point.unwrap_or(Offset::ZERO),

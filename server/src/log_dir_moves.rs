@@ -20,11 +20,11 @@ use std::rc::Rc;
 
 use engine::log::Log;
 use protocol::ids::{Offset, Uuid};
-use ring::BackgroundThreadPool;
+use ring::LowPriorityThreadPool;
 use ring::event::LocalNotify;
 pub use start_move::{RequestedLogDir, StartLogDirMoves};
 
-use crate::directories::CheckpointOffsets;
+use crate::directories::PartitionCheckpointOffsets;
 use crate::node::Node;
 use crate::partition::{Partition, PartitionKey};
 use crate::shard::Shard;
@@ -37,7 +37,7 @@ pub struct LogDirMoves {
     /// Notified when a move of this shard has released its slot.
     slot_free: LocalNotify,
     /// Started with the first move.
-    helpers: OnceCell<BackgroundThreadPool>,
+    helpers: OnceCell<LowPriorityThreadPool>,
 }
 
 /// A move of one partition to another directory.
@@ -58,7 +58,7 @@ pub struct LogDirMove {
 #[derive(Clone)]
 pub struct FutureLogStatus {
     /// The entry for the copy in its directory's checkpoints.
-    pub checkpoint: CheckpointOffsets,
+    pub checkpoint: PartitionCheckpointOffsets,
     pub bytes: u64,
     pub end: Offset,
 }
@@ -120,9 +120,9 @@ impl LogDirMoves {
         }
     }
 
-    fn helpers(&self, node: &Node) -> &BackgroundThreadPool {
+    fn helpers(&self, node: &Node) -> &LowPriorityThreadPool {
         let threads = node.move_slots.count().div_ceil(node.shards);
-        let start = || BackgroundThreadPool::start("log-mover", threads);
+        let start = || LowPriorityThreadPool::start("log-mover", threads);
         self.helpers.get_or_init(start)
     }
 }

@@ -24,7 +24,7 @@ use crate::config::topic_log::{TopicSettings, topic_settings};
 use crate::directories::LogDirectories;
 use crate::node::connection_limits::ConnectionLimits;
 use crate::node::listener_names::ListenerNames;
-use crate::node::memory_budget::MemoryBudget;
+use crate::node::memory_budget::NodeMemoryLimits;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::node::move_slots::LogDirMoveSlots;
 use crate::node::rejected_first_batches::RejectedFirstBatches;
@@ -52,7 +52,7 @@ pub struct Node {
     pub follower_throttle: Mutex<ReplicationThrottle>,
     pub connection_limits: Arc<ConnectionLimits>,
     /// The memory that requests may use.
-    pub memory_budget: MemoryBudget,
+    pub memory_budget: NodeMemoryLimits,
 }
 
 /// The address of a broker for the clients of one listener.
@@ -78,7 +78,7 @@ impl Node {
             shards: config.num_shards.unwrap_or(cores),
             broker_id: config.node_id,
             metadata_mode,
-            memory_budget: MemoryBudget::new(config.queued_max_request_bytes, Path::new("/")),
+            memory_budget: NodeMemoryLimits::new(config.queued_max_request_bytes, Path::new("/")),
             directories: Arc::new(directories),
             offline: OfflinePartitions::default(),
             first_batches: RejectedFirstBatches::default(),

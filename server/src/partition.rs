@@ -5,7 +5,7 @@
 //! 1. `check_min_isr` rejects it unless enough replicas are in sync.
 //! 2. `append_as_leader` validates the batches and queues them.
 //! 3. `write_appends` writes them; with `flush.messages` they then wait for `flush_log`.
-//! 4. The append waits in `pending_appends`, while `pending_fetches` wakes the followers' fetches.
+//! 4. The append waits in `pending_appends`, while `wake_fetches` wakes the followers' fetches.
 //! 5. Their next fetches reach `advance_high_watermark`, which acknowledges it.
 //!
 //! Invariants: `log_start <= last_stable <= high_watermark <= log_end`; no borrow of the state is held across
@@ -14,17 +14,16 @@
 mod advance_high_watermark;
 pub(crate) mod append_as_follower;
 mod append_as_leader;
-pub(crate) mod changed_partitions;
 mod check_min_isr;
 mod compaction;
 pub(crate) mod delete_records;
+pub(crate) mod fetch_session_changes;
 pub(crate) mod fetch_watcher;
 mod flush_log;
 pub(crate) mod kafka_error;
 mod log_ownership;
 pub(crate) mod offline;
 mod pending_appends;
-mod pending_fetches;
 mod replace_log;
 pub(crate) mod result_collector;
 mod retention;
@@ -36,6 +35,7 @@ mod tests;
 mod throttled_replicas;
 pub(crate) mod truncate_log;
 pub(crate) mod unflushed_writes;
+mod wake_fetches;
 mod write_appends;
 mod write_failures;
 
@@ -63,12 +63,12 @@ use append_as_leader::AppendBacklog;
 use check_min_isr::LastAppendRejection;
 use delete_records::DeleteRecordsPurgatory;
 use log_ownership::PartitionLogSlot;
-use pending_appends::PendingAppends;
-use pending_fetches::PendingFetches;
+use pending_appends::UnacknowledgedAppends;
 pub use replace_log::PartitionFilesGuard;
 use stalled_disk::PendingDiskOperations;
 use task_states::{CleanerTaskState, FlushTaskState, WriteTaskState};
 use throttled_replicas::ReplicaThrottleFlags;
+use wake_fetches::PendingFetches;
 use write_failures::WriteFailurePeriod;
 
 /// Identifies a partition on all shards. A topic that is deleted and created again gets a new id.
@@ -185,14 +185,14 @@ pub struct OpenPartitionArgs<'a> {
 pub struct Partition {
     pub topic: Arc<str>,
     pub key: PartitionKey,
-    state: RefCell<HostedPartitionState>,
+    state: RefCell<PartitionMutableState>,
     /// Notified when a task has ended its turn, so that a condition of [`Partition::wait_until`] may hold.
     task_ended: LocalNotify,
     /// Notified when the number of waiting appends reaches that in [`FlushTaskState::Lingering`].
     linger_ended: LocalNotify,
 }
 
-struct HostedPartitionState {
+struct PartitionMutableState {
     log: PartitionLogSlot,
     role: ReplicaRole,
     min_insync_replicas: usize,
@@ -216,7 +216,7 @@ struct HostedPartitionState {
     moving: bool,
     /// Writes whose appends are acknowledged after a flush.
     unflushed: UnflushedWrites,
-    appends: PendingAppends,
+    appends: UnacknowledgedAppends,
     deletions: DeleteRecordsPurgatory,
     fetches: PendingFetches,
 }
@@ -240,7 +240,7 @@ impl Partition {
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         let high_watermark = opening.high_watermark.unwrap_or(start).clamp(start, end);
         let min_insync_replicas = settings.min_insync_replicas;
-        let state = HostedPartitionState {
+        let state = PartitionMutableState {
             log: PartitionLogSlot::new(log),
             role: role::role_of(me, metadata, high_watermark, end, min_insync_replicas),
             min_insync_replicas,
@@ -258,7 +258,7 @@ impl Partition {
             flush_timer: false,
             moving: false,
             unflushed: UnflushedWrites::default(),
-            appends: PendingAppends::default(),
+            appends: UnacknowledgedAppends::default(),
             deletions: DeleteRecordsPurgatory::default(),
             fetches: PendingFetches::default(),
         };
@@ -329,7 +329,7 @@ impl Partition {
 
     /// Waits until `holds` returns true. It may depend on the writer, the flusher, the cleaner, the preparation
     /// of appends, and on whether the log is lent.
-    async fn wait_until(&self, mut holds: impl FnMut(&mut HostedPartitionState) -> bool) {
+    async fn wait_until(&self, mut holds: impl FnMut(&mut PartitionMutableState) -> bool) {
         while !holds(&mut self.state.borrow_mut()) {
             self.task_ended.wait().await;
         }

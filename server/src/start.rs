@@ -35,7 +35,7 @@ use crate::log_dir_moves::LogDirMoveCanceller;
 use crate::maintenance::{
     checkpoints, cleaner, expire_delayed_operations, producer_expiry, reopen_logs, retention,
 };
-use crate::metadata::store::{MetadataStore, MetadataStoreError};
+use crate::metadata::store::{MetadataStore, MetadataStoreStartupError};
 use crate::node::Node;
 use crate::node::metadata_mode::unassigned_partition;
 use crate::partition::OpenPartitionArgs;
@@ -77,7 +77,7 @@ pub enum ServeError {
     Directories(#[from] LogDirectoriesError),
     /// The cluster's metadata cannot be read or written.
     #[error(transparent)]
-    Metadata(#[from] MetadataStoreError),
+    Metadata(#[from] MetadataStoreStartupError),
     /// The node cannot join its cluster.
     #[error(transparent)]
     Join(#[from] JoinClusterError),

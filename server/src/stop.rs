@@ -15,7 +15,7 @@ use ring::event::{FirstFinished, first_of};
 
 use crate::connection::registry::ConnectionRegistry;
 use crate::coordination;
-use crate::directories::CheckpointOffsets;
+use crate::directories::PartitionCheckpointOffsets;
 use crate::inter_broker::controller_client::controlled_shutdown;
 use crate::log_dir_moves::LogDirMoves;
 use crate::metadata::change::{MetadataChangeQueue, MetadataChangeShardRequest};
@@ -69,7 +69,7 @@ struct CloseLogsShardRequest;
 #[derive(Default)]
 struct CloseLogsResult {
     /// All checkpoints. Those of logs that could not be closed are from before.
-    checkpoints: Vec<CheckpointOffsets>,
+    checkpoints: Vec<PartitionCheckpointOffsets>,
     /// The number of logs that could not be closed.
     failed: usize,
 }
@@ -94,7 +94,7 @@ impl CloseLogsResult {
     fn add(
         &mut self,
         shard: &Shard,
-        mut checkpoint: CheckpointOffsets,
+        mut checkpoint: PartitionCheckpointOffsets,
         closed: io::Result<ClosedLogCheckpoint>,
     ) {
         match closed {

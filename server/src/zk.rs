@@ -11,6 +11,7 @@ mod change_count;
 mod cluster_and_broker_id;
 pub(crate) mod control_requests;
 pub(crate) mod controller;
+mod detect_restored_directory;
 mod detect_wrong_zookeeper;
 mod internal_partition_count;
 pub(crate) mod isr_notification;
@@ -25,7 +26,6 @@ mod registration;
 pub(crate) mod reregister_and_reload;
 pub(crate) mod standalone_records;
 pub(crate) mod startup_steps;
-mod stored_change_count;
 mod unreadable_settings;
 pub(crate) mod unwritable_partitions;
 pub(crate) mod update_endpoints;
@@ -44,7 +44,7 @@ const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
 pub struct ZkServices {
     session: Arc<zookeeper::session::ZkSession>,
     verifier: Arc<detect_wrong_zookeeper::ZkConnectionVerifier>,
-    stored_count: stored_change_count::ChangeCountTracker,
+    stored_count: detect_restored_directory::DirectoryChangeCountTracker,
     /// `None` if the broker takes no part in the controller's election.
     controller: Option<controller::ControllerThreadHandle>,
 }

@@ -9,7 +9,7 @@ use std::{fs, io};
 
 use engine::ListOffsetsQuery;
 use engine::compact::{
-    CompactionLimits, CompactionProgress, CompactionStopSignal, CompactionThrottler,
+    CompactionResources, CompactionStepResult, CompactionStopSignal, CompactionThrottler,
 };
 use engine::config::LogConfig;
 use engine::directory::LogDirectory;
@@ -96,7 +96,7 @@ fn pass(log: &mut Log, cleaning: &Cleaning, now: TimestampMs) -> Pass {
     let cleanable = cleanable.expect("there are segments");
     assert_eq!(cleanable.first_dirty, from);
     if cleanable.ratio > 0.0 {
-        let limits = CompactionLimits {
+        let limits = CompactionResources {
             key_map_bytes: cleaning.dedupe_buffer_bytes,
             load_factor: LOAD_FACTOR,
             io_buffer_bytes: IO_BUFFER_BYTES,
@@ -107,14 +107,14 @@ fn pass(log: &mut Log, cleaning: &Cleaning, now: TimestampMs) -> Pass {
         let mut compaction = compaction.expect("the log is online");
         loop {
             match compaction.step_blocking().expect("the disk works") {
-                CompactionProgress::Group(group) => {
+                CompactionStepResult::Group(group) => {
                     let swap = log.start_swap(group).expect("the log has not changed");
                     let (swapped, removal) = swap.run_blocking().expect("the disk works");
                     log.finish_swap(swapped);
                     // As in Kafka, the old files are deleted after a delay.
                     drop(removal);
                 }
-                CompactionProgress::Finished(cleaned) => {
+                CompactionStepResult::Finished(cleaned) => {
                     log.finish_compaction(&cleaned);
                     break;
                 }

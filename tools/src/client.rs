@@ -42,7 +42,7 @@ pub use list_offsets::{ClientIsolationLevel, OffsetSpec};
 pub use metadata::{ClientPartitionMetadata, ClientTopicMetadata, ClientTopicPartition};
 pub use request_versions::ClientRequest;
 pub use send_to_leaders::ResultsByPartition;
-pub use transactions::HangingTransaction;
+pub use transactions::AbortTransactionSpec;
 
 /// The minimum time to wait for a response after a request was sent, even past the deadline.
 const RESPONSE_TIMEOUT_MIN: Duration = Duration::from_millis(500);

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use controller::config_values::ConfigValues;
+use controller::config_values::ValidatedConfigValues;
 
 use crate::client::{ClientSettings, ClusterClient, known_properties, unknown};
 use crate::input_file;
@@ -41,7 +41,7 @@ impl ConnectionOptions {
     ) -> ToolResult<ClusterClient> {
         let bootstrap = required(self.bootstrap_server.as_deref(), "bootstrap-server")?;
         let properties = input_file::properties(self.command_config.as_deref())?;
-        let values = ConfigValues::new(properties, known_properties::common)?;
+        let values = ValidatedConfigValues::new(properties, known_properties::common)?;
         let mut settings = settings(&values, client_id)?;
         if let Some(limit) = limit {
             (settings.api_timeout, settings.election_timeout) = (limit, limit);
@@ -84,7 +84,7 @@ pub fn given_names<const N: usize>(options: [(&str, bool); N]) -> impl Iterator<
 }
 
 /// Reads the settings of a client, and warns about unknown properties.
-pub fn settings(values: &ConfigValues, client_id: &str) -> ToolResult<ClientSettings> {
+pub fn settings(values: &ValidatedConfigValues, client_id: &str) -> ToolResult<ClientSettings> {
     let settings = ClientSettings::new(values, client_id)?;
     for key in unknown(values) {
         note!("WARN The configuration '{key}' was supplied but isn't a known config.");

@@ -18,7 +18,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use controller::config_values::ConfigValues;
+use controller::config_values::ValidatedConfigValues;
 use protocol::batch::Compression;
 
 use crate::client::{ClusterClient, known_properties};
@@ -29,7 +29,7 @@ use crate::note::note;
 use crate::tool_error::{ToolError, ToolResult};
 
 use parse_line::LineMessageReader;
-use sender::ProducerSender;
+use sender::SingleTopicProducer;
 use split_lines::InputLines;
 
 /// The maximum number of lines read ahead.
@@ -139,11 +139,15 @@ fn produce(options: &ConsoleProducerOptions) -> ToolResult {
     let bootstrap = options.bootstrap_server.as_ref();
     let bootstrap = bootstrap.or(options.broker_list.as_ref());
     let bootstrap = required(bootstrap, "bootstrap-server")?;
-    let values = ConfigValues::new(producer_properties(options)?, known_properties::producer)?;
+    let values =
+        ValidatedConfigValues::new(producer_properties(options)?, known_properties::producer)?;
     let sending = sending(topic, options, &values)?;
     let mut reader = input_file::separators(options.reader_config.as_deref())?;
     reader.extend(key_values(&options.property));
-    let reader = LineMessageReader::new(&ConfigValues::new(reader, known_properties::console)?)?;
+    let reader = LineMessageReader::new(&ValidatedConfigValues::new(
+        reader,
+        known_properties::console,
+    )?)?;
     let mut settings = settings(&values, "console-producer")?;
     if values.is_given("max.block.ms") {
         settings.api_timeout = values.millis("max.block.ms");
@@ -152,7 +156,7 @@ fn produce(options: &ConsoleProducerOptions) -> ToolResult {
     client.set_grace(interrupt::GRACE);
     interrupt::catch()?;
     let is_sync = options.sync;
-    let mut sender = ProducerSender::new(client, sending);
+    let mut sender = SingleTopicProducer::new(client, sending);
     let (lines, received) = sync_channel(LINES_WAITING_MAX);
     // The thread ends with its input or the process.
     thread::spawn(move || read_lines(&lines));
@@ -192,7 +196,7 @@ fn producer_properties(options: &ConsoleProducerOptions) -> ToolResult<BTreeMap<
 fn sending(
     topic: &str,
     options: &ConsoleProducerOptions,
-    values: &ConfigValues,
+    values: &ValidatedConfigValues,
 ) -> ToolResult<ProducerSettings> {
     let acks = match values.text("acks").as_deref() {
         Some("0") => 0,
@@ -254,7 +258,7 @@ fn read_lines(lines: &SyncSender<io::Result<Vec<u8>>>) {
 fn send_all(
     lines: &Receiver<io::Result<Vec<u8>>>,
     mut reader: LineMessageReader,
-    sender: &mut ProducerSender,
+    sender: &mut SingleTopicProducer,
     is_sync: bool,
 ) -> ToolResult {
     loop {

@@ -12,7 +12,7 @@ use crate::{clients, data, peers};
 
 /// Which tests run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TestSelection {
+pub enum TestCoverage {
     /// One test of every behaviour.
     Standard,
     /// Also repetitions, long runs and the clients of other languages.
@@ -49,7 +49,7 @@ const QUICK_TESTS: &[&str] = &[
 
 /// Builds everything once, and runs the test programs and the lints. A failing program does not
 /// stop the others.
-pub fn run(coverage: TestSelection) -> Result<(), XtaskError> {
+pub fn run(coverage: TestCoverage) -> Result<(), XtaskError> {
     let begin = Instant::now();
     format()?;
     let (downloaded, built) = thread::scope(|scope| {
@@ -85,12 +85,12 @@ fn format() -> Result<(), XtaskError> {
     cargo_step("format", &["fmt", "--all", "--check"])
 }
 
-fn download(coverage: TestSelection) -> Result<(), XtaskError> {
+fn download(coverage: TestCoverage) -> Result<(), XtaskError> {
     timed("Kafka's jars", "cargo xtask peers", peers::run)?;
     timed("real data", "cargo xtask data", data::run)?;
     match coverage {
-        TestSelection::Standard => Ok(()),
-        TestSelection::Full => clients::download(),
+        TestCoverage::Standard => Ok(()),
+        TestCoverage::Full => clients::download(),
     }
 }
 

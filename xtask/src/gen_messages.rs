@@ -69,7 +69,7 @@ pub fn run(purpose: CodegenMode, directory: Option<&str>) -> Result<(), XtaskErr
 }
 
 /// All generated files by their paths in the workspace.
-fn files(modules: &[GeneratedModule]) -> BTreeMap<PathBuf, String> {
+fn files(modules: &[GeneratedModuleSchemas]) -> BTreeMap<PathBuf, String> {
     let source = Path::new("protocol/src");
     let mut files = BTreeMap::new();
     for module in modules {
@@ -115,7 +115,7 @@ fn compare(place: &Path, files: &BTreeMap<PathBuf, String>) -> Result<(), XtaskE
 }
 
 /// The content of a file: the request and response of an API, or the records of a topic.
-pub struct GeneratedModule {
+pub struct GeneratedModuleSchemas {
     /// `messages` or `records`.
     parent: &'static str,
     /// The name of the file without its extension.
@@ -123,18 +123,18 @@ pub struct GeneratedModule {
     messages: Vec<MessageSchema>,
 }
 
-impl GeneratedModule {
+impl GeneratedModuleSchemas {
     fn path(&self) -> PathBuf {
         Path::new(self.parent).join(format!("{}.rs", self.name))
     }
 }
 
-fn total(modules: &[GeneratedModule]) -> usize {
+fn total(modules: &[GeneratedModuleSchemas]) -> usize {
     modules.iter().map(|module| module.messages.len()).sum()
 }
 
 /// Assigns the messages to modules.
-fn modules(messages: Vec<MessageSchema>) -> Result<Vec<GeneratedModule>, XtaskError> {
+fn modules(messages: Vec<MessageSchema>) -> Result<Vec<GeneratedModuleSchemas>, XtaskError> {
     let mut sorted: BTreeMap<(&'static str, String), Vec<MessageSchema>> = BTreeMap::new();
     for message in messages {
         sorted
@@ -151,7 +151,7 @@ fn modules(messages: Vec<MessageSchema>) -> Result<Vec<GeneratedModule>, XtaskEr
             _ => messages.sort_by(|a, b| (a.key, &a.name).cmp(&(b.key, &b.name))),
         }
         names::rename_duplicates(&mut messages);
-        modules.push(GeneratedModule {
+        modules.push(GeneratedModuleSchemas {
             parent,
             name,
             messages,

@@ -16,7 +16,7 @@ mod step;
 
 use std::process::ExitCode;
 
-use check::TestSelection;
+use check::TestCoverage;
 use gen_messages::CodegenMode;
 use step::XtaskError;
 
@@ -56,8 +56,8 @@ fn main() -> ExitCode {
 fn run(arguments: &[String]) -> Result<(), XtaskError> {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments.as_slice() {
-        ["check"] => check::run(TestSelection::Standard),
-        ["check", "--full"] => check::run(TestSelection::Full),
+        ["check"] => check::run(TestCoverage::Standard),
+        ["check", "--full"] => check::run(TestCoverage::Full),
         ["check", "--quick"] => check::run_quick(),
         ["clients", arguments @ ..] => clients::run(arguments),
         ["cluster", arguments @ ..] => cluster::run(arguments),

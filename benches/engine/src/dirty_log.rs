@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::append::{AppendOrigin, AppendRequest};
 use engine::compact::{
-    CompactionLimits, CompactionProgress, CompactionStopSignal, CompactionThrottler,
+    CompactionResources, CompactionStepResult, CompactionStopSignal, CompactionThrottler,
 };
 use engine::config::{CleanupPolicy, LogConfig};
 use engine::directory::{LogDirectory, LogLoadOptions};
@@ -124,13 +124,13 @@ impl OpenDirtyLog {
         let mut compaction = compaction.expect("it can be compacted");
         loop {
             match compaction.step_blocking().expect("the files can be read") {
-                CompactionProgress::Group(group) => {
+                CompactionStepResult::Group(group) => {
                     let swap = self.log.start_swap(group).expect("nothing else changes it");
                     let (swapped, removal) = swap.run_blocking().expect("files can be renamed");
                     self.log.finish_swap(swapped);
                     removal.run_blocking();
                 }
-                CompactionProgress::Finished(cleaned) => {
+                CompactionStepResult::Finished(cleaned) => {
                     self.log.finish_compaction(&cleaned);
                     assert_eq!((cleaned.end, cleaned.keys as u64), (end, self.keys));
                     return self;
@@ -170,8 +170,8 @@ fn keyed(first: u64, keys: u64) -> Bytes {
 }
 
 /// Kafka's default buffer sizes for one thread.
-fn limits() -> CompactionLimits {
-    CompactionLimits {
+fn limits() -> CompactionResources {
+    CompactionResources {
         key_map_bytes: 128 << 20,
         load_factor: 0.9,
         io_buffer_bytes: 512 << 10,

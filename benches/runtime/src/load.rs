@@ -43,7 +43,7 @@ pub struct FrameLoadOptions {
     pub frames: u64,
 }
 
-struct FrameLoadRun {
+struct FrameLoadState {
     frame: Bytes,
     expected_response: [u8; RESPONSE_BYTES],
     left_to_send: Cell<u64>,
@@ -55,7 +55,7 @@ struct FrameLoadRun {
 pub fn run(options: &FrameLoadOptions) -> Result<(), Box<dyn Error>> {
     ring::affinity::pin_to_core(options.core)?;
     let frame = build(options.frame_bytes);
-    let run = Rc::new(FrameLoadRun {
+    let run = Rc::new(FrameLoadState {
         expected_response: *frame.last_chunk().expect("a frame ends with its CRC"),
         frame: Bytes::from(frame),
         left_to_send: Cell::new(options.frames),
@@ -66,14 +66,14 @@ pub fn run(options: &FrameLoadOptions) -> Result<(), Box<dyn Error>> {
     ring::Runtime::new(ring::RuntimeOptions::default())?.block_on(drive(options, run))
 }
 
-async fn drive(options: &FrameLoadOptions, run: Rc<FrameLoadRun>) -> Result<(), Box<dyn Error>> {
+async fn drive(options: &FrameLoadOptions, run: Rc<FrameLoadState>) -> Result<(), Box<dyn Error>> {
     let mut streams = Vec::new();
     for _ in 0..options.connections {
         let stream = connect(options.to).await?;
         stream.set_nodelay()?;
         streams.push(stream);
     }
-    let (before, start) = (CpuTimes::now(options)?, Instant::now());
+    let (before, start) = (CpuSecondsByProcess::now(options)?, Instant::now());
     for (i, stream) in streams.into_iter().enumerate() {
         match options.rate {
             Some(rate) => {
@@ -98,7 +98,7 @@ async fn drive(options: &FrameLoadOptions, run: Rc<FrameLoadRun>) -> Result<(), 
     }
     run.done.wait().await;
     let seconds = start.elapsed().as_secs_f64();
-    let cpu = CpuTimes::now(options)? - before;
+    let cpu = CpuSecondsByProcess::now(options)? - before;
     let latency = run.latency_ns.borrow();
     println!(
         "frames={} seconds={seconds:.3} server_cpu_seconds={:.3} server_us_per_frame={:.3} \
@@ -119,13 +119,13 @@ async fn drive(options: &FrameLoadOptions, run: Rc<FrameLoadRun>) -> Result<(), 
 }
 
 /// CPU times in seconds.
-struct CpuTimes {
+struct CpuSecondsByProcess {
     server: f64,
     load: f64,
     machine: f64,
 }
 
-impl CpuTimes {
+impl CpuSecondsByProcess {
     fn now(options: &FrameLoadOptions) -> std::io::Result<Self> {
         Ok(Self {
             server: cpu_time::of_process(options.server_pid)?.as_secs_f64(),
@@ -135,7 +135,7 @@ impl CpuTimes {
     }
 }
 
-impl std::ops::Sub for CpuTimes {
+impl std::ops::Sub for CpuSecondsByProcess {
     type Output = Self;
 
     fn sub(self, before: Self) -> Self {
@@ -147,7 +147,7 @@ impl std::ops::Sub for CpuTimes {
     }
 }
 
-impl FrameLoadRun {
+impl FrameLoadState {
     async fn stay_awake(self: Rc<Self>) {
         while self.responses_left.get() > 0 {
             ring::yield_to_end_of_turn().await;

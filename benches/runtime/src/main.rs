@@ -5,7 +5,7 @@
 //! `serve` and `load`. `write` measures file writes, and `mailbox` measures messages between cores.
 
 use clap::{Parser, Subcommand};
-use serve_epoll::WriteCoalescing;
+use serve_epoll::FileWriteBatching;
 use std::error::Error;
 
 mod append_frame;
@@ -79,10 +79,10 @@ fn main() -> Result<(), Box<dyn Error>> {
             match options.kind {
                 AppendServerKind::Ring => serve_ring::serve(&options, announce),
                 AppendServerKind::Epoll => {
-                    serve_epoll::serve(&options, WriteCoalescing::No, announce)
+                    serve_epoll::serve(&options, FileWriteBatching::PerConnection, announce)
                 }
                 AppendServerKind::EpollGathering => {
-                    serve_epoll::serve(&options, WriteCoalescing::WakeUp, announce)
+                    serve_epoll::serve(&options, FileWriteBatching::PerWakeUp, announce)
                 }
                 #[cfg(feature = "tokio-uring")]
                 AppendServerKind::TokioUring => serve_tokio_uring::serve(&options, announce),

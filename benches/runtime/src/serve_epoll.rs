@@ -29,16 +29,16 @@ struct EpollAppendConnection {
 
 /// Which frames are written together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WriteCoalescing {
+pub enum FileWriteBatching {
     /// The frames of one connection.
-    No,
+    PerConnection,
     /// All frames received after a wake-up.
-    WakeUp,
+    PerWakeUp,
 }
 
 pub fn serve(
     options: &AppendServerOptions,
-    gather: WriteCoalescing,
+    gather: FileWriteBatching,
     announce: fn(SocketAddr),
 ) -> Result<(), Box<dyn Error>> {
     let file = File::create(&options.file)?;
@@ -77,7 +77,7 @@ pub fn serve(
                 Ok(false) => {}
                 Err(_) => drop(connections.remove(&key)),
             }
-            if gather == WriteCoalescing::No {
+            if gather == FileWriteBatching::PerConnection {
                 position += write_and_respond(&file, &mut connections, &mut ready, position)?;
             }
         }

@@ -72,7 +72,7 @@ pub fn run(options: &WriteBenchOptions) -> Result<(), Box<dyn Error>> {
     ring::Runtime::new(ring::RuntimeOptions::default())?.block_on(drive(options))
 }
 
-struct WriteBenchRun {
+struct WriteBenchState {
     write_ns: RefCell<Histogram<u64>>,
     /// How long each poll of a write blocked the thread.
     stop_ns: RefCell<Histogram<u64>>,
@@ -81,7 +81,7 @@ struct WriteBenchRun {
 }
 
 async fn drive(options: &WriteBenchOptions) -> Result<(), Box<dyn Error>> {
-    let run = Rc::new(WriteBenchRun {
+    let run = Rc::new(WriteBenchState {
         write_ns: RefCell::new(Histogram::new(3)?),
         stop_ns: RefCell::new(Histogram::new(3)?),
         left: Cell::new(options.files),
@@ -135,7 +135,7 @@ async fn drive(options: &WriteBenchOptions) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-impl WriteBenchRun {
+impl WriteBenchState {
     async fn append(
         self: Rc<Self>,
         options: WriteBenchOptions,

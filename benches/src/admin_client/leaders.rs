@@ -27,7 +27,7 @@ pub struct LiveBrokersView {
 
 /// What a broker knows about a partition.
 #[derive(Clone, Debug)]
-pub struct LeaderAndIsrView {
+pub struct PartitionLeaderStatus {
     /// The partition.
     pub partition: PartitionName,
     /// The id of the leader, or -1.
@@ -67,7 +67,7 @@ impl BenchAdminClient {
     }
 
     /// The partitions of all topics.
-    pub fn leaderships(&mut self) -> Result<Vec<LeaderAndIsrView>> {
+    pub fn leaderships(&mut self) -> Result<Vec<PartitionLeaderStatus>> {
         let request = MetadataRequest {
             topics: None,
             ..MetadataRequest::default()
@@ -75,7 +75,7 @@ impl BenchAdminClient {
         let mut all = Vec::new();
         for topic in self.metadata(&request)?.topics {
             let name = topic.name.unwrap_or_default();
-            all.extend(topic.partitions.iter().map(|it| LeaderAndIsrView {
+            all.extend(topic.partitions.iter().map(|it| PartitionLeaderStatus {
                 partition: (name.to_string(), it.partition_index),
                 leader: it.leader_id,
                 is_preferred: it.replica_nodes.first() == Some(&it.leader_id),

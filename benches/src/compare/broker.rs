@@ -42,7 +42,7 @@ pub enum BrokerImplementation {
 }
 
 /// A broker's place in a cluster with ZooKeeper.
-pub struct ZkBrokerPlacement {
+pub struct BenchZkBrokerConfig {
     pub id: i32,
     /// The address of ZooKeeper.
     pub zookeeper: SocketAddr,
@@ -72,7 +72,7 @@ impl BenchBroker {
     /// Like [`BenchBroker::start`]; with a `zk_placement` the broker joins a cluster.
     pub fn start_as(
         make: &BrokerImplementation,
-        zk_placement: Option<&ZkBrokerPlacement>,
+        zk_placement: Option<&BenchZkBrokerConfig>,
         dir: &Path,
         placement: CpuAffinity,
     ) -> Result<Self> {
@@ -197,7 +197,7 @@ fn common_settings(dir: &Path, address: SocketAddr) -> String {
 }
 
 /// The settings of a broker in ZooKeeper mode.
-fn zk_settings(zk_placement: &ZkBrokerPlacement) -> String {
+fn zk_settings(zk_placement: &BenchZkBrokerConfig) -> String {
     let (id, zookeeper) = (zk_placement.id, zk_placement.zookeeper);
     format!("broker.id={id}\nzookeeper.connect={zookeeper}\n") + &zk_placement.settings
 }
@@ -205,7 +205,7 @@ fn zk_settings(zk_placement: &ZkBrokerPlacement) -> String {
 fn chiplog(
     binary: &Path,
     settings: &[String],
-    zk_placement: Option<&ZkBrokerPlacement>,
+    zk_placement: Option<&BenchZkBrokerConfig>,
     dir: &Path,
     address: SocketAddr,
 ) -> Result<Command> {
@@ -223,7 +223,7 @@ fn chiplog(
 fn kafka(
     libs: &Path,
     overrides: &[String],
-    zk_placement: Option<&ZkBrokerPlacement>,
+    zk_placement: Option<&BenchZkBrokerConfig>,
     dir: &Path,
     address: SocketAddr,
 ) -> Result<Command> {

@@ -18,7 +18,7 @@ use crate::options::BenchScenario::{
 };
 use crate::options::{BenchScenario, ComparisonOptions, ComparisonSide};
 use crate::summary::{RunSamples, SummaryRow};
-use crate::workloads::{self, GroupCommitLoad, NamedMetrics};
+use crate::workloads::{self, FlushComparisonLoad, NamedMetrics};
 use crate::zk_cluster::ZkBenchCluster;
 use crate::{child_process, cleaner_impact, fail_over, markdown, memory_warm_up};
 
@@ -345,7 +345,7 @@ impl ScenarioRunner<'_> {
             return Ok(());
         }
         let mut figures = Vec::new();
-        for (number, kind) in GroupCommitLoad::all(self.options).iter().enumerate() {
+        for (number, kind) in FlushComparisonLoad::all(self.options).iter().enumerate() {
             let mut pair = [(kind.flushed, true), (kind.unflushed, false)];
             // The order alternates.
             if run % 2 == 1 {

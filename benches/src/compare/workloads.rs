@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use benches::Result;
-use benches::batch_template::{BatchTemplate, RecordShape};
+use benches::batch_template::{BatchTemplate, BatchTemplateSpec};
 use benches::consume::ConsumeReport;
 use benches::floor::sendfile;
 use benches::latency::LatencyPercentiles;
@@ -88,7 +88,7 @@ pub fn load(
 }
 
 /// The loads of the group-commit scenario. Each is a line of the table, with and without flushes.
-pub struct GroupCommitLoad {
+pub struct FlushComparisonLoad {
     /// The name of the line with a flush before each acknowledgement.
     pub flushed: &'static str,
     /// The name of the line without flushes.
@@ -96,7 +96,7 @@ pub struct GroupCommitLoad {
     load: ProduceBenchOptions,
 }
 
-impl GroupCommitLoad {
+impl FlushComparisonLoad {
     /// All loads: few records per flush, many records per flush, and the maximum number of bytes.
     pub fn all(options: &ComparisonOptions) -> [Self; 3] {
         let timed = ProduceBenchOptions {
@@ -146,7 +146,7 @@ impl GroupCommitLoad {
 
 /// Writes the files for the sendfile loop, with as many batches as a produce-max run sends.
 pub fn prepare_sendfile(dir: &Path, options: &ComparisonOptions) -> Result<()> {
-    let template = BatchTemplate::new(RecordShape {
+    let template = BatchTemplate::new(BatchTemplateSpec {
         record_bytes: RECORD_BYTES,
         random_ratio: 1.0,
         seed: 1,

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use benches::admin_client::{BenchAdminClient, BenchTopicSpec, LeaderAndIsrView};
+use benches::admin_client::{BenchAdminClient, BenchTopicSpec, PartitionLeaderStatus};
 use benches::clock::Nanos;
 use benches::{BenchError, IoContext, Result};
 use rustix::process::Signal;
 
-use crate::broker::{BenchBroker, ZkBrokerPlacement};
+use crate::broker::{BenchBroker, BenchZkBrokerConfig};
 use crate::options::{ComparisonOptions, ComparisonSide};
 use crate::zookeeper::BenchZooKeeper;
 
@@ -51,7 +51,7 @@ impl ZkBenchCluster {
             dir,
         };
         for id in BROKERS {
-            let zk_placement = ZkBrokerPlacement {
+            let zk_placement = BenchZkBrokerConfig {
                 id,
                 zookeeper: cluster.zookeeper.address,
                 settings: settings.to_owned(),
@@ -143,7 +143,7 @@ impl ZkBenchCluster {
         std::fs::remove_dir_all(&dir).context(format!("removing {}", dir.display()))
     }
 
-    fn all_say(&self, is_met: fn(&LeaderAndIsrView) -> bool) -> bool {
+    fn all_say(&self, is_met: fn(&PartitionLeaderStatus) -> bool) -> bool {
         BROKERS.into_iter().all(|id| {
             let partitions = self.connect(id).and_then(|mut it| it.leaderships());
             partitions.is_ok_and(|all| !all.is_empty() && all.iter().all(is_met))

@@ -9,7 +9,7 @@ use protocol::batch::BatchView;
 use crate::clock::Nanos;
 use crate::connection::{BenchConnection, BenchSendChunk, SocketReadStatus};
 use crate::consume::request::{
-    self, BenchFetchSettings, ConsumerFetchSession, ConsumerPosition, FetchedRecordCount,
+    self, BenchFetchSettings, ConsumerFetchSession, ConsumerPosition, FetchedRecordTotals,
 };
 use crate::latency::LatencyHistogram;
 use crate::measurement_window::MeasurementWindow;
@@ -34,7 +34,7 @@ pub struct ConsumeRunContext<'a> {
 /// The results of a thread in the measured time.
 #[derive(Clone, Default)]
 pub struct ConsumeThreadStats {
-    pub fetched: FetchedRecordCount,
+    pub fetched: FetchedRecordTotals,
     /// The number of responses.
     pub fetches: u64,
     /// The latencies of responses with records.
@@ -52,7 +52,7 @@ impl ConsumeThreadStats {
         self.last_at = self.last_at.max(other.last_at);
     }
 
-    fn add(&mut self, fetched: &FetchedRecordCount) {
+    fn add(&mut self, fetched: &FetchedRecordTotals) {
         self.fetched.records += fetched.records;
         self.fetched.batches += fetched.batches;
         self.fetched.bytes += fetched.bytes;

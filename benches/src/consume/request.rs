@@ -51,7 +51,7 @@ pub struct ConsumerFetchSession {
 
 /// The number of records in a response.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct FetchedRecordCount {
+pub struct FetchedRecordTotals {
     /// The number of records, according to batch headers.
     pub records: u64,
     pub batches: u64,
@@ -122,7 +122,7 @@ pub fn read_response(
     cursors: &mut [ConsumerPosition],
     session: &mut Option<ConsumerFetchSession>,
     mut seen: impl FnMut(&BatchView<'_>) -> Result<()>,
-) -> Result<FetchedRecordCount> {
+) -> Result<FetchedRecordTotals> {
     let response = wire
         .api
         .read_response(frame, correlation, FetchResponse::decode)?;
@@ -139,7 +139,7 @@ pub fn read_response(
             known.clear();
         }
     }
-    let mut brought = FetchedRecordCount::default();
+    let mut brought = FetchedRecordTotals::default();
     for data in response.responses.iter().flat_map(|it| &it.partitions) {
         let index = data.partition_index;
         let Some(cursor) = cursors.iter_mut().find(|at| at.partition as i32 == index) else {
@@ -158,7 +158,7 @@ fn walk(
     data: &PartitionData<'_>,
     wire: &BenchFetchSettings,
     cursor: &mut ConsumerPosition,
-    brought: &mut FetchedRecordCount,
+    brought: &mut FetchedRecordTotals,
     seen: &mut impl FnMut(&BatchView<'_>) -> Result<()>,
 ) -> Result<()> {
     let Some(Records::Bytes(bytes)) = &data.records else {

@@ -24,12 +24,12 @@ pub struct ProduceRequestLimits {
 
 /// The partitions of one leader, in the order in which they are served.
 #[derive(Clone, Debug)]
-pub struct LeaderPartitions {
+pub struct LeaderPartitionCursor {
     partitions: Vec<usize>,
     cursor: usize,
 }
 
-impl LeaderPartitions {
+impl LeaderPartitionCursor {
     /// Creates a rotation that starts with the partition at the index `first`, modulo their number.
     pub fn new(partitions: Vec<usize>, first: usize) -> Self {
         let cursor = first % partitions.len().max(1);
@@ -75,7 +75,7 @@ impl RecordFeed {
     /// Writes the batches of the next request to this leader to `out`; none if nothing is due.
     pub fn take(
         &mut self,
-        leader: &mut LeaderPartitions,
+        leader: &mut LeaderPartitionCursor,
         now: Nanos,
         limits: &ProduceRequestLimits,
         out: &mut Vec<PartitionBatchSpec>,
@@ -98,7 +98,7 @@ impl RecordFeed {
     /// because all records were taken or another leader is next.
     pub fn ready_at(
         &self,
-        leader: &LeaderPartitions,
+        leader: &LeaderPartitionCursor,
         limits: &ProduceRequestLimits,
     ) -> Option<Nanos> {
         match self {
@@ -134,7 +134,7 @@ impl UnthrottledFeed {
 
     fn take(
         &mut self,
-        leader: &mut LeaderPartitions,
+        leader: &mut LeaderPartitionCursor,
         limits: &ProduceRequestLimits,
         out: &mut Vec<PartitionBatchSpec>,
     ) {
@@ -195,7 +195,7 @@ impl PacedFeed {
 
     fn take(
         &mut self,
-        leader: &mut LeaderPartitions,
+        leader: &mut LeaderPartitionCursor,
         now: Nanos,
         limits: &ProduceRequestLimits,
         out: &mut Vec<PartitionBatchSpec>,
@@ -211,7 +211,7 @@ impl PacedFeed {
 
     fn take_round_robin(
         &mut self,
-        leader: &mut LeaderPartitions,
+        leader: &mut LeaderPartitionCursor,
         now: Nanos,
         limits: &ProduceRequestLimits,
         out: &mut Vec<PartitionBatchSpec>,
@@ -243,7 +243,7 @@ impl PacedFeed {
 
     fn take_sticky(
         &mut self,
-        leader: &mut LeaderPartitions,
+        leader: &mut LeaderPartitionCursor,
         now: Nanos,
         limits: &ProduceRequestLimits,
         out: &mut Vec<PartitionBatchSpec>,
@@ -273,7 +273,11 @@ impl PacedFeed {
     }
 
     /// A batch is ready when it is full or its first record has lingered.
-    fn ready_at(&self, leader: &LeaderPartitions, limits: &ProduceRequestLimits) -> Option<Nanos> {
+    fn ready_at(
+        &self,
+        leader: &LeaderPartitionCursor,
+        limits: &ProduceRequestLimits,
+    ) -> Option<Nanos> {
         let batch_records_max = u64::from(limits.batch_records_max);
         match self.partitioner {
             FeedPartitioner::RoundRobin => leader
@@ -364,7 +368,7 @@ mod tests {
 
     fn take(
         feed: &mut RecordFeed,
-        leader: &mut LeaderPartitions,
+        leader: &mut LeaderPartitionCursor,
         now: u64,
     ) -> Vec<PartitionBatchSpec> {
         let mut out = Vec::new();
@@ -374,7 +378,7 @@ mod tests {
 
     #[test]
     fn floods_alternate_partitions_within_the_request_limit() {
-        let mut leader = LeaderPartitions::new(vec![0, 1, 2, 3], 0);
+        let mut leader = LeaderPartitionCursor::new(vec![0, 1, 2, 3], 0);
         let mut feed = RecordFeed::Flood(UnthrottledFeed::new(45));
         let taken = |batches: Vec<PartitionBatchSpec>| -> Vec<(usize, u32)> {
             batches
@@ -396,7 +400,7 @@ mod tests {
             let schedule = OpenLoopSchedule::new(Nanos(0), 1_000, 1_000, 0, 1);
             let linger = Nanos::from_millis(5.0);
             let mut feed = RecordFeed::Paced(PacedFeed::new(schedule, partitioner, linger, 2, 1));
-            let mut leader = LeaderPartitions::new(vec![0, 1], 1);
+            let mut leader = LeaderPartitionCursor::new(vec![0, 1], 1);
             let mut seen = vec![false; 1_000];
             let mut now = 0;
             while let Some(ready) = feed.ready_at(&leader, &LIMITS) {
@@ -422,7 +426,7 @@ mod tests {
         let linger = Nanos::from_millis(5.0);
         let paced = PacedFeed::new(schedule, FeedPartitioner::Sticky, linger, 1, 0);
         let mut feed = RecordFeed::Paced(paced);
-        let mut leader = LeaderPartitions::new(vec![0], 0);
+        let mut leader = LeaderPartitionCursor::new(vec![0], 0);
         assert_eq!(take(&mut feed, &mut leader, 4_999_999), []);
         assert_eq!(take(&mut feed, &mut leader, 5_000_000)[0].records, 6);
         assert_eq!(feed.ready_at(&leader, &LIMITS), Some(Nanos(11_000_000)));

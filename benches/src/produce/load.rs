@@ -16,7 +16,7 @@ use crate::latency::LatencyHistogram;
 use crate::measurement_window::MeasurementWindow;
 use crate::poller::{EpollPoller, PollInterest};
 use crate::produce::feed::{
-    LeaderPartitions, PartitionBatchSpec, ProduceRequestLimits, RecordFeed,
+    LeaderPartitionCursor, PartitionBatchSpec, ProduceRequestLimits, RecordFeed,
 };
 use crate::produce::request::{self, BenchProduceSettings, PartitionAck};
 use crate::{BenchError, IoContext, Result};
@@ -104,7 +104,7 @@ struct ProducerConnection {
     connection: BenchConnection,
     address: SocketAddr,
     producer: usize,
-    leader: LeaderPartitions,
+    leader: LeaderPartitionCursor,
     in_flight: VecDeque<InFlightProduceRequest>,
     correlation_next: i32,
     flushed: SocketFlushStatus,
@@ -133,7 +133,9 @@ impl<'a> ProducerThread<'a> {
     pub fn add(
         &mut self,
         producer: BenchProducer,
-        partitions_by_leader: impl IntoIterator<Item = (SocketAddr, BenchConnection, LeaderPartitions)>,
+        partitions_by_leader: impl IntoIterator<
+            Item = (SocketAddr, BenchConnection, LeaderPartitionCursor),
+        >,
     ) -> Result<()> {
         for (address, connection, leader) in partitions_by_leader {
             let connecting = || format!("connecting to {address}");

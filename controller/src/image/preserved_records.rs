@@ -20,14 +20,14 @@ type QuotaKey = (Vec<(String, Option<String>)>, String);
 
 /// Records that are stored unchanged.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct PreservedRecords {
+pub(super) struct SecurityAndQuotaRecords {
     quotas: BTreeMap<QuotaKey, ClientQuotaRecord<'static>>,
     acls: BTreeMap<Uuid, AccessControlEntryRecord<'static>>,
     scram: BTreeMap<(String, i8), UserScramCredentialRecord<'static>>,
     tokens: BTreeMap<String, DelegationTokenRecord<'static>>,
 }
 
-impl PreservedRecords {
+impl SecurityAndQuotaRecords {
     /// Stores or removes a record of one of these types; others are ignored. Removing a record that
     /// does not exist has no effect.
     pub(super) fn apply(&mut self, record: &MetadataRecord) {

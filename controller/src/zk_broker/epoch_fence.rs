@@ -46,17 +46,17 @@ impl ControlRequestEpochs {
 
 /// The newest controller that a broker knows of.
 #[derive(Clone, Debug, Default)]
-pub struct ControllerFence {
+pub struct ControlRequestEpochFence {
     newest: ControllerEpoch,
     /// The last registration for which no request is admitted.
     revoked: Option<BrokerEpoch>,
 }
 
-impl ControllerFence {
+impl ControlRequestEpochFence {
     /// For a broker that has read this epoch in ZooKeeper at its start. Its replicas have no leader epoch yet, so
     /// nothing else keeps a replaced controller from deleting them.
-    pub fn new(newest: ControllerEpoch) -> ControllerFence {
-        ControllerFence {
+    pub fn new(newest: ControllerEpoch) -> ControlRequestEpochFence {
+        ControlRequestEpochFence {
             newest,
             revoked: None,
         }
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn requests_for_a_revoked_registration_are_refused() {
-        let mut fence = ControllerFence::default();
+        let mut fence = ControlRequestEpochFence::default();
         fence.revoke(BrokerEpoch(70));
         let mut admits = |broker, registered| {
             let request = ControlRequestEpochs::new(3, broker);
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn obsolete_requests_are_refused() {
-        let mut fence = ControllerFence::default();
+        let mut fence = ControlRequestEpochFence::default();
         let cases = [
             (3, 70, Ok(())),
             (3, 70, Ok(())),

@@ -24,7 +24,7 @@ use crate::zookeeper::{ControllerEpoch, LogCondition, PartitionState, ReplicaAss
 pub use leaderless::LeaderlessReason;
 use longest_log_election::LogEndQueryState;
 use queued_proposals_and_elections::QueuedPartitionRequests;
-use reassignment::ReassignmentProgress;
+use reassignment::ReassignmentWriteEffect;
 use replica_events::PendingReplicaEvents;
 
 /// A requested election. It has no effect if the partition does not need it, or if no replica is
@@ -98,7 +98,7 @@ enum StateWriteReason {
     Change {
         /// What it takes into account.
         pending: PendingReplicaEvents,
-        progress: Option<ReassignmentProgress>,
+        progress: Option<ReassignmentWriteEffect>,
         recipients: Vec<BrokerId>,
     },
     Proposal(QueuedIsrProposal),

@@ -4,8 +4,8 @@
 use protocol::ids::{BrokerId, LeaderEpoch};
 use serde::{Deserialize, Serialize};
 
-use super::active_controller::ControllerEpoch;
 use super::content::{InvalidZnodeContent, ZnodeContent, from_json, invalid, to_json};
+use super::election_znodes::ControllerEpoch;
 use crate::image::LeaderRecoveryState;
 use crate::record::{broker_ids, raw_ids};
 

@@ -11,7 +11,7 @@ use protocol::records::consumer_protocol::ConsumerProtocolSubscription;
 use protocol::records::group::GroupMetadataValue;
 use protocol::wire::Decoder;
 
-use super::deadlines::GroupDeadline;
+use super::deadlines::GroupTimerState;
 use super::member::GroupMember;
 use super::offsets::GroupOffsets;
 use super::state::GroupState;
@@ -53,7 +53,7 @@ pub struct ClassicGroup {
     members: BTreeMap<Rc<str>, GroupMember>,
     statics: BTreeMap<String, Rc<str>>,
     /// Ids of clients that must rejoin with them.
-    pub pending: BTreeMap<Rc<str>, GroupDeadline>,
+    pub pending: BTreeMap<Rc<str>, GroupTimerState>,
     joining_count: usize,
     /// Number of members that support each protocol.
     supported: BTreeMap<String, usize>,
@@ -66,9 +66,9 @@ pub struct ClassicGroup {
     /// A member joined during the initial delay.
     pub new_member_added: bool,
     /// End of the wait for JoinGroup requests.
-    pub join_alarm: GroupDeadline,
+    pub join_alarm: GroupTimerState,
     /// End of the wait for SyncGroup requests.
-    pub sync_alarm: GroupDeadline,
+    pub sync_alarm: GroupTimerState,
     pub offsets: GroupOffsets,
 }
 

@@ -22,14 +22,14 @@ use super::join::validate_generation;
 use super::large_commit::{CommitPartitionCursor, batch_bytes};
 use super::offsets::CommittedOffset;
 use super::pending_write::{
-    LargeCommitDecision, OffsetCommitScope, OffsetCommitWrite, PartitionToCommit,
-    PendingGroupWrite, TopicToCommit, commit_error,
+    LargeCommitDecision, OffsetCommitWrite, PartitionToCommit, PendingGroupWrite, TopicToCommit,
+    WholeOrPartialCommit, commit_error,
 };
 use super::record;
 use super::request::{GroupResponse, OffsetCommitInput, TxnOffsetCommitInput};
 use super::state::GroupState;
 use super::{GroupActions, GroupCoordinator};
-use crate::state_machine::{CoordinatorRequestId, CoordinatorWriteId, TxnBatchProducer};
+use crate::state_machine::{CoordinatorRequestId, CoordinatorWriteId, ProducerIdAndEpoch};
 use crate::time::{CoordinatorTime, PastEventTime};
 
 /// Value of fields that the client left to the broker: retention time and commit time.
@@ -40,7 +40,7 @@ struct OffsetCommitSender<'a> {
     member: &'a str,
     instance: Option<&'a str>,
     generation: i32,
-    producer: Option<TxnBatchProducer>,
+    producer: Option<ProducerIdAndEpoch>,
 }
 
 impl<'a> OffsetCommitSender<'a> {
@@ -81,14 +81,20 @@ impl GroupCoordinator {
     ) {
         let mut start = CommitPartitionCursor::default();
         let topics = topics_of(request, &mut start, usize::MAX, now);
-        self.commit_topics(now, (token, OffsetCommitScope::Whole), request, topics, out);
+        self.commit_topics(
+            now,
+            (token, WholeOrPartialCommit::Whole),
+            request,
+            topics,
+            out,
+        );
     }
 
     /// Commits some partitions of a request.
     pub(super) fn commit_topics(
         &mut self,
         now: CoordinatorTime,
-        (token, part): (CoordinatorRequestId, OffsetCommitScope),
+        (token, part): (CoordinatorRequestId, WholeOrPartialCommit),
         request: &OffsetCommitRequest<'static>,
         topics: Vec<TopicToCommit>,
         out: &mut GroupActions,
@@ -102,8 +108,8 @@ impl GroupCoordinator {
             topics,
         };
         let decision = match part {
-            OffsetCommitScope::Whole => LargeCommitDecision::Accepted,
-            OffsetCommitScope::Portion { decision, .. } => decision,
+            WholeOrPartialCommit::Whole => LargeCommitDecision::Accepted,
+            WholeOrPartialCommit::Portion { decision, .. } => decision,
         };
         self.begin_commit(now, commit, (&committer, decision), out);
     }
@@ -118,7 +124,7 @@ impl GroupCoordinator {
         out: &mut GroupActions,
     ) {
         let request = &commit.request;
-        let producer = TxnBatchProducer {
+        let producer = ProducerIdAndEpoch {
             id: ProducerId(request.producer_id),
             epoch: ProducerEpoch(request.producer_epoch),
         };
@@ -158,7 +164,7 @@ impl GroupCoordinator {
         });
         let commit = OffsetCommitWrite {
             token,
-            part: OffsetCommitScope::Whole,
+            part: WholeOrPartialCommit::Whole,
             group: (&*request.group_id).into(),
             producer: Some(producer.id),
             topics: topics.collect(),
@@ -351,8 +357,8 @@ fn respond(commit: OffsetCommitWrite, context: &mut GroupEventContext<'_>) {
     }
     let topics = response_topics(commit.topics);
     let topics = match commit.part {
-        OffsetCommitScope::Whole => topics,
-        OffsetCommitScope::Portion { number, .. } => {
+        WholeOrPartialCommit::Whole => topics,
+        WholeOrPartialCommit::Portion { number, .. } => {
             match context.large_commits.done((token, number), topics) {
                 Some(topics) => topics,
                 None => return,

@@ -10,7 +10,7 @@ use protocol::messages::join_group::JoinGroupResponse;
 use protocol::messages::sync_group::SyncGroupResponse;
 
 use super::classic_group::ClassicGroup;
-use super::deadlines::{DeadlineQueue, GroupDeadline};
+use super::deadlines::{DeadlineQueue, GroupTimerState};
 use super::large_commit::LargeOffsetCommits;
 use super::logged_events::{GroupLogEvent, RebalanceEvent};
 use super::member::GroupMember;
@@ -19,7 +19,7 @@ use super::request::GroupResponse;
 use super::{GroupActions, GroupCoordinatorSettings};
 use crate::state_machine::{
     CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorRequestId,
-    CoordinatorWriteId, TxnBatchProducer,
+    CoordinatorWriteId, ProducerIdAndEpoch,
 };
 use crate::time::CoordinatorTime;
 
@@ -116,13 +116,13 @@ impl GroupEventContext<'_> {
         self.expire_session_in(group, id, &mut member.session, timeout);
     }
 
-    pub fn forget_session(&mut self, group: &Rc<str>, id: &Rc<str>, session: &mut GroupDeadline) {
+    pub fn forget_session(&mut self, group: &Rc<str>, id: &Rc<str>, session: &mut GroupTimerState) {
         let timer = GroupTimerKey::Session(group.clone(), id.clone());
         self.alarms.forget(session, timer);
     }
 
     /// Removes the deadline for rejoining with a new id.
-    pub fn forget_pending(&mut self, group: &Rc<str>, id: &Rc<str>, pending: &mut GroupDeadline) {
+    pub fn forget_pending(&mut self, group: &Rc<str>, id: &Rc<str>, pending: &mut GroupTimerState) {
         let timer = GroupTimerKey::Pending(group.clone(), id.clone());
         self.alarms.forget(pending, timer);
     }
@@ -132,7 +132,7 @@ impl GroupEventContext<'_> {
         &mut self,
         group: &Rc<str>,
         id: &Rc<str>,
-        session: &mut GroupDeadline,
+        session: &mut GroupTimerState,
         timeout_ms: i64,
     ) {
         let timer = GroupTimerKey::Session(group.clone(), id.clone());
@@ -150,7 +150,7 @@ impl GroupEventContext<'_> {
         &mut self,
         write: CoordinatorWriteId,
         records: Vec<CoordinatorRecord>,
-        producer: Option<TxnBatchProducer>,
+        producer: Option<ProducerIdAndEpoch>,
         purpose: PendingGroupWrite,
     ) {
         self.writes.under_way.insert(write, purpose);

@@ -10,12 +10,12 @@ use crate::time::ElapsedMs;
 
 /// One deadline, stored in the object that it belongs to.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub struct GroupDeadline {
+pub struct GroupTimerState {
     due: Option<ElapsedMs>,
     entry: Option<ElapsedMs>,
 }
 
-impl GroupDeadline {
+impl GroupTimerState {
     pub fn clear(&mut self) {
         self.due = None;
     }
@@ -37,7 +37,7 @@ impl<K: Ord> Default for DeadlineQueue<K> {
 
 impl<K: Ord + Clone> DeadlineQueue<K> {
     /// Sets an alarm, to an earlier or later time.
-    pub fn set(&mut self, alarm: &mut GroupDeadline, at: ElapsedMs, key: K) {
+    pub fn set(&mut self, alarm: &mut GroupTimerState, at: ElapsedMs, key: K) {
         alarm.due = Some(at);
         if alarm.entry.is_none_or(|entry| at < entry) {
             if let Some(later) = alarm.entry.replace(at) {
@@ -48,7 +48,7 @@ impl<K: Ord + Clone> DeadlineQueue<K> {
     }
 
     /// Removes an alarm together with its entry.
-    pub fn forget(&mut self, alarm: &mut GroupDeadline, key: K) {
+    pub fn forget(&mut self, alarm: &mut GroupTimerState, key: K) {
         alarm.due = None;
         if let Some(at) = alarm.entry.take() {
             self.entries.remove(&(at, key));
@@ -75,7 +75,7 @@ impl<K: Ord + Clone> DeadlineQueue<K> {
     /// entry.
     pub fn is_due(
         &mut self,
-        alarm: &mut GroupDeadline,
+        alarm: &mut GroupTimerState,
         entry: ElapsedMs,
         now: ElapsedMs,
         key: K,
@@ -99,7 +99,7 @@ mod tests {
     #[test]
     fn a_postponed_alarm_fires_once() {
         let mut alarms = DeadlineQueue::default();
-        let mut alarm = GroupDeadline::default();
+        let mut alarm = GroupTimerState::default();
         let mut rang = Vec::new();
         alarms.set(&mut alarm, ElapsedMs(10), ());
         alarms.set(&mut alarm, ElapsedMs(15), ());
@@ -118,19 +118,22 @@ mod tests {
     #[test]
     fn a_removed_alarm_has_no_entry() {
         let mut alarms = DeadlineQueue::default();
-        let mut alarm = GroupDeadline::default();
+        let mut alarm = GroupTimerState::default();
         for at in [50, 40, 60, 30] {
             alarms.set(&mut alarm, ElapsedMs(at), ());
             assert_eq!(alarms.entries.len(), 1);
         }
         alarms.forget(&mut alarm, ());
-        assert_eq!((alarm, alarms.entries.len()), (GroupDeadline::default(), 0));
+        assert_eq!(
+            (alarm, alarms.entries.len()),
+            (GroupTimerState::default(), 0)
+        );
     }
 
     #[test]
     fn an_alarm_can_be_moved_and_cleared() {
         let mut alarms = DeadlineQueue::default();
-        let mut alarm = GroupDeadline::default();
+        let mut alarm = GroupTimerState::default();
         alarms.set(&mut alarm, ElapsedMs(10), ());
         alarms.set(&mut alarm, ElapsedMs(5), ());
         assert_eq!(alarms.next(), Some(ElapsedMs(5)));

@@ -350,7 +350,7 @@ fn next_group(
 
 /// The result of checking some of a group's offsets.
 #[derive(Default)]
-struct OffsetExpiryScan {
+struct OffsetExpiryScanResult {
     expired: Vec<(String, i32)>,
     /// Expired only by the wall clock, which may be wrong.
     doubtful: Vec<(String, i32)>,
@@ -365,8 +365,8 @@ fn scan_offsets(
     (topic, partition): (&str, i32),
     steps_max: usize,
     (now, retention_ms): (CoordinatorTime, i64),
-) -> OffsetExpiryScan {
-    let mut scan = OffsetExpiryScan::default();
+) -> OffsetExpiryScanResult {
+    let mut scan = OffsetExpiryScanResult::default();
     let since_empty = match (&group.protocol_type, group.state()) {
         (Some(_), GroupState::Empty) => group.state_since,
         (Some(_), GroupState::Stable) if group.subscribed().is_some() => None,

@@ -29,13 +29,13 @@ const NEW_MEMBER_JOIN_TIMEOUT_MS: i64 = 5 * 60 * 1000;
 const MEMBER_ID_PREFIX_BYTES_MAX: usize = 32_000;
 
 /// A valid JoinGroup request.
-struct JoiningMember {
+struct ValidatedJoinRequest {
     token: CoordinatorRequestId,
     request: JoinGroupInput,
     protocols: Vec<(String, Vec<u8>)>,
 }
 
-impl JoiningMember {
+impl ValidatedJoinRequest {
     fn join_request(&self) -> &JoinGroupRequest<'static> {
         &self.request.request
     }
@@ -60,7 +60,7 @@ impl GroupCoordinator {
         let (groups, mut context) = self.with_context(now, out);
         let context = &mut context;
         let protocols = take_protocols(&mut join.request);
-        let joiner = JoiningMember {
+        let joiner = ValidatedJoinRequest {
             token,
             request: join,
             protocols,
@@ -165,7 +165,7 @@ fn has_room(group: &ClassicGroup, member: &str, members_max: usize) -> bool {
 fn join_without_id(
     id: &Rc<str>,
     group: &mut ClassicGroup,
-    joiner: JoiningMember,
+    joiner: ValidatedJoinRequest,
     context: &mut GroupEventContext<'_>,
 ) {
     if let Err(error) = is_acceptable(group, &joiner) {
@@ -195,7 +195,7 @@ fn join_with_id(
     id: &Rc<str>,
     group: &mut ClassicGroup,
     member: &str,
-    joiner: JoiningMember,
+    joiner: ValidatedJoinRequest,
     context: &mut GroupEventContext<'_>,
 ) {
     if let Err(error) = is_acceptable(group, &joiner) {
@@ -237,7 +237,7 @@ fn join_with_id(
     context.respond(joiner.token, GroupResponse::Join(response));
 }
 
-fn is_acceptable(group: &ClassicGroup, joiner: &JoiningMember) -> Result<(), ErrorCode> {
+fn is_acceptable(group: &ClassicGroup, joiner: &ValidatedJoinRequest) -> Result<(), ErrorCode> {
     if group.state() == GroupState::Dead {
         return Err(ErrorCode::CoordinatorNotAvailable);
     }
@@ -301,7 +301,7 @@ fn add(
     id: &Rc<str>,
     group: &mut ClassicGroup,
     member_id: Rc<str>,
-    joiner: JoiningMember,
+    joiner: ValidatedJoinRequest,
     context: &mut GroupEventContext<'_>,
 ) {
     let cause = joiner.cause(RebalanceCauseKind::Joined, &member_id);
@@ -337,7 +337,7 @@ fn add(
 fn update(
     group: &mut ClassicGroup,
     member: &str,
-    joiner: JoiningMember,
+    joiner: ValidatedJoinRequest,
     context: &mut GroupEventContext<'_>,
 ) {
     let request = &joiner.request.request;
@@ -357,7 +357,7 @@ fn replace_static(
     group: &mut ClassicGroup,
     old_id: Rc<str>,
     new_id: Rc<str>,
-    joiner: JoiningMember,
+    joiner: ValidatedJoinRequest,
     context: &mut GroupEventContext<'_>,
 ) {
     let leader_before = group.leader.as_deref().unwrap_or_default().to_owned();

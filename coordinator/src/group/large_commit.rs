@@ -19,8 +19,8 @@ use protocol::messages::offset_commit::{
 
 use super::commit::{NOT_SET, fail, is_longer, response_topics, topics_of};
 use super::context::GroupTimerKey;
-use super::deadlines::GroupDeadline;
-use super::pending_write::{LargeCommitDecision, OffsetCommitScope, TopicToCommit};
+use super::deadlines::GroupTimerState;
+use super::pending_write::{LargeCommitDecision, TopicToCommit, WholeOrPartialCommit};
 use super::record::{BATCH_OVERHEAD_BYTES, offset_record_bytes};
 use super::request::{GroupResponse, OffsetCommitInput};
 use super::{GroupActions, GroupCoordinator};
@@ -33,7 +33,7 @@ pub struct LargeOffsetCommits {
     open: HashMap<CoordinatorRequestId, LargeCommit>,
     coming: VecDeque<CoordinatorRequestId>,
     /// Deadline of the next portion.
-    pub alarm: GroupDeadline,
+    pub alarm: GroupTimerState,
 }
 
 struct LargeCommit {
@@ -145,7 +145,7 @@ impl GroupCoordinator {
         let Some(portion) = self.large_commits.next(now, self.settings.steps_max) else {
             return;
         };
-        let part = OffsetCommitScope::Portion {
+        let part = WholeOrPartialCommit::Portion {
             number: portion.number,
             decision: portion.decision,
         };

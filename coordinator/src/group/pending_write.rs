@@ -30,7 +30,7 @@ pub enum PendingGroupWrite {
 pub struct OffsetCommitWrite {
     /// The waiting request.
     pub token: CoordinatorRequestId,
-    pub part: OffsetCommitScope,
+    pub part: WholeOrPartialCommit,
     pub group: Rc<str>,
     /// The producer, if the commit is transactional.
     pub producer: Option<ProducerId>,
@@ -40,7 +40,7 @@ pub struct OffsetCommitWrite {
 
 /// The part of a request that a commit covers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum OffsetCommitScope {
+pub enum WholeOrPartialCommit {
     Whole,
     /// Some of its partitions.
     Portion {

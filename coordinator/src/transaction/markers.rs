@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use protocol::error::ErrorCode;
 
-use super::metadata::PendingTxnChange;
+use super::metadata::PendingTxnOperationKind;
 use super::transactional_ids::{AfterTxnTransition, TransactionCoordinator, TxnActions};
 use super::{TxnCoordinatorEffect, TxnMarkers, TxnMarkersId, TxnTopicPartition};
 use crate::state_machine::CoordinatorAction;
@@ -36,7 +36,7 @@ impl TransactionCoordinator {
             let to = metadata.completed(now);
             return self.record(id.clone(), to, AfterTxnTransition::Completed, out);
         }
-        transaction.pending = Some(PendingTxnChange::Markers);
+        transaction.pending = Some(PendingTxnOperationKind::Markers);
         self.marking.insert(markers, id.clone());
         out.push(CoordinatorAction::Effect(
             TxnCoordinatorEffect::WriteMarkers(TxnMarkers {
@@ -62,7 +62,7 @@ impl TransactionCoordinator {
             return; // The partition was unloaded meanwhile; the next load writes the markers again.
         };
         let transaction = self.transactions.get_mut(&id).expect("an existing id");
-        assert_eq!(transaction.pending, Some(PendingTxnChange::Markers));
+        assert_eq!(transaction.pending, Some(PendingTxnOperationKind::Markers));
         let mut superseded = false;
         for (partition, error) in results {
             match marker_outcome(error) {
@@ -74,7 +74,7 @@ impl TransactionCoordinator {
             }
         }
         if superseded {
-            transaction.pending = Some(PendingTxnChange::Superseded);
+            transaction.pending = Some(PendingTxnOperationKind::Superseded);
         } else if transaction.metadata.partitions.is_empty() {
             self.send_markers(now, &id, out);
         } else {

@@ -12,7 +12,7 @@ use protocol::ids::{ProducerEpoch, ProducerId, TimestampMs};
 
 use super::TxnTopicPartition;
 use super::state::TransactionState;
-use crate::state_machine::TxnBatchProducer;
+use crate::state_machine::ProducerIdAndEpoch;
 use crate::time::{CoordinatorTime, DurationPassed, PastEventTime};
 
 /// The last epoch assigned to a client. One more is reserved to fence it.
@@ -21,7 +21,7 @@ const EPOCH_MAX: ProducerEpoch = ProducerEpoch(i16::MAX);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct TransactionMetadata {
-    pub(super) producer: TxnBatchProducer,
+    pub(super) producer: ProducerIdAndEpoch,
     /// The previous producer id. Not recorded, so lost by a reload, as in Kafka.
     pub(super) last_producer_id: ProducerId,
     /// The previous epoch, if the producer itself requested the new one (KIP-360). Not recorded
@@ -42,7 +42,7 @@ pub(super) struct TransactionMetadata {
 pub(super) struct TransactionalIdEntry {
     pub(super) metadata: TransactionMetadata,
     /// While set, requests that would change the metadata are rejected with CONCURRENT_TRANSACTIONS.
-    pub(super) pending: Option<PendingTxnChange>,
+    pub(super) pending: Option<PendingTxnOperationKind>,
     /// An epoch was allocated to fence a producer but could not be recorded. No client has it, so
     /// the next attempt may use it.
     pub(super) failed_fence: bool,
@@ -50,7 +50,7 @@ pub(super) struct TransactionalIdEntry {
 
 /// The pending change of a transactional id.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum PendingTxnChange {
+pub(super) enum PendingTxnOperationKind {
     /// An append of its next metadata, or the delay before a retry.
     Write,
     /// Markers being written, or the delay before a retry.
@@ -86,7 +86,7 @@ impl TransactionalIdEntry {
     /// A transactional id that was never used.
     pub(super) fn unused(producer_id: ProducerId, timeout_ms: i32, now: CoordinatorTime) -> Self {
         Self::new(TransactionMetadata {
-            producer: TxnBatchProducer {
+            producer: ProducerIdAndEpoch {
                 id: producer_id,
                 epoch: ProducerEpoch::NONE,
             },
@@ -118,7 +118,7 @@ impl TransactionMetadata {
     /// `fresh` a new producer id if one was allocated.
     pub(super) fn initialised(
         &self,
-        expected: Option<TxnBatchProducer>,
+        expected: Option<ProducerIdAndEpoch>,
         timeout_ms: i32,
         fresh: Option<ProducerId>,
         now: CoordinatorTime,
@@ -151,7 +151,7 @@ impl TransactionMetadata {
             (self.producer.id, self.next_epoch(expected_epoch)?)
         };
         Ok(InitProducerIdOutcome::Next(TransactionMetadata {
-            producer: TxnBatchProducer { id, epoch },
+            producer: ProducerIdAndEpoch { id, epoch },
             last_producer_id: self.producer.id,
             last_epoch,
             timeout_ms,
@@ -228,7 +228,7 @@ impl TransactionMetadata {
     /// Whether a producer with id and epoch `expected` may use this id: the current producer; the
     /// previous one, if its epochs were exhausted and it missed the response; or any if the id is
     /// new.
-    fn could_be(&self, expected: TxnBatchProducer) -> bool {
+    fn could_be(&self, expected: ProducerIdAndEpoch) -> bool {
         self.producer.epoch == ProducerEpoch::NONE
             || expected.id == self.producer.id
             || (expected.id == self.last_producer_id && is_exhausted(expected.epoch))

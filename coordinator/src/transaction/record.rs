@@ -14,7 +14,9 @@ use protocol::wire::{DecodeError, Decoder};
 use super::TxnTopicPartition;
 use super::metadata::{TransactionMetadata, TransactionalIdEntry};
 use super::state::TransactionState;
-use crate::state_machine::{CoordinatorRecord, CoordinatorReplayError, TxnBatchProducer, encoded};
+use crate::state_machine::{
+    CoordinatorRecord, CoordinatorReplayError, ProducerIdAndEpoch, encoded,
+};
 use crate::time::PastEventTime;
 
 const KEY_VERSION: i16 = 0;
@@ -106,7 +108,7 @@ fn decode_value(value: &[u8]) -> Result<TransactionalIdEntry, CoordinatorReplayE
     if state == TransactionState::Empty {
         partitions.clear();
     }
-    let producer = TxnBatchProducer {
+    let producer = ProducerIdAndEpoch {
         id: ProducerId(value.producer_id),
         epoch: ProducerEpoch(value.producer_epoch),
     };
@@ -139,7 +141,7 @@ mod tests {
             partition: PartitionIndex(partition),
         };
         TransactionMetadata {
-            producer: TxnBatchProducer {
+            producer: ProducerIdAndEpoch {
                 id: ProducerId(7),
                 epoch: ProducerEpoch(3),
             },

@@ -7,13 +7,13 @@ use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::ProducerId;
 
-use super::metadata::{InitProducerIdOutcome, PendingTxnChange, TransactionalIdEntry};
+use super::metadata::{InitProducerIdOutcome, PendingTxnOperationKind, TransactionalIdEntry};
 use super::state::TransactionState;
 use super::transactional_ids::{
     AfterTxnTransition, TransactionCoordinator, TxnActions, TxnEndCause, reject, respond,
 };
 use super::{TxnCoordinatorEffect, TxnRequest, TxnResponse, TxnTopicPartition};
-use crate::state_machine::{CoordinatorAction, CoordinatorRequestId, TxnBatchProducer};
+use crate::state_machine::{CoordinatorAction, CoordinatorRequestId, ProducerIdAndEpoch};
 use crate::time::CoordinatorTime;
 
 /// An InitProducerId request that waits for a new producer id.
@@ -21,7 +21,7 @@ use crate::time::CoordinatorTime;
 pub(super) struct PendingInitProducerId {
     transactional_id: Arc<str>,
     timeout_ms: i32,
-    expected: Option<TxnBatchProducer>,
+    expected: Option<ProducerIdAndEpoch>,
 }
 
 impl TransactionCoordinator {
@@ -144,7 +144,7 @@ impl TransactionCoordinator {
         &mut self,
         now: CoordinatorTime,
         token: CoordinatorRequestId,
-        (id, producer): (Arc<str>, TxnBatchProducer),
+        (id, producer): (Arc<str>, ProducerIdAndEpoch),
         partitions: BTreeSet<TxnTopicPartition>,
         out: &mut TxnActions,
     ) {
@@ -168,7 +168,7 @@ impl TransactionCoordinator {
     fn verify(
         &self,
         id: &str,
-        producer: TxnBatchProducer,
+        producer: ProducerIdAndEpoch,
         partitions: BTreeSet<TxnTopicPartition>,
     ) -> Result<Vec<(TxnTopicPartition, ErrorCode)>, ErrorCode> {
         let metadata = &self.of_producer(id, producer)?.metadata;
@@ -189,7 +189,7 @@ impl TransactionCoordinator {
         &mut self,
         now: CoordinatorTime,
         token: CoordinatorRequestId,
-        (id, producer): (Arc<str>, TxnBatchProducer),
+        (id, producer): (Arc<str>, ProducerIdAndEpoch),
         result: TransactionResult,
         out: &mut TxnActions,
     ) {
@@ -227,7 +227,7 @@ impl TransactionCoordinator {
     fn of_producer(
         &self,
         id: &str,
-        producer: TxnBatchProducer,
+        producer: ProducerIdAndEpoch,
     ) -> Result<&TransactionalIdEntry, ErrorCode> {
         let known = self.transactions.get(id);
         let transaction = known
@@ -247,7 +247,7 @@ impl TransactionCoordinator {
         out: &mut TxnActions,
     ) {
         let transaction = self.transactions.get_mut(id).expect("an existing id");
-        assert_eq!(transaction.pending, None::<PendingTxnChange>);
+        assert_eq!(transaction.pending, None::<PendingTxnOperationKind>);
         let to = transaction.fence(now);
         let effect = TxnCoordinatorEffect::TimedOut(id.clone());
         out.push(CoordinatorAction::Effect(effect));

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::state_machine::{
     CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorRequestId,
-    CoordinatorStateMachine, ReplayedBatchInfo, TxnBatchProducer,
+    CoordinatorStateMachine, ProducerIdAndEpoch, ReplayedBatchInfo,
 };
 use crate::time::{CoordinatorTime, ElapsedMs};
 
@@ -173,12 +173,12 @@ impl Harness {
         self.call(|machine, out| machine.on_time(now, out));
     }
 
-    fn init(&mut self, expected: Option<TxnBatchProducer>) -> TxnResponse {
+    fn init(&mut self, expected: Option<ProducerIdAndEpoch>) -> TxnResponse {
         self.done(init(expected))
     }
 
     /// A producer of "id", of a new coordinator or the next one.
-    fn producer(&mut self) -> TxnBatchProducer {
+    fn producer(&mut self) -> ProducerIdAndEpoch {
         match self.init(None) {
             TxnResponse::Producer(producer) => producer,
             other => panic!("{other:?}"),
@@ -186,7 +186,7 @@ impl Harness {
     }
 
     /// A producer with a transaction.
-    fn ongoing(&mut self) -> TxnBatchProducer {
+    fn ongoing(&mut self) -> ProducerIdAndEpoch {
         let producer = self.producer();
         assert_eq!(self.done(add(producer, &[0])), TxnResponse::Done);
         producer
@@ -208,7 +208,7 @@ impl Harness {
     }
 
     /// A producer with the last assignable epoch.
-    fn exhausted(&mut self) -> TxnBatchProducer {
+    fn exhausted(&mut self) -> ProducerIdAndEpoch {
         let producer = self.producer();
         let metadata = &mut self.machine.transactions.get_mut("id").unwrap().metadata;
         metadata.producer.epoch = ProducerEpoch(i16::MAX - 2);
@@ -221,11 +221,11 @@ fn rejected(error: ErrorCode) -> TxnResponse {
     TxnResponse::Rejected(error)
 }
 
-fn init(expected: Option<TxnBatchProducer>) -> TxnRequest {
+fn init(expected: Option<ProducerIdAndEpoch>) -> TxnRequest {
     init_with(expected, TIMEOUT_MS)
 }
 
-fn init_with(expected: Option<TxnBatchProducer>, timeout_ms: i32) -> TxnRequest {
+fn init_with(expected: Option<ProducerIdAndEpoch>, timeout_ms: i32) -> TxnRequest {
     TxnRequest::InitProducerId {
         transactional_id: "id".into(),
         timeout_ms,
@@ -242,7 +242,7 @@ fn partitions(indexes: &[i32]) -> BTreeSet<TxnTopicPartition> {
     named.collect()
 }
 
-fn add(producer: TxnBatchProducer, indexes: &[i32]) -> TxnRequest {
+fn add(producer: ProducerIdAndEpoch, indexes: &[i32]) -> TxnRequest {
     TxnRequest::AddPartitions {
         transactional_id: "id".into(),
         producer,
@@ -250,7 +250,7 @@ fn add(producer: TxnBatchProducer, indexes: &[i32]) -> TxnRequest {
     }
 }
 
-fn verify(producer: TxnBatchProducer, indexes: &[i32]) -> TxnRequest {
+fn verify(producer: ProducerIdAndEpoch, indexes: &[i32]) -> TxnRequest {
     TxnRequest::VerifyPartitions {
         transactional_id: "id".into(),
         producer,
@@ -258,7 +258,7 @@ fn verify(producer: TxnBatchProducer, indexes: &[i32]) -> TxnRequest {
     }
 }
 
-fn end(producer: TxnBatchProducer, result: TransactionResult) -> TxnRequest {
+fn end(producer: ProducerIdAndEpoch, result: TransactionResult) -> TxnRequest {
     TxnRequest::EndTransaction {
         transactional_id: "id".into(),
         producer,
@@ -266,8 +266,8 @@ fn end(producer: TxnBatchProducer, result: TransactionResult) -> TxnRequest {
     }
 }
 
-fn with_epoch(producer: TxnBatchProducer, epoch: i16) -> TxnBatchProducer {
-    TxnBatchProducer {
+fn with_epoch(producer: ProducerIdAndEpoch, epoch: i16) -> ProducerIdAndEpoch {
+    ProducerIdAndEpoch {
         epoch: ProducerEpoch(epoch),
         ..producer
     }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::TxnCoordinatorSettings;
-use super::metadata::PendingTxnChange;
+use super::metadata::PendingTxnOperationKind;
 use super::transactional_ids::{PendingTxnWrite, TransactionCoordinator, TxnActions};
 use crate::time::{CoordinatorTime, ElapsedMs};
 
@@ -102,7 +102,7 @@ impl TransactionCoordinator {
             if transaction.pending.is_some() || !expired {
                 continue;
             }
-            transaction.pending = Some(PendingTxnChange::Tombstone);
+            transaction.pending = Some(PendingTxnOperationKind::Tombstone);
             let more = id.len() + OVERHEAD_BYTES_MAX;
             let last = batches.last_mut();
             match last.filter(|(bytes, _)| bytes + more <= bytes_max) {

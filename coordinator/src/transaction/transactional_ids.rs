@@ -12,15 +12,15 @@ use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
-use super::metadata::{PendingTxnChange, TransactionMetadata, TransactionalIdEntry};
+use super::metadata::{PendingTxnOperationKind, TransactionMetadata, TransactionalIdEntry};
 use super::requests::PendingInitProducerId;
 use super::state::TransactionState;
 use super::timers::TxnTimers;
 use super::{TxnCoordinatorSettings, TxnMarkersId, TxnRequest, TxnResponse, record};
 use crate::state_machine::{
     CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorReplayError,
-    CoordinatorRequestId, CoordinatorStateMachine, CoordinatorWriteId, ReplayedBatchInfo,
-    TxnBatchProducer,
+    CoordinatorRequestId, CoordinatorStateMachine, CoordinatorWriteId, ProducerIdAndEpoch,
+    ReplayedBatchInfo,
 };
 use crate::time::{CoordinatorTime, ElapsedMs};
 
@@ -115,7 +115,7 @@ impl TransactionCoordinator {
         then: AfterTxnTransition,
         out: &mut TxnActions,
     ) {
-        self.existing(&transactional_id).pending = Some(PendingTxnChange::Write);
+        self.existing(&transactional_id).pending = Some(PendingTxnOperationKind::Write);
         let transition = TxnTransition {
             transactional_id,
             to,
@@ -233,7 +233,7 @@ impl CoordinatorStateMachine for TransactionCoordinator {
     }
 
     /// This log has no transactional records.
-    fn replay_marker(&mut self, _: TxnBatchProducer, _: TransactionResult, _: Offset) {}
+    fn replay_marker(&mut self, _: ProducerIdAndEpoch, _: TransactionResult, _: Offset) {}
 
     fn on_loaded(&mut self, now: CoordinatorTime, out: &mut TxnActions) {
         self.timers.start(now, &self.settings);

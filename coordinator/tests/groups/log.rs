@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use coordinator::group::GroupCoordinator;
 use coordinator::state_machine::{
-    CoordinatorAppend, CoordinatorRecord, CoordinatorStateMachine, ReplayedBatchInfo,
-    TxnBatchProducer,
+    CoordinatorAppend, CoordinatorRecord, CoordinatorStateMachine, ProducerIdAndEpoch,
+    ReplayedBatchInfo,
 };
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{Offset, TimestampMs};
@@ -21,7 +21,7 @@ pub type OffsetAndMetadata = (i64, String);
 
 enum OffsetsLogBatch {
     Records(Offset, CoordinatorAppend),
-    Marker(Offset, TxnBatchProducer, TransactionResult),
+    Marker(Offset, ProducerIdAndEpoch, TransactionResult),
 }
 
 /// The simulated log.
@@ -74,7 +74,7 @@ impl OffsetsLog {
     }
 
     /// Appends the marker that ends a transaction.
-    pub fn mark(&mut self, producer: TxnBatchProducer, result: TransactionResult) -> Offset {
+    pub fn mark(&mut self, producer: ProducerIdAndEpoch, result: TransactionResult) -> Offset {
         let at = Offset(self.end);
         self.end += 1;
         self.batches
@@ -109,8 +109,10 @@ impl OffsetsLog {
     pub fn committed(&self) -> BTreeMap<GroupTopicPartition, OffsetAndMetadata> {
         let mut committed: BTreeMap<GroupTopicPartition, (i64, OffsetAndMetadata)> =
             BTreeMap::new();
-        let mut open: BTreeMap<(TxnBatchProducer, GroupTopicPartition), (i64, OffsetAndMetadata)> =
-            BTreeMap::new();
+        let mut open: BTreeMap<
+            (ProducerIdAndEpoch, GroupTopicPartition),
+            (i64, OffsetAndMetadata),
+        > = BTreeMap::new();
         for batch in &self.batches {
             match batch {
                 OffsetsLogBatch::Records(at, append) => {
@@ -151,7 +153,7 @@ impl OffsetsLog {
 
     /// The partitions with values in open transactions.
     pub fn open(&self) -> BTreeSet<GroupTopicPartition> {
-        let mut open: BTreeSet<(TxnBatchProducer, GroupTopicPartition)> = BTreeSet::new();
+        let mut open: BTreeSet<(ProducerIdAndEpoch, GroupTopicPartition)> = BTreeSet::new();
         for batch in &self.batches {
             match batch {
                 OffsetsLogBatch::Records(_, append) => {

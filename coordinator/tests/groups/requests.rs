@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use coordinator::group::request::{
     GroupRequest, JoinGroupInput, ListGroupsFilter, OffsetCommitInput, TxnOffsetCommitInput,
 };
-use coordinator::state_machine::TxnBatchProducer;
+use coordinator::state_machine::ProducerIdAndEpoch;
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{ProducerEpoch, ProducerId};
 use protocol::messages::heartbeat::HeartbeatRequest;
@@ -270,8 +270,8 @@ impl GroupSimulation {
         self.send(n, kind, GroupRequest::Commit(Box::new(commit)));
     }
 
-    fn producer(&mut self) -> TxnBatchProducer {
-        TxnBatchProducer {
+    fn producer(&mut self) -> ProducerIdAndEpoch {
+        ProducerIdAndEpoch {
             id: ProducerId(1 + self.rng.below(2) as i64),
             epoch: ProducerEpoch(0),
         }

@@ -8,7 +8,7 @@ use coordinator::group::request::{GroupRequest, GroupResponse, OffsetFetchInput}
 use coordinator::group::{GroupCoordinator, GroupCoordinatorSettings};
 use coordinator::state_machine::{
     CoordinatorAction, CoordinatorAppend, CoordinatorRequestId, CoordinatorStateMachine,
-    CoordinatorWriteId, TxnBatchProducer,
+    CoordinatorWriteId, ProducerIdAndEpoch,
 };
 use coordinator::time::{CoordinatorTime, ElapsedMs};
 use protocol::batch::control::TransactionResult;
@@ -120,7 +120,7 @@ pub enum RequestKind {
 /// Pending appends and markers, in order.
 pub enum PendingWrite {
     Append(CoordinatorAppend),
-    Marker(TxnBatchProducer, TransactionResult),
+    Marker(ProducerIdAndEpoch, TransactionResult),
 }
 
 /// The environment of one schedule.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use coordinator::state_machine::TxnBatchProducer;
+use coordinator::state_machine::ProducerIdAndEpoch;
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
@@ -31,10 +31,10 @@ struct ProducerStateEntry {
 
 pub enum DataLogEntry {
     Data {
-        producer: TxnBatchProducer,
+        producer: ProducerIdAndEpoch,
         tag: TransactionTag,
     },
-    Marker(TxnBatchProducer, TransactionResult),
+    Marker(ProducerIdAndEpoch, TransactionResult),
 }
 
 impl DataPartition {
@@ -72,7 +72,7 @@ impl DataPartition {
 
     pub fn write(
         &mut self,
-        producer: TxnBatchProducer,
+        producer: ProducerIdAndEpoch,
         guard: Option<u64>,
         tag: TransactionTag,
     ) -> bool {
@@ -90,7 +90,7 @@ impl DataPartition {
 
     pub fn mark(
         &mut self,
-        producer: TxnBatchProducer,
+        producer: ProducerIdAndEpoch,
         result: TransactionResult,
         coordinator_epoch: LeaderEpoch,
     ) -> ErrorCode {

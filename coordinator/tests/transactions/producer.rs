@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use coordinator::state_machine::{CoordinatorRequestId, TxnBatchProducer};
+use coordinator::state_machine::{CoordinatorRequestId, ProducerIdAndEpoch};
 use protocol::batch::control::TransactionResult;
 use protocol::error::ErrorCode;
 use test_rng::Rng;
@@ -10,17 +10,17 @@ use test_rng::Rng;
 /// A request of a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ProducerCall {
-    Init(Option<TxnBatchProducer>),
-    Add(TxnBatchProducer, BTreeSet<usize>),
-    Verify(TxnBatchProducer, usize),
-    End(TxnBatchProducer, TransactionResult),
+    Init(Option<ProducerIdAndEpoch>),
+    Add(ProducerIdAndEpoch, BTreeSet<usize>),
+    Verify(ProducerIdAndEpoch, usize),
+    End(ProducerIdAndEpoch, TransactionResult),
     /// The opposite end for a transaction that was just ended.
-    EndOtherwise(TxnBatchProducer, TransactionResult),
+    EndOtherwise(ProducerIdAndEpoch, TransactionResult),
 }
 
 #[derive(Default)]
 pub struct TxnProducer {
-    pub producer: Option<TxnBatchProducer>,
+    pub producer: Option<ProducerIdAndEpoch>,
     /// Number of started transactions.
     pub transactions: u64,
     /// The partitions added to the transaction.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use coordinator::state_machine::{
     CoordinatorAction, CoordinatorAppend, CoordinatorRecord, CoordinatorRequestId,
-    CoordinatorStateMachine, ReplayedBatchInfo, TxnBatchProducer,
+    CoordinatorStateMachine, ProducerIdAndEpoch, ReplayedBatchInfo,
 };
 use coordinator::time::{CoordinatorTime, ElapsedMs};
 use coordinator::transaction::{
@@ -82,7 +82,7 @@ impl CoverageEvent {
 /// The recorded metadata of an id.
 #[derive(Clone, PartialEq, Debug)]
 struct RecordedTxnMetadata {
-    producer: TxnBatchProducer,
+    producer: ProducerIdAndEpoch,
     state: TransactionState,
     partitions: BTreeSet<TxnTopicPartition>,
     started_ms: i64,
@@ -91,7 +91,7 @@ struct RecordedTxnMetadata {
 /// A verified batch that is not appended yet.
 struct VerifiedBatch {
     client: usize,
-    producer: TxnBatchProducer,
+    producer: ProducerIdAndEpoch,
     partition: usize,
     incarnation: u64,
     guard: Option<u64>,
@@ -127,9 +127,9 @@ pub struct TxnSimulation {
     duplicate_calls: Vec<(usize, ProducerCall)>,
     partitions: Vec<DataPartition>,
     /// The latest producer of each id.
-    newest: BTreeMap<usize, TxnBatchProducer>,
+    newest: BTreeMap<usize, ProducerIdAndEpoch>,
     /// The producers whose transactions were aborted under another epoch, by id.
-    fenced: Vec<(Arc<str>, TxnBatchProducer)>,
+    fenced: Vec<(Arc<str>, ProducerIdAndEpoch)>,
     /// Expiry time of unused ids. In some schedules shorter than a transaction.
     id_expiration_ms: i64,
     /// The results that clients received for their transactions.

@@ -24,13 +24,13 @@ use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Up to which point a log is made durable.
+/// Which part of a log is made durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FlushTarget {
+pub enum FlushScope {
     /// All closed segments.
-    ActiveSegment,
+    SealedSegments,
     /// Everything that was acknowledged before the call.
-    LogEnd,
+    WholeLog,
 }
 
 /// A planned flush, which owns the files to sync. Its result must be passed to `finish_flush`.
@@ -81,7 +81,7 @@ impl FlushError {
 impl Log {
     /// The flush that is due, now or when the one in flight has ended: after a segment was closed,
     /// or after `flush.messages` unflushed records.
-    pub fn flush_due(&self) -> Option<FlushTarget> {
+    pub fn flush_due(&self) -> Option<FlushScope> {
         if self.is_offline() {
             return None;
         }
@@ -89,9 +89,9 @@ impl Log {
             to.max(self.recovery_point).min(self.log_end)
         });
         if self.log_end - reached >= self.config.flush_records {
-            return Some(FlushTarget::LogEnd);
+            return Some(FlushScope::WholeLog);
         }
-        (!self.flush.unsynced.is_empty()).then_some(FlushTarget::ActiveSegment)
+        (!self.flush.unsynced.is_empty()).then_some(FlushScope::SealedSegments)
     }
 
     /// Whether a flush is in flight.
@@ -100,21 +100,21 @@ impl Log {
     }
 
     /// Plans a flush. `None` if everything is durable, or a flush is in flight.
-    pub fn start_flush(&mut self, to: FlushTarget) -> Option<LogFlush> {
+    pub fn start_flush(&mut self, to: FlushScope) -> Option<LogFlush> {
         if self.flush_in_flight() || self.is_offline() {
             return None;
         }
         let active = &self.segments.active;
         let active_base = active.base_offset;
         let (recovery_point, active) = match to {
-            FlushTarget::ActiveSegment => (active_base, None),
-            FlushTarget::LogEnd => (self.log_end, Some(active.file.clone())),
+            FlushScope::SealedSegments => (active_base, None),
+            FlushScope::WholeLog => (self.log_end, Some(active.file.clone())),
         };
         let sealed = std::mem::take(&mut self.flush.unsynced);
         if recovery_point <= self.recovery_point && sealed.is_empty() {
             return None;
         }
-        if to == FlushTarget::LogEnd {
+        if to == FlushScope::WholeLog {
             let active = &mut self.segments.active;
             active.reserve.flushes(u64::from(active.end.0));
         }

@@ -5,7 +5,9 @@
 //! Invariant: a write goes to one segment; if a new segment is needed, the write begins by closing
 //! the old one.
 
-use crate::append::check_batches_and_enqueue::{QueuedAppend, QueuedBatch, TimestampCheck};
+use crate::append::check_batches_and_enqueue::{
+    QueuedAppend, QueuedBatch, RemainingTimestampCheck,
+};
 use crate::append::write::LogWrite;
 use crate::append::write_buffers::WriteBuffers;
 use crate::append::{AppendError, AppendOrigin, LogAppendInfo};
@@ -205,9 +207,9 @@ impl WriteAssembler<'_> {
         let batch = &append.first;
         let max = batch.header.max_timestamp;
         let (min, max) = match batch.times {
-            TimestampCheck::Header => (max, max),
-            TimestampCheck::Seen(times) => (times.min, times.max),
-            TimestampCheck::Done => return Ok(()),
+            RemainingTimestampCheck::Header => (max, max),
+            RemainingTimestampCheck::Seen(times) => (times.min, times.max),
+            RemainingTimestampCheck::Done => return Ok(()),
         };
         if config.timestamp_type == MessageTimestampType::LogAppendTime || max == TimestampMs::NONE
         {

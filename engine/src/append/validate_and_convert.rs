@@ -6,7 +6,7 @@
 //! the checks that depend on the log's state.
 
 use crate::append::check_batches_and_enqueue::{
-    QueuedAppend, QueuedBatch, TimestampCheck, require_size, to_append_error,
+    QueuedAppend, QueuedBatch, RemainingTimestampCheck, require_size, to_append_error,
 };
 use crate::append::record_rules::BatchTimestampRange;
 use crate::append::up_conversion::LegacyRecordSet;
@@ -257,15 +257,15 @@ fn claims_append_time(header: &BatchHeader, origin: AppendOrigin) -> bool {
     origin.is_client() && header.attributes.timestamp_type() == batch::TimestampType::LogAppendTime
 }
 
-fn times(seen: BatchTimestampRange, now: Option<TimestampMs>) -> TimestampCheck {
+fn times(seen: BatchTimestampRange, now: Option<TimestampMs>) -> RemainingTimestampCheck {
     match now {
-        Some(_) => TimestampCheck::Done,
-        None => TimestampCheck::Seen(seen),
+        Some(_) => RemainingTimestampCheck::Done,
+        None => RemainingTimestampCheck::Seen(seen),
     }
 }
 
 /// The queue entry of a newly encoded batch.
-fn first_of(bytes: &[u8], times: TimestampCheck) -> Result<QueuedBatch, AppendError> {
+fn first_of(bytes: &[u8], times: RemainingTimestampCheck) -> Result<QueuedBatch, AppendError> {
     Ok(QueuedBatch {
         header: BatchHeader::parse(bytes).map_err(to_append_error)?,
         start: 0,

@@ -37,7 +37,7 @@ pub(crate) struct RecordRetentionRules {
 
 /// What to keep of a batch.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum RetainedRecords {
+pub(crate) enum BatchFilterOutcome {
     Nothing,
     /// The unchanged batch.
     Whole,
@@ -64,14 +64,14 @@ impl RecordRetentionRules {
         transactions: &mut CleanerTransactionTracker,
         aborted: &mut Vec<TxnIndexEntry>,
         scratch: &mut Vec<u8>,
-    ) -> io::Result<RetainedRecords> {
+    ) -> io::Result<BatchFilterOutcome> {
         let header = &batch.header;
         let verdict = self.batch_retention(batch, transactions, aborted)?;
         if verdict.discard && !verdict.even_if_empty {
-            return Ok(RetainedRecords::Nothing);
+            return Ok(BatchFilterOutcome::Nothing);
         }
         if verdict.discard {
-            return Ok(RetainedRecords::Rewritten(emptied(header)));
+            return Ok(BatchFilterOutcome::Rewritten(emptied(header)));
         }
         let records = batch
             .records_in(scratch, DECOMPRESSED_BYTES_MAX)
@@ -85,18 +85,18 @@ impl RecordRetentionRules {
         }
         if !stay.contains(&true) {
             return Ok(match verdict.even_if_empty {
-                true => RetainedRecords::Rewritten(emptied(header)),
-                false => RetainedRecords::Nothing,
+                true => BatchFilterOutcome::Rewritten(emptied(header)),
+                false => BatchFilterOutcome::Nothing,
             });
         }
         let horizon = header.delete_horizon();
         let sets_horizon = horizon.is_none() && (tombstones || verdict.is_removable_marker);
         if !stay.contains(&false) && !sets_horizon {
-            return Ok(RetainedRecords::Whole);
+            return Ok(BatchFilterOutcome::Whole);
         }
         let new_horizon = TimestampMs(self.now.0.saturating_add(self.delete_retention_ms));
         let horizon = horizon.or(sets_horizon.then_some(new_horizon));
-        rewritten(header, records, &stay, horizon).map(RetainedRecords::Rewritten)
+        rewritten(header, records, &stay, horizon).map(BatchFilterOutcome::Rewritten)
     }
 
     fn batch_retention(

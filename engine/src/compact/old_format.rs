@@ -7,7 +7,7 @@
 //! last segment that an earlier compaction processed.
 
 use super::damaged;
-use super::filter_records::{RecordRetentionRules, RetainedRecords};
+use super::filter_records::{BatchFilterOutcome, RecordRetentionRules};
 use super::key_map::{KeyOffsetMap, OffsetMapFull};
 use crate::append::record_rules::DECOMPRESSED_BYTES_MAX;
 use protocol::batch::TimestampType;
@@ -48,7 +48,7 @@ impl RecordRetentionRules {
         &self,
         message: &[u8],
         tombstones: TombstoneRetention,
-    ) -> io::Result<RetainedRecords> {
+    ) -> io::Result<BatchFilterOutcome> {
         let (mut stay, mut go) = (0, 0);
         let mut count = |record: LegacyRecord<'_>| match self.legacy_stays(&record, tombstones) {
             true => stay += 1,
@@ -56,8 +56,8 @@ impl RecordRetentionRules {
         };
         read(message, DECOMPRESSED_BYTES_MAX, &mut count).map_err(damaged)?;
         match (stay, go) {
-            (0, _) => Ok(RetainedRecords::Nothing),
-            (_, 0) => Ok(RetainedRecords::Whole),
+            (0, _) => Ok(BatchFilterOutcome::Nothing),
+            (_, 0) => Ok(BatchFilterOutcome::Whole),
             _ => self.recompressed(message, tombstones),
         }
     }
@@ -74,7 +74,7 @@ impl RecordRetentionRules {
         &self,
         message: &[u8],
         tombstones: TombstoneRetention,
-    ) -> io::Result<RetainedRecords> {
+    ) -> io::Result<BatchFilterOutcome> {
         let wrapper = LegacyEntryIter::new(message)
             .next()
             .expect("the message was parsed before");
@@ -86,7 +86,7 @@ impl RecordRetentionRules {
             }
         };
         read(message, DECOMPRESSED_BYTES_MAX, &mut each).map_err(damaged)?;
-        Ok(RetainedRecords::Rewritten(builder.finish()))
+        Ok(BatchFilterOutcome::Rewritten(builder.finish()))
     }
 }
 

@@ -6,7 +6,7 @@
 
 use super::damaged;
 use super::dirty_range::CleanableRange;
-use super::filter_records::{ProducerLastRecord, RecordRetentionRules, RetainedRecords};
+use super::filter_records::{BatchFilterOutcome, ProducerLastRecord, RecordRetentionRules};
 use super::group_segments::groups;
 use super::key_map::{KeyOffsetMap, OffsetMapFull};
 use super::old_format::{self, TombstoneRetention};
@@ -32,7 +32,7 @@ use std::sync::Arc;
 
 /// The resources of a compaction.
 #[derive(Clone, Debug)]
-pub struct CompactionLimits {
+pub struct CompactionResources {
     /// One cleaner thread's share of `log.cleaner.dedupe.buffer.size`.
     pub key_map_bytes: usize,
     /// `log.cleaner.io.buffer.load.factor`: how full the key map may be, 0 to 1.
@@ -58,7 +58,7 @@ pub struct LogCompactionRun {
     active_base: Offset,
     active_txn_index_bytes: usize,
     producers: HashMap<ProducerId, ProducerLastRecord>,
-    limits: CompactionLimits,
+    limits: CompactionResources,
     now: TimestampMs,
     work: Option<SegmentRewriteState>,
     scratch: Vec<u8>,
@@ -78,7 +78,7 @@ struct SegmentRewriteState {
 
 /// The result of a step.
 #[derive(Debug)]
-pub enum CompactionProgress {
+pub enum CompactionStepResult {
     /// A group of segments was rewritten and must replace the old ones.
     Group(CleanedSegmentGroup),
     /// All groups are done.
@@ -110,7 +110,7 @@ impl Log {
     pub fn start_compaction(
         &self,
         cleanable: CleanableRange,
-        limits: CompactionLimits,
+        limits: CompactionResources,
         now: TimestampMs,
     ) -> Option<LogCompactionRun> {
         if self.is_offline() || self.compaction.failed {
@@ -148,14 +148,14 @@ impl Log {
 impl LogCompactionRun {
     /// Runs until a group is ready or the compaction is finished. An error of kind `Interrupted`
     /// means that it was stopped; for other errors see [`Log::fail_compaction`].
-    pub fn step_blocking(&mut self) -> io::Result<CompactionProgress> {
+    pub fn step_blocking(&mut self) -> io::Result<CompactionStepResult> {
         let mut work = match self.work.take() {
             Some(work) => work,
             None => self.prepare()?,
         };
         let step = match work.groups.pop_front() {
-            None => CompactionProgress::Finished(self.cleaned),
-            Some(group) => CompactionProgress::Group(self.clean_group(group, &mut work)?),
+            None => CompactionStepResult::Finished(self.cleaned),
+            Some(group) => CompactionStepResult::Group(self.clean_group(group, &mut work)?),
         };
         self.work = Some(work);
         Ok(step)
@@ -297,9 +297,9 @@ impl LogCompactionRun {
                     }
                 };
                 let bytes = match &kept {
-                    RetainedRecords::Nothing => return Ok(true),
-                    RetainedRecords::Whole => bytes,
-                    RetainedRecords::Rewritten(bytes) => bytes,
+                    BatchFilterOutcome::Nothing => return Ok(true),
+                    BatchFilterOutcome::Whole => bytes,
+                    BatchFilterOutcome::Rewritten(bytes) => bytes,
                 };
                 kept_bytes += bytes.len();
                 out.append(bytes)?;

@@ -33,7 +33,7 @@ pub struct SegmentSwap {
 /// A replacement that is done on disk, but not yet in the log's memory.
 #[derive(Debug)]
 #[must_use = "a completed swap must be given to finish_swap"]
-pub struct CompletedSegmentSwap {
+pub struct SegmentsSwappedOnDisk {
     old: Vec<Arc<SealedSegment>>,
     new: Arc<SealedSegment>,
     snapshots: Vec<Offset>,
@@ -64,7 +64,7 @@ impl Log {
     }
 
     /// Installs the new segment in place of the old ones.
-    pub fn finish_swap(&mut self, swapped: CompletedSegmentSwap) {
+    pub fn finish_swap(&mut self, swapped: SegmentsSwappedOnDisk) {
         let old = swapped.old;
         let sealed = Arc::make_mut(&mut self.segments.sealed);
         let first = sealed.iter().position(|s| Arc::ptr_eq(s, &old[0]));
@@ -88,7 +88,7 @@ impl Log {
 impl SegmentSwap {
     /// Renames the files. If this is interrupted, the next start completes or reverts it. An error of
     /// kind `Other` means that some files are renamed.
-    pub fn run_blocking(self) -> io::Result<(CompletedSegmentSwap, DelayedFileRemoval)> {
+    pub fn run_blocking(self) -> io::Result<(SegmentsSwappedOnDisk, DelayedFileRemoval)> {
         self.run_with(&mut || Ok(()))
     }
 
@@ -96,7 +96,7 @@ impl SegmentSwap {
     pub(crate) fn run_with(
         self,
         before: &mut dyn FnMut() -> io::Result<()>,
-    ) -> io::Result<(CompletedSegmentSwap, DelayedFileRemoval)> {
+    ) -> io::Result<(SegmentsSwappedOnDisk, DelayedFileRemoval)> {
         let directory = &self.new.directory;
         // Opened before any file is renamed, since no descriptor may be left.
         let opened = disk::open_to_read(directory)
@@ -111,7 +111,7 @@ impl SegmentSwap {
         self,
         opened: &File,
         before: &mut dyn FnMut() -> io::Result<()>,
-    ) -> io::Result<(CompletedSegmentSwap, DelayedFileRemoval)> {
+    ) -> io::Result<(SegmentsSwappedOnDisk, DelayedFileRemoval)> {
         let directory = self.new.directory.clone();
         self.rename(SegmentFileStage::Cleaned, SegmentFileStage::Swap, before)?;
         disk::sync_all(opened)?;
@@ -132,7 +132,7 @@ impl SegmentSwap {
             self.new.lengths,
             self.index_interval_bytes,
         );
-        let swapped = CompletedSegmentSwap {
+        let swapped = SegmentsSwappedOnDisk {
             old: self.old,
             new: Arc::new(new),
             snapshots: self.snapshots,

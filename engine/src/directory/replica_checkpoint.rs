@@ -13,7 +13,7 @@ use std::io;
 
 /// The content of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ReplicaCheckpoint {
+pub struct ReplicaCompletenessCheckpoint {
     /// Logs that were found incomplete, which no controller knows yet.
     pub incomplete: BTreeSet<TopicPartition>,
     /// Logs that were created for a reassignment that has not ended.
@@ -22,7 +22,7 @@ pub struct ReplicaCheckpoint {
     pub closed: BTreeMap<TopicPartition, Offset>,
 }
 
-impl ReplicaCheckpoint {
+impl ReplicaCompletenessCheckpoint {
     /// The name of the file.
     pub const FILE: &str = "chiplog.replicas";
 
@@ -48,14 +48,17 @@ impl ReplicaCheckpoint {
 
 impl LogDirectory {
     /// Reads the file; the checkpoint is empty if there is none.
-    pub fn read_replica_checkpoint(&self) -> io::Result<ReplicaCheckpoint> {
-        let text = atomic_file::read(&self.path().join(ReplicaCheckpoint::FILE))?;
-        let checkpoint = ReplicaCheckpoint::parse(&text.unwrap_or_default());
+    pub fn read_replica_checkpoint(&self) -> io::Result<ReplicaCompletenessCheckpoint> {
+        let text = atomic_file::read(&self.path().join(ReplicaCompletenessCheckpoint::FILE))?;
+        let checkpoint = ReplicaCompletenessCheckpoint::parse(&text.unwrap_or_default());
         checkpoint.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "it is damaged"))
     }
 
     /// Replaces the file, or removes it if the checkpoint is empty; both durably.
-    pub fn write_replica_checkpoint(&self, checkpoint: &ReplicaCheckpoint) -> io::Result<()> {
+    pub fn write_replica_checkpoint(
+        &self,
+        checkpoint: &ReplicaCompletenessCheckpoint,
+    ) -> io::Result<()> {
         let mut text = String::new();
         let (incomplete, adding) = (&checkpoint.incomplete, &checkpoint.adding);
         for (name, list) in [("incomplete", incomplete), ("adding", adding)] {
@@ -67,7 +70,7 @@ impl LogDirectory {
             writeln!(text, "closed {topic} {partition} {end}")
                 .expect("writing to a string succeeds");
         }
-        let path = self.path().join(ReplicaCheckpoint::FILE);
+        let path = self.path().join(ReplicaCompletenessCheckpoint::FILE);
         if text.is_empty() {
             atomic_file::remove(&path)?;
             return atomic_file::sync_directory(self.path());
@@ -83,14 +86,14 @@ mod tests {
     #[test]
     fn the_file_exists_only_while_it_has_entries() {
         let place = tempfile::tempdir().unwrap();
-        let file = place.path().join(ReplicaCheckpoint::FILE);
+        let file = place.path().join(ReplicaCompletenessCheckpoint::FILE);
         let directory = LogDirectory::open(place.path()).unwrap();
-        let some = ReplicaCheckpoint {
+        let some = ReplicaCompletenessCheckpoint {
             incomplete: [TopicPartition::new("a-b", PartitionIndex(1))].into(),
             adding: [TopicPartition::new("c", PartitionIndex(0))].into(),
             closed: [(TopicPartition::new("c", PartitionIndex(0)), Offset(7))].into(),
         };
-        let none = ReplicaCheckpoint::default();
+        let none = ReplicaCompletenessCheckpoint::default();
         for checkpoint in [&none, &some, &none] {
             directory.write_replica_checkpoint(checkpoint).unwrap();
             assert_eq!(&directory.read_replica_checkpoint().unwrap(), checkpoint);

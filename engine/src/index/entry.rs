@@ -159,7 +159,7 @@ pub(crate) fn is_valid<E: IndexEntry>(bytes: &[u8]) -> bool {
 /// The start of a look-up, with the range that the index gives for the last offset of the batch
 /// there. Used to detect damage, since entries with a flipped bit may still be in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct IndexFloor {
+pub(crate) struct PositionWithOffsetBounds {
     pub(crate) position: Position,
     /// The batch ends after this relative offset, that of the previous entry.
     pub(crate) after: Option<u32>,
@@ -168,7 +168,7 @@ pub(crate) struct IndexFloor {
     pub(crate) up_to: Option<u32>,
 }
 
-impl IndexFloor {
+impl PositionWithOffsetBounds {
     /// The beginning of the segment, which has no index entry.
     pub(crate) const BEGINNING: Self = Self {
         position: Position::ZERO,
@@ -195,11 +195,11 @@ impl IndexFloor {
 
 /// Where to start looking for the batch with `target`: the last indexed batch that ends at or
 /// before it.
-pub(crate) fn floor(entries: &[u8], target: u32) -> IndexFloor {
+pub(crate) fn floor(entries: &[u8], target: u32) -> PositionWithOffsetBounds {
     let after = count_while::<OffsetIndexEntry>(entries, |e| e.relative_offset <= target);
     match after.checked_sub(1) {
-        None => IndexFloor::BEGINNING,
-        Some(at) => IndexFloor::of(
+        None => PositionWithOffsetBounds::BEGINNING,
+        Some(at) => PositionWithOffsetBounds::of(
             nth(entries, at),
             at.checked_sub(1).map(|before| nth(entries, before)),
         ),

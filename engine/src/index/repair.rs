@@ -3,14 +3,14 @@
 //! An index has no checksum, and with a flipped bit its entries may still be in order. Therefore
 //! each look-up compares the batch it finds with the index entry that it used. On a mismatch it
 //! logs a warning and rebuilds the segment's indexes from the batch headers. Blocking, except for
-//! the comparison itself ([`crate::index::entry::IndexFloor`]).
+//! the comparison itself ([`crate::index::entry::PositionWithOffsetBounds`]).
 //!
 //! Invariant: look-ups are correct even if the index cannot be repaired: they then start at the
 //! beginning of the segment.
 
 use crate::disk;
 use crate::index::entry::{
-    IndexEntry, IndexFloor, OffsetIndexEntry, TimeIndexEntry, is_valid, relative,
+    IndexEntry, OffsetIndexEntry, PositionWithOffsetBounds, TimeIndexEntry, is_valid, relative,
 };
 use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndexEntries;
@@ -75,8 +75,8 @@ pub(crate) struct SegmentBatchReader<F> {
 
 impl<F: AsFd> SegmentBatchReader<F> {
     /// Whether an offset entry leads to the expected batch.
-    pub(crate) fn confirms(&self, floor: &IndexFloor) -> io::Result<bool> {
-        if *floor == IndexFloor::BEGINNING {
+    pub(crate) fn confirms(&self, floor: &PositionWithOffsetBounds) -> io::Result<bool> {
+        if *floor == PositionWithOffsetBounds::BEGINNING {
             return Ok(true);
         }
         let mut first = None;
@@ -181,8 +181,8 @@ impl SealedSegment {
     pub(crate) fn floor_after_repair_blocking(
         self: &Arc<Self>,
         offset: Offset,
-        wrong: &IndexFloor,
-    ) -> io::Result<IndexFloor> {
+        wrong: &PositionWithOffsetBounds,
+    ) -> io::Result<PositionWithOffsetBounds> {
         let up_to = wrong.up_to.unwrap_or_default();
         let what = format!(
             "the batch at position {} does not end at offset {}",
@@ -191,7 +191,7 @@ impl SealedSegment {
         );
         match self.repair_blocking(OffsetIndex, &what)? {
             true => self.floor_blocking(offset),
-            false => Ok(IndexFloor::BEGINNING),
+            false => Ok(PositionWithOffsetBounds::BEGINNING),
         }
     }
 

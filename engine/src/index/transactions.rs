@@ -42,7 +42,7 @@ pub(crate) struct TxnIndexEntry {
 
 /// A look-up of aborted transactions.
 #[derive(Debug)]
-pub struct TxnIndexLookup {
+pub struct PlannedTxnIndexLookup {
     disk: ring::Disk,
     /// May be deleted before the look-up runs.
     sealed: Vec<Arc<SealedSegment>>,
@@ -61,14 +61,14 @@ pub(crate) struct PendingTxnIndexEntries {
 
 impl Log {
     /// The aborted transactions with records in the range `from..upper_bound`.
-    pub fn aborted_transactions(&self, from: Offset, upper_bound: Offset) -> TxnIndexLookup {
+    pub fn aborted_transactions(&self, from: Offset, upper_bound: Offset) -> PlannedTxnIndexLookup {
         let first = self.segments.floor(from);
         let sealed = self.segments.sealed.iter().skip(first);
         let sealed = sealed.filter(|s| s.txn_index_bytes > 0).cloned().collect();
         let active = &self.segments.active;
         let active = (active.txn_index_bytes > 0)
             .then(|| file_name::path(&self.directory, active.base_offset, TxnIndex));
-        TxnIndexLookup {
+        PlannedTxnIndexLookup {
             disk: self.disk(),
             sealed,
             active,
@@ -78,11 +78,11 @@ impl Log {
     }
 }
 
-impl TxnIndexLookup {
+impl PlannedTxnIndexLookup {
     /// Limits the look-up to records below `end`.
     #[must_use]
-    pub fn below(self, end: Offset) -> TxnIndexLookup {
-        TxnIndexLookup {
+    pub fn below(self, end: Offset) -> PlannedTxnIndexLookup {
+        PlannedTxnIndexLookup {
             upper_bound: self.upper_bound.min(end),
             ..self
         }

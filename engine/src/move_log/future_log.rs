@@ -6,7 +6,7 @@
 //! leader epochs and producer ids. Invariant: a copy contains a contiguous part of its log,
 //! starting at the log start offset of some earlier time.
 
-use crate::append::flush::FlushTarget;
+use crate::append::flush::FlushScope;
 use crate::append::record_rules::DECOMPRESSED_BYTES_MAX;
 use crate::append::{AppendError, AppendOrigin, AppendRequest};
 use crate::config::LogConfig;
@@ -21,7 +21,7 @@ use crate::disk::atomic_file::sync_directory;
 use crate::log::Log;
 use crate::open::error::LogOpenError;
 use crate::read::log_slice::LogSlice;
-use crate::read::{LogRead, LogReadError, LogReadRange};
+use crate::read::{LogReadError, LogReadPlan, LogReadRange};
 use bytes::Bytes;
 use protocol::ids::{LeaderEpoch, Offset, TimestampMs, Uuid};
 use protocol::log_entry::LogEntry;
@@ -57,7 +57,7 @@ pub enum FutureLogCopyError {
 
 /// A planned read of the next part of a log for its copy.
 pub struct FutureLogRead {
-    read: LogRead,
+    read: LogReadPlan,
     upper_bound: Offset,
 }
 
@@ -320,10 +320,10 @@ impl Log {
     /// # Panics
     /// If a flush is in flight.
     pub fn flush_blocking(&mut self) -> Result<(), AppendError> {
-        self.flush_to_blocking(FlushTarget::LogEnd)
+        self.flush_to_blocking(FlushScope::WholeLog)
     }
 
-    fn flush_to_blocking(&mut self, to: FlushTarget) -> Result<(), AppendError> {
+    fn flush_to_blocking(&mut self, to: FlushScope) -> Result<(), AppendError> {
         assert!(!self.flush_in_flight(), "a flush of this log is in flight");
         match self.start_flush(to) {
             Some(flush) => self.finish_flush(flush.run_blocking()),

@@ -23,9 +23,9 @@ use crate::log::{Log, LogSegments, ProducerSnapshots, UnflushedLogFiles};
 use crate::open::error::LogOpenError;
 use crate::open::leftover_files;
 use crate::open::select_segments_to_recover::RecoveryExtent;
-use crate::producers::load::ProducerStateReplay;
+use crate::producers::load::ProducerReplayParams;
 use crate::producers::table::ProducerStateTable;
-use crate::read::recent_batches::RecentBatchCache;
+use crate::read::recent_batches::RecentBatchPositionCache;
 use crate::segment::active::{ActiveSegment, RollTimer, SegmentSearchStart};
 use crate::segment::file_name;
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex, TxnIndex};
@@ -280,7 +280,7 @@ impl LogLoader {
         let bases: Vec<Offset> = segments.iter().map(|(base, _)| *base).collect();
         let found = self.snapshots.iter().copied();
         let mut snapshots = ProducerSnapshots::without_strays(&self.directory, found, &bases)?;
-        let replay = ProducerStateReplay {
+        let replay = ProducerReplayParams {
             directory: &self.directory,
             segments: &segments,
             log_start,
@@ -421,7 +421,7 @@ pub(crate) fn open_active(
             ..RollTimer::new(now, config)
         },
         txn_index_bytes,
-        tail: RecentBatchCache::default(),
+        tail: RecentBatchPositionCache::default(),
         reserve: SegmentPreallocation::new(u64::from(length)),
     };
     let next = last.map_or(base, |batch| batch.last_offset.next());

@@ -24,7 +24,7 @@ use std::path::Path;
 
 /// The part of the log to replay, and options.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ProducerStateReplay<'a> {
+pub(crate) struct ProducerReplayParams<'a> {
     pub(crate) directory: &'a Path,
     /// Base offsets and ends of all segments, oldest first.
     pub(crate) segments: &'a [(Offset, Position)],
@@ -93,7 +93,7 @@ impl ProducerSnapshots {
     }
 }
 
-impl ProducerStateReplay<'_> {
+impl ProducerReplayParams<'_> {
     /// The producers at the log's end. If there is no snapshot after a clean shutdown, there are no
     /// producers: no idempotent producer has written to the log, or a Kafka version without support
     /// for them used it last.

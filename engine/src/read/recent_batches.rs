@@ -11,7 +11,7 @@ pub(crate) const BATCHES_MAX: usize = 256;
 
 /// A batch's offsets and position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RecentBatch {
+pub(crate) struct RecentBatchPosition {
     pub(crate) base_offset: Offset,
     pub(crate) last_offset: Offset,
     pub(crate) position: Position,
@@ -20,19 +20,19 @@ pub(crate) struct RecentBatch {
 
 /// The last batches of the active segment, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct RecentBatchCache {
-    batches: VecDeque<RecentBatch>,
+pub(crate) struct RecentBatchPositionCache {
+    batches: VecDeque<RecentBatchPosition>,
 }
 
-impl RecentBatch {
+impl RecentBatchPosition {
     fn end(&self) -> Position {
         self.position + self.bytes
     }
 }
 
-impl RecentBatchCache {
+impl RecentBatchPositionCache {
     /// Adds a batch written at the end.
-    pub(crate) fn push(&mut self, batch: RecentBatch) {
+    pub(crate) fn push(&mut self, batch: RecentBatchPosition) {
         let last = self.batches.back();
         let consecutive = last.is_none_or(|last| {
             last.end() == batch.position && last.last_offset < batch.base_offset
@@ -46,7 +46,7 @@ impl RecentBatchCache {
 
     /// The first batch that ends at or after `offset`; `None` if it does not exist or may be older
     /// than the stored ones.
-    pub(crate) fn batch_with(&self, offset: Offset) -> Option<&RecentBatch> {
+    pub(crate) fn batch_with(&self, offset: Offset) -> Option<&RecentBatchPosition> {
         if offset < self.batches.front()?.base_offset {
             return None;
         }
@@ -65,9 +65,9 @@ impl RecentBatchCache {
 mod tests {
     use super::*;
 
-    fn batch(at: u32) -> RecentBatch {
+    fn batch(at: u32) -> RecentBatchPosition {
         let base_offset = Offset(i64::from(at) * 10);
-        RecentBatch {
+        RecentBatchPosition {
             base_offset,
             last_offset: base_offset + 7,
             position: Position(at * 100),
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn batches_are_found_by_offset_and_position() {
-        let mut tail = RecentBatchCache::default();
+        let mut tail = RecentBatchPositionCache::default();
         assert_eq!(tail.batch_with(Offset(0)), None);
         assert_eq!(tail.boundary_before(Position(1000)), None);
         let count = BATCHES_MAX as u32 + 10;

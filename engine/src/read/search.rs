@@ -3,7 +3,7 @@
 
 use super::SegmentReadView;
 use crate::disk;
-use crate::index::entry::IndexFloor;
+use crate::index::entry::PositionWithOffsetBounds;
 use crate::read::batch_walk::{BLOCK_BYTES, BatchHeaderWalk, BatchLocation, HeaderWalkStep};
 use protocol::batch::BATCH_OVERHEAD;
 use protocol::ids::Offset;
@@ -22,7 +22,7 @@ pub(super) enum BatchSearchResult {
 
 /// Walks from an index position to the first batch that ends at or after an offset.
 pub(super) async fn find_from(
-    floor: &IndexFloor,
+    floor: &PositionWithOffsetBounds,
     view: &SegmentReadView,
     offset: Offset,
 ) -> io::Result<BatchSearchResult> {
@@ -47,7 +47,7 @@ pub(super) async fn find_from(
         // row.
         Some(batch) => !is_confirmed_by(&batch) || (is_damaged && batch.header.is_none()),
     };
-    match is_other && *floor != IndexFloor::BEGINNING {
+    match is_other && *floor != PositionWithOffsetBounds::BEGINNING {
         true => Ok(BatchSearchResult::IndexMismatch),
         false => found.map(BatchSearchResult::Batch),
     }

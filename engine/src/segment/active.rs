@@ -6,10 +6,12 @@
 use crate::append::preallocate::SegmentPreallocation;
 use crate::config::LogConfig;
 use crate::index::active::{ActiveIndex, ActiveIndexLookup};
-use crate::index::entry::{IndexFloor, OffsetIndexEntry, TimeIndexEntry, relative_to_search};
+use crate::index::entry::{
+    OffsetIndexEntry, PositionWithOffsetBounds, TimeIndexEntry, relative_to_search,
+};
 use crate::index::indexing_rule::{BatchToIndex, SegmentIndexer};
 use crate::index::mapped::MappedIndex;
-use crate::read::recent_batches::{RecentBatch, RecentBatchCache};
+use crate::read::recent_batches::{RecentBatchPosition, RecentBatchPositionCache};
 use protocol::ids::{Offset, Position, TimestampMs};
 use ring::file::File;
 use std::sync::Arc;
@@ -42,7 +44,7 @@ pub(crate) struct ActiveSegment {
     pub(crate) age: RollTimer,
     /// Size in bytes of its index of aborted transactions.
     pub(crate) txn_index_bytes: usize,
-    pub(crate) tail: RecentBatchCache,
+    pub(crate) tail: RecentBatchPositionCache,
     pub(crate) reserve: SegmentPreallocation,
 }
 
@@ -60,7 +62,7 @@ pub(crate) struct RollTimer {
 #[derive(Clone, Debug)]
 pub(crate) enum SegmentSearchStart {
     /// At the position of a batch.
-    At(IndexFloor),
+    At(PositionWithOffsetBounds),
     /// At a position given by the part of the index that is only in the file.
     InFile,
 }
@@ -115,7 +117,7 @@ impl ActiveSegment {
             rule: SegmentIndexer::new(base_offset, config.index_interval_bytes),
             age: RollTimer::new(now, config),
             txn_index_bytes: 0,
-            tail: RecentBatchCache::default(),
+            tail: RecentBatchPositionCache::default(),
             reserve: SegmentPreallocation::new(0),
         }
     }
@@ -137,7 +139,7 @@ impl ActiveSegment {
         if let Some(entry) = entries.time {
             self.time_index.push(entry);
         }
-        self.tail.push(RecentBatch {
+        self.tail.push(RecentBatchPosition {
             base_offset: batch.base_offset,
             last_offset: batch.last_offset,
             position: batch.position,
@@ -150,9 +152,9 @@ impl ActiveSegment {
         let target = relative_to_search(offset, self.base_offset);
         match self.offset_index.floor(|e| e.relative_offset <= target) {
             ActiveIndexLookup::Entry(entry, before) => {
-                SegmentSearchStart::At(IndexFloor::of(entry, before))
+                SegmentSearchStart::At(PositionWithOffsetBounds::of(entry, before))
             }
-            ActiveIndexLookup::None => SegmentSearchStart::At(IndexFloor::BEGINNING),
+            ActiveIndexLookup::None => SegmentSearchStart::At(PositionWithOffsetBounds::BEGINNING),
             ActiveIndexLookup::InFile => SegmentSearchStart::InFile,
         }
     }

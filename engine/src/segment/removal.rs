@@ -63,7 +63,7 @@ impl DelayedFileRemoval {
     }
 
     /// Like [`DelayedFileRemoval::run`], on the given threads.
-    pub async fn run_on(self, helpers: &ring::BackgroundThreadPool) {
+    pub async fn run_on(self, helpers: &ring::LowPriorityThreadPool) {
         ring::timer::sleep(self.delay).await;
         helpers.run(move || self.run_blocking()).await;
     }

@@ -7,7 +7,8 @@
 use crate::disk;
 use crate::disk::error::DiskError;
 use crate::index::entry::{
-    IndexEntry, IndexFloor, OffsetIndexEntry, TimeIndexEntry, floor, relative_to_search,
+    IndexEntry, OffsetIndexEntry, PositionWithOffsetBounds, TimeIndexEntry, floor,
+    relative_to_search,
 };
 use crate::index::mapped::{MappedIndex, MappedIndexEntries};
 use crate::segment::file_name::SegmentFileKind::{OffsetIndex, TimeIndex};
@@ -241,7 +242,7 @@ impl SealedSegment {
         self: &Arc<Self>,
         offset: Offset,
         on: Disk,
-    ) -> io::Result<IndexFloor> {
+    ) -> io::Result<PositionWithOffsetBounds> {
         self.used.store(true, Ordering::Relaxed);
         let mapped = self.offset_index.loaded_entries();
         if let Some(Ok(floor)) = mapped.map(|entries| self.floor_in(&entries, offset)) {
@@ -256,11 +257,18 @@ impl SealedSegment {
     }
 
     /// Like `floor`, on the calling thread.
-    pub(crate) fn floor_blocking(self: &Arc<Self>, offset: Offset) -> io::Result<IndexFloor> {
+    pub(crate) fn floor_blocking(
+        self: &Arc<Self>,
+        offset: Offset,
+    ) -> io::Result<PositionWithOffsetBounds> {
         self.look_up_blocking(|offsets, _| self.floor_in(offsets, offset))
     }
 
-    fn floor_in(&self, entries: &MappedIndexEntries, offset: Offset) -> io::Result<IndexFloor> {
+    fn floor_in(
+        &self,
+        entries: &MappedIndexEntries,
+        offset: Offset,
+    ) -> io::Result<PositionWithOffsetBounds> {
         let target = relative_to_search(offset, self.base_offset);
         entries.read(|entries| floor(entries, target))
     }

@@ -5,8 +5,8 @@
 
 use super::*;
 use crate::compact::{
-    CompactionFailure, CompactionLimits, CompactionProgress, CompactionStats, CompactionStopSignal,
-    CompactionThrottler, SegmentSwap,
+    CompactionFailureSeverity, CompactionResources, CompactionStats, CompactionStepResult,
+    CompactionStopSignal, CompactionThrottler, SegmentSwap,
 };
 use crate::config::CleanupPolicy;
 use crate::disk::fault;
@@ -44,8 +44,8 @@ fn compacted() -> TestLog {
     })
 }
 
-fn limits() -> CompactionLimits {
-    CompactionLimits {
+fn limits() -> CompactionResources {
+    CompactionResources {
         key_map_bytes: 1 << 16,
         load_factor: 0.9,
         io_buffer_bytes: 8192,
@@ -58,7 +58,7 @@ fn limits() -> CompactionLimits {
 fn compact_with(
     log: &mut Log,
     now: i64,
-    limits: CompactionLimits,
+    limits: CompactionResources,
     mut swap: impl FnMut(&mut Log, SegmentSwap) -> io::Result<()>,
 ) -> io::Result<Option<CompactionStats>> {
     let check = log
@@ -72,11 +72,11 @@ fn compact_with(
         .expect("the log can be compacted");
     loop {
         match compaction.step_blocking()? {
-            CompactionProgress::Group(group) => {
+            CompactionStepResult::Group(group) => {
                 let planned = log.start_swap(group).expect("nothing else has changed");
                 swap(log, planned)?;
             }
-            CompactionProgress::Finished(cleaned) => {
+            CompactionStepResult::Finished(cleaned) => {
                 log.finish_compaction(&cleaned);
                 return Ok(Some(cleaned));
             }
@@ -353,7 +353,7 @@ fn a_full_key_map_limits_the_compaction() {
     let mut log = dir.open(Shutdown::Closed);
     random_history(&mut Rng(1), &mut log, 200);
     let all = committed(&log);
-    let small = || CompactionLimits {
+    let small = || CompactionResources {
         key_map_bytes: 24 * 9,
         ..limits()
     };
@@ -414,7 +414,10 @@ fn damaged_segments_are_not_compacted() {
     let error = failed.unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::InvalidData);
     assert_eq!(dir.bases(), before);
-    assert_eq!(log.fail_compaction(&error), CompactionFailure::Uncleanable);
+    assert_eq!(
+        log.fail_compaction(&error),
+        CompactionFailureSeverity::Uncleanable
+    );
     assert!(log.check_dirty(log.log_end_offset()).is_none());
 }
 
@@ -438,12 +441,12 @@ fn compactions_can_be_repeated_after_a_shortage() {
         };
         match compacted.map_err(|error| log.fail_compaction(&error)) {
             Ok(_) => {}
-            Err(CompactionFailure::Uncleanable) => {
+            Err(CompactionFailureSeverity::Uncleanable) => {
                 let replaces = ["compact/swap.rs", "segment/removal.rs"];
                 assert!(replaces.iter().any(|end| file.ends_with(end)), "{file}");
                 continue;
             }
-            Err(CompactionFailure::Shortage) => {
+            Err(CompactionFailureSeverity::Shortage) => {
                 repeated += 1;
                 compact(&mut log, NOW.0).unwrap();
             }
@@ -679,7 +682,7 @@ fn aborted_records_are_skipped_from_any_offset() {
         let mut log = dir.open(Shutdown::Closed);
         random_history(&mut Rng(seed), &mut log, 90);
         // A small key map: after its end, aborted records are still present.
-        let few = CompactionLimits {
+        let few = CompactionResources {
             key_map_bytes: 24 * 9,
             ..limits()
         };

@@ -6,7 +6,7 @@
 //! error; otherwise one of them.
 
 use super::*;
-use crate::append::flush::FlushTarget;
+use crate::append::flush::FlushScope;
 use crate::disk::fault;
 use crate::disk::fault::{DurableDiskState, InjectedFault};
 use rustix::io::Errno;
@@ -82,7 +82,7 @@ fn history(dir: &TestLog, rng: &mut Rng) -> WriterState {
                 }
             }
             13..17 => {
-                let Some(flush) = log.start_flush(FlushTarget::LogEnd) else {
+                let Some(flush) = log.start_flush(FlushScope::WholeLog) else {
                     continue;
                 };
                 match log.finish_flush(flush.run_blocking()) {

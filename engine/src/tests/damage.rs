@@ -11,7 +11,7 @@ use crate::directory::{LogDirectory, LogLoadOptions};
 use crate::metadata_log_files::quorum_state::QuorumState;
 use crate::metadata_log_files::snapshot;
 use crate::metadata_log_files::snapshot::SnapshotId;
-use crate::read::LogRead;
+use crate::read::LogReadPlan;
 use crate::read::offset_lookup::ListOffsetsQuery;
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{BrokerEpoch, BrokerId, Uuid};
@@ -109,8 +109,8 @@ fn served(log: &Log) -> Vec<Vec<u8>> {
             min_one_batch: true,
         };
         let slice = match log.read(from).map(|read| match read {
-            LogRead::Ready(slice) => Ok(slice),
-            LogRead::Pending(plan) => run(plan.run()),
+            LogReadPlan::Ready(slice) => Ok(slice),
+            LogReadPlan::Pending(plan) => run(plan.run()),
         }) {
             Ok(Ok(slice)) => slice,
             Ok(Err(error)) => {

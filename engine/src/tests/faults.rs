@@ -158,7 +158,7 @@ fn an_io_error_or_failed_truncation_takes_the_log_offline() {
         let rejected = log.enqueue(of_client(batch(1, 4)));
         assert!(matches!(rejected, Err(AppendError::Offline(_))));
         assert_eq!(offsets(&log), [(0, 0)], "existing records can be read");
-        assert!(log.start_flush(crate::FlushTarget::LogEnd).is_none());
+        assert!(log.start_flush(crate::FlushScope::WholeLog).is_none());
         assert!(
             log.close().is_err(),
             "the directory must not be marked clean"
@@ -212,7 +212,7 @@ fn a_failure_in_one_log_takes_every_log_of_its_directory_offline() {
         ..dir.open(Shutdown::Closed)
     });
     append(&mut other, batch(1, 1)).unwrap();
-    let flush = other.start_flush(crate::FlushTarget::LogEnd).unwrap();
+    let flush = other.start_flush(crate::FlushScope::WholeLog).unwrap();
     other.enqueue(of_client(batch(1, 2))).unwrap();
     let write = other.start_write(NOW).unwrap();
     fault::inject(WriteFault {
@@ -246,23 +246,23 @@ fn writes_continue_during_a_flush() {
     });
     let mut log = dir.open(Shutdown::Closed);
     append(&mut log, batch(2, 1)).unwrap();
-    assert_eq!(log.flush_due(), Some(crate::FlushTarget::LogEnd));
-    let first = log.start_flush(crate::FlushTarget::LogEnd).unwrap();
+    assert_eq!(log.flush_due(), Some(crate::FlushScope::WholeLog));
+    let first = log.start_flush(crate::FlushScope::WholeLog).unwrap();
     assert_eq!(
         log.flush_due(),
         None,
         "the flush in flight covers the log end"
     );
     append(&mut log, batch(3, 1)).unwrap();
-    assert_eq!(log.flush_due(), Some(crate::FlushTarget::LogEnd));
+    assert_eq!(log.flush_due(), Some(crate::FlushScope::WholeLog));
     assert!(
-        log.start_flush(crate::FlushTarget::LogEnd).is_none(),
+        log.start_flush(crate::FlushScope::WholeLog).is_none(),
         "one flush at a time"
     );
     let flushed = run(first.run());
     log.finish_flush(flushed).unwrap();
     assert_eq!(log.recovery_point(), Offset(2));
-    let second = log.start_flush(crate::FlushTarget::LogEnd).unwrap();
+    let second = log.start_flush(crate::FlushScope::WholeLog).unwrap();
     let flushed = run(second.run());
     log.finish_flush(flushed).unwrap();
     assert_eq!((log.recovery_point(), log.flush_due()), (Offset(5), None));

@@ -178,7 +178,7 @@ fn log_directory_files_are_documented() {
         change_count: 17,
     };
     directory.write_zookeeper_checkpoint(&last_seen).unwrap();
-    let mut replicas = crate::ReplicaCheckpoint::default();
+    let mut replicas = crate::ReplicaCompletenessCheckpoint::default();
     replicas.adding.insert(offsets[0].0.clone());
     directory.write_replica_checkpoint(&replicas).unwrap();
     directory.mark_clean(BrokerEpoch(12)).unwrap();

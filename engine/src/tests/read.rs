@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::read::offset_lookup::{ListOffsetsQuery, TimestampAndOffset};
-use crate::read::{LogRead, LogReadError};
+use crate::read::{LogReadError, LogReadPlan};
 use protocol::batch::Compression;
 
 /// Three batches of ten records in each of many small segments.
@@ -144,8 +144,10 @@ fn the_byte_limit_applies_unless_one_batch_is_required() {
         min_one_batch: true,
     };
     match log.read(hot).unwrap() {
-        LogRead::Ready(slice) => assert_eq!(slice.len, size, "hot reads end with a complete batch"),
-        LogRead::Pending(_) => panic!("reads at the log's end use memory"),
+        LogReadPlan::Ready(slice) => {
+            assert_eq!(slice.len, size, "hot reads end with a complete batch")
+        }
+        LogReadPlan::Pending(_) => panic!("reads at the log's end use memory"),
     }
 }
 
@@ -172,7 +174,7 @@ fn sequential_reads_use_cursors() {
             min_one_batch: true,
         };
         let read = log.read(from).unwrap();
-        *(if matches!(read, LogRead::Ready(_)) {
+        *(if matches!(read, LogReadPlan::Ready(_)) {
             &mut ready
         } else {
             &mut pending

@@ -3,9 +3,9 @@
 
 use super::world::{ID, Stop, World, config, keyed, of_leader, partition};
 use super::*;
-use crate::append::flush::FlushTarget;
+use crate::append::flush::FlushScope;
 use crate::compact::{
-    CompactionLimits, CompactionProgress, CompactionStopSignal, CompactionThrottler,
+    CompactionResources, CompactionStepResult, CompactionStopSignal, CompactionThrottler,
 };
 use crate::directory::contents::{DirectoryContents, MetadataLogStatus};
 use crate::directory::meta_properties::{MetaProperties, MetaPropertiesVersion};
@@ -127,9 +127,9 @@ fn write_and_come_back(world: &mut World) -> Result<(), Stop> {
     for epoch in 0..3 {
         log.begin_leader_epoch(LeaderEpoch(epoch));
         world.fill(&mut log, 3)?;
-        world.flush(&mut log, FlushTarget::LogEnd)?;
+        world.flush(&mut log, FlushScope::WholeLog)?;
     }
-    world.flush(&mut log, FlushTarget::ActiveSegment)?;
+    world.flush(&mut log, FlushScope::SealedSegments)?;
     world.read(&log)?;
     fault::set_cold(true);
     let read = world.read(&log);
@@ -151,7 +151,7 @@ fn write_and_come_back(world: &mut World) -> Result<(), Stop> {
     world.read(&log)?;
     for _ in 0..2 {
         world.fill(&mut log, 1)?;
-        world.flush(&mut log, FlushTarget::LogEnd)?;
+        world.flush(&mut log, FlushScope::WholeLog)?;
     }
     world.close(log).map(drop)
 }
@@ -260,7 +260,7 @@ fn truncate(world: &mut World) -> Result<(), Stop> {
     cut(world, &mut log, end - 3, false)?;
     cut(world, &mut log, 11, false)?;
     world.fill(&mut log, 4)?;
-    world.flush(&mut log, FlushTarget::LogEnd)?;
+    world.flush(&mut log, FlushScope::WholeLog)?;
     cut(world, &mut log, 9, false)?;
     world.fill(&mut log, 4)?;
     cut(world, &mut log, 100, true)?;
@@ -281,7 +281,7 @@ fn too_many_closed(world: &mut World) -> Result<(), Stop> {
         world.append_by(&mut log, &sent, now)?;
     }
     assert!(log.segments.sealed.iter().all(|segment| !segment.is_open()));
-    world.flush(&mut log, FlushTarget::ActiveSegment)?;
+    world.flush(&mut log, FlushScope::SealedSegments)?;
     world.read(&log)?;
     world.close(log).map(drop)
 }
@@ -406,7 +406,7 @@ fn compact_once(world: &mut World, log: &mut Log) -> Result<(), Stop> {
     let Some(cleanable) = world.step(|_| check.run_blocking(NOW))? else {
         return Ok(());
     };
-    let limits = CompactionLimits {
+    let limits = CompactionResources {
         key_map_bytes: 1 << 16,
         load_factor: 0.9,
         io_buffer_bytes: 8192,
@@ -423,7 +423,7 @@ fn compact_once(world: &mut World, log: &mut Log) -> Result<(), Stop> {
             }
         };
         match step {
-            CompactionProgress::Group(group) => {
+            CompactionStepResult::Group(group) => {
                 let swap = log.start_swap(group).expect("nothing else has changed");
                 match swap.run_blocking() {
                     Ok((swapped, removal)) => {
@@ -436,7 +436,7 @@ fn compact_once(world: &mut World, log: &mut Log) -> Result<(), Stop> {
                     }
                 }
             }
-            CompactionProgress::Finished(cleaned) => {
+            CompactionStepResult::Finished(cleaned) => {
                 log.finish_compaction(&cleaned);
                 return Ok(());
             }
@@ -486,7 +486,7 @@ fn torn_before(world: &mut World) -> Result<(), Stop> {
     world.open()?;
     let mut log = world.create("t")?;
     world.fill(&mut log, 3)?;
-    world.flush(&mut log, FlushTarget::LogEnd)?;
+    world.flush(&mut log, FlushScope::WholeLog)?;
     world.checkpoint(&log)?;
     world.fill(&mut log, 4)?;
     drop(log);

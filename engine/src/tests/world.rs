@@ -5,7 +5,7 @@
 //! the path.
 
 use super::*;
-use crate::append::flush::FlushTarget;
+use crate::append::flush::FlushScope;
 use crate::close::ClosedLogCheckpoint;
 use crate::directory::partition_name::PartitionDirectoryKind;
 use crate::directory::{LogDirectory, LogLoadOptions};
@@ -306,7 +306,7 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn flush(&mut self, log: &mut Log, to: FlushTarget) -> Result<(), Stop> {
+    pub(super) fn flush(&mut self, log: &mut Log, to: FlushScope) -> Result<(), Stop> {
         self.step(|_| match log.start_flush(to) {
             Some(flush) => {
                 let flushed = run(flush.run());

@@ -28,7 +28,7 @@ const RATIO_MAX: usize = 255;
 
 /// Whether the checksum of a frame's header is checked.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Lz4HeaderChecksum {
+pub(crate) enum Lz4HeaderChecksumPolicy {
     /// The checksum must be correct.
     Checked,
     /// The checksum is not read, because messages of magic 0 have a wrong one.
@@ -85,7 +85,7 @@ pub(super) fn break_header_checksum(frame: &mut [u8]) {
 /// Decompresses the frame at the start of `input`. `out` must be empty.
 pub(super) fn decompress(
     input: &[u8],
-    checksum: Lz4HeaderChecksum,
+    checksum: Lz4HeaderChecksumPolicy,
     limit: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), DecompressError> {
@@ -128,7 +128,7 @@ struct Lz4FrameHeader {
 impl Lz4FrameHeader {
     fn read(
         reader: &mut Lz4Input<'_>,
-        checksum: Lz4HeaderChecksum,
+        checksum: Lz4HeaderChecksumPolicy,
     ) -> Result<Lz4FrameHeader, DecompressError> {
         if reader.u32()? != MAGIC {
             return Err(DecompressError::Damaged);
@@ -151,7 +151,7 @@ impl Lz4FrameHeader {
         }
         let descriptor = &descriptor[..descriptor.len() - reader.0.len()];
         let stored = reader.take(1)?[0];
-        if checksum == Lz4HeaderChecksum::Checked && stored != header_checksum(descriptor) {
+        if checksum == Lz4HeaderChecksumPolicy::Checked && stored != header_checksum(descriptor) {
             return Err(DecompressError::Damaged);
         }
         Ok(Lz4FrameHeader {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use controller::zookeeper::ControllerEpoch;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 use replication::control_request::{LocalReplica, ReplicaLogState, RoleAssignment};
-use replication::role_transition::{RoleKind, RoleTransition};
+use replication::role_change_effects::{RoleChangeEffect, RoleKind};
 use replication::{FollowerState, LeaderState, ReplicaRole};
 
 use crate::cluster::LogBackup;
@@ -113,10 +113,10 @@ impl BrokerProcess {
     fn change_duty(&mut self, before: RoleKind, next: RoleKind) {
         for change in before.changes_to(next) {
             match change {
-                RoleTransition::BeginLeading => self.is_coordinator = true,
-                RoleTransition::EndLeading => self.is_coordinator = false,
-                RoleTransition::BeginFollowing => self.awaits_epoch = false,
-                RoleTransition::EndFollowing => self.awaits_epoch = true,
+                RoleChangeEffect::BeginLeading => self.is_coordinator = true,
+                RoleChangeEffect::EndLeading => self.is_coordinator = false,
+                RoleChangeEffect::BeginFollowing => self.awaits_epoch = false,
+                RoleChangeEffect::EndFollowing => self.awaits_epoch = true,
             }
         }
     }

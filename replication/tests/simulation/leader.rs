@@ -7,8 +7,8 @@ use std::time::Instant;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 use replication::{
-    CommittedIsr, IsrProposal, LeaderFetchResult, LeaderState, MakeLeaderParams, PublishedReplicas,
-    ValidatedFetch, diverging_end,
+    AssignedReplicasAndIsr, CommittedIsr, IsrProposal, LeaderFetchResult, LeaderState,
+    MakeLeaderParams, ValidatedFetch, diverging_end,
 };
 
 use crate::broker::Broker;
@@ -62,12 +62,12 @@ impl Broker {
         min_insync_replicas: usize,
         now: Instant,
     ) -> LeaderState {
-        let replicas = PublishedReplicas {
+        let replicas = AssignedReplicasAndIsr {
             assigned: &state.assigned,
             isr: &state.isr,
             partition_epoch: state.partition_epoch,
         };
-        let only_me = PublishedReplicas {
+        let only_me = AssignedReplicasAndIsr {
             assigned: &[self.me],
             isr: &[self.me],
             partition_epoch: state.partition_epoch,
@@ -299,7 +299,7 @@ impl Broker {
             }
             Ok(committed) if applies_late && leader.isr_change() != Some(change) => {
                 let assigned: Vec<_> = (0..process.registered.len() as i32).map(BrokerId).collect();
-                leader.on_replicas_change(PublishedReplicas {
+                leader.on_replicas_change(AssignedReplicasAndIsr {
                     assigned: &assigned,
                     isr: &committed.isr,
                     partition_epoch: process.partition_epoch,

@@ -69,14 +69,14 @@ thread_local! {
 
 /// The counters of the calling thread's pool.
 #[derive(Clone, Copy)]
-pub struct BufferPool(&'static BufferPoolState);
+pub struct BufferPoolCounters(&'static BufferPoolState);
 
 /// The calling thread's pool.
-pub fn pool() -> BufferPool {
-    BufferPool(LOCAL.with_borrow(|local| local.home))
+pub fn pool() -> BufferPoolCounters {
+    BufferPoolCounters(LOCAL.with_borrow(|local| local.home))
 }
 
-impl BufferPool {
+impl BufferPoolCounters {
     /// Bytes of buffers taken on this thread and not returned, frozen ones included.
     pub fn in_use_bytes(&self) -> usize {
         let here = self.0.in_use_here_bytes.load(Ordering::Relaxed);
@@ -116,7 +116,7 @@ pub struct MemoryCharge {
 impl MemoryCharge {
     /// Counts `bytes` as in use.
     pub fn new(bytes: usize) -> Self {
-        let BufferPool(home) = pool();
+        let BufferPoolCounters(home) = pool();
         home.account(bytes);
         Self { home, bytes }
     }

@@ -165,7 +165,7 @@ impl UringDriver {
 
     fn try_push(&mut self, entry: &squeue::Entry) -> bool {
         // SAFETY: what the entry points to is held in the slab until it completes (the contract
-        // of `IoOperation::start`), or is the notifier's count, which lives until the ring has been
+        // of `IoOperationFuture::start`), or is the notifier's count, which lives until the ring has been
         // drained.
         unsafe { self.ring.submission().push(entry) }.is_ok()
     }

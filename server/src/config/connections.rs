@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use super::listeners::comma_separated;
 use super::load::{ConfigError, reject};
-use super::{ConfigValues, ListenerEndpoint};
+use super::{ListenerEndpoint, ValidatedConfigValues};
 
 /// The limits on connections. Field names are Kafka's keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ConnectionSettings {
+pub struct ConnectionLimitSettings {
     /// The limits of all listeners together.
     pub broker: ConnectionQuota,
     /// The limits of each listener by name: its own, or else the broker's.
@@ -32,10 +32,10 @@ pub struct ConnectionQuota {
     pub creation_rate: u32,
 }
 
-impl ConnectionSettings {
+impl ConnectionLimitSettings {
     /// Reads the limits from `values`; `inter_broker` is the name of the inter-broker listener.
     pub fn of(
-        values: &ConfigValues,
+        values: &ValidatedConfigValues,
         listeners: &[ListenerEndpoint],
         inter_broker: &str,
     ) -> Result<Self, ConfigError> {
@@ -57,7 +57,7 @@ impl ConnectionSettings {
 
 /// The limits of a listener. A limit of 0 would close it permanently, which Kafka rejects at run
 /// time; here 0 means no limit.
-fn of_listener(values: &ConfigValues, listener: &str) -> ConnectionQuota {
+fn of_listener(values: &ValidatedConfigValues, listener: &str) -> ConnectionQuota {
     let limit = |key: &str| {
         let own = format!("listener.name.{}.{key}", listener.to_lowercase());
         match values.is_given(&own) {
@@ -71,7 +71,7 @@ fn of_listener(values: &ConfigValues, listener: &str) -> ConnectionQuota {
     }
 }
 
-fn overrides(values: &ConfigValues) -> Result<BTreeMap<String, usize>, ConfigError> {
+fn overrides(values: &ValidatedConfigValues) -> Result<BTreeMap<String, usize>, ConfigError> {
     let key = "max.connections.per.ip.overrides";
     let text = values.text(key).unwrap_or_default();
     let mut limits = BTreeMap::new();
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
     use crate::config::ServerConfig;
 
-    fn settings(given: &[(&str, &str)]) -> Result<ConnectionSettings, ConfigError> {
+    fn settings(given: &[(&str, &str)]) -> Result<ConnectionLimitSettings, ConfigError> {
         let listeners = [
             (
                 "listeners",

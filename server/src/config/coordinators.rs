@@ -5,7 +5,7 @@ use std::time::Duration;
 use controller::topics::internal::InternalTopicSettings;
 use protocol::batch::Compression;
 
-use super::ConfigValues;
+use super::ValidatedConfigValues;
 
 /// The settings of consumer groups and committed offsets.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub struct TransactionSettings {
 }
 
 impl GroupSettings {
-    pub(super) fn of(values: &ConfigValues) -> Self {
+    pub(super) fn of(values: &ValidatedConfigValues) -> Self {
         Self {
             session_timeout_min: values.millis("group.min.session.timeout.ms"),
             session_timeout_max: values.millis("group.max.session.timeout.ms"),
@@ -62,7 +62,7 @@ impl GroupSettings {
 }
 
 impl TransactionSettings {
-    pub(super) fn of(values: &ConfigValues) -> Self {
+    pub(super) fn of(values: &ValidatedConfigValues) -> Self {
         Self {
             timeout_max: values.millis("transaction.max.timeout.ms"),
             id_expiration: values.millis("transactional.id.expiration.ms"),
@@ -76,12 +76,12 @@ impl TransactionSettings {
 }
 
 /// `None` if `offsets.topic.compression.codec` is the number of no codec.
-pub(super) fn offsets_codec(values: &ConfigValues) -> Option<Compression> {
+pub(super) fn offsets_codec(values: &ValidatedConfigValues) -> Option<Compression> {
     Compression::from_id(u8::try_from(values.whole("offsets.topic.compression.codec")).ok()?)
 }
 
 /// The settings with which the internal topics are created.
-pub(super) fn internal_topics(values: &ConfigValues) -> InternalTopicSettings {
+pub(super) fn internal_topics(values: &ValidatedConfigValues) -> InternalTopicSettings {
     let int = |name| i32::try_from(values.whole(name)).expect("an INT key");
     let short = |name| i16::try_from(values.whole(name)).expect("a SHORT key");
     InternalTopicSettings {

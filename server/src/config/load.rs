@@ -13,14 +13,14 @@ use std::time::Duration;
 use controller::config_key::{ConfigValue, InvalidConfig};
 use protocol::ids::{BrokerId, Uuid};
 
-use super::connections::ConnectionSettings;
+use super::connections::ConnectionLimitSettings;
 use super::coordinators::{self, GroupSettings, TransactionSettings};
 use super::file::{self, ServerProperties};
 use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated};
 use super::{
-    BatchValidationLevel, ConfigValues, ControllerSettings, MetadataLogSettings,
-    ReplicationSettings, ServerConfig, ZooKeeperSettings, keys, replication, unsupported_features,
-    warnings, zk_mode_hints,
+    BatchValidationLevel, ControllerSettings, MetadataLogSettings, ReplicationSettings,
+    ServerConfig, ValidatedConfigValues, ZooKeeperSettings, keys, replication,
+    unsupported_features, warnings, zk_mode_hints,
 };
 
 /// Why the configuration is invalid, in one line.
@@ -107,7 +107,7 @@ impl ServerConfig {
 
     /// Validates all settings.
     pub(super) fn from_given(given: BTreeMap<String, String>) -> Result<Self, ConfigError> {
-        let values = ConfigValues::new(given, keys::find)?;
+        let values = ValidatedConfigValues::new(given, keys::find)?;
         unsupported_features::check(&values)?;
         check_together(&values)?;
         let (listeners, advertised) = read_listeners(&values)?;
@@ -115,7 +115,7 @@ impl ServerConfig {
         if joins(values.given()) {
             check_zk_broker(&values, &advertised)?;
         }
-        let connections = ConnectionSettings::of(&values, &listeners, &inter_broker)?;
+        let connections = ConnectionLimitSettings::of(&values, &listeners, &inter_broker)?;
         let replication = ReplicationSettings::of(&values, inter_broker);
         build(values, listeners, advertised, connections, replication)
     }
@@ -155,7 +155,7 @@ pub(super) fn reject<T>(text: impl Into<String>) -> Result<T, ConfigError> {
 }
 
 /// Checks the rules between keys, as Kafka does at startup.
-fn check_together(values: &ConfigValues) -> Result<(), ConfigError> {
+fn check_together(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
     let (node, broker) = (values.whole("node.id"), values.whole("broker.id"));
     if node != broker {
         return reject("You must set `node.id` to the same value as `broker.id`.");
@@ -211,7 +211,7 @@ fn check_together(values: &ConfigValues) -> Result<(), ConfigError> {
 
 /// Checks the rules that only matter between the brokers of a cluster.
 fn check_zk_broker(
-    values: &ConfigValues,
+    values: &ValidatedConfigValues,
     advertised: &[ListenerEndpoint],
 ) -> Result<(), ConfigError> {
     if let Some(reason) = warnings::unknown_control_plane(values, advertised) {
@@ -229,7 +229,7 @@ fn check_zk_broker(
 /// Returns the listeners to bind and those to advertise, without the listeners of a KRaft
 /// controller.
 fn read_listeners(
-    values: &ConfigValues,
+    values: &ValidatedConfigValues,
 ) -> Result<(Vec<ListenerEndpoint>, Vec<ListenerEndpoint>), ConfigError> {
     let map = values.text("listener.security.protocol.map");
     let protocols = listeners::parse_protocol_map(&map.unwrap_or_default());
@@ -300,7 +300,7 @@ fn check_advertised(
 
 /// Returns the name of the inter-broker listener, which must be advertised.
 fn inter_broker_listener(
-    values: &ConfigValues,
+    values: &ValidatedConfigValues,
     advertised: &[ListenerEndpoint],
 ) -> Result<String, ConfigError> {
     let name = match values.text("inter.broker.listener.name") {
@@ -325,7 +325,7 @@ fn inter_broker_listener(
     }
 }
 
-fn log_dirs(values: &ConfigValues) -> Result<Vec<PathBuf>, ConfigError> {
+fn log_dirs(values: &ValidatedConfigValues) -> Result<Vec<PathBuf>, ConfigError> {
     let given = values.given().get("log.dirs").cloned();
     let text = given.or_else(|| values.text("log.dir")).unwrap_or_default();
     let dirs: Vec<PathBuf> = comma_separated(&text).map(PathBuf::from).collect();
@@ -340,23 +340,23 @@ fn log_dirs(values: &ConfigValues) -> Result<Vec<PathBuf>, ConfigError> {
 }
 
 /// A number; `None` if it is negative, which means the system's default or no limit.
-fn unless_negative(values: &ConfigValues, name: &str) -> Option<usize> {
+fn unless_negative(values: &ValidatedConfigValues, name: &str) -> Option<usize> {
     usize::try_from(values.whole(name)).ok()
 }
 
 /// A duration; `None` if it is negative, which means no limit.
-fn unless_forever(values: &ConfigValues, name: &str) -> Option<Duration> {
+fn unless_forever(values: &ValidatedConfigValues, name: &str) -> Option<Duration> {
     let ms = u64::try_from(values.whole(name)).ok()?;
     Some(Duration::from_millis(ms))
 }
 
 /// `node.id`, which is checked to equal `broker.id`. `None` if it is not set.
-pub(super) fn configured_id(values: &ConfigValues) -> Option<BrokerId> {
+pub(super) fn configured_id(values: &ValidatedConfigValues) -> Option<BrokerId> {
     let id = values.whole("node.id");
     (id >= 0).then_some(BrokerId(id as i32))
 }
 
-fn kernel_interface(values: &ConfigValues) -> Option<ring::IoInterface> {
+fn kernel_interface(values: &ValidatedConfigValues) -> Option<ring::IoInterface> {
     match &*values.text("chiplog.io")? {
         "io_uring" => Some(ring::IoInterface::IoUring),
         "epoll" => Some(ring::IoInterface::Epoll),
@@ -364,7 +364,7 @@ fn kernel_interface(values: &ConfigValues) -> Option<ring::IoInterface> {
     }
 }
 
-fn validation(values: &ConfigValues) -> BatchValidationLevel {
+fn validation(values: &ValidatedConfigValues) -> BatchValidationLevel {
     match values.value("chiplog.validation") {
         ConfigValue::Text(mode) if mode == "none" => BatchValidationLevel::None,
         ConfigValue::Text(mode) if mode == "strict" => BatchValidationLevel::Strict,
@@ -373,10 +373,10 @@ fn validation(values: &ConfigValues) -> BatchValidationLevel {
 }
 
 fn build(
-    values: ConfigValues,
+    values: ValidatedConfigValues,
     listeners: Vec<ListenerEndpoint>,
     advertised_listeners: Vec<ListenerEndpoint>,
-    connections: ConnectionSettings,
+    connections: ConnectionLimitSettings,
     replication: ReplicationSettings,
 ) -> Result<ServerConfig, ConfigError> {
     let v = &values;
@@ -440,7 +440,7 @@ fn build(
     })
 }
 
-fn lost_log_dirs(values: &ConfigValues) -> Result<Vec<Uuid>, ConfigError> {
+fn lost_log_dirs(values: &ValidatedConfigValues) -> Result<Vec<Uuid>, ConfigError> {
     let key = "chiplog.lost.log.dirs";
     let id = |text: &String| {
         let parsed = text.parse();
@@ -450,7 +450,7 @@ fn lost_log_dirs(values: &ConfigValues) -> Result<Vec<Uuid>, ConfigError> {
 }
 
 /// Returns a limit in bytes per second that can only be set at run time.
-pub(super) fn set_at_run_time(values: &ConfigValues, name: &str) -> u64 {
+pub(super) fn set_at_run_time(values: &ValidatedConfigValues, name: &str) -> u64 {
     let key = keys::find_dynamic_only(name).expect("a key that is only set at run time");
     let given = values.given().get(name).map(|text| key.parse(text));
     match given {

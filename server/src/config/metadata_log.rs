@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use engine::config::{BatchValidationLevel, CleanupPolicy, LogConfig};
 
-use super::ConfigValues;
+use super::ValidatedConfigValues;
 
 /// The maximum size of a batch, as in KRaft.
 const BATCH_BYTES_MAX: u32 = 8 << 20;
@@ -27,7 +27,7 @@ pub struct MetadataLogSettings {
 }
 
 impl MetadataLogSettings {
-    pub(super) fn of(values: &ConfigValues) -> Self {
+    pub(super) fn of(values: &ValidatedConfigValues) -> Self {
         let interval = values.millis("metadata.log.max.snapshot.interval.ms");
         let limit = |name| u64::try_from(values.whole(name)).ok();
         Self {

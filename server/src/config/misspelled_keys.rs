@@ -1,6 +1,6 @@
 //! Finds the key that an unknown one was meant to be.
 
-use super::{ConfigValues, keys};
+use super::{ValidatedConfigValues, keys};
 
 /// The longest key that is compared. Known keys are shorter.
 const KEY_LETTERS_MAX: usize = 100;
@@ -22,7 +22,7 @@ pub(super) fn nearest(unknown: &str) -> Option<&'static str> {
 
 /// An unknown key that stands in place of `zookeeper.connect`: it is spelled nearly like it, or it is named
 /// for ZooKeeper and has the address of a server.
-pub(super) fn in_place_of_zookeeper_connect(values: &ConfigValues) -> Option<&str> {
+pub(super) fn in_place_of_zookeeper_connect(values: &ValidatedConfigValues) -> Option<&str> {
     values.unknown().find(|name| {
         let value = values.given()[*name].trim();
         let plain = letters(name);
@@ -101,7 +101,8 @@ mod tests {
             ("reporter.zookeeper.connect", "a:2181", false),
         ] {
             let values =
-                ConfigValues::new([(key.into(), value.into())].into(), keys::find).unwrap();
+                ValidatedConfigValues::new([(key.into(), value.into())].into(), keys::find)
+                    .unwrap();
             let found = in_place_of_zookeeper_connect(&values);
             assert_eq!(found, expected.then_some(key), "{key}={value}");
         }

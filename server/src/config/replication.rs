@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::load::set_at_run_time;
-use super::{ConfigValues, InterBrokerVersions};
+use super::{InterBrokerVersions, ValidatedConfigValues};
 
 /// The only class of `replica.selector.class` that is built in.
 const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
@@ -53,7 +53,7 @@ pub struct ReplicationSettings {
 }
 
 impl ReplicationSettings {
-    pub(super) fn of(values: &ConfigValues, inter_broker_listener: String) -> Self {
+    pub(super) fn of(values: &ValidatedConfigValues, inter_broker_listener: String) -> Self {
         let protocol = values.text("inter.broker.protocol.version");
         let versions = InterBrokerVersions::of(&protocol.unwrap_or_default());
         let int = |name| i32::try_from(values.whole(name)).expect("an INT key");
@@ -83,12 +83,12 @@ impl ReplicationSettings {
 }
 
 /// Whether a follower gives a fetch up before an idle leader responds to it.
-pub(super) fn waits_longer_than_socket(values: &ConfigValues) -> bool {
+pub(super) fn waits_longer_than_socket(values: &ValidatedConfigValues) -> bool {
     values.whole("replica.fetch.wait.max.ms") > values.whole("replica.socket.timeout.ms")
 }
 
 /// A warning if `replica.selector.class` is another class than the one that is built in.
-pub(super) fn warn_of_selector(values: &ConfigValues) -> Option<String> {
+pub(super) fn warn_of_selector(values: &ValidatedConfigValues) -> Option<String> {
     let class = values.text("replica.selector.class")?;
     (class != RACK_AWARE).then(|| {
         format!(

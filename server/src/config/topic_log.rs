@@ -30,12 +30,12 @@ pub struct DownConversionSettings {
     pub needs_zstd: bool,
 }
 
-struct EffectiveTopicConfig<'a> {
+struct TopicConfigResolver<'a> {
     sources: &'a BrokerConfigSources<'a>,
     overrides: &'a ConfigOverrides,
 }
 
-impl EffectiveTopicConfig<'_> {
+impl TopicConfigResolver<'_> {
     fn value(&self, name: &str) -> ConfigValue {
         let row = topic_key(name).unwrap_or_else(|| panic!("no table has the key {name}"));
         self.sources.effective_value(row, self.overrides)
@@ -104,7 +104,7 @@ pub fn topic_settings(
     overrides: &ConfigOverrides,
 ) -> TopicSettings {
     let sources = &broker.sources();
-    let topic = EffectiveTopicConfig { sources, overrides };
+    let topic = TopicConfigResolver { sources, overrides };
     let compact = topic.has_word("cleanup.policy", "compact");
     let lag = topic.whole("max.compaction.lag.ms");
     // A segment is only compacted after it is closed, so the compaction lag limits its age.

@@ -1,10 +1,10 @@
 //! Rejects settings for unsupported features if starting without the feature would be unsafe.
 
 use super::load::reject;
-use super::{ConfigError, ConfigValues, zookeeper};
+use super::{ConfigError, ValidatedConfigValues, zookeeper};
 
 /// Returns an error for a setting that must not be ignored.
-pub(super) fn check(values: &ConfigValues) -> Result<(), ConfigError> {
+pub(super) fn check(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
     match values.text("zookeeper.connect") {
         Some(_) => zookeeper::check(values)?,
         None => check_stands_alone(values)?,
@@ -31,7 +31,7 @@ pub(super) fn check(values: &ConfigValues) -> Result<(), ConfigError> {
 }
 
 /// Rejects `${provider:name}` if config providers are set, since it would be used literally.
-fn check_values_are_written_out(values: &ConfigValues) -> Result<(), ConfigError> {
+fn check_values_are_written_out(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
     let mut given = values.given().iter();
     match given.find(|(_, value)| value.contains("${")) {
         Some((key, _)) if values.is_given("config.providers") => reject(format!(
@@ -44,7 +44,7 @@ fn check_values_are_written_out(values: &ConfigValues) -> Result<(), ConfigError
 
 /// Rejects the role of a node in a larger cluster. The node would start a cluster of its own in
 /// directories that belong to the other one.
-fn check_stands_alone(values: &ConfigValues) -> Result<(), ConfigError> {
+fn check_stands_alone(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
     let roles = values.words("process.roles");
     if !roles.is_empty() && !roles.iter().any(|role| role == "broker") {
         return reject(format!(

@@ -4,10 +4,16 @@
 use std::path::PathBuf;
 
 use super::coordinators::offsets_codec;
-use super::{ConfigValues, ListenerEndpoint, keys, misspelled_keys, replication, zk_mode_hints};
+use super::{
+    ListenerEndpoint, ValidatedConfigValues, keys, misspelled_keys, replication, zk_mode_hints,
+};
 
 /// All warnings. `inter_broker` is the name of the listener between brokers.
-pub(super) fn all(values: &ConfigValues, log_dirs: &[PathBuf], inter_broker: &str) -> Vec<String> {
+pub(super) fn all(
+    values: &ValidatedConfigValues,
+    log_dirs: &[PathBuf],
+    inter_broker: &str,
+) -> Vec<String> {
     let mut warnings: Vec<String> = values.unknown().map(unknown_key).collect();
     if values.is_given("process.roles") {
         warnings.push("process.roles has no effect: the node keeps its metadata itself.".into());
@@ -69,7 +75,7 @@ fn broker_key_of_topic_key(name: &str) -> Option<&'static str> {
 
 /// Why `control.plane.listener.name` cannot be used, if it names no advertised listener.
 pub(super) fn unknown_control_plane(
-    values: &ConfigValues,
+    values: &ValidatedConfigValues,
     advertised: &[ListenerEndpoint],
 ) -> Option<String> {
     let name = values.text("control.plane.listener.name")?.to_uppercase();
@@ -84,7 +90,7 @@ pub(super) fn unknown_control_plane(
 }
 
 /// What Kafka's `KafkaConfig` rejects, and what happens here instead.
-fn rejected_by_kafka(values: &ConfigValues, inter_broker: &str) -> Vec<String> {
+fn rejected_by_kafka(values: &ValidatedConfigValues, inter_broker: &str) -> Vec<String> {
     let is_member = values.text("zookeeper.connect").is_some();
     let control_plane = values.text("control.plane.listener.name");
     let is_shared = matches!(&control_plane, Some(it) if it.eq_ignore_ascii_case(inter_broker));

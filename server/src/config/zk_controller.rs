@@ -5,7 +5,7 @@ use std::time::Duration;
 use controller::metadata_version::MetadataVersion;
 use controller::zookeeper::FeaturesFormat;
 
-use super::ConfigValues;
+use super::ValidatedConfigValues;
 
 /// What the controller needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,12 +20,12 @@ pub struct ControllerSettings {
     /// `leader.imbalance.per.broker.percentage`.
     pub imbalance_percentage_max: i32,
     /// `inter.broker.protocol.version`, as far as the controller depends on it.
-    pub versions: ControlRequestVersions,
+    pub versions: ControllerFormatVersions,
 }
 
 /// The versions of what a controller sends and writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ControlRequestVersions {
+pub struct ControllerFormatVersions {
     pub leader_and_isr: i16,
     pub update_metadata: i16,
     pub stop_replica: i16,
@@ -36,7 +36,7 @@ pub struct ControlRequestVersions {
 }
 
 impl ControllerSettings {
-    pub(super) fn of(values: &ConfigValues, inter_broker_listener: &str) -> Self {
+    pub(super) fn of(values: &ValidatedConfigValues, inter_broker_listener: &str) -> Self {
         let listener = values.text("control.plane.listener.name");
         let listener = listener.as_deref().unwrap_or(inter_broker_listener);
         let interval_s = values.count("leader.imbalance.check.interval.seconds");
@@ -48,12 +48,12 @@ impl ControllerSettings {
                 .flag("auto.leader.rebalance.enable")
                 .then_some(Duration::from_secs(interval_s as u64)),
             imbalance_percentage_max: values.whole("leader.imbalance.per.broker.percentage") as i32,
-            versions: ControlRequestVersions::of(&protocol.unwrap_or_default()),
+            versions: ControllerFormatVersions::of(&protocol.unwrap_or_default()),
         }
     }
 }
 
-impl ControlRequestVersions {
+impl ControllerFormatVersions {
     /// The versions for a protocol from 2.8 on.
     pub fn of(protocol: &str) -> Self {
         let since = |first| MetadataVersion::parse(protocol) >= MetadataVersion::parse(first);
@@ -85,7 +85,7 @@ mod tests {
             ("3.4", (7, 8, 4)),
             ("3.9", (7, 8, 4)),
         ] {
-            let of = ControlRequestVersions::of(protocol);
+            let of = ControllerFormatVersions::of(protocol);
             let found = (of.leader_and_isr, of.update_metadata, of.stop_replica);
             assert_eq!(found, expected, "{protocol}");
         }

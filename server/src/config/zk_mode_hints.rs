@@ -1,6 +1,6 @@
 //! Finds hints in the settings of a node without `zookeeper.connect` that it is meant to be in a cluster.
 
-use super::{ConfigValues, misspelled_keys};
+use super::{ValidatedConfigValues, misspelled_keys};
 
 /// Settings of which a value above 1 needs other brokers.
 const REPLICAS: [&str; 5] = [
@@ -33,7 +33,7 @@ pub struct ZkModeHints {
 }
 
 impl ZkModeHints {
-    pub fn of(values: &ConfigValues) -> ZkModeHints {
+    pub fn of(values: &ValidatedConfigValues) -> ZkModeHints {
         ZkModeHints {
             misspelt_key: misspelled_keys::in_place_of_zookeeper_connect(values).map(str::to_owned),
             is_key_empty: values.is_given("zookeeper.connect"),
@@ -44,7 +44,7 @@ impl ZkModeHints {
 }
 
 /// The settings that were given and need other brokers, as `key=value`.
-pub(super) fn for_several_brokers(values: &ConfigValues) -> Vec<String> {
+pub(super) fn for_several_brokers(values: &ValidatedConfigValues) -> Vec<String> {
     let given = REPLICAS.into_iter().filter(|key| values.is_given(key));
     let several = given.filter(|key| values.whole(key) > 1);
     several

@@ -5,7 +5,7 @@ use std::time::Duration;
 use protocol::ids::BrokerId;
 
 use super::load::{configured_id, reject};
-use super::{ConfigError, ConfigValues, InterBrokerVersions, ZooKeeperTls};
+use super::{ConfigError, InterBrokerVersions, ValidatedConfigValues, ZooKeeperTls};
 
 /// How a broker connects to ZooKeeper, and under which id it registers there.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,7 +33,7 @@ pub struct ZooKeeperSettings {
 impl ZooKeeperSettings {
     /// Reads the settings; `None` if the node is standalone.
     pub(super) fn of(
-        values: &ConfigValues,
+        values: &ValidatedConfigValues,
         inter_broker: &str,
     ) -> Result<Option<Self>, ConfigError> {
         let Some(connect) = values.text("zookeeper.connect") else {
@@ -73,7 +73,7 @@ impl ZooKeeperSettings {
 }
 
 /// Rejects settings that must not be ignored in ZooKeeper mode.
-pub(super) fn check(values: &ConfigValues) -> Result<(), ConfigError> {
+pub(super) fn check(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
     if values.is_given("process.roles") {
         return reject(
             "zookeeper.connect and process.roles exclude each other: remove process.roles to join \

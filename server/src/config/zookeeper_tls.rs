@@ -8,7 +8,7 @@ use rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES;
 
 use super::load::reject;
 use super::secret::Secret;
-use super::{ConfigError, ConfigValues};
+use super::{ConfigError, ValidatedConfigValues};
 use crate::key_store::KeyStoreFormat;
 
 /// How connections to ZooKeeper are encrypted.
@@ -61,7 +61,7 @@ struct TlsStoreConfigKeys {
 
 impl ZooKeeperTls {
     /// The settings; `None` if connections are not encrypted.
-    pub(super) fn of(values: &ConfigValues) -> Result<Option<Self>, ConfigError> {
+    pub(super) fn of(values: &ValidatedConfigValues) -> Result<Option<Self>, ConfigError> {
         if !values.flag(ENABLE) {
             return Ok(None);
         }
@@ -105,7 +105,7 @@ impl ZooKeeperTls {
 }
 
 impl TlsStoreConfigKeys {
-    fn file(&self, values: &ConfigValues) -> Result<Option<TlsStoreFile>, ConfigError> {
+    fn file(&self, values: &ValidatedConfigValues) -> Result<Option<TlsStoreFile>, ConfigError> {
         let (location, type_key) = (self.location, self.kind);
         let Some(path) = values.text(location) else {
             return Ok(None);
@@ -135,7 +135,7 @@ impl TlsStoreConfigKeys {
 
 /// The cipher suites that all settings allow. Settings may also name suites and versions that only Java
 /// has: they are older.
-fn cipher_suites(values: &ConfigValues) -> Result<Vec<SupportedCipherSuite>, ConfigError> {
+fn cipher_suites(values: &ValidatedConfigValues) -> Result<Vec<SupportedCipherSuite>, ConfigError> {
     let (versions_key, versions) = match values.words(VERSIONS) {
         versions if versions.is_empty() => {
             (VERSION, vec![values.text(VERSION).unwrap_or_default()])

@@ -19,7 +19,7 @@ const FULL: i32 = 0;
 
 /// The shard that should serve a connection, as far as one of its requests shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ShardAffinity {
+pub enum PreferredShardHint {
     /// The request does not show it.
     Unknown,
     /// Any shard may serve the connection.
@@ -29,15 +29,15 @@ pub enum ShardAffinity {
 }
 
 /// Where the connection of the request in `frame` belongs on a node with `shards`.
-pub fn shard_affinity_of(frame: &Bytes, shards: usize) -> ShardAffinity {
+pub fn shard_affinity_of(frame: &Bytes, shards: usize) -> PreferredShardHint {
     let Some(request) = fetch_in(frame) else {
-        return ShardAffinity::Unknown;
+        return PreferredShardHint::Unknown;
     };
     if request.replica_state.replica_id < 0 {
-        return ShardAffinity::Any;
+        return PreferredShardHint::Any;
     }
     if request.session_epoch != FULL {
-        return ShardAffinity::Unknown;
+        return PreferredShardHint::Unknown;
     }
     let mut owners = request.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(move |part| {
@@ -49,8 +49,8 @@ pub fn shard_affinity_of(frame: &Bytes, shards: usize) -> ShardAffinity {
         })
     });
     match owners.next() {
-        Some(first) if owners.all(|owner| owner == first) => ShardAffinity::Owner(first),
-        _ => ShardAffinity::Any,
+        Some(first) if owners.all(|owner| owner == first) => PreferredShardHint::Owner(first),
+        _ => PreferredShardHint::Any,
     }
 }
 
@@ -77,7 +77,7 @@ mod tests {
 
     const SHARDS: usize = 2;
 
-    fn fetch(replica_id: i32, session_epoch: i32, partitions: &[i32]) -> ShardAffinity {
+    fn fetch(replica_id: i32, session_epoch: i32, partitions: &[i32]) -> PreferredShardHint {
         let part = |partition: &i32| FetchPartition {
             partition: *partition,
             ..Default::default()
@@ -108,19 +108,19 @@ mod tests {
 
     #[test]
     fn a_followers_connection_belongs_to_the_owner_of_all_its_partitions() {
-        let (ShardAffinity::Owner(even), ShardAffinity::Owner(odd)) =
+        let (PreferredShardHint::Owner(even), PreferredShardHint::Owner(odd)) =
             (fetch(2, FULL, &[0]), fetch(2, FULL, &[1]))
         else {
             panic!("one partition has one owner");
         };
         assert_ne!(even, odd);
-        assert_eq!(fetch(2, FULL, &[0, 4, 2]), ShardAffinity::Owner(even));
-        assert_eq!(fetch(2, FULL, &[0, 1]), ShardAffinity::Any);
-        assert_eq!(fetch(2, FULL, &[]), ShardAffinity::Any);
+        assert_eq!(fetch(2, FULL, &[0, 4, 2]), PreferredShardHint::Owner(even));
+        assert_eq!(fetch(2, FULL, &[0, 1]), PreferredShardHint::Any);
+        assert_eq!(fetch(2, FULL, &[]), PreferredShardHint::Any);
         for session_epoch in [FULL, -1, 5] {
             assert_eq!(
                 fetch(-1, session_epoch, &[0]),
-                ShardAffinity::Any,
+                PreferredShardHint::Any,
                 "a consumer"
             );
         }
@@ -130,21 +130,21 @@ mod tests {
     fn other_requests_do_not_show_where_a_connection_belongs() {
         assert_eq!(
             fetch(2, 5, &[0]),
-            ShardAffinity::Unknown,
+            PreferredShardHint::Unknown,
             "part of a session"
         );
         let api_versions = Bytes::from_static(&[0, 18, 0, 3, 0, 0, 0, 1]);
         assert_eq!(
             shard_affinity_of(&api_versions, SHARDS),
-            ShardAffinity::Unknown
+            PreferredShardHint::Unknown
         );
         assert_eq!(
             shard_affinity_of(&Bytes::from_static(&[0, 1, 0, 17]), SHARDS),
-            ShardAffinity::Unknown
+            PreferredShardHint::Unknown
         );
         assert_eq!(
             shard_affinity_of(&Bytes::new(), SHARDS),
-            ShardAffinity::Unknown
+            PreferredShardHint::Unknown
         );
     }
 }

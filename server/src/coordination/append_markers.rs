@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use coordinator::state_machine::TxnBatchProducer;
+use coordinator::state_machine::ProducerIdAndEpoch;
 use engine::append::AppendOrigin;
 use protocol::batch::control::{EndTransactionMarker, TransactionResult};
 use protocol::error::ErrorCode;
@@ -25,7 +25,7 @@ use crate::shard_requests::split_by_shard::PartitionsByShard;
 /// The end of a producer's transaction.
 #[derive(Clone, Copy, Debug)]
 pub struct TxnMarker {
-    pub producer: TxnBatchProducer,
+    pub producer: ProducerIdAndEpoch,
     pub result: TransactionResult,
     pub coordinator_epoch: i32,
 }
@@ -95,7 +95,7 @@ impl TxnMarker {
             result: self.result,
             coordinator_epoch: self.coordinator_epoch,
         };
-        let TxnBatchProducer { id, epoch } = self.producer;
+        let ProducerIdAndEpoch { id, epoch } = self.producer;
         Bytes::from(end.batch(id, epoch, clock::now_ms()))
     }
 }

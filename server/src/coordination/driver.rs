@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use coordinator::state_machine::{
     CoordinatorAction, CoordinatorAppend, CoordinatorRequestId, CoordinatorWriteId,
-    TxnBatchProducer,
+    ProducerIdAndEpoch,
 };
 use coordinator::time::{CoordinatorTime, ElapsedMs};
 use engine::TopicPartition;
@@ -85,7 +85,7 @@ enum CoordinatorEvent<C: ShardCoordinator> {
     /// The origin is used for appends in a producer's transaction.
     Request(CoordinatorRequestId, C::Request, AppendOrigin),
     Appended(CoordinatorWriteId, Result<Offset, ErrorCode>),
-    Marker(TxnBatchProducer, TransactionResult, Offset),
+    Marker(ProducerIdAndEpoch, TransactionResult, Offset),
     EffectDone(CoordinatorEffectReporter<C>),
     Time,
     End,
@@ -144,7 +144,7 @@ impl<C: ShardCoordinator> CoordinatorDriver<C> {
     /// being replayed, markers are read from the log instead.
     pub fn marker_appended(
         self: &Rc<Self>,
-        producer: TxnBatchProducer,
+        producer: ProducerIdAndEpoch,
         result: TransactionResult,
         at: Offset,
     ) {

@@ -8,8 +8,8 @@
 use std::io;
 use std::rc::Rc;
 
-use coordinator::state_machine::{ReplayedBatchInfo, TxnBatchProducer};
-use engine::{LogRead, LogReadRange, TopicPartition};
+use coordinator::state_machine::{ProducerIdAndEpoch, ReplayedBatchInfo};
+use engine::{LogReadPlan, LogReadRange, TopicPartition};
 use protocol::batch::control::EndTransactionMarker;
 use protocol::batch::{BatchError, BatchView};
 use protocol::ids::{Offset, TimestampMs};
@@ -52,8 +52,8 @@ pub async fn replay<C: ShardCoordinator>(
     };
     while let Some(read) = loading.plan()? {
         let slice = match read {
-            LogRead::Ready(slice) => slice,
-            LogRead::Pending(plan) => plan.run().await?,
+            LogReadPlan::Ready(slice) => slice,
+            LogReadPlan::Pending(plan) => plan.run().await?,
         };
         if slice.is_empty() {
             // The records were removed by compaction. New ones may have been appended since.
@@ -78,7 +78,7 @@ struct CoordinatorLoader<'a, C: ShardCoordinator> {
 
 impl<C: ShardCoordinator> CoordinatorLoader<'_, C> {
     /// Returns the next read, or `None` at the end of the log.
-    fn plan(&mut self) -> Result<Option<LogRead>, CoordinatorLoadError> {
+    fn plan(&mut self) -> Result<Option<LogReadPlan>, CoordinatorLoadError> {
         if self.driver.has_ended() {
             return Ok(None);
         }
@@ -128,7 +128,7 @@ impl<C: ShardCoordinator> CoordinatorLoader<'_, C> {
         let header = &batch.header;
         let damaged = |error: BatchError| damaged(header.base_offset, error);
         batch.validate_relaxed().map_err(damaged)?;
-        let producer = TxnBatchProducer {
+        let producer = ProducerIdAndEpoch {
             id: header.producer_id,
             epoch: header.producer_epoch,
         };

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use coordinator::state_machine::TxnBatchProducer;
+use coordinator::state_machine::ProducerIdAndEpoch;
 use coordinator::transaction::TxnTopicPartition;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
@@ -25,7 +25,7 @@ use crate::shard::Shard;
 pub async fn send_request(
     shard: &Rc<Shard>,
     coordinator: BrokerId,
-    (transactional_id, producer): (&str, TxnBatchProducer),
+    (transactional_id, producer): (&str, ProducerIdAndEpoch),
     partitions: &BTreeSet<TxnTopicPartition>,
 ) -> Result<Vec<(TxnTopicPartition, ErrorCode)>, ErrorCode> {
     let request = request(transactional_id, producer, partitions);
@@ -63,7 +63,7 @@ pub async fn send_request(
 
 fn request<'a>(
     transactional_id: &'a str,
-    producer: TxnBatchProducer,
+    producer: ProducerIdAndEpoch,
     partitions: &'a BTreeSet<TxnTopicPartition>,
 ) -> AddPartitionsToTxnRequest<'a> {
     let mut topics: Vec<AddPartitionsToTxnTopic<'a>> = Vec::new();

@@ -9,7 +9,7 @@ use coordinator::group::request::{
     GroupRequest, GroupResponse, JoinGroupInput, OffsetCommitInput, OffsetFetchInput,
     TxnOffsetCommitInput,
 };
-use coordinator::state_machine::TxnBatchProducer;
+use coordinator::state_machine::ProducerIdAndEpoch;
 use engine::TopicPartition;
 use protocol::batch::control::TransactionResult;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, ProducerEpoch, ProducerId, Uuid};
@@ -44,7 +44,7 @@ const RECORDS: PartitionKey = PartitionKey {
     topic_id: Uuid([2; 16]),
     partition: PartitionIndex(0),
 };
-const PRODUCER: TxnBatchProducer = TxnBatchProducer {
+const PRODUCER: ProducerIdAndEpoch = ProducerIdAndEpoch {
     id: ProducerId(7),
     epoch: ProducerEpoch(0),
 };

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use coordinator::state_machine::TxnBatchProducer;
+use coordinator::state_machine::ProducerIdAndEpoch;
 use coordinator::transaction::TxnTopicPartition;
 use engine::VerificationGuard;
 use engine::append::AppendOrigin;
@@ -34,7 +34,7 @@ const NO_SEQUENCE: i32 = -1;
 pub struct ProduceTransaction {
     pub transactional_id: Arc<str>,
     /// The producer in the batches.
-    pub producer: TxnBatchProducer,
+    pub producer: ProducerIdAndEpoch,
     /// Whether the client supports the error TRANSACTION_ABORTABLE.
     pub supports_abortable: bool,
 }
@@ -245,7 +245,7 @@ fn guard_of(shard: &Rc<Shard>, part: &PartitionToAppend) -> Option<VerificationG
 /// Returns its guard, or `None` if the transaction has already written to the partition.
 pub struct BeginTxnVerification {
     pub key: PartitionKey,
-    pub producer: TxnBatchProducer,
+    pub producer: ProducerIdAndEpoch,
 }
 
 impl ShardRequest for BeginTxnVerification {
@@ -255,7 +255,7 @@ impl ShardRequest for BeginTxnVerification {
         let partition = shard.partition(&self.key);
         let partition = partition.ok_or(ErrorCode::NotLeaderOrFollower);
         done.put(partition.and_then(|partition| {
-            let TxnBatchProducer { id, epoch } = self.producer;
+            let ProducerIdAndEpoch { id, epoch } = self.producer;
             let now = clock::now_ms();
             partition.leader()?;
             partition.with_log(|log| log.begin_verification(id, epoch, NO_SEQUENCE, now))

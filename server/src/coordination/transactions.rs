@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use controller::topic_name::TRANSACTION_STATE;
-use coordinator::state_machine::TxnBatchProducer;
+use coordinator::state_machine::ProducerIdAndEpoch;
 pub use coordinator::transaction::TransactionCoordinator as Transactions;
 use coordinator::transaction::{
     TxnCoordinatorEffect, TxnCoordinatorSettings, TxnRequest, TxnResponse, TxnTopicPartition,
@@ -108,7 +108,7 @@ pub async fn send_request(
 pub async fn verify(
     shard: &Rc<Shard>,
     id: &str,
-    producer: TxnBatchProducer,
+    producer: ProducerIdAndEpoch,
     partitions: BTreeSet<TxnTopicPartition>,
 ) -> Result<Vec<(TxnTopicPartition, ErrorCode)>, ErrorCode> {
     let key = partition_of(shard, TRANSACTION_STATE, id)?;

@@ -15,7 +15,7 @@ use engine::log::Log;
 use engine::{FutureLogOnDisk, LogOpenError, PartitionDirectoryKind, TopicPartition};
 use protocol::ids::Uuid;
 
-use super::{CheckpointOffsets, LogDirectories};
+use super::{LogDirectories, PartitionCheckpointOffsets};
 use crate::clock;
 
 /// The limit of requested directories for partitions that do not exist yet.
@@ -41,7 +41,7 @@ impl LogDirectories {
     }
 
     /// Writes the checkpoint of a copy in its directory, before the copy replaces the log.
-    pub fn write_checkpoint_of(&self, copy: &CheckpointOffsets) -> io::Result<()> {
+    pub fn write_checkpoint_of(&self, copy: &PartitionCheckpointOffsets) -> io::Result<()> {
         let n = self.index_of_own(copy.directory);
         let checkpoint = PartitionCheckpoint {
             recovery_point: Some(copy.recovery_point),

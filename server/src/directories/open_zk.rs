@@ -14,7 +14,7 @@ use super::last_seen_zk_state;
 use super::locate_metadata_log::{DirectoryLayoutError, DirectoryScan, ScannedDirectory};
 use super::missing_logs::LogsToRetry;
 use super::open_standalone::{claim, survey};
-use super::{LogDirectories, LogDirectoriesError, StandaloneMetadataLog};
+use super::{LeftoverStandaloneMetadataLog, LogDirectories, LogDirectoriesError};
 use crate::config::ServerConfig;
 use crate::entropy::random_uuid;
 
@@ -57,13 +57,16 @@ impl ZkDirectoryOpener {
     }
 
     /// The metadata log, if the broker has run as a standalone node since it was last in the cluster.
-    pub fn standalone_metadata_log(&self, cluster_id: &str) -> Option<StandaloneMetadataLog> {
+    pub fn standalone_metadata_log(
+        &self,
+        cluster_id: &str,
+    ) -> Option<LeftoverStandaloneMetadataLog> {
         let was_member = self.survey.has_zookeeper_identity();
         let mut of_cluster = self.survey.directories.iter().filter(|it| {
             let own = it.identity().and_then(|found| found.cluster_id.as_ref());
             was_member && own.is_none_or(|id| id == cluster_id)
         });
-        of_cluster.find_map(StandaloneMetadataLog::of)
+        of_cluster.find_map(LeftoverStandaloneMetadataLog::of)
     }
 
     /// What the broker last saw in the ZooKeeper of this cluster.

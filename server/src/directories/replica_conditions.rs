@@ -11,12 +11,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use controller::image::PartitionImage;
 use controller::zk_broker::{LogAtStartup, LogIntegrityAtStartup};
 use engine::log::Log;
-use engine::{ReplicaCheckpoint, TopicPartition};
+use engine::{ReplicaCompletenessCheckpoint, TopicPartition};
 use protocol::ids::{BrokerId, TimestampMs};
 use ring::DiskCallKind;
 
 use super::disk_stalls::STALL;
-use super::{CheckpointOffsets, LogDirectories};
+use super::{LogDirectories, PartitionCheckpointOffsets};
 use crate::clock;
 use crate::logging::repeated;
 
@@ -27,7 +27,7 @@ pub(super) struct ReplicaConditions(Mutex<ReplicaConditionLists>);
 #[derive(Default)]
 struct ReplicaConditionLists {
     /// What the next start has to know.
-    kept: ReplicaCheckpoint,
+    kept: ReplicaCompletenessCheckpoint,
     /// Whether a directory may have another checkpoint than `kept`.
     is_changed: bool,
     stale: BTreeSet<TopicPartition>,
@@ -141,7 +141,7 @@ impl LogDirectories {
     }
 
     /// The broker has closed all these logs. Blocking.
-    pub fn on_replicas_closed(&self, logs: &[CheckpointOffsets]) {
+    pub fn on_replicas_closed(&self, logs: &[PartitionCheckpointOffsets]) {
         let mut lists = self.replicas.lists();
         for log in logs {
             // The copy of a log that is being moved is not longer than the log.
@@ -182,7 +182,7 @@ impl LogDirectories {
             && let Some(more) = repeated::due("a checkpoint of replicas hangs".to_owned())
         {
             tracing::warn!(
-                file = ReplicaCheckpoint::FILE,
+                file = ReplicaCompletenessCheckpoint::FILE,
                 "responding to the controller before a checkpoint is written: check the disks{more}"
             );
         }
@@ -201,19 +201,22 @@ impl LogDirectories {
         let _writing = lock.lock().expect("lock poisoned");
         let kept = self.replicas.lists().kept.clone();
         if let Err(error) = self.all[n].write_replica_checkpoint(&kept) {
-            let file = self.all[n].path().join(ReplicaCheckpoint::FILE);
+            let file = self.all[n].path().join(ReplicaCompletenessCheckpoint::FILE);
             tracing::warn!(file = %file.display(), %error, "could not write a checkpoint; retrying with the controller's next request");
             self.replicas.lists().is_changed = true;
         }
     }
 
     /// Returns the entries of all current directories, and whether any directory has other ones.
-    fn read_replica_checkpoints(&self, older_copies: &[bool]) -> (ReplicaCheckpoint, bool) {
-        let mut merged = ReplicaCheckpoint::default();
+    fn read_replica_checkpoints(
+        &self,
+        older_copies: &[bool],
+    ) -> (ReplicaCompletenessCheckpoint, bool) {
+        let mut merged = ReplicaCompletenessCheckpoint::default();
         let mut each = Vec::new();
         for (directory, is_older) in self.all.iter().zip(older_copies) {
             let read = directory.read_replica_checkpoint().inspect_err(|error| {
-                let file = directory.path().join(ReplicaCheckpoint::FILE);
+                let file = directory.path().join(ReplicaCompletenessCheckpoint::FILE);
                 tracing::warn!(file = %file.display(), %error, "ignoring a file that cannot be read");
             });
             if let (Ok(found), false) = (&read, is_older) {
@@ -231,7 +234,7 @@ impl LogDirectories {
         &self,
         partition: &TopicPartition,
         older_copies: &[bool],
-        before: &ReplicaCheckpoint,
+        before: &ReplicaCompletenessCheckpoint,
     ) -> LogIntegrityAtStartup {
         let is_in = |n: usize| self.missing.is_unopened_in(partition, n);
         match (0..self.all.len()).find(|n| is_in(*n)) {
@@ -248,7 +251,7 @@ impl LogDirectories {
         &self,
         log: &Log,
         older_copies: &[bool],
-        before: &ReplicaCheckpoint,
+        before: &ReplicaCompletenessCheckpoint,
     ) -> LogAtStartup {
         let partition = log.topic_partition();
         let n = self.index_holding(log);

@@ -15,7 +15,7 @@ use super::locate_metadata_log::{DirectoryLayoutError, ScannedDirectory};
 use super::{LogDirectories, LogDirectoriesError, at};
 
 /// The metadata log that a standalone period left in the directories of a broker in ZooKeeper mode.
-pub struct StandaloneMetadataLog {
+pub struct LeftoverStandaloneMetadataLog {
     /// Its log directory.
     directory: PathBuf,
     /// Whether it has records, without which no client was served.
@@ -24,16 +24,16 @@ pub struct StandaloneMetadataLog {
 
 /// The period in which a broker of a ZooKeeper cluster ran standalone, and where it began in each log.
 pub struct StandalonePeriod {
-    metadata: StandaloneMetadataLog,
+    metadata: LeftoverStandaloneMetadataLog,
     /// `None` if no client was served.
     written_before: Option<HashMap<TopicPartition, Offset>>,
 }
 
-impl StandaloneMetadataLog {
+impl LeftoverStandaloneMetadataLog {
     /// The metadata log of a directory, if it has one.
-    pub(super) fn of(directory: &ScannedDirectory) -> Option<StandaloneMetadataLog> {
+    pub(super) fn of(directory: &ScannedDirectory) -> Option<LeftoverStandaloneMetadataLog> {
         let files = &directory.found()?.metadata_log;
-        (*files != MetadataLogStatus::None).then(|| StandaloneMetadataLog {
+        (*files != MetadataLogStatus::None).then(|| LeftoverStandaloneMetadataLog {
             directory: directory.path.clone(),
             was_used: *files != MetadataLogStatus::Empty,
         })
@@ -55,7 +55,7 @@ impl LogDirectories {
     /// Finds out which records are older than the metadata log. Must be called before the logs are loaded.
     pub fn standalone_period(
         &self,
-        metadata: StandaloneMetadataLog,
+        metadata: LeftoverStandaloneMetadataLog,
     ) -> Result<StandalonePeriod, LogDirectoriesError> {
         let began = self.in_directory(&metadata.directory, LogDirectory::metadata_log_began)?;
         let mut written_before = HashMap::new();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use controller::image::TopicImage;
 use controller::topics::CommitOrValidate;
-use coordinator::state_machine::TxnBatchProducer;
+use coordinator::state_machine::ProducerIdAndEpoch;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId};
 
@@ -23,8 +23,8 @@ pub fn partition_key(
     })
 }
 
-pub fn txn_producer(id: i64, epoch: i16) -> TxnBatchProducer {
-    TxnBatchProducer {
+pub fn txn_producer(id: i64, epoch: i16) -> ProducerIdAndEpoch {
+    ProducerIdAndEpoch {
         id: ProducerId(id),
         epoch: ProducerEpoch(epoch),
     }

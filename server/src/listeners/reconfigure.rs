@@ -100,7 +100,7 @@ async fn follow(shard: Rc<Shard>, mut open: Vec<OpenListener>, mut advertising: 
 
 /// Binding and resolving may block for seconds.
 async fn on_own_thread<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> T {
-    let thread = ring::BackgroundThreadPool::start("binding", 1);
+    let thread = ring::LowPriorityThreadPool::start("binding", 1);
     thread.run(call).await
 }
 

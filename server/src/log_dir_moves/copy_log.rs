@@ -15,8 +15,8 @@ use controller::{ApiError, replica_directories};
 use engine::append::AppendError;
 use engine::log::Log;
 use engine::{
-    FutureLogChunk, FutureLogCopyError, FutureLogRead, FutureLogSwapError, LogRead, LogReadError,
-    LogReadRange, TopicPartition,
+    FutureLogChunk, FutureLogCopyError, FutureLogRead, FutureLogSwapError, LogReadError,
+    LogReadPlan, LogReadRange, TopicPartition,
 };
 use protocol::ids::{Offset, Uuid};
 use ring::DiskCallKind;
@@ -39,7 +39,7 @@ const HEADER_BYTES: u32 = 61;
 
 /// How close the copy is to its log after a step.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum FutureLogLag {
+enum FutureLogCatchUpState {
     /// More has to be copied.
     Behind,
     /// Little or nothing is missing.
@@ -155,8 +155,8 @@ async fn copy_until_close(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<()
     loop {
         wait_for_pace(shard, log_move).await;
         match copy_step(shard, log_move, LogCopyPriority::Background).await? {
-            FutureLogLag::Behind => {}
-            FutureLogLag::Close | FutureLogLag::Over => return Ok(()),
+            FutureLogCatchUpState::Behind => {}
+            FutureLogCatchUpState::Close | FutureLogCatchUpState::Over => return Ok(()),
         }
     }
 }
@@ -181,9 +181,9 @@ async fn copy_step(
     shard: &Rc<Shard>,
     log_move: &LogDirMove,
     priority: LogCopyPriority,
-) -> Result<FutureLogLag, LogDirMoveError> {
+) -> Result<FutureLogCatchUpState, LogDirMoveError> {
     let Some(mut copy) = log_move.take() else {
-        return Ok(FutureLogLag::Over);
+        return Ok(FutureLogCatchUpState::Over);
     };
     let partition = &log_move.partition;
     let goal = partition.log().ok().map(|log| log.log_end_offset());
@@ -217,14 +217,14 @@ async fn copy_step(
     };
     log_move.put_back(shard, copy);
     match done? {
-        CopyStepOutcome::Restarted => Ok(FutureLogLag::Behind),
+        CopyStepOutcome::Restarted => Ok(FutureLogCatchUpState::Behind),
         CopyStepOutcome::Copied(bytes) => {
             move_rate(shard).record(bytes as f64);
             // A step may also copy little because steps or segments are small.
             let is_complete = Some(log_move.seen.borrow().end) >= goal;
             Ok(match bytes > CLOSE_BYTES || (bytes > 0 && !is_complete) {
-                true => FutureLogLag::Behind,
-                false => FutureLogLag::Close,
+                true => FutureLogCatchUpState::Behind,
+                false => FutureLogCatchUpState::Close,
             })
         }
     }
@@ -350,7 +350,7 @@ async fn is_of_log(log_move: &LogDirMove, copy: &Log) -> Result<bool, LogDirMove
     Ok(in_copy.len() == HEADER_BYTES as usize && in_copy[..] == in_log[..])
 }
 
-fn header_of(log: &Log, offset: Offset) -> Option<LogRead> {
+fn header_of(log: &Log, offset: Offset) -> Option<LogReadPlan> {
     let from = LogReadRange {
         offset,
         upper_bound: log.log_end_offset(),
@@ -373,7 +373,9 @@ async fn put_in_place(shard: &Rc<Shard>, log_move: &LogDirMove) -> Result<(), Lo
         if is_complete && !log_move.partition.is_truncated() {
             break;
         }
-        if copy_step(shard, log_move, LogCopyPriority::WritersWait).await? == FutureLogLag::Over {
+        if copy_step(shard, log_move, LogCopyPriority::WritersWait).await?
+            == FutureLogCatchUpState::Over
+        {
             return Ok(());
         }
         if !is_complete && log_move.seen.borrow().end == copied_to {

@@ -10,7 +10,7 @@ use protocol::ids::{PartitionIndex, Uuid};
 use ring::event::{LocalNotify, first_of};
 use ring::{Disk, DiskCallKind};
 
-use crate::directories::CheckpointOffsets;
+use crate::directories::PartitionCheckpointOffsets;
 use crate::directories::disk_stalls::STALL;
 use crate::log_dir_moves::LogDirMoves;
 use crate::metadata::change::MetadataChangeQueue;
@@ -70,9 +70,9 @@ struct CollectCheckpoints {
 }
 
 impl ShardRequest for CollectCheckpoints {
-    type Response = Vec<CheckpointOffsets>;
+    type Response = Vec<PartitionCheckpointOffsets>;
 
-    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<CheckpointOffsets>>) {
+    fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Vec<PartitionCheckpointOffsets>>) {
         let partitions = shard.partitions();
         let checkpoints = partitions.iter().filter_map(|partition| {
             let high_watermark = partition.high_watermark();
@@ -88,9 +88,9 @@ impl ShardRequest for CollectCheckpoints {
 }
 
 /// Includes the metadata log, so that a start notices if the end of that log is missing.
-fn of_metadata_log(shard: &Shard) -> Option<CheckpointOffsets> {
+fn of_metadata_log(shard: &Shard) -> Option<PartitionCheckpointOffsets> {
     let (_, end) = MetadataChangeQueue::of(shard)?.quorum_end()?;
-    Some(CheckpointOffsets {
+    Some(PartitionCheckpointOffsets {
         partition: TopicPartition::new(topic_name::CLUSTER_METADATA, PartitionIndex(0)),
         directory: shard.node.directories.metadata_id()?,
         recovery_point: end,
@@ -142,7 +142,7 @@ impl CheckpointWriter {
     async fn write(
         &self,
         shard: &Rc<Shard>,
-        written: &mut Option<Vec<CheckpointOffsets>>,
+        written: &mut Option<Vec<PartitionCheckpointOffsets>>,
     ) -> CheckpointWriteResult {
         let directory = self.directory;
         let of_shards = shard.broadcast(|| CollectCheckpoints { directory }).await;

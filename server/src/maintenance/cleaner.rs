@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::compact::{
-    CleanableRange, CompactionFailure, CompactionLimits, CompactionStopSignal, CompactionThrottler,
-    DirtyRangeCheck,
+    CleanableRange, CompactionFailureSeverity, CompactionResources, CompactionStopSignal,
+    CompactionThrottler, DirtyRangeCheck,
 };
-use ring::BackgroundThreadPool;
+use ring::LowPriorityThreadPool;
 
 use crate::clock;
 use crate::config::ServerConfig;
@@ -33,7 +33,7 @@ const SETTINGS_INTERVAL: Duration = Duration::from_secs(1);
 /// The state that all cleaner threads share.
 struct LogCleaner {
     settings: LogCleanerSettings,
-    helpers: Arc<BackgroundThreadPool>,
+    helpers: Arc<LowPriorityThreadPool>,
     throttle: Arc<CompactionThrottler>,
     /// The partitions being compacted, also by earlier cleaners, and those that wait for a retry.
     busy: Rc<RefCell<HashSet<PartitionKey>>>,
@@ -85,12 +85,12 @@ impl ShardRequest for ListDirtyPartitions {
 struct CompactPartition {
     key: PartitionKey,
     cleanable: CleanableRange,
-    limits: CompactionLimits,
-    helpers: Arc<BackgroundThreadPool>,
+    limits: CompactionResources,
+    helpers: Arc<LowPriorityThreadPool>,
 }
 
 impl ShardRequest for CompactPartition {
-    type Response = Result<(), CompactionFailure>;
+    type Response = Result<(), CompactionFailureSeverity>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {
         let partition = shard.partition(&self.key).filter(|_| !shard.is_stopping());
@@ -148,7 +148,10 @@ impl LogCleaner {
     ) -> Rc<LogCleaner> {
         let cleaner = Rc::new(LogCleaner {
             settings,
-            helpers: Arc::new(BackgroundThreadPool::start("log-cleaner", settings.threads)),
+            helpers: Arc::new(LowPriorityThreadPool::start(
+                "log-cleaner",
+                settings.threads,
+            )),
             throttle: throttle.clone(),
             busy: busy.clone(),
             is_replaced: Cell::new(false),
@@ -200,7 +203,7 @@ impl LogCleaner {
             helpers: self.helpers.clone(),
         };
         let compacted = shard.send_request(shard.owner(&key), shard_request).await;
-        if compacted == Err(CompactionFailure::Shortage) {
+        if compacted == Err(CompactionFailureSeverity::Shortage) {
             // Other logs may need less. This one is compacted again after a pause.
             let (busy, pause) = (self.busy.clone(), self.settings.backoff);
             ring::spawn(async move {
@@ -212,10 +215,10 @@ impl LogCleaner {
         self.busy.borrow_mut().remove(&key);
     }
 
-    fn limits(&self) -> CompactionLimits {
+    fn limits(&self) -> CompactionResources {
         let settings = &self.settings;
         let key_map_bytes = settings.dedupe_buffer_bytes / settings.threads;
-        CompactionLimits {
+        CompactionResources {
             key_map_bytes: key_map_bytes.min(KEY_MAP_BYTES_MAX),
             load_factor: settings.load_factor,
             io_buffer_bytes: settings.io_buffer_bytes / settings.threads,

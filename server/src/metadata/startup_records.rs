@@ -14,14 +14,14 @@ use protocol::ids::BrokerId;
 
 use crate::entropy;
 use crate::metadata::store::{
-    DECISIONS_MAX, MetadataStoreError, MetadataWriteOutcome, StandaloneMetadataStore,
+    DECISIONS_MAX, MetadataStoreStartupError, MetadataWriteOutcome, StandaloneMetadataStore,
 };
 
 /// Registers the node, and elects it for the partitions that have no leader and that it may lead.
 pub fn register(
     store: &mut dyn StandaloneMetadataStore,
     registration: NodeRegistration,
-) -> Result<(), MetadataStoreError> {
+) -> Result<(), MetadataStoreStartupError> {
     let node = registration.id;
     store.register(registration)?;
     commit(store, |image| MetadataDecision {
@@ -36,7 +36,7 @@ pub fn adopt_topics(
     node: BrokerId,
     found: &[LocalLogPartition],
     internal: &InternalTopicSettings,
-) -> Result<(), MetadataStoreError> {
+) -> Result<(), MetadataStoreStartupError> {
     tracing::info!(
         logs = found.len(),
         "the log directories belong to a ZooKeeper broker; creating their topics"
@@ -59,7 +59,7 @@ pub fn assign_directories(
     store: &mut dyn StandaloneMetadataStore,
     node: BrokerId,
     assigned: &[AssignedDirectory],
-) -> Result<(), MetadataStoreError> {
+) -> Result<(), MetadataStoreStartupError> {
     commit(store, |image| {
         replica_directories::assign(image, node, assigned)
     })
@@ -68,14 +68,14 @@ pub fn assign_directories(
 fn commit<T>(
     store: &mut dyn StandaloneMetadataStore,
     decide: impl Fn(&MetadataImage) -> MetadataDecision<T>,
-) -> Result<T, MetadataStoreError> {
+) -> Result<T, MetadataStoreStartupError> {
     for _ in 0..DECISIONS_MAX {
         let MetadataDecision { records, outcome } = decide(&store.image());
         if records.is_empty() || store.write_blocking(&records)? == MetadataWriteOutcome::Stored {
             return Ok(outcome);
         }
     }
-    Err(MetadataStoreError::Outdated)
+    Err(MetadataStoreStartupError::Outdated)
 }
 
 #[cfg(test)]

@@ -18,18 +18,18 @@ use protocol::ids::{LeaderEpoch, Offset};
 use crate::config::ServerConfig;
 use crate::directories::StandaloneDirectoryOpener;
 use crate::metadata::kraft::log::KraftMetadataLog;
-use crate::metadata::kraft::quorum::QuorumError;
+use crate::metadata::kraft::quorum::QuorumLeadershipError;
 use crate::metadata::kraft::replay::MetadataReplayError;
 
 /// Why the metadata cannot be read or written at startup. The node does not start.
 #[derive(Debug, thiserror::Error)]
-pub enum MetadataStoreError {
+pub enum MetadataStoreStartupError {
     #[error("the metadata log cannot be opened: {0}")]
     Open(#[from] LogOpenError),
     #[error("the metadata log cannot be replayed: {0}")]
     Replay(#[from] MetadataReplayError),
     #[error("this node cannot lead the metadata quorum: {0}")]
-    Quorum(#[from] QuorumError),
+    Quorum(#[from] QuorumLeadershipError),
     #[error("the metadata log cannot be written: {0}")]
     Append(#[from] AppendError),
     /// A record does not apply to the image it was decided on, which is a defect of chiplog.
@@ -94,20 +94,21 @@ pub trait MetadataStore: Send {
 pub trait StandaloneMetadataStore: MetadataStore {
     /// Registers the node with an epoch greater than all earlier ones, and unfences it. Blocking;
     /// called once, before any write.
-    fn register(&mut self, registration: NodeRegistration) -> Result<(), MetadataStoreError>;
+    fn register(&mut self, registration: NodeRegistration)
+    -> Result<(), MetadataStoreStartupError>;
 
     /// Stores records. Blocking.
     fn write_blocking(
         &mut self,
         records: &[MetadataRecord],
-    ) -> Result<MetadataWriteOutcome, MetadataStoreError>;
+    ) -> Result<MetadataWriteOutcome, MetadataStoreStartupError>;
 }
 
 /// Opens and reads the store of a standalone node. Blocking.
 pub fn open(
     config: &ServerConfig,
     opening: &StandaloneDirectoryOpener,
-) -> Result<Box<dyn StandaloneMetadataStore>, MetadataStoreError> {
+) -> Result<Box<dyn StandaloneMetadataStore>, MetadataStoreStartupError> {
     let settings = config.metadata_log.clone();
     let log = opening.open_metadata_log(Arc::new(settings.log_config()))?;
     let store = KraftMetadataLog::open(opening.cluster_id(), log, settings)?;

@@ -17,7 +17,7 @@ use crate::config::MetadataLogSettings;
 use crate::metadata::kraft::log::KraftMetadataLog;
 use crate::metadata::kraft::quorum::start_records;
 use crate::metadata::store::{
-    MetadataStore, MetadataStoreError, MetadataStoreFuture, MetadataWriteOutcome,
+    MetadataStore, MetadataStoreFuture, MetadataStoreStartupError, MetadataWriteOutcome,
     StandaloneMetadataStore,
 };
 
@@ -116,7 +116,10 @@ impl MetadataStore for InMemoryMetadataStore {
 }
 
 impl StandaloneMetadataStore for InMemoryMetadataStore {
-    fn register(&mut self, registration: NodeRegistration) -> Result<(), MetadataStoreError> {
+    fn register(
+        &mut self,
+        registration: NodeRegistration,
+    ) -> Result<(), MetadataStoreStartupError> {
         // The offset after the record with which an epoch begins.
         for record in start_records(&self.image(), Offset(1), registration) {
             self.loader.get_mut().apply(&record)?;
@@ -127,7 +130,7 @@ impl StandaloneMetadataStore for InMemoryMetadataStore {
     fn write_blocking(
         &mut self,
         records: &[MetadataRecord],
-    ) -> Result<MetadataWriteOutcome, MetadataStoreError> {
+    ) -> Result<MetadataWriteOutcome, MetadataStoreStartupError> {
         Ok(self.apply(records))
     }
 }

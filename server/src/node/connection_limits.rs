@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use ring::rate_limiter::RateLimiter;
 
-use crate::config::ConnectionSettings;
+use crate::config::ConnectionLimitSettings;
 use crate::config::connections::ConnectionQuota;
 
 /// The time whose connections may arrive at once, as in Kafka's quota windows.
@@ -30,7 +30,7 @@ pub struct ConnectionLimits {
 }
 
 struct ConnectionLimitsState {
-    settings: ConnectionSettings,
+    settings: ConnectionLimitSettings,
     broker: ConnectionQuotaUsage,
     listeners: HashMap<Arc<str>, ConnectionQuotaUsage>,
     per_ip: HashMap<IpAddr, usize>,
@@ -66,7 +66,7 @@ pub enum ConnectionRejection {
 }
 
 /// Changes the limits. Those of host names apply once their addresses are known.
-pub fn change(limits: &Arc<ConnectionLimits>, settings: &ConnectionSettings) {
+pub fn change(limits: &Arc<ConnectionLimits>, settings: &ConnectionLimitSettings) {
     let hosts_before = limits.counts().settings.per_ip_overrides.clone();
     limits.set(settings);
     if settings.per_ip_overrides != hosts_before {
@@ -78,7 +78,7 @@ pub fn change(limits: &Arc<ConnectionLimits>, settings: &ConnectionSettings) {
 
 impl ConnectionLimits {
     /// The configured limits. Blocks on the resolver.
-    pub fn new(settings: &ConnectionSettings) -> ConnectionLimits {
+    pub fn new(settings: &ConnectionLimitSettings) -> ConnectionLimits {
         let limits = ConnectionLimits {
             counts: Arc::new(Mutex::new(ConnectionLimitsState {
                 settings: settings.clone(),
@@ -92,7 +92,7 @@ impl ConnectionLimits {
         limits
     }
 
-    fn set(&self, settings: &ConnectionSettings) {
+    fn set(&self, settings: &ConnectionLimitSettings) {
         self.counts().settings = settings.clone();
     }
 
@@ -171,7 +171,7 @@ impl ConnectionLimits {
     }
 }
 
-impl ConnectionSettings {
+impl ConnectionLimitSettings {
     fn is_protected(&self, listener: &str) -> bool {
         self.protected_listener.as_deref() == Some(listener)
     }
@@ -249,7 +249,7 @@ mod tests {
     const B: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 2));
     const C: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 3));
 
-    fn settings(given: &[(&str, &str)]) -> ConnectionSettings {
+    fn settings(given: &[(&str, &str)]) -> ConnectionLimitSettings {
         let listeners = [
             (
                 "listeners",

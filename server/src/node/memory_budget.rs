@@ -20,19 +20,19 @@ const V1: (&str, &[&str]) = ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"])
 
 /// The memory limits of all shards together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MemoryBudget {
+pub struct NodeMemoryLimits {
     /// The limit for requests and their responses.
     pub requests_bytes: usize,
     /// The limit for unused buffers that are kept for later requests.
     pub cached_bytes: usize,
 }
 
-impl MemoryBudget {
+impl NodeMemoryLimits {
     /// Uses `requests_bytes` if it is set, otherwise a part of the available memory. `root` is `/`
     /// except in tests.
-    pub fn new(requests_bytes: Option<usize>, root: &Path) -> MemoryBudget {
+    pub fn new(requests_bytes: Option<usize>, root: &Path) -> NodeMemoryLimits {
         let usable = usable_bytes(root).unwrap_or(usize::MAX);
-        MemoryBudget {
+        NodeMemoryLimits {
             requests_bytes: requests_bytes
                 .unwrap_or_else(|| REQUESTS_BYTES_MAX.min(usable / REQUESTS_SHARE)),
             cached_bytes: CACHED_BYTES_MAX.min(usable / CACHED_SHARE),
@@ -87,7 +87,7 @@ mod tests {
     type Files = [(&'static str, &'static str)];
 
     /// The budget with these files, on a machine with 16 GiB.
-    fn budget(files: &Files) -> MemoryBudget {
+    fn budget(files: &Files) -> NodeMemoryLimits {
         let root = tempfile::tempdir().unwrap();
         let machine = [(
             "proc/meminfo",
@@ -98,7 +98,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        MemoryBudget::new(None, root.path())
+        NodeMemoryLimits::new(None, root.path())
     }
 
     #[test]
@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn a_configured_limit_is_used() {
-        let given = MemoryBudget::new(Some(7), Path::new("/"));
+        let given = NodeMemoryLimits::new(Some(7), Path::new("/"));
         assert_eq!(given.requests_bytes, 7);
     }
 }

@@ -26,12 +26,12 @@ const REJECTIONS_MAX: usize = 50_000;
 pub struct RejectedFirstBatches {
     /// Without rejections an append takes no lock.
     has_rejections: AtomicBool,
-    rejections: Mutex<FirstBatchRejections>,
+    rejections: Mutex<RejectedFirstBatchesState>,
     hasher: RandomState,
 }
 
 #[derive(Default)]
-struct FirstBatchRejections {
+struct RejectedFirstBatchesState {
     /// By a hash of partition, producer and epoch: the names of unknown topics may have any length.
     errors: HashMap<u64, (ErrorCode, Instant)>,
     last: Option<Instant>,
@@ -39,7 +39,7 @@ struct FirstBatchRejections {
 
 /// A batch of a produce request.
 #[derive(Clone, Copy)]
-pub struct ProducedBatch<'a> {
+pub struct PartitionBatchBytes<'a> {
     pub topic: &'a str,
     pub partition: PartitionIndex,
     pub bytes: &'a [u8],
@@ -47,7 +47,7 @@ pub struct ProducedBatch<'a> {
 
 impl RejectedFirstBatches {
     /// A batch was rejected with an error after which producers send it again.
-    pub fn on_rejected(&self, batch: ProducedBatch<'_>, error: ErrorCode, now: Instant) {
+    pub fn on_rejected(&self, batch: PartitionBatchBytes<'_>, error: ErrorCode, now: Instant) {
         let first = self.identify(batch);
         let Some((key, _)) = first.filter(|(_, header)| header.base_sequence == 0) else {
             return;
@@ -65,7 +65,7 @@ impl RejectedFirstBatches {
     /// the log has a batch of the producer, as it does if another leader has stored the first one.
     pub fn admit(
         &self,
-        batch: ProducedBatch<'_>,
+        batch: PartitionBatchBytes<'_>,
         now: Instant,
         is_known: impl FnOnce(ProducerId) -> bool,
     ) -> Result<(), ErrorCode> {
@@ -86,14 +86,14 @@ impl RejectedFirstBatches {
         }
         rejections.errors.remove(&key);
         if rejections.errors.is_empty() || !rejections.last.is_some_and(is_recent) {
-            *rejections = FirstBatchRejections::default();
+            *rejections = RejectedFirstBatchesState::default();
             self.has_rejections.store(false, Ordering::Release);
         }
         Ok(())
     }
 
     /// `None` unless the batch is of an idempotent producer.
-    fn identify(&self, batch: ProducedBatch<'_>) -> Option<(u64, BatchHeader)> {
+    fn identify(&self, batch: PartitionBatchBytes<'_>) -> Option<(u64, BatchHeader)> {
         let header = BatchHeader::parse(batch.bytes).ok()?;
         let (producer, epoch) = (header.producer_id.0, header.producer_epoch.0);
         let key = (batch.topic, batch.partition.0, producer, epoch);
@@ -121,8 +121,8 @@ mod tests {
         batch.finish()
     }
 
-    fn to<'a>(topic: &'a str, bytes: &'a [u8]) -> ProducedBatch<'a> {
-        ProducedBatch {
+    fn to<'a>(topic: &'a str, bytes: &'a [u8]) -> PartitionBatchBytes<'a> {
+        PartitionBatchBytes {
             topic,
             partition: PartitionIndex(0),
             bytes,

@@ -11,7 +11,7 @@ use protocol::ids::Offset;
 use replication::{LeaderState, ReplicaRole};
 
 use super::delete_records::DelayedDeleteRecords;
-use super::{AppendOutcome, DelayedProduce, HostedPartitionState, Partition};
+use super::{AppendOutcome, DelayedProduce, Partition, PartitionMutableState};
 use crate::logging::rate_limit::LogLineLimiter;
 
 /// An unknown number of committed bytes: more than any fetch waits for.
@@ -29,7 +29,7 @@ impl Partition {
     /// the partition again.
     pub(super) fn update<T>(
         &self,
-        change: impl FnOnce(&mut HostedPartitionState, &mut CompletedOperations) -> T,
+        change: impl FnOnce(&mut PartitionMutableState, &mut CompletedOperations) -> T,
     ) -> T {
         let mut completed = CompletedOperations::default();
         let result = change(&mut self.state.borrow_mut(), &mut completed);
@@ -92,7 +92,7 @@ impl Partition {
     }
 }
 
-impl HostedPartitionState {
+impl PartitionMutableState {
     /// Applies `progress` to this node's role. If that advances the high watermark, `bytes` more are
     /// committed, and the requests that waited for it are completed.
     pub(super) fn advance(

@@ -20,7 +20,7 @@ use replication::{
 
 use super::advance_high_watermark::UNKNOWN_BYTES;
 use super::truncate_log::TruncationTarget;
-use super::{Acks, AppendOutcome, DelayedProduce, HostedPartitionState, Partition};
+use super::{Acks, AppendOutcome, DelayedProduce, Partition, PartitionMutableState};
 use crate::partition::result_collector::ResultCollector;
 
 /// The limit of a wrapper's decompressed records.
@@ -219,7 +219,7 @@ impl Partition {
     }
 }
 
-impl HostedPartitionState {
+impl PartitionMutableState {
     fn check_fetched(&self, batches: Bytes, epoch: LeaderEpoch) -> Result<QueuedAppend, ErrorCode> {
         let log = self.log.get().ok_or(ErrorCode::NotLeaderOrFollower)?;
         let append = AppendRequest {

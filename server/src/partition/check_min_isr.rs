@@ -13,7 +13,7 @@ use engine::append::AppendError;
 use protocol::error::ErrorCode;
 use replication::LeaderState;
 
-use super::{AppendOutcome, HostedPartitionState, Partition, kafka_error};
+use super::{AppendOutcome, Partition, PartitionMutableState, kafka_error};
 use crate::logging::rate_limit::LogLineLimiter;
 
 /// The default `request.timeout.ms` of producers: a rejection may wait this long behind other responses.
@@ -62,7 +62,7 @@ impl Partition {
     }
 }
 
-impl HostedPartitionState {
+impl PartitionMutableState {
     /// The outcome of an append that the log did not store.
     pub(super) fn outcome_of(&self, error: &AppendError, now: Instant) -> AppendOutcome {
         match (error, self.rejection) {

@@ -10,10 +10,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use engine::compact::{
-    CleanableRange, CompactionFailure, CompactionLimits, CompactionProgress, DirtyRangeCheck,
-    LogCompactionRun,
+    CleanableRange, CompactionFailureSeverity, CompactionResources, CompactionStepResult,
+    DirtyRangeCheck, LogCompactionRun,
 };
-use ring::BackgroundThreadPool;
+use ring::LowPriorityThreadPool;
 
 use super::Partition;
 use super::task_states::CleanerTaskState;
@@ -32,10 +32,10 @@ impl Partition {
     /// Compacts the log. Errors are logged and affect only this partition.
     pub async fn compact(
         self: &Rc<Self>,
-        helpers: &Arc<BackgroundThreadPool>,
+        helpers: &Arc<LowPriorityThreadPool>,
         cleanable: CleanableRange,
-        limits: CompactionLimits,
-    ) -> Result<(), CompactionFailure> {
+        limits: CompactionResources,
+    ) -> Result<(), CompactionFailureSeverity> {
         let compaction = {
             let mut state = self.state.borrow_mut();
             let stop_signal = limits.stop_signal.clone();
@@ -74,7 +74,7 @@ impl Partition {
 
     async fn compact_groups(
         &self,
-        helpers: &Arc<BackgroundThreadPool>,
+        helpers: &Arc<LowPriorityThreadPool>,
         mut compaction: LogCompactionRun,
     ) -> (LogCompactionRun, io::Result<()>) {
         loop {
@@ -91,11 +91,11 @@ impl Partition {
 
     async fn take_step(
         &self,
-        helpers: &Arc<BackgroundThreadPool>,
-        step: io::Result<CompactionProgress>,
+        helpers: &Arc<LowPriorityThreadPool>,
+        step: io::Result<CompactionStepResult>,
     ) -> io::Result<ControlFlow<()>> {
         match step? {
-            CompactionProgress::Group(group) => {
+            CompactionStepResult::Group(group) => {
                 let swap = self.state.borrow_mut().log.in_use().start_swap(group);
                 let swap = swap.ok_or(io::ErrorKind::Interrupted)?;
                 let (swapped, removal) = helpers.run(move || swap.run_blocking()).await?;
@@ -104,7 +104,7 @@ impl Partition {
                 ring::spawn(async move { removal.run_on(&helpers).await });
                 Ok(ControlFlow::Continue(()))
             }
-            CompactionProgress::Finished(cleaned) => {
+            CompactionStepResult::Finished(cleaned) => {
                 let mut state = self.state.borrow_mut();
                 state.log.in_use().finish_compaction(&cleaned);
                 Ok(ControlFlow::Break(()))

@@ -9,7 +9,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
 use super::advance_high_watermark::CompletedOperations;
-use super::{HostedPartitionState, Partition};
+use super::{Partition, PartitionMutableState};
 use crate::logging::rate_limit::LogLineLimiter;
 use crate::partition::result_collector::ResultCollector;
 
@@ -49,7 +49,7 @@ impl Partition {
     }
 }
 
-impl HostedPartitionState {
+impl PartitionMutableState {
     /// Completes the deletions that all replicas have done.
     pub(super) fn finish_deletions(&mut self, completed: &mut CompletedOperations) {
         let pending = &mut self.deletions.0;

@@ -7,11 +7,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use engine::append::AppendError;
-use engine::{FlushTarget, LogFlush};
+use engine::{FlushScope, LogFlush};
 use ring::event::first_of;
 
 use super::task_states::FlushTaskState;
-use super::{HostedPartitionState, Partition};
+use super::{Partition, PartitionMutableState};
 use crate::partition::unflushed_writes::UnacknowledgedWrite;
 
 /// The longest time that a flush waits for the producers of the last one to append again.
@@ -75,7 +75,7 @@ impl Partition {
         let wanted = std::mem::take(&mut state.flush_wanted) || !state.unflushed.is_empty();
         let log = state.log.in_use();
         let to = match wanted {
-            true => FlushTarget::LogEnd,
+            true => FlushScope::WholeLog,
             false => log.flush_due()?,
         };
         log.start_flush(to)
@@ -124,7 +124,7 @@ impl Partition {
     }
 }
 
-impl HostedPartitionState {
+impl PartitionMutableState {
     /// Whether enough appends wait for the next flush. If so, it begins.
     pub(super) fn try_end_linger(&mut self) -> bool {
         let waiting = self.unflushed.appends();

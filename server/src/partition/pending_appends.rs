@@ -14,7 +14,7 @@ use super::result_collector::ResultCollector;
 use super::{Acks, AppendOutcome, DelayedProduce};
 
 #[derive(Default)]
-pub(super) struct PendingAppends {
+pub(super) struct UnacknowledgedAppends {
     next_token: u64,
     /// In the order of the log's queue, each with its token there.
     unwritten: VecDeque<(u64, DelayedProduce)>,
@@ -40,13 +40,13 @@ impl UncommittedAppend {
     }
 }
 
-impl PendingAppends {
+impl UnacknowledgedAppends {
     /// The token by which the log knows the next append.
     pub(super) fn next_token(&self) -> u64 {
         self.next_token
     }
 
-    /// The log has queued the append with [`PendingAppends::next_token`].
+    /// The log has queued the append with [`UnacknowledgedAppends::next_token`].
     pub(super) fn on_queued(&mut self, wait: DelayedProduce) {
         self.unwritten.push_back((self.next_token, wait));
         self.next_token += 1;

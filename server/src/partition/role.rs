@@ -10,12 +10,14 @@ use controller::image::PartitionImage;
 use engine::log::Log;
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
-use replication::role_transition::RoleKind;
-use replication::{FollowerState, LeaderState, MakeLeaderParams, PublishedReplicas, ReplicaRole};
+use replication::role_change_effects::RoleKind;
+use replication::{
+    AssignedReplicasAndIsr, FollowerState, LeaderState, MakeLeaderParams, ReplicaRole,
+};
 
 use super::advance_high_watermark::{CompletedOperations, UNKNOWN_BYTES};
 use super::task_states::{FlushTaskState, WriteTaskState};
-use super::{HostedPartitionState, Partition};
+use super::{Partition, PartitionMutableState};
 
 /// The role that the metadata gives `me` at the start of a leader epoch. Records below `log_end` can be
 /// committed.
@@ -48,8 +50,8 @@ fn update_live_brokers(leader: &mut LeaderState, live: &[(BrokerId, BrokerEpoch)
     });
 }
 
-fn replicas_of(metadata: &PartitionImage) -> PublishedReplicas<'_> {
-    PublishedReplicas {
+fn replicas_of(metadata: &PartitionImage) -> AssignedReplicasAndIsr<'_> {
+    AssignedReplicasAndIsr {
         assigned: &metadata.replicas,
         isr: &metadata.isr,
         partition_epoch: metadata.partition_epoch,
@@ -115,7 +117,7 @@ impl Partition {
             // The batches of a write are of the epoch in which they were accepted. Others wait, or a busy
             // partition would never take its role.
             let holds_back = self.hold_back_appends();
-            let declines = |state: &HostedPartitionState| state.disk_waits.declines_leadership;
+            let declines = |state: &PartitionMutableState| state.disk_waits.declines_leadership;
             self.wait_until(|state| state.writer == WriteTaskState::Idle || declines(state))
                 .await;
             if !declines(&self.state.borrow()) {
@@ -178,7 +180,7 @@ impl Partition {
     }
 }
 
-impl HostedPartitionState {
+impl PartitionMutableState {
     fn begin_epoch(
         &mut self,
         me: BrokerId,

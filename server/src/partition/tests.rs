@@ -15,7 +15,7 @@ use controller::image::{self, LeaderRecoveryState, PartitionEpoch};
 use engine::TopicPartition;
 use engine::append::AppendOrigin;
 use engine::compact::{
-    CleanableRange, CompactionLimits, CompactionStopSignal, CompactionThrottler,
+    CleanableRange, CompactionResources, CompactionStopSignal, CompactionThrottler,
 };
 use engine::config::LogConfig;
 use engine::directory::LogDirectory;
@@ -23,7 +23,7 @@ use protocol::batch::{BatchBuilder, BatchOptions, NewRecord};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Uuid};
 use replication::ValidatedFetch;
-use ring::BackgroundThreadPool;
+use ring::LowPriorityThreadPool;
 use ring::event::LocalNotify;
 
 use crate::clock;
@@ -269,7 +269,7 @@ fn a_late_compaction_does_not_start_on_a_log_in_use() {
             ratio: 1.0,
             is_due: true,
         };
-        let limits = CompactionLimits {
+        let limits = CompactionResources {
             key_map_bytes: 1 << 16,
             load_factor: 0.9,
             io_buffer_bytes: 1 << 16,
@@ -278,7 +278,7 @@ fn a_late_compaction_does_not_start_on_a_log_in_use() {
         };
         // Another task has begun to change old segments since the check.
         assert!(partition.state.borrow_mut().cleaner.try_begin());
-        let helpers = Arc::new(BackgroundThreadPool::start("cleaner", 1));
+        let helpers = Arc::new(LowPriorityThreadPool::start("cleaner", 1));
         let compacted = partition.compact(&helpers, cleanable, limits).await;
         assert_eq!(compacted, Ok(()));
         assert!(!partition.state.borrow().cleaner.is_idle());

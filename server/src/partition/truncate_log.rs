@@ -11,7 +11,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset};
 use replication::ReplicaRole;
 
-use super::{HostedPartitionState, Partition};
+use super::{Partition, PartitionMutableState};
 use crate::clock;
 
 /// What is removed.
@@ -110,7 +110,7 @@ impl Partition {
     }
 }
 
-impl HostedPartitionState {
+impl PartitionMutableState {
     fn lend_log(&mut self, epoch: LeaderEpoch) -> Option<Log> {
         if !matches!(self.role, ReplicaRole::Following(_)) || self.role.epoch() != epoch {
             return None;

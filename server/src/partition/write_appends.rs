@@ -6,7 +6,7 @@
 use std::rc::Rc;
 
 use engine::append::AppendError;
-use engine::{CompletedWrite, FlushTarget, LogWrite};
+use engine::{CompletedWrite, FlushScope, LogWrite};
 
 use super::Partition;
 use super::task_states::WriteTaskState;
@@ -52,7 +52,7 @@ impl Partition {
             done,
             bytes: log.size_bytes() - size_before,
             log_end: log.log_end_offset(),
-            must_flush: log.flush_due() == Some(FlushTarget::LogEnd),
+            must_flush: log.flush_due() == Some(FlushScope::WholeLog),
         }
     }
 

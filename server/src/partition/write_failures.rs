@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use engine::append::{AppendError, LogAppendInfo};
 
-use super::{HostedPartitionState, Partition};
+use super::{Partition, PartitionMutableState};
 
 /// The times of the first and the last failure since the last successful write.
 #[derive(Debug, Clone, Copy)]
@@ -30,7 +30,7 @@ impl Partition {
     }
 }
 
-impl HostedPartitionState {
+impl PartitionMutableState {
     /// An append ended at this time.
     pub(super) fn on_written(&mut self, result: &Result<LogAppendInfo, AppendError>, at: Instant) {
         match result {

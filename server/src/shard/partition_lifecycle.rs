@@ -15,7 +15,7 @@ use engine::log::Log;
 use engine::{LogOpenError, TopicPartition};
 use protocol::error::ErrorCode;
 use protocol::ids::{Offset, Uuid};
-use replication::role_transition::{RoleKind, RoleTransition};
+use replication::role_change_effects::{RoleChangeEffect, RoleKind};
 
 use super::Shard;
 use crate::config::topic_log::TopicSettings;
@@ -104,7 +104,7 @@ impl Shard {
     /// Lets a partition that follows another broker fetch nothing more in this leader epoch.
     pub fn stop_following(self: &Rc<Self>, partition: &Rc<Partition>) {
         if partition.role_kind() == RoleKind::Following {
-            self.notify(partition, &[RoleTransition::EndFollowing]);
+            self.notify(partition, &[RoleChangeEffect::EndFollowing]);
         }
     }
 
@@ -149,14 +149,14 @@ impl Shard {
         }
     }
 
-    fn notify(self: &Rc<Self>, partition: &Rc<Partition>, changes: &[RoleTransition]) {
+    fn notify(self: &Rc<Self>, partition: &Rc<Partition>, changes: &[RoleChangeEffect]) {
         for change in changes {
             for observer in self.observers {
                 match change {
-                    RoleTransition::BeginLeading => observer.leadership_began(self, partition),
-                    RoleTransition::EndLeading => observer.leadership_ended(self, partition),
-                    RoleTransition::BeginFollowing => observer.following_began(self, partition),
-                    RoleTransition::EndFollowing => observer.following_ended(self, partition),
+                    RoleChangeEffect::BeginLeading => observer.leadership_began(self, partition),
+                    RoleChangeEffect::EndLeading => observer.leadership_ended(self, partition),
+                    RoleChangeEffect::BeginFollowing => observer.following_began(self, partition),
+                    RoleChangeEffect::EndFollowing => observer.following_ended(self, partition),
                 }
             }
         }

@@ -8,7 +8,7 @@ use engine::append::AppendOrigin;
 use protocol::error::ErrorCode;
 
 use crate::logging::repeated;
-use crate::node::rejected_first_batches::ProducedBatch;
+use crate::node::rejected_first_batches::PartitionBatchBytes;
 use crate::partition::result_collector::ResultCollector;
 use crate::partition::{Acks, AppendOutcome, DelayedProduce, Partition, PartitionKey};
 use crate::shard::Shard;
@@ -99,8 +99,8 @@ impl PartitionToAppend {
         Ok(partition)
     }
 
-    fn of_topic<'a>(&'a self, topic: &'a str) -> ProducedBatch<'a> {
-        ProducedBatch {
+    fn of_topic<'a>(&'a self, topic: &'a str) -> PartitionBatchBytes<'a> {
+        PartitionBatchBytes {
             topic,
             partition: self.key.partition,
             bytes: &self.batches,

@@ -1,5 +1,5 @@
 //! Reads partitions for a fetch on the shard that owns them. The results refer to slices of the logs. A fetch
-//! that has to wait leaves a watcher at each partition; `partition/pending_fetches` wakes it.
+//! that has to wait leaves a watcher at each partition; `partition/wake_fetches` wakes it.
 //!
 //! A consumer reads below the high watermark, and with read_committed below the last stable offset; at a
 //! follower these are the ones that it knows. A follower reads everything, and its fetch offset reports to
@@ -11,7 +11,7 @@ use std::io;
 use std::rc::Rc;
 
 use engine::log::Log;
-use engine::{LogRead, LogReadRange, TxnIndexLookup};
+use engine::{LogReadPlan, LogReadRange, PlannedTxnIndexLookup};
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::{EpochEnd, FetchPosition, ValidatedFetch, diverging_end};
@@ -177,8 +177,8 @@ pub fn available_bytes(reads: &[LogReadResult]) -> u64 {
 /// The read of a partition: what is known from memory, and the lookups that need file access.
 struct PartitionReadPlan {
     result: LogReadResult,
-    records: Option<LogRead>,
-    aborted: Option<TxnIndexLookup>,
+    records: Option<LogReadPlan>,
+    aborted: Option<PlannedTxnIndexLookup>,
 }
 
 /// A fetch in progress on one shard. Its partitions are read one after another.
@@ -352,7 +352,9 @@ impl PartitionReadPlan {
     /// Completes the result if the records are found and no transactions have to be looked up.
     fn use_ready_records(self) -> PartitionReadPlan {
         match (self.records, &self.aborted) {
-            (Some(LogRead::Ready(slice)), None) => PartitionReadPlan::warm(self.result.with(slice)),
+            (Some(LogReadPlan::Ready(slice)), None) => {
+                PartitionReadPlan::warm(self.result.with(slice))
+            }
             (records, _) => PartitionReadPlan { records, ..self },
         }
     }

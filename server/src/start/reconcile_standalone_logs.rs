@@ -17,13 +17,13 @@ use super::load_logs::LoadedLogs;
 use crate::clock;
 use crate::directories::{LogDirectories, StandalonePeriod};
 use crate::zk::standalone_records::StandaloneRecordsDecision;
-use crate::zk::startup_steps::ZkBrokerStartup;
+use crate::zk::startup_steps::StartupZkSession;
 
 /// A broker that rejoins its cluster after running as a standalone node.
 pub struct RejoiningBroker<'a> {
     pub me: BrokerId,
     /// Its connection to the cluster.
-    pub joining: &'a ZkBrokerStartup,
+    pub joining: &'a StartupZkSession,
     pub directories: &'a LogDirectories,
     pub image: &'a MetadataImage,
     /// Whether each directory is an older copy.

@@ -13,7 +13,7 @@ use super::{kernel_interface, load_logs, raise_file_limit};
 use crate::config::ServerConfig;
 use crate::directories::{LogDirectories, LogDirectoriesError, ZkDirectoryOpener};
 use crate::zk::offline_recovery::{self, ZkRecoveryProgress};
-use crate::zk::startup_steps::{JoinClusterError, ZkBrokerStartup};
+use crate::zk::startup_steps::{JoinClusterError, StartupZkSession};
 
 /// Why the logs of a broker are not reported.
 #[derive(Debug, thiserror::Error)]
@@ -62,7 +62,7 @@ pub fn recover_zookeeper(
     opening.lock()?;
     raise_file_limit();
     let joining =
-        ZkBrokerStartup::begin(settings, kernel_interface::choose(config.kernel_interface)?)?;
+        StartupZkSession::begin(settings, kernel_interface::choose(config.kernel_interface)?)?;
     let id = cluster_id.clone();
     joining.with_session(async move |session| {
         Ok(offline_recovery::check_unused(session, &id).await?)

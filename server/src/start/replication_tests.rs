@@ -58,7 +58,9 @@ use crate::request::frame::FrameReader;
 use crate::shard::messaging::MAILBOX_MESSAGES_MAX;
 use crate::shard::{METADATA_SHARD, Shard};
 use crate::shard_requests::fetch_records::{FetchAttempt, FetchingReplica, PartitionToRead};
-use crate::shard_requests::shard_fetch_sessions::{FollowerFetchShardRequest, FollowerSessionKey};
+use crate::shard_requests::follower_fetch_sessions::{
+    FollowerFetchShardRequest, FollowerSessionKey,
+};
 
 const TOPIC: Uuid = Uuid([3; 16]);
 const KEY: PartitionKey = PartitionKey {

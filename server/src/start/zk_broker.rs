@@ -22,7 +22,7 @@ use crate::listeners::advertised;
 use crate::node::Node;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::zk::lost_topic_ids::with_other_id;
-use crate::zk::startup_steps::ZkBrokerStartup;
+use crate::zk::startup_steps::StartupZkSession;
 
 /// Joins the cluster, and opens everything that the shards need.
 pub fn prepare(
@@ -30,7 +30,7 @@ pub fn prepare(
     settings: &ZooKeeperSettings,
     interface: ring::IoInterface,
 ) -> Result<PreparedNode, ServeError> {
-    let mut joining = ZkBrokerStartup::begin(settings, interface)?;
+    let mut joining = StartupZkSession::begin(settings, interface)?;
     let mut opening = ZkDirectoryOpener::begin(config, joining.cluster_id())?;
     joining.verify(joining.cluster_id().and_then(|id| opening.last_seen(id)))?;
     opening.lock()?;

@@ -21,8 +21,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use controller::zk_broker::{
-    AssignedTopic, ControlRequestEpochs, ControllerFence, PartitionToStop, published_records,
-    wire_topic_id,
+    AssignedTopic, ControlRequestEpochFence, ControlRequestEpochs, PartitionToStop,
+    published_records, wire_topic_id,
 };
 use controller::{MetadataImage, MetadataRecord};
 use protocol::error::ErrorCode;
@@ -44,7 +44,7 @@ use hosted_topics::HostedTopics;
 /// Serves the controller's requests one at a time, on the metadata shard.
 pub struct ControlRequestQueue {
     queue: Rc<SerialTaskQueue>,
-    fence: RefCell<ControllerFence>,
+    fence: RefCell<ControlRequestEpochFence>,
     topics: HostedTopics,
     image: Arc<LiveMetadataImage>,
     zookeeper: Arc<dyn ZooKeeper>,
@@ -118,7 +118,7 @@ impl ControlRequestQueue {
         image: Arc<LiveMetadataImage>,
         zookeeper: Arc<dyn ZooKeeper>,
         requests_max: usize,
-        fence: ControllerFence,
+        fence: ControlRequestEpochFence,
         verifier: Arc<ZkConnectionVerifier>,
     ) -> ControlRequestQueue {
         ControlRequestQueue {

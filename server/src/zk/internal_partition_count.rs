@@ -37,7 +37,7 @@ pub async fn read(zookeeper: &dyn ZooKeeper, live: &LiveMetadataImage) -> ZkResu
 /// Follows both topics for as long as the metadata shard runs.
 pub fn follow(shard: &Rc<Shard>, zookeeper: Arc<dyn ZooKeeper>, live: &Arc<LiveMetadataImage>) {
     for name in TOPICS {
-        let mut topic = InternalTopicWatcher::new(name, zookeeper.clone(), live.clone());
+        let mut topic = InternalPartitionCountRecorder::new(name, zookeeper.clone(), live.clone());
         let shard = shard.clone();
         ring::spawn(async move {
             while !shard.is_stopping() {
@@ -78,7 +78,7 @@ impl InternalTopicZnodes {
     }
 }
 
-struct InternalTopicWatcher {
+struct InternalPartitionCountRecorder {
     name: &'static str,
     zookeeper: Arc<dyn ZooKeeper>,
     live: Arc<LiveMetadataImage>,
@@ -88,13 +88,13 @@ struct InternalTopicWatcher {
     is_stored: bool,
 }
 
-impl InternalTopicWatcher {
+impl InternalPartitionCountRecorder {
     fn new(
         name: &'static str,
         zookeeper: Arc<dyn ZooKeeper>,
         live: Arc<LiveMetadataImage>,
     ) -> Self {
-        InternalTopicWatcher {
+        InternalPartitionCountRecorder {
             name,
             zookeeper,
             live,
@@ -167,13 +167,13 @@ mod tests {
         zookeeper.write(vec![write]).await.unwrap();
     }
 
-    async fn start(zookeeper: &InMemoryZooKeeper) -> InternalTopicWatcher {
+    async fn start(zookeeper: &InMemoryZooKeeper) -> InternalPartitionCountRecorder {
         let live = Arc::new(LiveMetadataImage::new(MetadataImage::new("cluster")));
         read(zookeeper, &live).await.unwrap();
-        InternalTopicWatcher::new(CONSUMER_OFFSETS, Arc::new(zookeeper.clone()), live)
+        InternalPartitionCountRecorder::new(CONSUMER_OFFSETS, Arc::new(zookeeper.clone()), live)
     }
 
-    async fn count(broker: &mut InternalTopicWatcher) -> Option<usize> {
+    async fn count(broker: &mut InternalPartitionCountRecorder) -> Option<usize> {
         drop(broker.look().await.unwrap());
         broker.live.newest().hashed_partitions(CONSUMER_OFFSETS)
     }

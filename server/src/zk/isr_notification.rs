@@ -7,11 +7,11 @@ use controller::zookeeper::{IsrChangeNotification, NotificationKind, ZnodeConten
 
 use super::zookeeper::session::ZkSession;
 use super::zookeeper::{ZkWriteOp, ZooKeeper};
-use crate::inter_broker::controller_client::alter_partition::IsrNotifier;
+use crate::inter_broker::controller_client::alter_partition::ControllerIsrChangeNotifier;
 
 /// Writes notifications in this session.
-pub fn notifier(session: Arc<ZkSession>) -> IsrNotifier {
-    IsrNotifier(Box::new(move |partitions| {
+pub fn notifier(session: Arc<ZkSession>) -> ControllerIsrChangeNotifier {
+    ControllerIsrChangeNotifier(Box::new(move |partitions| {
         let content = IsrChangeNotification(partitions).to_bytes();
         let notify = ZkWriteOp::Notify(NotificationKind::IsrChanges, content);
         let written = session.write(vec![notify]);

@@ -12,7 +12,7 @@ use protocol::ids::{BrokerId, Uuid};
 
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::startup_steps::{JoinClusterError, ZkBrokerStartup};
+use super::startup_steps::{JoinClusterError, StartupZkSession};
 use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeper};
 
 /// The logs whose topic has another id in the image, unless one of its logs has that id.
@@ -28,7 +28,7 @@ pub fn with_other_id(
     logs
 }
 
-impl ZkBrokerStartup {
+impl StartupZkSession {
     /// Writes the ids of `logs`, and reads these topics again.
     pub fn restore_topic_ids(
         &self,

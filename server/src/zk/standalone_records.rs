@@ -11,7 +11,7 @@ use controller::zookeeper::{PartitionState, Znode, ZnodeContent, read};
 use engine::TopicPartition;
 use protocol::ids::{BrokerId, LeaderEpoch};
 
-use super::startup_steps::{JoinClusterError, ZkBrokerStartup};
+use super::startup_steps::{JoinClusterError, StartupZkSession};
 use super::zookeeper::{ZkRejectionReason, ZkResult, ZkWriteOp, ZooKeeper};
 
 /// Whether a log keeps the records that it received on a standalone node.
@@ -25,7 +25,7 @@ pub enum StandaloneRecordsDecision {
     Unknown,
 }
 
-impl ZkBrokerStartup {
+impl StartupZkSession {
     /// Decides on logs, each with its latest epoch, and records the result in the partitions' states.
     pub fn decide_on_return(
         &self,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::MetadataImage;
-use controller::zk_broker::{ControllerFence, LastSeenZkState, ZkStateMismatch};
+use controller::zk_broker::{ControlRequestEpochFence, LastSeenZkState, ZkStateMismatch};
 use controller::zookeeper::{
     ActiveController, ControllerEpoch, MetadataChangeCount, ZkBrokerRegistration, Znode,
     broker_record,
@@ -21,13 +21,13 @@ use super::ZkServices;
 use super::cluster_and_broker_id;
 use super::control_requests::ControlRequestQueue;
 use super::controller::ControllerThreadHandle;
+use super::detect_restored_directory::{self, DirectoryChangeCountTracker};
 use super::detect_wrong_zookeeper::{self, ADVICE, ZkConnectionVerifier};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::metadata_store::ZooKeeperStore;
 use super::offline_recovery::{self, ZkRecoveryError};
 use super::registration::{self, BrokerRegistrationError};
-use super::stored_change_count::{self, ChangeCountTracker};
 use super::zookeeper::dedicated_thread::DedicatedThread;
 use super::zookeeper::session::{ZkConnectError, ZkSession};
 use super::zookeeper::{
@@ -64,7 +64,7 @@ pub enum JoinClusterError {
 }
 
 /// The connection of a starting node to its cluster.
-pub struct ZkBrokerStartup {
+pub struct StartupZkSession {
     control: DedicatedThread,
     session: Arc<ZkSession>,
     settings: ZooKeeperSettings,
@@ -90,12 +90,12 @@ pub struct RegisteredZkBroker {
     controller_epoch: ControllerEpoch,
 }
 
-impl ZkBrokerStartup {
+impl StartupZkSession {
     /// Connects to ZooKeeper, and reads the id of the cluster. Writes nothing.
     pub fn begin(
         settings: &ZooKeeperSettings,
         interface: ring::IoInterface,
-    ) -> Result<ZkBrokerStartup, JoinClusterError> {
+    ) -> Result<StartupZkSession, JoinClusterError> {
         let control = DedicatedThread::start("zookeeper", interface);
         let control = control.map_err(|error| JoinClusterError::Thread(error.to_string()))?;
         let of_session = settings.clone();
@@ -107,7 +107,7 @@ impl ZkBrokerStartup {
             .await?;
             Ok((session, cluster_id))
         })?;
-        Ok(ZkBrokerStartup {
+        Ok(StartupZkSession {
             control,
             session,
             settings: settings.clone(),
@@ -189,7 +189,7 @@ impl ZkBrokerStartup {
         &self,
         broker: BrokerId,
     ) -> Result<Option<MetadataChangeCount>, JoinClusterError> {
-        self.with_zookeeper(async move |it| stored_change_count::read(it, broker).await)
+        self.with_zookeeper(async move |it| detect_restored_directory::read(it, broker).await)
     }
 
     pub fn read_metadata(&self) -> Result<Arc<LiveMetadataImage>, JoinClusterError> {
@@ -244,7 +244,7 @@ impl ZkBrokerStartup {
         })
     }
 
-    /// Rejects now what [`ZkBrokerStartup::register`] would reject, for a start that writes to ZooKeeper before that.
+    /// Rejects now what [`StartupZkSession::register`] would reject, for a start that writes to ZooKeeper before that.
     pub fn check_registration(
         &self,
         id: BrokerId,
@@ -329,7 +329,7 @@ impl RegisteredZkBroker {
     /// Creates the queue for the controller's requests.
     pub fn control_queue(&self) -> ControlRequestQueue {
         let session = self.session.clone();
-        let fence = ControllerFence::new(self.controller_epoch);
+        let fence = ControlRequestEpochFence::new(self.controller_epoch);
         ControlRequestQueue::new(
             self.live.clone(),
             session,
@@ -344,7 +344,10 @@ impl RegisteredZkBroker {
         Rc::new(ZkServices {
             session: self.session.clone(),
             verifier: self.verifier.clone(),
-            stored_count: ChangeCountTracker::new(self.session.clone(), self.verifier.clone()),
+            stored_count: DirectoryChangeCountTracker::new(
+                self.session.clone(),
+                self.verifier.clone(),
+            ),
             controller: self.controller.clone(),
         })
     }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use controller::config_values::ConfigValues;
+use controller::config_values::ValidatedConfigValues;
 
 use super::{ClientError, ClientResult};
 
@@ -30,7 +30,7 @@ pub struct ClientSettings {
 
 impl ClientSettings {
     /// Reads the settings from `values`. `client_id` is the default of `client.id`.
-    pub fn new(values: &ConfigValues, client_id: &str) -> ClientResult<ClientSettings> {
+    pub fn new(values: &ValidatedConfigValues, client_id: &str) -> ClientResult<ClientSettings> {
         let protocol = values.text("security.protocol").unwrap_or_default();
         if !protocol.eq_ignore_ascii_case("PLAINTEXT") {
             return Err(ClientError::Settings(format!(
@@ -53,7 +53,7 @@ impl ClientSettings {
 }
 
 /// Returns the unknown keys, except those that only matter for secure connections.
-pub fn unknown(values: &ConfigValues) -> impl Iterator<Item = &str> {
+pub fn unknown(values: &ValidatedConfigValues) -> impl Iterator<Item = &str> {
     values.unknown().filter(|key| {
         let is_security = key.starts_with("ssl.") || key.starts_with("sasl.");
         !is_security && *key != "security.providers"
@@ -65,10 +65,10 @@ mod tests {
     use super::*;
     use crate::client::known_properties;
 
-    fn values(pairs: &[(&str, &str)]) -> Result<ConfigValues, String> {
+    fn values(pairs: &[(&str, &str)]) -> Result<ValidatedConfigValues, String> {
         let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
         let given = pairs.iter().map(owned).collect();
-        ConfigValues::new(given, known_properties::producer).map_err(|error| error.message)
+        ValidatedConfigValues::new(given, known_properties::producer).map_err(|error| error.message)
     }
 
     #[test]

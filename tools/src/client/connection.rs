@@ -29,7 +29,7 @@ pub struct ResponseTimeouts {
 }
 
 /// Reads a socket whose own timeout is [`CHECK_INTERVAL`].
-struct DeadlineReader<'a> {
+struct InterruptibleSocketReader<'a> {
     stream: &'a TcpStream,
     limits: ResponseTimeouts,
 }
@@ -149,7 +149,7 @@ impl ToolBrokerConnection {
 
     fn receive(&self, limits: ResponseTimeouts) -> io::Result<Vec<u8>> {
         let stream = &self.stream;
-        let mut reader = DeadlineReader { stream, limits };
+        let mut reader = InterruptibleSocketReader { stream, limits };
         let mut length = [0; 4];
         reader.read_exact(&mut length)?;
         let length = u64::from(u32::from_be_bytes(length));
@@ -166,7 +166,7 @@ impl ToolBrokerConnection {
     }
 }
 
-impl Read for DeadlineReader<'_> {
+impl Read for InterruptibleSocketReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let begin = Instant::now();
         loop {

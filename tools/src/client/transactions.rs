@@ -17,7 +17,7 @@ use super::{
 
 /// The transaction to abort.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HangingTransaction {
+pub struct AbortTransactionSpec {
     pub producer_id: i64,
     pub producer_epoch: i16,
     /// The epoch of the coordinator that writes the marker.
@@ -107,7 +107,7 @@ impl ClusterClient {
     pub fn abort_transaction(
         &mut self,
         at: &ClientTopicPartition,
-        transaction: HangingTransaction,
+        transaction: AbortTransactionSpec,
     ) -> ClientResult {
         let request = WriteTxnMarkersRequest {
             markers: vec![WritableTxnMarker {

@@ -82,7 +82,7 @@ pub fn describe(
 }
 
 /// What to alter. Quotas and credentials cannot be altered together.
-enum QuotaOrCredentialChange {
+enum QuotaOrCredentialKind {
     Quotas,
     Credentials,
 }
@@ -95,8 +95,8 @@ pub fn alter(
     deletions: &[String],
 ) -> ToolResult {
     match kind_of_change(entities, additions, deletions)? {
-        QuotaOrCredentialChange::Quotas => alter_quotas(client, entities, additions, deletions),
-        QuotaOrCredentialChange::Credentials => {
+        QuotaOrCredentialKind::Quotas => alter_quotas(client, entities, additions, deletions),
+        QuotaOrCredentialKind::Credentials => {
             let user = entities[0].name.as_deref().unwrap_or_default();
             scram::alter(client, user, additions, deletions)
         }
@@ -165,13 +165,13 @@ fn kind_of_change(
     entities: &[ConfigEntitySelector],
     additions: &BTreeMap<String, String>,
     deletions: &[String],
-) -> ToolResult<QuotaOrCredentialChange> {
+) -> ToolResult<QuotaOrCredentialKind> {
     let keys = || additions.keys().chain(deletions).map(String::as_str);
     let is_scram = |key: &str| ScramMechanism::from_name(key).is_some();
     if entities[0].kind == ConfigEntityType::Ips {
         let unknown: Vec<&str> = keys().filter(|key| !IP_QUOTAS.contains(key)).collect();
         return match unknown.is_empty() {
-            true => Ok(QuotaOrCredentialChange::Quotas),
+            true => Ok(QuotaOrCredentialKind::Quotas),
             false => Err(ToolError::usage(format!(
                 "Only connection quota configs can be added for 'ips' using --bootstrap-server. \
                  Unexpected config names: {}",
@@ -200,7 +200,7 @@ fn kind_of_change(
         }
     }
     if !keys().any(is_scram) {
-        return Ok(QuotaOrCredentialChange::Quotas);
+        return Ok(QuotaOrCredentialKind::Quotas);
     }
     if entities[0].is_default() {
         return Err(ToolError::usage(
@@ -209,7 +209,7 @@ fn kind_of_change(
         ));
     }
     match keys().all(is_scram) {
-        true => Ok(QuotaOrCredentialChange::Credentials),
+        true => Ok(QuotaOrCredentialKind::Credentials),
         false => Err(ToolError::usage(
             "Cannot alter both quota and SCRAM credential configs simultaneously for 'users' using \
              --bootstrap-server.",

@@ -3,7 +3,7 @@
 
 use std::io::{self, Write};
 
-use controller::config_values::ConfigValues;
+use controller::config_values::ValidatedConfigValues;
 use protocol::batch::TimestampType;
 use serde_json::{Value, json};
 
@@ -15,9 +15,9 @@ use crate::tool_error::{ToolError, ToolResult};
 
 pub enum MessageFormatter {
     /// Prints the columns that the properties select.
-    Default(Box<FormatterColumns>),
+    Default(Box<MessageFormatterSettings>),
     /// Prints all fields as one JSON object per line.
-    Json(Box<FormatterColumns>),
+    Json(Box<MessageFormatterSettings>),
     /// Prints records of an internal topic, each followed by this separator.
     Internal(InternalRecordKind, &'static str),
     /// Prints nothing.
@@ -25,7 +25,7 @@ pub enum MessageFormatter {
 }
 
 /// The columns to print, and their separators.
-pub struct FormatterColumns {
+pub struct MessageFormatterSettings {
     timestamp: bool,
     key: bool,
     value: bool,
@@ -57,14 +57,14 @@ impl MessageFormatter {
     /// Creates the formatter for this Java class, or its JSON variant.
     pub fn new(
         class: &str,
-        values: &ConfigValues,
+        values: &ValidatedConfigValues,
         output: &OutputOptions,
     ) -> ToolResult<MessageFormatter> {
         if let Some(internal) = InternalRecordKind::of_class(class) {
             let end = if output.is_json() { "\n" } else { "" };
             return Ok(MessageFormatter::Internal(internal, end));
         }
-        let columns = || Box::new(FormatterColumns::new(values));
+        let columns = || Box::new(MessageFormatterSettings::new(values));
         match class.rsplit('.').next().unwrap_or_default() {
             "DefaultMessageFormatter" if output.is_json() => Ok(MessageFormatter::Json(columns())),
             "DefaultMessageFormatter" => Ok(MessageFormatter::Default(columns())),
@@ -97,8 +97,8 @@ impl MessageFormatter {
     }
 }
 
-impl FormatterColumns {
-    fn new(values: &ConfigValues) -> FormatterColumns {
+impl MessageFormatterSettings {
+    fn new(values: &ValidatedConfigValues) -> MessageFormatterSettings {
         let text = |key: &str, default: &str| {
             let given = values.given().get(key);
             given.map_or(default, String::as_str).to_owned()
@@ -107,7 +107,7 @@ impl FormatterColumns {
             Some(class) => FormatterDeserializer::of_class(class.trim()),
             None => FormatterDeserializer::Bytes,
         };
-        FormatterColumns {
+        MessageFormatterSettings {
             timestamp: values.flag("print.timestamp"),
             key: values.flag("print.key"),
             value: values.flag("print.value"),

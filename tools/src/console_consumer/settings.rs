@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use controller::config_values::ConfigValues;
+use controller::config_values::ValidatedConfigValues;
 
 use super::{ConsoleConsumerOptions, ConsumerStartOffset};
 use crate::client::{ClientIsolationLevel, OffsetSpec, known_properties};
@@ -38,7 +38,9 @@ pub struct ConsumerSettings {
 
 impl ConsumerSettings {
     /// Returns the settings and the properties that they were read from.
-    pub fn new(options: &ConsoleConsumerOptions) -> ToolResult<(ConsumerSettings, ConfigValues)> {
+    pub fn new(
+        options: &ConsoleConsumerOptions,
+    ) -> ToolResult<(ConsumerSettings, ValidatedConfigValues)> {
         let mut properties = input_file::properties(options.consumer_config.as_deref())?;
         let in_file = properties.get("group.id").cloned();
         let given = key_values(&options.consumer_property);
@@ -65,7 +67,7 @@ impl ConsumerSettings {
         if let Some(level) = &options.isolation_level {
             properties.insert("isolation.level".to_owned(), level.clone());
         }
-        let values = ConfigValues::new(properties, known_properties::consumer)?;
+        let values = ValidatedConfigValues::new(properties, known_properties::consumer)?;
         let isolation = match values.text("isolation.level").as_deref() {
             Some("read_committed") => ClientIsolationLevel::ReadCommitted,
             _ => ClientIsolationLevel::ReadUncommitted,
@@ -89,7 +91,7 @@ impl ConsumerSettings {
 }
 
 /// Returns the properties of the formatter.
-pub fn formatter_values(options: &ConsoleConsumerOptions) -> ToolResult<ConfigValues> {
+pub fn formatter_values(options: &ConsoleConsumerOptions) -> ToolResult<ValidatedConfigValues> {
     let mut properties = input_file::separators(options.formatter_config.as_deref())?;
     for (key, value) in [
         ("key.deserializer", &options.key_deserializer),
@@ -100,7 +102,10 @@ pub fn formatter_values(options: &ConsoleConsumerOptions) -> ToolResult<ConfigVa
         }
     }
     properties.extend(key_values(&options.property));
-    Ok(ConfigValues::new(properties, known_properties::console)?)
+    Ok(ValidatedConfigValues::new(
+        properties,
+        known_properties::console,
+    )?)
 }
 
 fn begin(options: &ConsoleConsumerOptions) -> ToolResult<ConsumerStartOffset> {

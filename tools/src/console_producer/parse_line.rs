@@ -1,6 +1,6 @@
 //! Parses a line of input into a record: optional headers, an optional key, and the value.
 
-use controller::config_values::ConfigValues;
+use controller::config_values::ValidatedConfigValues;
 use regex::Regex;
 
 use crate::tool_error::{ToolError, ToolResult};
@@ -30,7 +30,7 @@ pub struct LineMessageReader {
 
 impl LineMessageReader {
     /// Creates a reader with these properties and Kafka's defaults.
-    pub fn new(values: &ConfigValues) -> ToolResult<LineMessageReader> {
+    pub fn new(values: &ValidatedConfigValues) -> ToolResult<LineMessageReader> {
         let text = |key: &str, default: &str| {
             let given = values.given().get(key);
             given.map_or(default, String::as_str).to_owned()
@@ -165,7 +165,7 @@ mod tests {
 
     fn reader(pairs: &[(&str, &str)]) -> ToolResult<LineMessageReader> {
         let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
-        LineMessageReader::new(&ConfigValues::new(
+        LineMessageReader::new(&ValidatedConfigValues::new(
             pairs.iter().map(owned).collect(),
             known_properties::console,
         )?)

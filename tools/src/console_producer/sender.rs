@@ -30,7 +30,7 @@ const KEY_SHOWN_CHARS: usize = 40;
 type BatchResults = BTreeMap<i32, Result<(), BatchRejection>>;
 
 /// A producer to one topic.
-pub struct ProducerSender {
+pub struct SingleTopicProducer {
     client: ClusterClient,
     sending: ProducerSettings,
     topic: Option<ClientTopicMetadata>,
@@ -46,10 +46,10 @@ pub struct ProducerSender {
     last_failure: Option<ClientError>,
 }
 
-impl ProducerSender {
+impl SingleTopicProducer {
     /// Creates a producer, without connecting.
-    pub fn new(client: ClusterClient, sending: ProducerSettings) -> ProducerSender {
-        ProducerSender {
+    pub fn new(client: ClusterClient, sending: ProducerSettings) -> SingleTopicProducer {
+        SingleTopicProducer {
             client,
             topic: None,
             is_topic_stale: false,

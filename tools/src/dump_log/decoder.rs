@@ -26,8 +26,8 @@ pub struct DecodedKeyAndPayload {
 pub enum RecordDecoder {
     /// Separate decoders for keys and values.
     Plain {
-        key: BuiltInDecoder,
-        value: BuiltInDecoder,
+        key: PrimitiveValueDecoder,
+        value: PrimitiveValueDecoder,
     },
     /// The records of `__consumer_offsets`.
     Offsets,
@@ -39,7 +39,7 @@ pub enum RecordDecoder {
 
 /// A decoder that is part of Kafka.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BuiltInDecoder {
+pub enum PrimitiveValueDecoder {
     /// UTF-8.
     Text,
     /// Four bytes.
@@ -51,12 +51,12 @@ pub enum BuiltInDecoder {
 }
 
 /// Returns the decoder for a Java class, by its current or deprecated name.
-pub fn by_class(class: &str, out: &mut dyn Write) -> DumpResult<BuiltInDecoder> {
+pub fn by_class(class: &str, out: &mut dyn Write) -> DumpResult<PrimitiveValueDecoder> {
     let known = [
-        ("StringDecoder", BuiltInDecoder::Text),
-        ("IntegerDecoder", BuiltInDecoder::Integer),
-        ("LongDecoder", BuiltInDecoder::Long),
-        ("DefaultDecoder", BuiltInDecoder::Bytes),
+        ("StringDecoder", PrimitiveValueDecoder::Text),
+        ("IntegerDecoder", PrimitiveValueDecoder::Integer),
+        ("LongDecoder", PrimitiveValueDecoder::Long),
+        ("DefaultDecoder", PrimitiveValueDecoder::Bytes),
     ];
     for (name, plain) in known {
         if class == format!("kafka.serializer.{name}") {
@@ -74,7 +74,7 @@ pub fn by_class(class: &str, out: &mut dyn Write) -> DumpResult<BuiltInDecoder> 
     Err(FatalDumpError::new(exception, class))
 }
 
-impl BuiltInDecoder {
+impl PrimitiveValueDecoder {
     fn decode(self, bytes: &[u8]) -> DumpResult<String> {
         let underflow = FatalDumpError::buffer_underflow;
         match self {

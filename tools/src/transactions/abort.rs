@@ -3,7 +3,7 @@
 use clap::Args;
 
 use super::{failed, producers_of};
-use crate::client::{ClientTopicPartition, ClusterClient, HangingTransaction};
+use crate::client::{AbortTransactionSpec, ClientTopicPartition, ClusterClient};
 use crate::tool_error::{ToolError, ToolResult};
 
 /// The options that identify the transaction.
@@ -40,7 +40,7 @@ pub fn abort(client: &mut ClusterClient, options: &AbortTransactionOptions) -> T
             let epoch = epoch.ok_or_else(|| missing("producer-epoch"))?;
             let coordinator = options.coordinator_epoch;
             let coordinator = coordinator.ok_or_else(|| missing("coordinator-epoch"))?;
-            HangingTransaction {
+            AbortTransactionSpec {
                 producer_id,
                 producer_epoch: epoch,
                 // The epoch is -1 before the first marker of the producer, and brokers accept 0
@@ -70,13 +70,13 @@ fn find(
     client: &mut ClusterClient,
     at: &ClientTopicPartition,
     offset: i64,
-) -> ToolResult<HangingTransaction> {
+) -> ToolResult<AbortTransactionSpec> {
     let what = format!("Failed to validate producer state for partition {at}");
     let producers = producers_of(client, None, at).map_err(|error| failed(&what, &error))?;
     let mut producers = producers.iter();
     let producer = producers.find(|producer| producer.current_txn_start_offset == offset);
     match producer {
-        Some(producer) => Ok(HangingTransaction {
+        Some(producer) => Ok(AbortTransactionSpec {
             producer_id: producer.producer_id,
             producer_epoch: producer.producer_epoch as i16,
             coordinator_epoch: producer.coordinator_epoch.max(0),

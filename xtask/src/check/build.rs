@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use super::TestSelection;
+use super::TestCoverage;
 use crate::step::{XtaskError, cargo_command, timed, workspace_root};
 
 /// A test program that Cargo has built.
@@ -62,9 +62,9 @@ pub fn cargo_for_check(arguments: &[&str]) -> Command {
 }
 
 /// Builds the commands, and builds and returns the test programs.
-pub fn test_programs(coverage: TestSelection) -> Result<Vec<TestProgram>, XtaskError> {
+pub fn test_programs(coverage: TestCoverage) -> Result<Vec<TestProgram>, XtaskError> {
     let mut arguments = vec!["build", "--workspace", "--bins", "--tests", "--locked"];
-    if coverage == TestSelection::Standard {
+    if coverage == TestCoverage::Standard {
         arguments.push("--exclude=chiplog-client-tests");
     }
     timed("build", &format!("cargo {}", arguments.join(" ")), || {

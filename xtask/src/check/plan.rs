@@ -4,7 +4,7 @@ use std::process::Command;
 
 use super::build::{TestProgram, cargo_for_check};
 use super::jobs::{CheckJob, CheckSchedule};
-use super::{LINTS, TestSelection};
+use super::{LINTS, TestCoverage};
 use crate::step::{XtaskError, workspace_root};
 
 /// It reads the source tree, in which tests of `ring` create and delete files.
@@ -76,7 +76,7 @@ type EnvVariable = (&'static str, &'static str);
 /// additional runs would be lost.
 pub fn schedule(
     programs: &[TestProgram],
-    coverage: TestSelection,
+    coverage: TestCoverage,
 ) -> Result<CheckSchedule, XtaskError> {
     let named = LONG_RUNS.iter().map(|(name, ..)| *name);
     for name in named.chain([TIDY, END_TO_END, MIXED, "ring"]) {
@@ -107,7 +107,7 @@ pub fn schedule(
         let arguments = ["test", "--workspace", "--doc", "--locked"];
         queued.push(cargo_job("doc tests", &arguments, &[]));
     }
-    if coverage == TestSelection::Full {
+    if coverage == TestCoverage::Full {
         let name = "long simulation of replication";
         queued.push(cargo_job(
             name,
@@ -122,9 +122,9 @@ pub fn schedule(
     })
 }
 
-fn first_run(program: &TestProgram, coverage: TestSelection) -> CheckJob {
+fn first_run(program: &TestProgram, coverage: TestCoverage) -> CheckJob {
     let name = program.name();
-    if coverage == TestSelection::Standard {
+    if coverage == TestCoverage::Standard {
         return test_job(name, program, &["--skip=long::"], &[]);
     }
     let long_runs = LONG_RUNS.iter().filter(|(of, ..)| *of == name);
@@ -136,21 +136,21 @@ fn first_run(program: &TestProgram, coverage: TestSelection) -> CheckJob {
 }
 
 /// The second run of a program that uses the ring, with epoll instead of io_uring.
-fn epoll_run(program: &TestProgram, coverage: TestSelection) -> Option<CheckJob> {
+fn epoll_run(program: &TestProgram, coverage: TestCoverage) -> Option<CheckJob> {
     let name = program.name();
     let (mut arguments, mut variables) = (Vec::new(), vec![("CHIPLOG_IO", "epoll")]);
     match (name.as_str(), coverage) {
-        (END_TO_END, TestSelection::Standard) => arguments.extend(EPOLL_END_TO_END),
-        (END_TO_END, TestSelection::Full) => {
+        (END_TO_END, TestCoverage::Standard) => arguments.extend(EPOLL_END_TO_END),
+        (END_TO_END, TestCoverage::Full) => {
             arguments.extend(EPOLL_END_TO_END.iter().chain(EPOLL_END_TO_END_FULL));
         }
-        ("engine", TestSelection::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
+        ("engine", TestCoverage::Standard) => arguments.extend(EPOLL_ENGINE_SKIPPED),
         _ if ["ring", "engine"].contains(&program.directory.as_str()) => {}
         _ => return None,
     }
     match coverage {
-        TestSelection::Standard => arguments.push("--skip=long::"),
-        TestSelection::Full => variables.push(("CHIPLOG_FULL", "1")),
+        TestCoverage::Standard => arguments.push("--skip=long::"),
+        TestCoverage::Full => variables.push(("CHIPLOG_FULL", "1")),
     }
     let name = format!("{name} with epoll");
     Some(test_job(name, program, &arguments, &variables))

@@ -5,12 +5,16 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-use super::GeneratedModule;
+use super::GeneratedModuleSchemas;
 use super::emit::MARK;
 use super::schema::{MessageSchema, SchemaMessageKind};
 
 /// Adds the generated files to `files`, by path.
-pub fn files(modules: &[GeneratedModule], source: &Path, files: &mut BTreeMap<PathBuf, String>) {
+pub fn files(
+    modules: &[GeneratedModuleSchemas],
+    source: &Path,
+    files: &mut BTreeMap<PathBuf, String>,
+) {
     for parent in ["messages", "records"] {
         files.insert(
             source.join(format!("{parent}.rs")),
@@ -30,7 +34,7 @@ struct ApiSchemas<'m> {
     response: &'m MessageSchema,
 }
 
-fn apis(modules: &[GeneratedModule]) -> Vec<ApiSchemas<'_>> {
+fn apis(modules: &[GeneratedModuleSchemas]) -> Vec<ApiSchemas<'_>> {
     let mut apis: Vec<ApiSchemas<'_>> = modules
         .iter()
         .filter_map(|module| match module.messages.as_slice() {
@@ -68,7 +72,7 @@ fn apis(modules: &[GeneratedModule]) -> Vec<ApiSchemas<'_>> {
     apis
 }
 
-fn module_list(modules: &[GeneratedModule], parent: &str) -> String {
+fn module_list(modules: &[GeneratedModuleSchemas], parent: &str) -> String {
     let (what, example) = match parent {
         "messages" => (
             "The requests and responses of all APIs, and their headers: a module an API",
@@ -171,7 +175,7 @@ use crate::wire::{{DecodeError, Decoder, EncodeError, Encoder}};
     out
 }
 
-fn any_record(modules: &[GeneratedModule]) -> String {
+fn any_record(modules: &[GeneratedModuleSchemas]) -> String {
     let records = modules
         .iter()
         .flat_map(|module| &module.messages)

@@ -3,7 +3,7 @@
 
 use protocol::ids::{BrokerId, LeaderEpoch};
 
-use super::reassignment::ReassignmentProgress;
+use super::reassignment::ReassignmentWriteEffect;
 use super::{ControlledPartition, ElectionType, PartitionDecisionContext};
 use crate::image::LeaderRecoveryState;
 use crate::zk_control::leader_election::{
@@ -16,7 +16,7 @@ use crate::zookeeper::PartitionState;
 pub(super) struct LeaderAndIsrChange {
     pub state: PartitionState,
     pub recipients: Vec<BrokerId>,
-    pub progress: Option<ReassignmentProgress>,
+    pub progress: Option<ReassignmentWriteEffect>,
 }
 
 impl ControlledPartition {

@@ -20,7 +20,7 @@ use crate::zookeeper::{PartitionState, ReplicaAssignment};
 
 /// What the write of a state means for a reassignment.
 #[derive(Debug)]
-pub(super) enum ReassignmentProgress {
+pub(super) enum ReassignmentWriteEffect {
     /// A replica that stays leads; some that leave are still in the ISR.
     HandedOver,
     /// Only these replicas remain.
@@ -46,9 +46,9 @@ impl ControlledPartition {
         }
     }
 
-    pub(super) fn on_progress(&mut self, progress: ReassignmentProgress) {
-        self.is_handed_over = matches!(progress, ReassignmentProgress::HandedOver);
-        if let ReassignmentProgress::Reduced(assignment) = progress {
+    pub(super) fn on_progress(&mut self, progress: ReassignmentWriteEffect) {
+        self.is_handed_over = matches!(progress, ReassignmentWriteEffect::HandedOver);
+        if let ReassignmentWriteEffect::Reduced(assignment) = progress {
             self.assignment = assignment;
         }
     }
@@ -83,10 +83,10 @@ impl ControlledPartition {
         let mut change = self.change_to(context, now, leader, isr);
         let state = &mut change.state;
         change.progress = Some(match state.isr.iter().any(leaves) {
-            true => ReassignmentProgress::HandedOver,
+            true => ReassignmentWriteEffect::HandedOver,
             false => {
                 state.eligible = self.eligible(context, now, &state.isr, &remaining.replicas);
-                ReassignmentProgress::Reduced(remaining)
+                ReassignmentWriteEffect::Reduced(remaining)
             }
         });
         Some(change)

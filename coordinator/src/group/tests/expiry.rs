@@ -11,7 +11,7 @@ use protocol::wire::Encoder;
 use super::{Harness, STEPS_MAX};
 use crate::group::record::{decode_offset, group_key};
 use crate::group::request::{GroupRequest, TxnOffsetCommitInput};
-use crate::state_machine::{CoordinatorStateMachine, TxnBatchProducer};
+use crate::state_machine::{CoordinatorStateMachine, ProducerIdAndEpoch};
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -98,7 +98,7 @@ fn a_transaction_replaces_an_extended_offset() {
         harness.commit("", -1, "t");
     });
     let mut harness = Harness::with_log(&log);
-    let producer = TxnBatchProducer {
+    let producer = ProducerIdAndEpoch {
         id: ProducerId(7),
         epoch: ProducerEpoch(0),
     };

@@ -42,7 +42,7 @@ fn partitions_are_added_and_verified() {
 fn only_the_current_producer_is_served() {
     let mut harness = Harness::new();
     let producer = harness.producer();
-    let other_id = TxnBatchProducer {
+    let other_id = ProducerIdAndEpoch {
         id: ProducerId(1),
         ..producer
     };

@@ -74,7 +74,7 @@ fn a_fenced_producer_cannot_continue() {
     harness.producer();
     let response = harness.init(Some(first));
     assert_eq!(response, rejected(ErrorCode::ProducerFenced));
-    let stranger = TxnBatchProducer {
+    let stranger = ProducerIdAndEpoch {
         id: ProducerId(7),
         epoch: ProducerEpoch(1),
     };
@@ -85,12 +85,12 @@ fn a_fenced_producer_cannot_continue() {
 #[test]
 fn expired_ids_accept_any_producer() {
     let mut harness = Harness::new();
-    let stranger = TxnBatchProducer {
+    let stranger = ProducerIdAndEpoch {
         id: ProducerId(7),
         epoch: ProducerEpoch(31),
     };
     let given = harness.init(Some(stranger));
-    let expected = TxnBatchProducer {
+    let expected = ProducerIdAndEpoch {
         id: ProducerId(1_000),
         epoch: ProducerEpoch(0),
     };
@@ -151,7 +151,7 @@ fn exhausted_epochs_get_a_new_producer_id() {
     let mut harness = Harness::new();
     let last = harness.exhausted();
     assert_eq!(last.epoch, ProducerEpoch(i16::MAX - 1));
-    let next = TxnBatchProducer {
+    let next = ProducerIdAndEpoch {
         id: ProducerId(1_001),
         epoch: ProducerEpoch(0),
     };
@@ -185,7 +185,7 @@ fn an_unassigned_epoch_can_be_fenced() {
     assert_eq!(harness.done(add(last, &[0])), TxnResponse::Done);
     let response = harness.init(None);
     assert_eq!(response, rejected(ErrorCode::ConcurrentTransactions));
-    let guessed = TxnBatchProducer {
+    let guessed = ProducerIdAndEpoch {
         epoch: ProducerEpoch(i16::MAX),
         ..last
     };

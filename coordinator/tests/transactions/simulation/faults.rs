@@ -113,7 +113,7 @@ impl TxnSimulation {
         let value = Some(encoder.finish().bytes);
         self.log.push(CoordinatorRecord { key, value });
         // The client with the first epoch may still be active.
-        let first = TxnBatchProducer {
+        let first = ProducerIdAndEpoch {
             epoch: ProducerEpoch(0),
             ..of.producer
         };

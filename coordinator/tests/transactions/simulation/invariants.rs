@@ -68,7 +68,7 @@ impl TxnSimulation {
         &mut self,
         id: usize,
         call: &ProducerCall,
-        given: TxnBatchProducer,
+        given: ProducerIdAndEpoch,
     ) {
         let before = self.newest.insert(id, given);
         if let Some(before) = before {
@@ -184,7 +184,7 @@ fn recorded(bytes: &[u8]) -> RecordedTxnMetadata {
     let topics = value.transaction_partitions.into_iter().flatten();
     let indexes = topics.flat_map(|topic| topic.partition_ids);
     RecordedTxnMetadata {
-        producer: TxnBatchProducer {
+        producer: ProducerIdAndEpoch {
             id: value.producer_id.into(),
             epoch: value.producer_epoch.into(),
         },

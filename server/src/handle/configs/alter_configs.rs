@@ -43,10 +43,10 @@ const SUBTRACT: i8 = 3;
 struct ResourceConfigChanges {
     kind: i8,
     name: String,
-    changes: ConfigAlterations,
+    changes: FullOrIncrementalConfigs,
 }
 
-enum ConfigAlterations {
+enum FullOrIncrementalConfigs {
     /// Replaces all overrides.
     Whole(Vec<(String, Option<String>)>),
     /// Changes single overrides: key, operation, value.
@@ -63,7 +63,7 @@ trait AlterableConfigResource<'a>: Clone {
     fn key(self) -> (i8, Cow<'a, str>);
     fn configs_len(&self) -> usize;
     /// The changes, up to [`CONFIGS_MAX`].
-    fn changes(&self) -> ConfigAlterations;
+    fn changes(&self) -> FullOrIncrementalConfigs;
     fn write_result(self, result: ConfigResourceResult, encoder: &mut Encoder, version: i16);
 }
 
@@ -137,13 +137,13 @@ impl<'a> AlterableConfigResource<'a> for single::in_frame::AlterConfigsResource<
         self.configs.len()
     }
 
-    fn changes(&self) -> ConfigAlterations {
+    fn changes(&self) -> FullOrIncrementalConfigs {
         let configs = self.configs.iter().take(CONFIGS_MAX);
         let changes = configs.map(|config| {
             let value = config.value.map(Cow::into_owned);
             (config.name.into_owned(), config.config_operation, value)
         });
-        ConfigAlterations::Single(changes.collect())
+        FullOrIncrementalConfigs::Single(changes.collect())
     }
 
     fn write_result(self, result: ConfigResourceResult, encoder: &mut Encoder, version: i16) {
@@ -166,13 +166,13 @@ impl<'a> AlterableConfigResource<'a> for whole::in_frame::AlterConfigsResource<'
         self.configs.len()
     }
 
-    fn changes(&self) -> ConfigAlterations {
+    fn changes(&self) -> FullOrIncrementalConfigs {
         let configs = self.configs.iter().take(CONFIGS_MAX);
         let changes = configs.map(|config| {
             let value = config.value.map(Cow::into_owned);
             (config.name.into_owned(), value)
         });
-        ConfigAlterations::Whole(changes.collect())
+        FullOrIncrementalConfigs::Whole(changes.collect())
     }
 
     fn write_result(self, result: ConfigResourceResult, encoder: &mut Encoder, version: i16) {
@@ -227,7 +227,7 @@ fn alter_log_levels(
     resource: &ResourceConfigChanges,
     validate_only: bool,
 ) -> Result<(), ApiError> {
-    let ConfigAlterations::Single(keys) = &resource.changes else {
+    let FullOrIncrementalConfigs::Single(keys) = &resource.changes else {
         return Err(invalid_request(format!(
             "Unknown resource type {BROKER_LOGGER}"
         )));
@@ -339,11 +339,11 @@ impl ResourceConfigChanges {
     /// Checks for duplicate keys and missing values.
     fn check_keys(&self) -> Result<(), String> {
         let keys: Vec<(&str, bool)> = match &self.changes {
-            ConfigAlterations::Whole(keys) => keys
+            FullOrIncrementalConfigs::Whole(keys) => keys
                 .iter()
                 .map(|(key, value)| (&**key, value.is_none()))
                 .collect(),
-            ConfigAlterations::Single(keys) => keys
+            FullOrIncrementalConfigs::Single(keys) => keys
                 .iter()
                 .map(|(key, operation, value)| (&**key, *operation != DELETE && value.is_none()))
                 .collect(),
@@ -367,7 +367,7 @@ impl ResourceConfigChanges {
         kind: ConfigResourceType,
     ) -> Result<Vec<(String, KeyChange)>, String> {
         match &self.changes {
-            ConfigAlterations::Whole(keys) => {
+            FullOrIncrementalConfigs::Whole(keys) => {
                 let before = image.overrides(kind, &self.name);
                 let removed = before
                     .keys()
@@ -379,7 +379,7 @@ impl ResourceConfigChanges {
                 });
                 Ok(set.chain(removed).collect())
             }
-            ConfigAlterations::Single(keys) => single_changes(keys),
+            FullOrIncrementalConfigs::Single(keys) => single_changes(keys),
         }
     }
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use controller::image::TopicImage;
 use controller::topic_name;
-use coordinator::state_machine::TxnBatchProducer;
+use coordinator::state_machine::ProducerIdAndEpoch;
 use engine::append::{AppendOrigin, RecordError};
 use protocol::batch::{BatchError, BatchHeader, Compression};
 use protocol::error::ErrorCode;
@@ -37,7 +37,7 @@ use crate::handle::partition_walker::{
 use crate::handle::request_fields::partition_key;
 use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
-use crate::node::rejected_first_batches::ProducedBatch;
+use crate::node::rejected_first_batches::PartitionBatchBytes;
 use crate::partition::{Acks, AppendOutcome, PartitionKey};
 use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::Shard;
@@ -209,7 +209,7 @@ fn reject_partition(
     if error == ErrorCode::UnknownTopicOrPartition
         && let Some(bytes) = part.records.as_ref().and_then(|it| it.bytes())
     {
-        let batch = ProducedBatch {
+        let batch = PartitionBatchBytes {
             topic,
             partition: PartitionIndex(part.index),
             bytes,
@@ -332,10 +332,10 @@ async fn transaction_of(
     }))
 }
 
-fn transactional_producer(part: &PartitionProduceData<'_>) -> Option<TxnBatchProducer> {
+fn transactional_producer(part: &PartitionProduceData<'_>) -> Option<ProducerIdAndEpoch> {
     let records = part.records.as_ref().and_then(|records| records.bytes())?;
     let header = BatchHeader::parse(records).ok()?;
-    let producer = TxnBatchProducer {
+    let producer = ProducerIdAndEpoch {
         id: header.producer_id,
         epoch: header.producer_epoch,
     };

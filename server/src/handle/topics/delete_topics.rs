@@ -34,7 +34,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let response = DeleteTopicsResponse::default();
     let count = body.topics.len() + body.topic_names.len();
     response.begin(&mut encoder, request.version(), count);
-    let mut writer = DeleteTopicsResponseWriter {
+    let mut writer = DeleteTopicsExecutor {
         shard: &shard,
         request: &request,
         begins_at: encoder.len(),
@@ -76,7 +76,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 }
 
 /// Deletes topics in chunks and encodes their results.
-struct DeleteTopicsResponseWriter<'a> {
+struct DeleteTopicsExecutor<'a> {
     shard: &'a Rc<Shard>,
     request: &'a ApiRequest,
     encoder: Encoder,
@@ -85,7 +85,7 @@ struct DeleteTopicsResponseWriter<'a> {
     deadline: TopicChangeDeadline,
 }
 
-impl DeleteTopicsResponseWriter<'_> {
+impl DeleteTopicsExecutor<'_> {
     /// Deletes a chunk of the topics and writes their results.
     async fn delete(&mut self, to_delete: Vec<TopicToDelete>) {
         let version = self.request.version();

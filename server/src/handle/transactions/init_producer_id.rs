@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use coordinator::state_machine::TxnBatchProducer;
+use coordinator::state_machine::ProducerIdAndEpoch;
 use coordinator::transaction::{TxnRequest, TxnResponse};
 use protocol::error::ErrorCode;
 use protocol::ids::{ProducerEpoch, ProducerId};
@@ -39,7 +39,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 async fn initialise(
     shard: &Rc<Shard>,
     body: &InitProducerIdRequest<'_>,
-) -> Result<TxnBatchProducer, ErrorCode> {
+) -> Result<ProducerIdAndEpoch, ErrorCode> {
     let given = txn_producer(body.producer_id, body.producer_epoch);
     let expected = match (given.id, given.epoch) {
         (ProducerId::NONE, ProducerEpoch::NONE) => None,
@@ -49,7 +49,7 @@ async fn initialise(
     let Some(transactional_id) = &body.transactional_id else {
         let id = ProducerIdManager::next(shard).await?;
         let epoch = ProducerEpoch(0);
-        return Ok(TxnBatchProducer { id, epoch });
+        return Ok(ProducerIdAndEpoch { id, epoch });
     };
     let requested = TxnRequest::InitProducerId {
         transactional_id: transactional_id.as_ref().into(),

@@ -45,7 +45,7 @@ pub struct AlterPartitionManager {
     pending: RefCell<TrustedKeyMap<PartitionKey, PendingIsrChange>>,
     /// Notified when there is a new change.
     added: LocalNotify,
-    notifier: Option<IsrNotifier>,
+    notifier: Option<ControllerIsrChangeNotifier>,
 }
 
 #[derive(Debug, Clone)]
@@ -57,13 +57,13 @@ struct PendingIsrChange {
 }
 
 /// Makes the controller read the state of these partitions again. Returns whether that is on its way.
-pub struct IsrNotifier(pub Box<IsrNotifyFn>);
+pub struct ControllerIsrChangeNotifier(pub Box<IsrNotifyFn>);
 
 type IsrNotifyFn = dyn Fn(Vec<(String, PartitionIndex)>) -> Pin<Box<dyn Future<Output = bool>>>;
 
 impl AlterPartitionManager {
     /// Without a notifier, changes are sent without a notification before them.
-    pub fn new(notifier: Option<IsrNotifier>) -> AlterPartitionManager {
+    pub fn new(notifier: Option<ControllerIsrChangeNotifier>) -> AlterPartitionManager {
         AlterPartitionManager {
             pending: RefCell::default(),
             added: LocalNotify::new(),
@@ -170,7 +170,7 @@ async fn send(
 /// Writes the notifications that must precede changes. After a failure the changes are sent all the same,
 /// and the next ones try again.
 async fn notify(shard: &Shard, changes: &AlterPartitionManager) {
-    let Some(IsrNotifier(notify)) = &changes.notifier else {
+    let Some(ControllerIsrChangeNotifier(notify)) = &changes.notifier else {
         return;
     };
     let unnotified: Vec<PartitionKey> = {

@@ -8,7 +8,7 @@ use protocol::records::raft::{KRaftVersionRecord, SnapshotFooterRecord, Snapshot
 use protocol::wire::Encoder;
 
 use crate::clock;
-use crate::metadata::kraft::replay::KraftQuorumInfo;
+use crate::metadata::kraft::replay::KraftVersionAndVoters;
 
 /// The number of records in a batch of a snapshot.
 const SNAPSHOT_BATCH_RECORDS_MAX: usize = 1024;
@@ -33,7 +33,7 @@ pub fn snapshot(
     records: &[MetadataRecord],
     epoch: LeaderEpoch,
     last_timestamp: TimestampMs,
-    kraft: &KraftQuorumInfo,
+    kraft: &KraftVersionAndVoters,
 ) -> Vec<u8> {
     let now = clock::now_ms();
     let mut next = Offset::ZERO;
@@ -59,7 +59,7 @@ pub fn snapshot(
 /// The header, and with a kraft.version above 0 that version and the voters.
 fn head_records(
     last_timestamp: TimestampMs,
-    kraft: &KraftQuorumInfo,
+    kraft: &KraftVersionAndVoters,
 ) -> Vec<(ControlRecordType, Vec<u8>)> {
     let record = SnapshotHeaderRecord {
         version: 0,

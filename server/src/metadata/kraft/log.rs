@@ -13,7 +13,7 @@ use controller::image::MetadataLoader;
 use controller::record::AbortTransactionRecord;
 use controller::standalone_bootstrap::NodeRegistration;
 use controller::{ApiError, MetadataImage, MetadataRecord};
-use engine::FlushTarget;
+use engine::FlushScope;
 use engine::append::{AppendError, AppendOrigin, AppendRequest};
 use engine::log::Log;
 use protocol::error::ErrorCode;
@@ -24,10 +24,10 @@ use crate::clock;
 use crate::config::MetadataLogSettings;
 use crate::metadata::kraft::batches::in_batches;
 use crate::metadata::kraft::quorum;
-use crate::metadata::kraft::replay::{KraftQuorumInfo, replay};
+use crate::metadata::kraft::replay::{KraftVersionAndVoters, replay};
 use crate::metadata::kraft::snapshots::SnapshotGenerator;
 use crate::metadata::store::{
-    MetadataStore, MetadataStoreError, MetadataStoreFuture, MetadataWriteOutcome,
+    MetadataStore, MetadataStoreFuture, MetadataStoreStartupError, MetadataWriteOutcome,
     StandaloneMetadataStore,
 };
 
@@ -39,7 +39,7 @@ pub struct KraftMetadataLog {
     /// `None` once the log is closed.
     log: RefCell<Option<Log>>,
     loader: RefCell<MetadataLoader>,
-    kraft: KraftQuorumInfo,
+    kraft: KraftVersionAndVoters,
     /// The epoch in which this node leads; before it registers, the epoch of the last record.
     epoch: LeaderEpoch,
     snapshots: SnapshotGenerator,
@@ -51,7 +51,7 @@ impl KraftMetadataLog {
         cluster_id: &str,
         mut log: Log,
         settings: MetadataLogSettings,
-    ) -> Result<KraftMetadataLog, MetadataStoreError> {
+    ) -> Result<KraftMetadataLog, MetadataStoreStartupError> {
         let replayed = replay(cluster_id, &mut log)?;
         let snapshots = SnapshotGenerator::new(log.directory(), settings, &replayed);
         Ok(KraftMetadataLog {
@@ -63,7 +63,7 @@ impl KraftMetadataLog {
         })
     }
 
-    fn append_blocking(&mut self, batches: Vec<u8>) -> Result<(), MetadataStoreError> {
+    fn append_blocking(&mut self, batches: Vec<u8>) -> Result<(), MetadataStoreStartupError> {
         let bytes = batches.len() as u64;
         let append = self.to_append(batches);
         let log = self.log.get_mut().as_mut().expect("it is not closed yet");
@@ -94,7 +94,7 @@ impl KraftMetadataLog {
         for (_, result) in done {
             result.map_err(reject_write)?;
         }
-        if let Some(flush) = self.with_log(|log| log.start_flush(FlushTarget::LogEnd))? {
+        if let Some(flush) = self.with_log(|log| log.start_flush(FlushScope::WholeLog))? {
             let flushed = flush.run().await;
             if let Err(error) = self.with_log(|log| log.finish_flush(flushed))? {
                 // The records may survive a restart or not: neither outcome can be reported.
@@ -195,7 +195,10 @@ impl MetadataStore for KraftMetadataLog {
 
 impl StandaloneMetadataStore for KraftMetadataLog {
     /// Begins a leader epoch first, since the registration's epoch is the offset of its record.
-    fn register(&mut self, registration: NodeRegistration) -> Result<(), MetadataStoreError> {
+    fn register(
+        &mut self,
+        registration: NodeRegistration,
+    ) -> Result<(), MetadataStoreStartupError> {
         let log = self.log.get_mut().as_mut().expect("it is not closed yet");
         let (epoch, leader_change) =
             quorum::begin_epoch(log.directory(), self.epoch, &self.kraft, registration.id)?;
@@ -215,7 +218,7 @@ impl StandaloneMetadataStore for KraftMetadataLog {
     fn write_blocking(
         &mut self,
         records: &[MetadataRecord],
-    ) -> Result<MetadataWriteOutcome, MetadataStoreError> {
+    ) -> Result<MetadataWriteOutcome, MetadataStoreStartupError> {
         self.append_blocking(in_batches(records, self.epoch, START_BATCH_RECORDS_MAX))?;
         for record in records {
             self.loader.get_mut().apply(record)?;

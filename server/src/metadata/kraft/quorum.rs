@@ -18,11 +18,11 @@ use protocol::wire::Decoder;
 
 use crate::clock;
 use crate::metadata::kraft::batches::{control_batch, encoded, in_epoch};
-use crate::metadata::kraft::replay::KraftQuorumInfo;
+use crate::metadata::kraft::replay::KraftVersionAndVoters;
 
 /// Why the node cannot lead the quorum.
 #[derive(Debug, thiserror::Error)]
-pub enum QuorumError {
+pub enum QuorumLeadershipError {
     /// The quorum has other voters, which may have newer records.
     #[error(
         "its quorum has the voters {voters:?}, but a standalone node ({node}) must be the only voter: \
@@ -38,9 +38,9 @@ pub enum QuorumError {
 pub fn begin_epoch(
     directory: &Path,
     last_epoch: LeaderEpoch,
-    kraft: &KraftQuorumInfo,
+    kraft: &KraftVersionAndVoters,
     node: BrokerId,
-) -> Result<(LeaderEpoch, Vec<u8>), QuorumError> {
+) -> Result<(LeaderEpoch, Vec<u8>), QuorumLeadershipError> {
     let former = QuorumState::read(directory)?;
     check_voters(node, former.as_ref(), kraft)?;
     let seen = former.map_or(LeaderEpoch(0), |state| state.leader_epoch);
@@ -79,8 +79,8 @@ pub fn start_records(
 fn check_voters(
     node: BrokerId,
     state: Option<&QuorumState>,
-    kraft: &KraftQuorumInfo,
-) -> Result<(), QuorumError> {
+    kraft: &KraftVersionAndVoters,
+) -> Result<(), QuorumLeadershipError> {
     let in_log = kraft.voters.as_deref().map(|body| {
         let voters = VotersRecord::decode(&mut Decoder::new(body), 0);
         voters.map_or(Vec::new(), |v| {
@@ -92,7 +92,7 @@ fn check_voters(
     if voters.is_empty() || voters == [node.0] {
         return Ok(());
     }
-    Err(QuorumError::OtherVoters {
+    Err(QuorumLeadershipError::OtherVoters {
         voters,
         node: node.0,
     })

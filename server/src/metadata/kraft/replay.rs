@@ -39,7 +39,7 @@ pub enum MetadataReplayError {
 
 /// The quorum's kraft.version, and its voters if the log contains them (KIP-853).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KraftQuorumInfo {
+pub struct KraftVersionAndVoters {
     pub level: i16,
     /// The body of the newest `VotersRecord`.
     pub voters: Option<Vec<u8>>,
@@ -48,7 +48,7 @@ pub struct KraftQuorumInfo {
 /// The result of a replay.
 pub struct ReplayedMetadata {
     pub loader: MetadataLoader,
-    pub kraft: KraftQuorumInfo,
+    pub kraft: KraftVersionAndVoters,
     /// The epoch of the last record.
     pub last_epoch: LeaderEpoch,
     /// The time of the last batch.
@@ -62,7 +62,7 @@ pub struct ReplayedMetadata {
 pub fn replay(cluster_id: &str, log: &mut Log) -> Result<ReplayedMetadata, MetadataReplayError> {
     let mut replayed = ReplayedMetadata {
         loader: MetadataLoader::new(MetadataImage::new(cluster_id)),
-        kraft: KraftQuorumInfo::default(),
+        kraft: KraftVersionAndVoters::default(),
         last_epoch: log.latest_epoch().unwrap_or(LeaderEpoch(0)),
         last_timestamp: TimestampMs(0),
         bytes_since_snapshot: 0,

@@ -18,7 +18,7 @@ use ring::{Disk, DiskCallKind};
 use crate::clock;
 use crate::config::metadata_log::MetadataLogSettings;
 use crate::metadata::kraft::batches;
-use crate::metadata::kraft::replay::{KraftQuorumInfo, ReplayedMetadata};
+use crate::metadata::kraft::replay::{KraftVersionAndVoters, ReplayedMetadata};
 
 /// The state of the snapshots beside the metadata log.
 pub struct SnapshotGenerator {
@@ -26,7 +26,7 @@ pub struct SnapshotGenerator {
     pub disk: Disk,
     directory: PathBuf,
     settings: MetadataLogSettings,
-    kraft: KraftQuorumInfo,
+    kraft: KraftVersionAndVoters,
     bytes_since: Cell<u64>,
     taken_at: Cell<Instant>,
     last_timestamp: Cell<TimestampMs>,

@@ -1,7 +1,7 @@
 //! Tests the marks by which a follower's fetch session skips unchanged partitions.
 
 use super::*;
-use crate::partition::changed_partitions::{FetchSessionChangeMarks, PartitionChangeMark};
+use crate::partition::fetch_session_changes::{FetchSessionChangeMarks, PartitionChangeMark};
 
 #[test]
 fn a_partition_is_marked_when_its_follower_has_to_know_something() {

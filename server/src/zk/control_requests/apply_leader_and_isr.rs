@@ -48,7 +48,7 @@ impl ControlRequestQueue {
                     partition: assigned.index,
                 };
                 keys.push((&topic.name, key));
-                let role = AssignedPartitionRef { at_topic, at, key };
+                let role = AssignedPartitionPosition { at_topic, at, key };
                 match seen.insert(key) {
                     true => scatter.add(shard.owner(&key), role),
                     // The same epoch again.
@@ -118,11 +118,11 @@ impl ControlRequestQueue {
 struct ApplyPartitionRoles {
     topics: Arc<[AssignedTopic]>,
     image: Arc<MetadataImage>,
-    roles: Vec<AssignedPartitionRef>,
+    roles: Vec<AssignedPartitionPosition>,
 }
 
 /// A partition in the request: the place of its topic, and its place there.
-struct AssignedPartitionRef {
+struct AssignedPartitionPosition {
     at_topic: usize,
     at: usize,
     key: PartitionKey,
@@ -183,7 +183,7 @@ impl ApplyPartitionRoles {
     async fn create(
         &self,
         shard: &Rc<Shard>,
-        role: &AssignedPartitionRef,
+        role: &AssignedPartitionPosition,
         absence: fn(Uuid) -> MissingLogReason,
     ) -> Result<(), ErrorCode> {
         let _lock = shard.log_creation.lock().await;

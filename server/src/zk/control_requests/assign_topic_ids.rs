@@ -23,7 +23,7 @@ impl ControlRequestQueue {
         topic_id: Uuid,
     ) {
         for before in self.topics.partitions(topic) {
-            let release = ReleaseLogShardRequest(before);
+            let release = TakeLogShardRequest(before);
             let released = shard.send_request(shard.owner(&before), release).await;
             self.topics.remove(topic, before.partition);
             let key = PartitionKey { topic_id, ..before };
@@ -43,9 +43,9 @@ impl ControlRequestQueue {
 }
 
 /// Requests from a shard the log of a partition, and its high watermark.
-struct ReleaseLogShardRequest(PartitionKey);
+struct TakeLogShardRequest(PartitionKey);
 
-impl ShardRequest for ReleaseLogShardRequest {
+impl ShardRequest for TakeLogShardRequest {
     type Response = Option<(Log, Offset)>;
 
     fn serve(self, shard: &Rc<Shard>, done: ShardResponseSender<Self::Response>) {

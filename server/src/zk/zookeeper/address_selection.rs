@@ -52,7 +52,7 @@ pub struct ZkServerSelector {
 }
 
 /// A server that has accepted the session.
-pub struct AcceptedZkConnection {
+pub struct EstablishedZkConnection {
     /// It must be served.
     pub connection: ZkConnection,
     /// Its paths are below the root of the cluster. Dropping all clones ends the session, if the connection is
@@ -66,7 +66,7 @@ pub struct AcceptedZkConnection {
 
 /// Whether the round has another server to try after a connection was rejected.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum RemainingZkServers {
+pub enum UntriedZkServerStatus {
     /// An address that may lead to another ZooKeeper.
     Untried,
     /// Only addresses that were rejected too, if any.
@@ -118,7 +118,7 @@ impl ZkServerSelector {
 
     /// Resumes `former`, or opens a new session if there is none or it has expired. Returns `None` at the end
     /// of a round. A call after a success continues the round, unless [`Self::accept`] was called.
-    pub async fn next(&mut self, former: Option<&SessionInfo>) -> Option<AcceptedZkConnection> {
+    pub async fn next(&mut self, former: Option<&SessionInfo>) -> Option<EstablishedZkConnection> {
         if self.left.is_empty() {
             self.begin_round().await;
         }
@@ -149,7 +149,7 @@ impl ZkServerSelector {
     }
 
     /// Ends the round, since this connection is used. After its loss the other servers come first.
-    pub fn accept(&mut self, connected: &AcceptedZkConnection) {
+    pub fn accept(&mut self, connected: &EstablishedZkConnection) {
         self.left.clear();
         self.failures.clear();
         self.rejected.clear();
@@ -159,14 +159,14 @@ impl ZkServerSelector {
     }
 
     /// Notes that the connection to `server` is not used, although it has a session.
-    pub fn reject(&mut self, server: &str) -> RemainingZkServers {
+    pub fn reject(&mut self, server: &str) -> UntriedZkServerStatus {
         if !self.rejected.iter().any(|it| it == server) {
             self.rejected.push(server.to_owned());
         }
         let mut left = self.left.iter();
         match left.any(|it| !self.rejected.contains(&it.endpoint)) {
-            true => RemainingZkServers::Untried,
-            false => RemainingZkServers::None,
+            true => UntriedZkServerStatus::Untried,
+            false => UntriedZkServerStatus::None,
         }
     }
 
@@ -248,7 +248,7 @@ impl ZkServerSelector {
         &self,
         target: &ZkConnectTarget,
         former: Option<&SessionInfo>,
-    ) -> Result<AcceptedZkConnection, Error> {
+    ) -> Result<EstablishedZkConnection, Error> {
         let open = |former: Option<&SessionInfo>| {
             let connector = Client::connector().with_session_timeout(self.session_timeout);
             let connector = match former {
@@ -266,7 +266,7 @@ impl ZkServerSelector {
         // connection has seen. So the server is requested to catch up with its leader.
         let synchronized = connection.serve_during(client.sync("/")).await;
         synchronized.unwrap_or(Err(Error::ConnectionLoss))?;
-        Ok(AcceptedZkConnection {
+        Ok(EstablishedZkConnection {
             connection,
             client: client.chroot(&*self.root).expect("the path was checked"),
             server: target.endpoint.clone(),

@@ -25,9 +25,9 @@ pub struct ZkConnection {
 
 /// Captures the task that `zookeeper-client` spawns.
 #[derive(Default)]
-struct ZkClientTaskSpawner(RefCell<Option<Task>>);
+struct CapturingTaskSpawner(RefCell<Option<Task>>);
 
-impl Spawn for ZkClientTaskSpawner {
+impl Spawn for CapturingTaskSpawner {
     fn spawn(&self, task: Task) {
         let other = self.0.replace(Some(task));
         assert!(other.is_none(), "a client has one task");
@@ -39,7 +39,7 @@ impl ZkConnection {
     pub async fn open(
         connecting: impl Future<Output = Result<Client, Error>>,
     ) -> Result<(ZkConnection, Client), Error> {
-        let spawned = ZkClientTaskSpawner::default();
+        let spawned = CapturingTaskSpawner::default();
         let mut connecting = pin!(connecting);
         let client = poll_fn(|cx| {
             let _scope = enter(&spawned);

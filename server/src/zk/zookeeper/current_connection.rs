@@ -13,7 +13,7 @@ use super::{ZkResponseFuture, ZkResult, ZkSessionId, ZooKeeper, ZooKeeperError};
 
 /// Whether a request is sent again if the connection is lost before its response.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum ZkRetryPolicy {
+pub enum ZkResendPolicy {
     /// It may be carried out twice.
     AfterLoss,
     /// The caller finds out whether it was carried out.
@@ -95,7 +95,7 @@ impl CurrentZkConnection {
     /// Sends a request now, or else when there is a connection again.
     pub fn send_request<T: Send + 'static>(
         &self,
-        repeat: ZkRetryPolicy,
+        repeat: ZkResendPolicy,
         mut request: impl FnMut(&ZkRequestSender) -> ZkResponseFuture<T> + Send + 'static,
     ) -> ZkResponseFuture<T> {
         let (current, session) = (self.clone(), self.session());
@@ -114,7 +114,7 @@ impl CurrentZkConnection {
                     Err(ZooKeeperError::Unknown(_)) if requests.is_lost() => {}
                     result => return result,
                 }
-                if repeat == ZkRetryPolicy::Never {
+                if repeat == ZkResendPolicy::Never {
                     return Err(unknown("the connection was lost"));
                 }
             }

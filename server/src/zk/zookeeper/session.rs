@@ -16,10 +16,10 @@ use controller::zookeeper::Znode;
 use ring::event::{FirstFinished, first_of};
 use zookeeper_client::{Client, SessionInfo};
 
-use super::address_selection::{AcceptedZkConnection, RemainingZkServers, ZkServerSelector};
+use super::address_selection::{EstablishedZkConnection, UntriedZkServerStatus, ZkServerSelector};
 use super::connect_string::ZkConnectString;
 use super::connection::ZkConnection;
-use super::current_connection::{CurrentZkConnection, ZkRetryPolicy};
+use super::current_connection::{CurrentZkConnection, ZkResendPolicy};
 use super::requests::ZkRequestSender;
 use super::security::ZkClientSecurity;
 use super::watches::{ZkConnectionNumber, ZkWatchManager};
@@ -157,7 +157,7 @@ impl ZkSession {
     /// Creates the path of `zookeeper.connect` below which all znodes of the cluster are, unless it exists.
     pub fn create_root(&self) -> ZkResponseFuture<()> {
         self.current
-            .send_request(ZkRetryPolicy::AfterLoss, ZkRequestSender::create_root)
+            .send_request(ZkResendPolicy::AfterLoss, ZkRequestSender::create_root)
     }
 
     /// Ends the session, and with it the registration of the broker.
@@ -190,13 +190,14 @@ impl ZkSession {
     ) -> ZkResponseFuture<T> {
         let znode = znode.clone();
         let request = move |requests: &ZkRequestSender| request(requests, &znode);
-        self.current.send_request(ZkRetryPolicy::AfterLoss, request)
+        self.current
+            .send_request(ZkResendPolicy::AfterLoss, request)
     }
 }
 
 impl ZkSessionKeepAlive {
     /// Connects until that succeeds, until it is certain that it cannot, or until the start's time is over.
-    async fn connect_first(&mut self) -> Result<AcceptedZkConnection, ZkConnectError> {
+    async fn connect_first(&mut self) -> Result<EstablishedZkConnection, ZkConnectError> {
         let session = self.session.clone();
         let (settings, began) = (&session.settings, ring::timer::now());
         let mut of_trials = None;
@@ -265,7 +266,7 @@ impl ZkSessionKeepAlive {
         }
     }
 
-    async fn connect_again(&mut self, former: &SessionInfo) -> AcceptedZkConnection {
+    async fn connect_again(&mut self, former: &SessionInfo) -> EstablishedZkConnection {
         loop {
             if let Some(mut connected) = self.connecting.next(Some(former)).await {
                 if self.is_admitted(&mut connected).await {
@@ -281,14 +282,14 @@ impl ZkSessionKeepAlive {
 
     /// Has the guard check a connection. If it rejects, the other servers are tried once; after that the
     /// connection is kept, and the guard checks it again.
-    async fn is_admitted(&mut self, connected: &mut AcceptedZkConnection) -> bool {
+    async fn is_admitted(&mut self, connected: &mut EstablishedZkConnection) -> bool {
         let Some(guard) = self.session.guard.lock().expect("lock poisoned").clone() else {
             return true;
         };
         let requests = self.requests(connected.client.clone());
         let verifying = async {
             while guard.admits(&requests).await != Ok(true) {
-                if self.connecting.reject(&connected.server) == RemainingZkServers::Untried {
+                if self.connecting.reject(&connected.server) == UntriedZkServerStatus::Untried {
                     return false;
                 }
                 ring::timer::sleep(GUARD_INTERVAL).await;
@@ -310,7 +311,7 @@ impl ZkSessionKeepAlive {
     }
 
     /// Lets requests use a connection.
-    fn make_available(&mut self, connected: AcceptedZkConnection) -> ActiveZkConnection {
+    fn make_available(&mut self, connected: EstablishedZkConnection) -> ActiveZkConnection {
         self.connecting.accept(&connected);
         self.report_after = FIRST_REPORT_AFTER;
         let client = connected.client;
@@ -396,7 +397,7 @@ impl ZooKeeper for ZkSession {
 
     fn write(&self, mut steps: Vec<ZkWriteOp>) -> ZkResponseFuture<Vec<VersionedZnode>> {
         let write = move |requests: &ZkRequestSender| requests.write(std::mem::take(&mut steps));
-        self.current.send_request(ZkRetryPolicy::Never, write)
+        self.current.send_request(ZkResendPolicy::Never, write)
     }
 
     fn create_parents(&self, znode: &Znode) -> ZkResponseFuture<()> {

@@ -1,6 +1,6 @@
 //! Fetches of followers, in a session (KIP-227). A session may have thousands of
 //! partitions: their state is kept by the shards that own them, which return only those that
-//! changed (`shard_requests/shard_fetch_sessions`).
+//! changed (`shard_requests/follower_fetch_sessions`).
 //!
 //! Invariant: the epoch of a session counts its fetches; a fetch with another epoch is rejected.
 
@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, Uuid};
-use replication::fetch_linger::FetchLinger;
+use replication::fetch_linger::FetchResponseLinger;
 
 use super::byte_budget::FetchByteBudget;
 use super::response::{respond, session_error};
@@ -27,11 +27,11 @@ use crate::shard::{Shard, ShardId};
 use crate::shard_requests::delayed_fetches::DelayedFetches;
 use crate::shard_requests::fetch_records::{FetchAttempt, LogReadResult, PartitionToRead};
 use crate::shard_requests::fetch_watchers::DelayedFetchId;
-use crate::shard_requests::leader_throttle::count_sent;
-use crate::shard_requests::shard_fetch_sessions::{
+use crate::shard_requests::follower_fetch_sessions::{
     FollowerFetchShardRequest, FollowerFetchShardResponse, FollowerSessionKey, SessionReadResult,
     ShardFetchSessions,
 };
+use crate::shard_requests::leader_throttle::count_sent;
 
 /// The sessions of followers whose connections are on one shard.
 pub struct FollowerSessionCache {
@@ -46,7 +46,7 @@ struct FollowerFetchSession {
     number: u64,
     epoch: i32,
     last_used: Instant,
-    linger: FetchLinger,
+    linger: FetchResponseLinger,
     /// The number of partitions on each shard.
     partitions: Vec<usize>,
 }
@@ -57,7 +57,7 @@ pub(super) struct FollowerFetchContext {
     /// The epoch after this fetch.
     epoch: i32,
     number: u64,
-    linger: FetchLinger,
+    linger: FetchResponseLinger,
     partitions: Vec<usize>,
 }
 
@@ -83,7 +83,7 @@ impl FollowerSessionCache {
             number: self.count,
             epoch: next_epoch(INITIAL_EPOCH),
             last_used: now,
-            linger: FetchLinger::default(),
+            linger: FetchResponseLinger::default(),
             partitions: vec![0; shards],
         };
         let fetch = FollowerFetchContext::of(id, &session);

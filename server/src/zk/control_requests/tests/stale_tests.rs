@@ -1,6 +1,6 @@
 //! Tests replicas that a reassignment adds to a broker that has a log of their partition.
 
-use engine::ReplicaCheckpoint;
+use engine::ReplicaCompletenessCheckpoint;
 
 use super::*;
 
@@ -21,7 +21,8 @@ fn a_log_from_an_earlier_assignment_is_replaced_once() {
             assert_eq!(broker.assign(TOPIC, vec![state]).await, [0]);
             mark.exists()
         };
-        let listed = || std::fs::read_to_string(directory.join(ReplicaCheckpoint::FILE)).ok();
+        let listed =
+            || std::fs::read_to_string(directory.join(ReplicaCompletenessCheckpoint::FILE)).ok();
         broker.open_unassigned(0);
         assert!(is_kept(state(0, OTHER, 1)).await);
         assert!(is_kept(adding(-1, 2)).await, "nobody has a better log");

@@ -30,7 +30,7 @@ use crate::logging::repeated;
 const SHUTDOWN_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Tracks the change count of each log directory, and stores in ZooKeeper the count that all have reached.
-pub struct ChangeCountTracker {
+pub struct DirectoryChangeCountTracker {
     zookeeper: Arc<dyn ZooKeeper>,
     verifier: Arc<ZkConnectionVerifier>,
     /// What this process has written to each directory.
@@ -49,10 +49,10 @@ pub async fn read(
     read_valid(zookeeper, &Znode::StoredCount(broker)).await
 }
 
-impl ChangeCountTracker {
+impl DirectoryChangeCountTracker {
     /// For the broker whose change count `verifier` has.
     pub fn new(zookeeper: Arc<dyn ZooKeeper>, verifier: Arc<ZkConnectionVerifier>) -> Self {
-        ChangeCountTracker {
+        DirectoryChangeCountTracker {
             zookeeper,
             verifier,
             of_directories: RefCell::default(),
@@ -186,7 +186,7 @@ mod tests {
 
     const ME: BrokerId = BrokerId(1);
 
-    fn with_count(count: i64, zookeeper: &InMemoryZooKeeper) -> ChangeCountTracker {
+    fn with_count(count: i64, zookeeper: &InMemoryZooKeeper) -> DirectoryChangeCountTracker {
         let seen = LastSeenZkState {
             cluster_id: "a".into(),
             broker: ME,
@@ -196,7 +196,7 @@ mod tests {
             seen,
             Arc::new(LiveMetadataImage::new(MetadataImage::new("a"))),
         );
-        ChangeCountTracker::new(Arc::new(zookeeper.clone()), Arc::new(verifier))
+        DirectoryChangeCountTracker::new(Arc::new(zookeeper.clone()), Arc::new(verifier))
     }
 
     #[test]

@@ -16,7 +16,7 @@ pub enum RoleKind {
 
 /// Work that begins or ends. Ending work that has not begun has no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RoleTransition {
+pub enum RoleChangeEffect {
     /// Coordinators load the partition.
     BeginLeading,
     /// Coordinators unload it.
@@ -37,8 +37,8 @@ impl RoleKind {
     }
 
     /// What to do, in this order, when the replica is created, takes another role, or is deleted.
-    pub fn changes_to(self, next: RoleKind) -> &'static [RoleTransition] {
-        use RoleTransition::{BeginFollowing, BeginLeading, EndFollowing, EndLeading};
+    pub fn changes_to(self, next: RoleKind) -> &'static [RoleChangeEffect] {
+        use RoleChangeEffect::{BeginFollowing, BeginLeading, EndFollowing, EndLeading};
         match (self, next) {
             (RoleKind::None, RoleKind::Leading) => &[BeginLeading],
             (RoleKind::Following, RoleKind::Leading) => &[EndFollowing, BeginLeading],

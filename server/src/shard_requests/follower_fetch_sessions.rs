@@ -11,7 +11,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
 use crate::partition::PartitionKey;
-use crate::partition::changed_partitions::{FetchSessionChangeMarks, PartitionChangeMark};
+use crate::partition::fetch_session_changes::{FetchSessionChangeMarks, PartitionChangeMark};
 use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::{Shard, ShardId};

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use replication::{LeaderState, fetch_linger};
 
 use super::Partition;
-use super::changed_partitions::PartitionChangeMark;
+use super::fetch_session_changes::PartitionChangeMark;
 use super::fetch_watcher::FetchWatcher;
 
 #[derive(Default)]
