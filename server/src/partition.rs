@@ -5,7 +5,7 @@
 //! 1. `check_min_isr` rejects it unless enough replicas are in sync.
 //! 2. `append_as_leader` validates the batches and queues them.
 //! 3. `write_appends` writes them; with `flush.messages` they then wait for `flush_log`.
-//! 4. The append waits in `pending_appends`, while `wake_fetches` wakes the followers' fetches.
+//! 4. The append waits in `pending_appends`, while `waiting_fetches` wakes the followers' fetches.
 //! 5. Their next fetches reach `advance_high_watermark`, which acknowledges it.
 //!
 //! Invariants: `log_start <= last_stable <= high_watermark <= log_end`; no borrow of the state is held across
@@ -35,7 +35,7 @@ mod tests;
 mod throttled_replicas;
 pub(crate) mod truncate_log;
 pub(crate) mod unflushed_writes;
-mod wake_fetches;
+mod waiting_fetches;
 mod write_appends;
 mod write_failures;
 
@@ -68,7 +68,7 @@ pub use replace_log::PartitionFilesGuard;
 use stalled_disk::PendingDiskOperations;
 use task_states::{CleanerTaskState, FlushTaskState, WriteTaskState};
 use throttled_replicas::ReplicaThrottleFlags;
-use wake_fetches::PendingFetches;
+use waiting_fetches::PendingFetches;
 use write_failures::WriteFailurePeriod;
 
 /// Identifies a partition on all shards. A topic that is deleted and created again gets a new id.

@@ -11,8 +11,8 @@ mod change_count;
 mod cluster_and_broker_id;
 pub(crate) mod control_requests;
 pub(crate) mod controller;
-mod detect_restored_directory;
 mod detect_wrong_zookeeper;
+mod directory_change_count;
 mod internal_partition_count;
 pub(crate) mod isr_notification;
 pub(crate) mod live_image;
@@ -44,7 +44,7 @@ const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
 pub struct ZkServices {
     session: Arc<zookeeper::session::ZkSession>,
     verifier: Arc<detect_wrong_zookeeper::ZkConnectionVerifier>,
-    stored_count: detect_restored_directory::DirectoryChangeCountTracker,
+    stored_count: directory_change_count::DirectoryChangeCountTracker,
     /// `None` if the broker takes no part in the controller's election.
     controller: Option<controller::ControllerThreadHandle>,
 }

@@ -3,10 +3,10 @@
 mod leaderless;
 mod longest_log_election;
 mod next_leader_and_isr;
+mod pending_replica_events;
 mod queued_proposals_and_elections;
 mod reassignment;
 mod replica_deletion;
-mod replica_events;
 
 use std::collections::BTreeMap;
 
@@ -23,9 +23,9 @@ use super::valid_transitions::{ReplicaPhase, ReplicaTransitionEffect};
 use crate::zookeeper::{ControllerEpoch, LogCondition, PartitionState, ReplicaAssignment};
 pub use leaderless::LeaderlessReason;
 use longest_log_election::LogEndQueryState;
+use pending_replica_events::PendingReplicaEvents;
 use queued_proposals_and_elections::QueuedPartitionRequests;
 use reassignment::ReassignmentWriteEffect;
-use replica_events::PendingReplicaEvents;
 
 /// A requested election. It has no effect if the partition does not need it, or if no replica is
 /// eligible.

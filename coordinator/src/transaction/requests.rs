@@ -18,7 +18,7 @@ use crate::time::CoordinatorTime;
 
 /// An InitProducerId request that waits for a new producer id.
 #[derive(Clone, Debug)]
-pub(super) struct PendingInitProducerId {
+pub(super) struct InitAwaitingProducerId {
     transactional_id: Arc<str>,
     timeout_ms: i32,
     expected: Option<ProducerIdAndEpoch>,
@@ -41,7 +41,7 @@ impl TransactionCoordinator {
                 timeout_ms,
                 expected,
             } => {
-                let pending_init = PendingInitProducerId {
+                let pending_init = InitAwaitingProducerId {
                     transactional_id,
                     timeout_ms,
                     expected,
@@ -98,7 +98,7 @@ impl TransactionCoordinator {
         &mut self,
         now: CoordinatorTime,
         token: CoordinatorRequestId,
-        pending_init: PendingInitProducerId,
+        pending_init: InitAwaitingProducerId,
         fresh: Option<ProducerId>,
         out: &mut TxnActions,
     ) {
@@ -132,7 +132,7 @@ impl TransactionCoordinator {
     fn request_producer_id(
         &mut self,
         token: CoordinatorRequestId,
-        pending_init: PendingInitProducerId,
+        pending_init: InitAwaitingProducerId,
         out: &mut TxnActions,
     ) {
         self.initialising.insert(token, pending_init);

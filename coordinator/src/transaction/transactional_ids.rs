@@ -13,7 +13,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::Offset;
 
 use super::metadata::{PendingTxnOperationKind, TransactionMetadata, TransactionalIdEntry};
-use super::requests::PendingInitProducerId;
+use super::requests::InitAwaitingProducerId;
 use super::state::TransactionState;
 use super::timers::TxnTimers;
 use super::{TxnCoordinatorSettings, TxnMarkersId, TxnRequest, TxnResponse, record};
@@ -37,7 +37,7 @@ pub struct TransactionCoordinator {
     /// Appends in flight.
     writes: HashMap<CoordinatorWriteId, PendingTxnWrite>,
     /// Requests that wait for a producer id.
-    pub(super) initialising: HashMap<CoordinatorRequestId, PendingInitProducerId>,
+    pub(super) initialising: HashMap<CoordinatorRequestId, InitAwaitingProducerId>,
     /// Markers being written, with the id of their transaction.
     pub(super) marking: HashMap<TxnMarkersId, Arc<str>>,
     pub(super) timers: TxnTimers,

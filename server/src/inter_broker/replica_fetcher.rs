@@ -7,7 +7,7 @@
 //!    changed partitions.
 //! 3. Leader: `fetch_partition` in `shard_requests/fetch_records` checks the epoch, compares the logs and plans the read.
 //!    Its step `commit_replicated` advances the high watermark to what the followers have.
-//! 4. Leader: without records the fetch waits in `partition/wake_fetches`, and is then read again.
+//! 4. Leader: without records the fetch waits in `partition/waiting_fetches`, and is then read again.
 //! 5. Follower: `fetch_response` gets the next step from `FollowerState::after_fetch`.
 //!    `partition/append_as_follower` appends the batches and takes the leader's high watermark, or
 //!    `partition/truncate_log` cuts a log that diverges.

@@ -1,5 +1,5 @@
 //! Reads partitions for a fetch on the shard that owns them. The results refer to slices of the logs. A fetch
-//! that has to wait leaves a watcher at each partition; `partition/wake_fetches` wakes it.
+//! that has to wait leaves a watcher at each partition; `partition/waiting_fetches` wakes it.
 //!
 //! A consumer reads below the high watermark, and with read_committed below the last stable offset; at a
 //! follower these are the ones that it knows. A follower reads everything, and its fetch offset reports to

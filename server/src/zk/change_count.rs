@@ -1,7 +1,7 @@
 //! Raises this broker's change count after its start and after each change of the cluster's metadata: first in
 //! ZooKeeper, then in the log directories. `detect_wrong_zookeeper` recognizes an older ZooKeeper by it.
 //!
-//! Runs on the metadata shard. Only a shutdown waits for it (`detect_restored_directory`).
+//! Runs on the metadata shard. Only a shutdown waits for it (`directory_change_count`).
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -21,8 +21,8 @@ use super::ZkServices;
 use super::cluster_and_broker_id;
 use super::control_requests::ControlRequestQueue;
 use super::controller::ControllerThreadHandle;
-use super::detect_restored_directory::{self, DirectoryChangeCountTracker};
 use super::detect_wrong_zookeeper::{self, ADVICE, ZkConnectionVerifier};
+use super::directory_change_count::{self, DirectoryChangeCountTracker};
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::metadata_store::ZooKeeperStore;
@@ -189,7 +189,7 @@ impl StartupZkSession {
         &self,
         broker: BrokerId,
     ) -> Result<Option<MetadataChangeCount>, JoinClusterError> {
-        self.with_zookeeper(async move |it| detect_restored_directory::read(it, broker).await)
+        self.with_zookeeper(async move |it| directory_change_count::read(it, broker).await)
     }
 
     pub fn read_metadata(&self) -> Result<Arc<LiveMetadataImage>, JoinClusterError> {
