@@ -1,7 +1,14 @@
 //! Prepares a broker in ZooKeeper mode. As in Kafka the logs are loaded and the listeners bound
 //! before the broker is registered: from then on the controller connects to it.
 //!
-//! Nothing is written, to ZooKeeper or to the directories, before they are known to belong together.
+//! 1. `zk/startup_steps` connects, and `directories/open_zk` reads the ids in the directories. Nothing is written,
+//!    to ZooKeeper or to the directories, before they are known to belong together.
+//! 2. The cluster's znodes and the broker's id are created if they are missing, and the directories opened.
+//! 3. The metadata is read, and the listeners are bound: ZooKeeper may have others than the file.
+//! 4. `zk/lost_topic_ids` restores the ids of topics from the logs, and `load_logs` loads them.
+//! 5. If the broker ran alone meanwhile, `reconcile_standalone_logs` handles what it wrote.
+//! 6. `log_loss_check` finds the logs that may have lost records, and the broker registers with that result.
+//! 7. The broker takes part in the election of the controller; then `start` starts the shards.
 
 use std::sync::Arc;
 
@@ -30,20 +37,20 @@ pub fn prepare(
     settings: &ZooKeeperSettings,
     interface: ring::IoInterface,
 ) -> Result<PreparedNode, ServeError> {
-    let mut joining = StartupZkSession::begin(settings, interface)?;
-    let mut opening = ZkDirectoryOpener::begin(config, joining.cluster_id())?;
-    joining.verify(joining.cluster_id().and_then(|id| opening.last_seen(id)))?;
-    opening.lock()?;
-    if joining.cluster_id().is_none() {
+    let mut session = StartupZkSession::begin(settings, interface)?;
+    let mut opener = ZkDirectoryOpener::begin(config, session.cluster_id())?;
+    session.verify(session.cluster_id().and_then(|id| opener.last_seen(id)))?;
+    opener.lock()?;
+    if session.cluster_id().is_none() {
         // A start that cannot listen creates no cluster.
         drop(accept::bind(config)?);
     }
-    let cluster_id = joining.create_znodes()?;
-    let id = joining.broker_id(opening.broker_id())?;
+    let cluster_id = session.create_znodes()?;
+    let id = session.broker_id(opener.broker_id())?;
     let config = config.with_broker_id(id);
-    let own_metadata = opening.standalone_metadata_log(&cluster_id);
-    let directories = opening.finish(&cluster_id, id)?;
-    let live = joining.read_metadata()?;
+    let own_metadata = opener.standalone_metadata_log(&cluster_id);
+    let directories = opener.finish(&cluster_id, id)?;
+    let live = session.read_metadata()?;
     let (listeners, endpoints) = bind(&config, &live.newest())?;
     // Nothing is known about the logs yet.
     let registration = ZkBrokerRegistration {
@@ -55,28 +62,28 @@ pub fn prepare(
         logs: LogConditions::default(),
         adoptable_logs: None,
     };
-    let older_copies = directories.older_copies(&cluster_id, id, joining.stored_count(id)?);
+    let older_copies = directories.older_copies(&cluster_id, id, session.stored_count(id)?);
     let with_other_id = with_other_id(&live.newest(), directories.topic_ids(&older_copies));
     if own_metadata.is_some() || !with_other_id.is_empty() {
-        joining.check_registration(id, registration.clone())?;
+        session.check_registration(id, registration.clone())?;
     }
-    joining.restore_topic_ids(id, &live, with_other_id)?;
+    session.restore_topic_ids(id, &live, with_other_id)?;
     let image = live.newest();
     let is_own = |partition: &TopicPartition, topic_id: Option<Uuid>| {
         is_kept_by_zk_broker(&image, partition, topic_id)
     };
-    let time_alone = own_metadata.map(|it| directories.standalone_period(it));
-    let time_alone = time_alone.transpose()?;
+    let standalone_period = own_metadata.map(|it| directories.standalone_period(it));
+    let standalone_period = standalone_period.transpose()?;
     let mut found = load_logs::load(&config, &directories, &image, &is_own)?;
-    let back = RejoiningBroker {
+    let rejoining = RejoiningBroker {
         me: id,
-        joining: &joining,
+        joining: &session,
         directories: &directories,
         image: &image,
         older_copies: &older_copies,
     };
-    if let Some(time) = time_alone {
-        back.fit(time, &mut found)?;
+    if let Some(period) = standalone_period {
+        rejoining.fit(period, &mut found)?;
     }
     let registration = ZkBrokerRegistration {
         registered_at: clock::now_ms(),
@@ -84,13 +91,13 @@ pub fn prepare(
         adoptable_logs: found.adoptable(&image),
         ..registration
     };
-    let (mut joined, epoch, controller) = joining.register(&config, registration, live)?;
-    let member = ZkBrokerStatus::new(epoch);
-    member.on_logs_assessed(joined.registration.logs.clone());
+    let (mut joined, epoch, controller) = session.register(&config, registration, live)?;
+    let status = ZkBrokerStatus::new(epoch);
+    status.on_logs_assessed(joined.registration.logs.clone());
     if let Some(controller) = controller {
-        member.follow_controller(controller);
+        status.follow_controller(controller);
     }
-    let node = Node::new(config, MetadataMode::ZooKeeper(member), directories, &image);
+    let node = Node::new(config, MetadataMode::ZooKeeper(status), directories, &image);
     let logs = found.assign_all(&node, &image);
     let node = Arc::new(node);
     joined.stand_for_election(&node, interface)?;
