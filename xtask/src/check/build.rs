@@ -57,7 +57,9 @@ pub fn cargo_for_check(arguments: &[&str]) -> Command {
     command
         .args(arguments)
         .env("CARGO_INCREMENTAL", "0")
-        .env("CARGO_PROFILE_DEV_DEBUG", "false");
+        .env("CARGO_PROFILE_DEV_DEBUG", "false")
+        // Only librdkafka is built by make. It ignores the profile, and its own flags are `-g -O2`.
+        .env("GNUMAKEFLAGS", r"CPPFLAGS=-O1\ -fPIC\ -I.");
     command
 }
 
