@@ -24,9 +24,10 @@ const LOGGERS: [&str; 7] = [
     "server",
 ];
 /// The modules of the server that belong to another logger. Each is the beginning of a module's path.
-const MODULES: [(&str, &str); 15] = [
+const MODULES: [(&str, &str); 16] = [
     ("controller", "server::zk::controller"),
     ("controller", "server::metadata"),
+    ("controller", "server::shard::partition_lifecycle"),
     ("coordinator", "server::coordination"),
     ("coordinator", "server::handle::groups"),
     ("coordinator", "server::handle::transactions"),
