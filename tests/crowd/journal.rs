@@ -21,7 +21,7 @@ pub fn now() -> Nanos {
 /// Offsets `from..to` of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Range {
-    /// The partition.
+    /// The index of the partition in its topic.
     pub partition: i32,
     /// The first offset.
     pub from: i64,

@@ -4,7 +4,9 @@
 //! duplicated.
 //!
 //! Members are processes that crash by `kill -9`. `checker` checks the journals that they write,
-//! and an observer polls the committed offsets.
+//! and an observer polls the committed offsets. This is not the shared `chiplog_tests::load`,
+//! whose clients are threads that outlive the faults of brokers: here the clients themselves crash,
+//! and their journals show who owned a partition at what time.
 //!
 //! `CHIPLOG_CROWD_SECONDS` sets the duration, and `CHIPLOG_CROWD_SEED` the order of events.
 

@@ -1,11 +1,11 @@
 //! The znodes of Kafka 3.9.1: what Kafka writes is read and written again as the same text, and Kafka
 //! understands what is written here.
 
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataService};
 use chiplog_tests::java::{Tool, run, run_with_input};
-use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::node::Node;
 use chiplog_tests::paths::free_port;
 use chiplog_tests::state::{SOON, reach};
-use chiplog_tests::zookeeper::ZooKeeper;
 use controller::image::{AdvertisedEndpoint, LeaderRecoveryState};
 use controller::scram;
 use controller::scram_formatter::ScramMechanism;
@@ -20,41 +20,41 @@ use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, TimestampMs, Uuid};
 
 const KAFKA: BrokerId = BrokerId(1);
 
-/// A ZooKeeper server with the znodes of a Kafka cluster.
-struct Cluster {
-    zookeeper: ZooKeeper,
+/// Starts a cluster whose ZooKeeper has no chroot and no znodes of other tests.
+fn start_without_brokers() -> Cluster {
+    Cluster::start(ClusterOptions {
+        metadata: MetadataService::own_zookeeper(),
+        ..ClusterOptions::default()
+    })
 }
 
-impl Cluster {
-    fn start() -> Cluster {
-        Cluster {
-            zookeeper: ZooKeeper::start(),
-        }
-    }
+fn add_kafka(cluster: &mut Cluster) {
+    let setup = cluster.setup(KAFKA.0, BrokerKind::Kafka);
+    cluster.add(vec![(KAFKA.0, setup)]);
+}
 
-    fn start_kafka(&self) -> Node {
-        let port = self.zookeeper.port();
-        Node::start_with(Setup::new().of(Target::KafkaWithZooKeeper { port }))
-    }
+fn read_znode<C: ZnodeContent>(cluster: &Cluster, znode: &Znode) -> C {
+    let znodes = cluster.zookeeper.znodes();
+    let data = &znodes[&znode.to_string()];
+    read(znode, data.as_bytes()).unwrap_or_else(|invalid| panic!("{invalid}"))
+}
 
-    fn read<C: ZnodeContent>(&self, znode: &Znode) -> C {
-        let znodes = self.zookeeper.znodes();
-        let data = &znodes[&znode.to_string()];
-        read(znode, data.as_bytes()).unwrap_or_else(|invalid| panic!("{invalid}"))
-    }
+fn write_znode(cluster: &Cluster, znode: &Znode, content: &impl ZnodeContent) {
+    write_path(cluster, &znode.to_string(), content);
+}
 
-    fn write(&self, znode: &Znode, content: &impl ZnodeContent) {
-        self.write_path(&znode.to_string(), content);
-    }
+fn write_config(cluster: &Cluster, entity: ConfigEntity, pairs: &[(&str, &str)]) {
+    write_znode(cluster, &Znode::Config(entity), &settings(pairs));
+}
 
-    fn notify(&self, change: &ConfigChangeNotification) {
-        self.write_path(NotificationKind::ConfigChanges.path_prefix(), change);
-    }
+fn notify(cluster: &Cluster, change: &ConfigChangeNotification) {
+    let prefix = NotificationKind::ConfigChanges.path_prefix();
+    write_path(cluster, prefix, change);
+}
 
-    fn write_path(&self, path: &str, content: &impl ZnodeContent) {
-        let data = String::from_utf8(content.to_bytes()).expect("contents are text");
-        self.zookeeper.write(path, &data);
-    }
+fn write_path(cluster: &Cluster, path: &str, content: &impl ZnodeContent) {
+    let data = String::from_utf8(content.to_bytes()).expect("contents are text");
+    cluster.zookeeper.write(path, &data);
 }
 
 /// Runs a tool of Kafka, which must succeed.
@@ -204,13 +204,14 @@ fn begin_reassignment(cluster: &Cluster, topic: &str) {
         logs: Default::default(),
         adoptable_logs: None,
     };
-    cluster.write(&Znode::Broker(absent), &registration);
+    write_znode(cluster, &Znode::Broker(absent), &registration);
     let reassignment = PartitionReassignment {
         topic: topic.into(),
         partition: PartitionIndex(0),
         replicas: vec![absent],
     };
-    cluster.write(
+    write_znode(
+        cluster,
         &Znode::Reassignments,
         &AdminReassignments(vec![reassignment]),
     );
@@ -220,25 +221,26 @@ fn begin_reassignment(cluster: &Cluster, topic: &str) {
         removing: vec![KAFKA],
     };
     reach("Kafka begins the reassignment", SOON, || {
-        let topic: TopicAssignment = cluster.read(&Znode::Topic(topic.into()));
+        let topic: TopicAssignment = read_znode(cluster, &Znode::Topic(topic.into()));
         (topic.partitions[0].1 == expected).then_some(())
     });
 }
 
 #[test]
 fn znodes_of_kafka_are_written_again_as_the_same_text() {
-    let cluster = Cluster::start();
-    let kafka = cluster.start_kafka();
+    let mut cluster = start_without_brokers();
+    add_kafka(&mut cluster);
+    let kafka = &cluster[KAFKA.0];
     for (topic, partitions) in [("moving", "1"), ("wide", "40")] {
         let arguments = ["--create", "--topic", topic, "--partitions", partitions];
         let config = ["--config", "retention.ms=5000", "--config", "segment.ms=9"];
         let arguments = [&arguments[..], &config].concat();
-        use_tool(Tool::Topics, &kafka, &arguments, b"");
+        use_tool(Tool::Topics, kafka, &arguments, b"");
     }
-    alter_settings(&kafka);
+    alter_settings(kafka);
     // An idempotent producer needs a producer id.
     let arguments = ["--topic", "moving"];
-    use_tool(Tool::ConsoleProducer, &kafka, &arguments, b"value\n");
+    use_tool(Tool::ConsoleProducer, kafka, &arguments, b"value\n");
     begin_reassignment(&cluster, "moving");
 
     let znodes = cluster.zookeeper.znodes();
@@ -284,7 +286,7 @@ fn znodes_of_kafka_are_written_again_as_the_same_text() {
 
 #[test]
 fn kafka_understands_the_znodes_written_here() {
-    let cluster = Cluster::start();
+    let mut cluster = start_without_brokers();
     let topic = || "ours".to_owned();
     let id = Uuid(*b"the topic's id !");
     let partitions = [PartitionIndex(0), PartitionIndex(1)];
@@ -303,20 +305,18 @@ fn kafka_understands_the_znodes_written_here() {
         incomplete: Vec::new(),
     };
     let cluster_id = ClusterId("AAAAAAAAAAAAAAAAAAAAAQ".into());
-    cluster.write(&Znode::ClusterId, &cluster_id);
-    cluster.write(&Znode::ControllerEpoch, &state.controller_epoch);
+    write_znode(&cluster, &Znode::ClusterId, &cluster_id);
+    write_znode(&cluster, &Znode::ControllerEpoch, &state.controller_epoch);
     let assignment = TopicAssignment {
         topic_id: Some(id),
         partitions: partitions.map(|it| (it, replicas.clone())).into(),
     };
-    cluster.write(&Znode::Topic(topic()), &assignment);
+    write_znode(&cluster, &Znode::Topic(topic()), &assignment);
     for partition in partitions {
-        cluster.write(&Znode::PartitionState(topic(), partition), &state);
+        write_znode(&cluster, &Znode::PartitionState(topic(), partition), &state);
     }
-    let config = |entity, pairs: &[(&str, &str)]| {
-        cluster.write(&Znode::Config(entity), &settings(pairs));
-    };
-    config(ConfigEntity::Topic(topic()), &[("retention.ms", "5000")]);
+    let of_topic = [("retention.ms", "5000")];
+    write_config(&cluster, ConfigEntity::Topic(topic()), &of_topic);
     let password = scram::SaltedPassword {
         iterations: 4097,
         salt: b"salt",
@@ -330,9 +330,10 @@ fn kafka_understands_the_znodes_written_here() {
         ("SCRAM-SHA-256", &*credential),
         ("producer_byte_rate", &rate),
     ];
-    config(user, &of_user);
+    write_config(&cluster, user, &of_user);
 
-    let kafka = cluster.start_kafka();
+    add_kafka(&mut cluster);
+    let kafka = &cluster[KAFKA.0];
     let describe = ["--describe", "--topic", "ours"];
     let id = format!("TopicId: {id}");
     let expected = [
@@ -341,23 +342,25 @@ fn kafka_understands_the_znodes_written_here() {
         "Configs: retention.ms=5000",
         "Partition: 1\tLeader: 1\tReplicas: 1\tIsr: 1",
     ];
-    reach_output(Tool::Topics, &kafka, &describe, &expected);
+    reach_output(Tool::Topics, kafka, &describe, &expected);
     let describe = ["--describe", "--entity-type", "users"];
     let expected = [
         "Quota configs for user-principal 'a b' are producer_byte_rate=1024.0",
         "SCRAM credential configs for user-principal 'a b' are SCRAM-SHA-256=iterations=4097",
     ];
-    reach_output(Tool::Configs, &kafka, &describe, &expected);
-    assert_eq!(cluster.read::<ClusterId>(&Znode::ClusterId), cluster_id);
-    let epoch: ControllerEpoch = cluster.read(&Znode::ControllerEpoch);
+    reach_output(Tool::Configs, kafka, &describe, &expected);
+    let kept: ClusterId = read_znode(&cluster, &Znode::ClusterId);
+    assert_eq!(kept, cluster_id);
+    let epoch: ControllerEpoch = read_znode(&cluster, &Znode::ControllerEpoch);
     assert_eq!(epoch, ControllerEpoch(42));
-    let unchanged = cluster.read::<PartitionState>(&Znode::PartitionState(topic(), partitions[1]));
+    let unchanged =
+        read_znode::<PartitionState>(&cluster, &Znode::PartitionState(topic(), partitions[1]));
     assert_eq!(unchanged, state);
 
     // The broker reads its own settings again only after a notification.
     let broker = ConfigEntity::Broker(Some(KAFKA));
-    config(broker.clone(), &[("log.cleaner.threads", "2")]);
-    cluster.notify(&ConfigChangeNotification(broker));
+    write_config(&cluster, broker.clone(), &[("log.cleaner.threads", "2")]);
+    notify(&cluster, &ConfigChangeNotification(broker));
     let describe = [
         "--describe",
         "--entity-type",
@@ -366,5 +369,5 @@ fn kafka_understands_the_znodes_written_here() {
         "1",
     ];
     let expected = ["log.cleaner.threads=2"];
-    reach_output(Tool::Configs, &kafka, &describe, &expected);
+    reach_output(Tool::Configs, kafka, &describe, &expected);
 }

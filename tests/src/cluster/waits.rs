@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+
 use super::Cluster;
 use crate::node::{ClusterDescription, Node};
 use crate::state::{SOON, reach_in_steps};
@@ -26,7 +28,8 @@ impl Cluster {
         })
     }
 
-    /// Waits until all brokers are alive, all replicas are in sync, and the preferred ones lead.
+    /// Waits until all brokers are alive, all replicas are in sync, and the preferred ones lead. Panics if a
+    /// broker has ended.
     pub fn wait_until_settled(&self) {
         let brokers = self.brokers.len();
         self.agreed("the cluster is settled", |it| {
@@ -87,7 +90,8 @@ impl Cluster {
         });
     }
 
-    /// Waits until all brokers have the same value at the same time.
+    /// Waits until all brokers have the same value at the same time. Panics if one has ended, for whatever
+    /// reason: it cannot be started again during the wait. A paused broker has not ended.
     fn agreed<T: PartialEq>(
         &self,
         what: &str,
@@ -98,10 +102,22 @@ impl Cluster {
             &format!("all brokers agree: {what}"),
             2 * SOON,
             || {
+                for (id, broker) in &self.brokers {
+                    assert!(is_running(broker), "broker {id} has ended");
+                }
                 let mut said = self.brokers().map(Node::describe).map(|it| value(&it?));
                 let first = said.next()??;
                 said.all(|it| it.as_ref() == Some(&first)).then_some(first)
             },
         )
     }
+}
+
+/// Like [`Node::is_running`], but leaves the exit status to the node, and so needs no exclusive access.
+fn is_running(broker: &Node) -> bool {
+    let id = i32::try_from(broker.process_id()).expect("process ids are small");
+    let id = Pid::from_raw(id).expect("process ids are positive");
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    // The call fails if the node has collected the exit status already.
+    matches!(waitid(WaitId::Pid(id), options), Ok(None))
 }
