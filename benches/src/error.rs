@@ -57,7 +57,7 @@ pub enum BenchError {
     TimedOut {
         /// The operation that failed, as the error message names it.
         doing: String,
-        /// The timeout.
+        /// How long the client waited, in seconds.
         seconds: f64,
     },
 }

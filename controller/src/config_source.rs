@@ -61,7 +61,7 @@ pub struct ConfigEntry {
     pub synonyms: Vec<ConfigSynonym>,
     /// The type; `None` for an unknown key.
     pub kind: Option<ConfigType>,
-    /// The description.
+    /// The key's documentation, as DescribeConfigs returns it.
     pub doc: ConfigKeyDoc,
 }
 

@@ -37,7 +37,7 @@ pub type StoredScramCredential = Box<UserScramCredentialRecord<'static>>;
 pub struct SaltedPassword<'a> {
     /// The number of hash iterations.
     pub iterations: i32,
-    /// The salt.
+    /// The salt that the client chose and hashed the password with.
     pub salt: &'a [u8],
     /// The salted and hashed password.
     pub salted_password: &'a [u8],

@@ -100,9 +100,9 @@ pub enum CoordinatorAction<M: CoordinatorStateMachine + ?Sized> {
 /// The decisions of one partition of an internal topic. Order of calls: `replay` and
 /// `replay_marker` for the whole log, `on_loaded` once, then any events, and finally `on_unload`.
 pub trait CoordinatorStateMachine {
-    /// Its requests.
+    /// A request that this coordinator handles, independent of the wire version.
     type Request;
-    /// Its responses.
+    /// The result of a request, which the server encodes for the client.
     type Response;
     /// Its specific actions.
     type Effect;

@@ -91,7 +91,7 @@ pub enum LogDirectoryError {
     /// Another process uses it.
     #[error("{}: in use by {}; one process at a time may use a log directory", path.display(), holder(*.pid))]
     InUse {
-        /// The directory.
+        /// The log directory that could not be locked.
         path: PathBuf,
         /// Its process id, if known.
         pid: Option<i32>,

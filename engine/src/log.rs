@@ -275,11 +275,6 @@ impl Log {
         self.health.failure().is_some()
     }
 
-    /// Number of segments.
-    pub fn segment_count(&self) -> usize {
-        self.segments.sealed.len() + 1
-    }
-
     /// Size of all batches in bytes.
     pub fn size_bytes(&self) -> u64 {
         let sealed = self.segments.sealed.iter().map(|s| u64::from(s.end.0));

@@ -59,6 +59,13 @@ pub(crate) fn run<F: Future>(future: F) -> F::Output {
     })
 }
 
+impl Log {
+    /// Counts in memory, because tests ask while the disk fails or the directory is missing.
+    fn segment_count(&self) -> usize {
+        self.segments.sealed.len() + 1
+    }
+}
+
 /// A partition's directory, and the configuration of its log.
 pub(crate) struct TestLog {
     _temporary: tempfile::TempDir,

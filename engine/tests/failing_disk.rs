@@ -2,6 +2,7 @@
 
 mod append;
 mod mounted;
+mod segments;
 
 use engine::config::LogConfig;
 use engine::directory::LogDirectory;
@@ -46,7 +47,7 @@ fn inside(place: &Path) {
         });
         append(&mut runtime, &mut log, batch.finish().into());
     }
-    assert!(log.segment_count() > 2);
+    assert!(segments::segment_count(&log) > 2);
     for entry in std::fs::read_dir(place.join("ext4/data/t-0")).unwrap() {
         let file = File::open(entry.unwrap().path()).unwrap();
         file.sync_all().unwrap();

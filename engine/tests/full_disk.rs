@@ -2,6 +2,7 @@
 //! every kind.
 
 mod mounted;
+mod segments;
 
 use bytes::Bytes;
 use engine::append::{AppendError, AppendOrigin, AppendRequest};
@@ -109,7 +110,7 @@ fn inside(mounted: &Path) {
             }
             check(&log, &mut runtime, acknowledged);
         }
-        assert!(log.segment_count() > 3);
+        assert!(segments::segment_count(&log) > 3);
         // Adds free space.
         resize(mounted, 2 + round);
     }

@@ -3,6 +3,7 @@
 //! Runs in its own process, since it counts open files.
 
 mod append;
+mod segments;
 mod small_segments;
 
 use engine::directory::LogDirectory;
@@ -64,7 +65,7 @@ fn open_files_of_unflushed_segments_are_limited() {
     assert!(open <= PARTITIONS + OPEN_MAX, "{open} files");
     assert!(open > PARTITIONS, "unflushed segments stay open");
     for log in &mut logs {
-        assert_eq!(log.segment_count(), SEGMENTS);
+        assert_eq!(segments::segment_count(log), SEGMENTS);
         assert_eq!(log.flush_due(), Some(FlushScope::SealedSegments));
         flush(&mut runtime, log);
         assert_eq!(log.recovery_point(), Offset(SEGMENTS as i64 - 1));

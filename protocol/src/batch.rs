@@ -86,7 +86,7 @@ pub enum BatchError {
     InvalidRecord {
         /// The index of the record, from 0.
         index: i32,
-        /// The reason.
+        /// What is wrong with the record, as the error message states it.
         what: &'static str,
     },
     /// The batch is valid, but clients must not send it.

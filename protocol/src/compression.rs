@@ -80,7 +80,7 @@ pub(crate) fn break_lz4_header_checksum(frame: &mut [u8]) {
 /// A codec and its level.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct CodecAndLevel {
-    /// The codec.
+    /// The codec, which determines the range of `level`.
     pub compression: Compression,
     /// 1 to 9 for gzip, 1 to 17 for LZ4, -131072 to 22 for Zstandard. `None` and levels out of
     /// range use the default level. Snappy has no levels.

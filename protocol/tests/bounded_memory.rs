@@ -3,7 +3,9 @@
 //! each array of each message.
 
 use protocol::api::{API_TABLE, AnyRequest, AnyResponse, ApiKey};
-use protocol::batch::{BatchBuilder, BatchIter, BatchOptions, Compression, NewRecord};
+use protocol::batch::{
+    BatchBuilder, BatchError, BatchIter, BatchOptions, BatchView, Compression, NewRecord,
+};
 use protocol::legacy_record_set;
 use protocol::messages::header::RequestHeader;
 use protocol::messages::metadata::MetadataRequest;
@@ -191,7 +193,7 @@ fn decompression_stays_within_the_limit() {
         let bytes = builder.finish();
         let batch = BatchIter::new(&bytes).next().unwrap().unwrap();
         let mut scratch = Vec::new();
-        let (result, peak) = peak_of(|| batch.validate_strict(&mut scratch, LIMIT));
+        let (result, peak) = peak_of(|| validate_records(&batch, &mut scratch, LIMIT));
         if compression == Compression::None {
             assert!(result.is_ok() && peak == 0);
         } else {
@@ -226,4 +228,16 @@ fn legacy_wrappers_stay_within_the_limit() {
             compression.name()
         );
     }
+}
+
+/// Checks the batch and each of its records, which are decompressed up to `limit` bytes.
+fn validate_records(
+    batch: &BatchView<'_>,
+    scratch: &mut Vec<u8>,
+    limit: usize,
+) -> Result<(), BatchError> {
+    batch.validate_relaxed()?;
+    batch
+        .records_in(scratch, limit)?
+        .try_for_each(|record| record.map(drop))
 }

@@ -5,7 +5,7 @@ use proptest::collection::vec;
 use proptest::option::of;
 use proptest::prelude::*;
 use protocol::batch::{
-    BatchBuilder, BatchIter, BatchOptions, BatchView, CRC_AT, Compression, NewRecord,
+    BatchBuilder, BatchError, BatchIter, BatchOptions, BatchView, CRC_AT, Compression, NewRecord,
 };
 use protocol::ids::{Offset, TimestampMs};
 use protocol::legacy_record_set::{self, LegacyMagic, LegacyRecordSetBuilder};
@@ -109,7 +109,7 @@ proptest! {
     fn batches_round_trip(records in records(), compression in compression()) {
         let bytes = build(&records, compression);
         let batch = BatchView::first_of(&bytes).unwrap();
-        batch.validate_strict(&mut Vec::new(), LIMIT).unwrap();
+        validate_records(&batch, &mut Vec::new(), LIMIT).unwrap();
         prop_assert_eq!(batch.header.records_count as usize, records.len());
         prop_assert_eq!(batch.header.last_offset(), Offset(1_000_000));
         let latest = records.iter().map(|record| record.timestamp).max().unwrap_or(-1);
@@ -139,7 +139,7 @@ proptest! {
     #[test]
     fn random_bytes_do_not_panic(bytes in vec(any::<u8>(), 0..300)) {
         for batch in BatchIter::new(&bytes).flatten() {
-            let _ = batch.validate_strict(&mut Vec::new(), LIMIT);
+            let _ = validate_records(&batch, &mut Vec::new(), LIMIT);
         }
         let _ = legacy_record_set::read(&bytes, LIMIT, &mut |_| {});
     }
@@ -179,4 +179,16 @@ proptest! {
             .collect();
         prop_assert_eq!(again, expected);
     }
+}
+
+/// Checks the batch and each of its records, which are decompressed up to `limit` bytes.
+fn validate_records(
+    batch: &BatchView<'_>,
+    scratch: &mut Vec<u8>,
+    limit: usize,
+) -> Result<(), BatchError> {
+    batch.validate_relaxed()?;
+    batch
+        .records_in(scratch, limit)?
+        .try_for_each(|record| record.map(drop))
 }

@@ -37,7 +37,7 @@ pub struct FetchResponseLinger {
 /// When a delayed response is sent: at the first of two limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LingerLimit {
-    /// The deadline.
+    /// The time at which the response is sent at the latest.
     pub until: Instant,
     /// The number of appends, as counted by [`count`].
     pub appends: u32,

@@ -160,7 +160,7 @@ impl FollowerState {
         present: &FetchPosition,
         own: impl FnOnce(LeaderEpoch) -> Option<EpochEnd>,
     ) -> FetchResultAction {
-        if requested != present && !cfg!(feature = "bug-stale-answer") {
+        if requested != present && !cfg!(feature = "bug-stale-response") {
             return FetchResultAction::Fetch; // The response is about an earlier state.
         }
         match response {

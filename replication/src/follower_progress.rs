@@ -11,7 +11,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, Offset};
 /// A follower's fetch, which the leader found to be of its own epoch and log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ValidatedFetch {
-    /// The follower.
+    /// The id of the follower that sent the fetch.
     pub broker: BrokerId,
     /// The broker epoch in which it fetches.
     pub broker_epoch: BrokerEpoch,

@@ -197,11 +197,6 @@ impl File {
         self.run(Syscall::SyncData).await
     }
 
-    /// Makes contents and metadata durable.
-    pub async fn fsync(&self) -> io::Result<()> {
-        self.run(Syscall::Sync).await
-    }
-
     /// Reserves blocks for the range.
     pub async fn fallocate(&self, mode: FallocateMode, offset: u64, len: u64) -> io::Result<()> {
         let mode = match mode {

@@ -35,7 +35,7 @@ pub enum OutgoingChunk {
     Bytes(Bytes),
     /// A slice of a file, which must contain it completely.
     File {
-        /// The file.
+        /// The open file from which the slice is sent.
         file: File,
         /// Position of the slice in the file.
         position: u64,

@@ -218,7 +218,7 @@ fn files_work_with_both_write_paths() {
                 .unwrap();
             assert_eq!(file.len().unwrap(), 1 << 20);
             file.truncate(7).await.unwrap();
-            file.fsync().await.unwrap();
+            file.fdatasync().await.unwrap();
             let (read, buffer) = file.read_at(PooledBuffer::with_capacity(100), 0).await;
             assert_eq!((read.unwrap(), &buffer[..]), (7, &[0; 7][..]));
             let (read, _) = file.read_exact_at(PooledBuffer::new(), 8, 0).await;

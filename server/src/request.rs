@@ -131,7 +131,7 @@ impl ApiRequest {
         encode: impl FnOnce(&T, &mut Encoder, i16) -> Result<(), EncodeError>,
     ) -> RequestOutcome {
         self.respond_with_slices(body, encode, |_| {
-            unreachable!("this reply has no file slices")
+            unreachable!("this response has no file slices")
         })
     }
 
@@ -164,7 +164,9 @@ impl ApiRequest {
 
     /// Completes a response that [`ApiRequest::begin_response`] began.
     pub fn finish_response(&self, encoder: Encoder) -> RequestOutcome {
-        self.finish_response_with_slices(encoder, |_| unreachable!("this reply has no file slices"))
+        self.finish_response_with_slices(encoder, |_| {
+            unreachable!("this response has no file slices")
+        })
     }
 
     /// Completes a response with record sets from files.

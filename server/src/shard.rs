@@ -75,7 +75,7 @@ pub struct Shard {
     live_brokers: RefCell<Rc<[(BrokerId, BrokerEpoch)]>>,
     partitions: RefCell<TrustedKeyMap<PartitionKey, Rc<Partition>>>,
     services: ShardServiceRegistry,
-    observers: &'static [&'static dyn RoleChangeHook],
+    hooks: &'static [&'static dyn RoleChangeHook],
     stopping: Cell<bool>,
 }
 
@@ -87,7 +87,7 @@ impl Shard {
         outbox: Rc<ShardOutbox>,
         image: Arc<MetadataImage>,
         services: ShardServiceRegistry,
-        observers: &'static [&'static dyn RoleChangeHook],
+        hooks: &'static [&'static dyn RoleChangeHook],
     ) -> Rc<Shard> {
         let config = node.config.clone();
         let metadata_offset = match &node.metadata_mode {
@@ -108,7 +108,7 @@ impl Shard {
             image: RefCell::new(image),
             partitions: RefCell::default(),
             services,
-            observers,
+            hooks,
             stopping: Cell::new(false),
         })
     }
@@ -122,8 +122,8 @@ impl Shard {
     }
 
     pub fn topics_deleted(&self, names: &[String]) {
-        for observer in self.observers {
-            observer.topics_deleted(self, names);
+        for hook in self.hooks {
+            hook.topics_deleted(self, names);
         }
     }
 

@@ -69,7 +69,7 @@ pub enum ServeError {
     DynamicListener {
         /// The id of this broker.
         broker: protocol::ids::BrokerId,
-        /// The reason.
+        /// Why the dynamic listener settings are refused.
         error: crate::config::ConfigError,
     },
     /// A log directory cannot be used.
@@ -84,9 +84,9 @@ pub enum ServeError {
     /// Signals or threads are not available.
     #[error("{what}: {source}")]
     System {
-        /// The operation.
+        /// The operation that failed, as the error message names it.
         what: &'static str,
-        /// The error.
+        /// The error of the operating system.
         source: std::io::Error,
     },
 }

@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use chiplog_tests::rng::Rng;
-use engine::TopicPartition;
 use engine::append::{AppendOrigin, AppendRequest};
 use engine::config::{CleanupPolicy, LogConfig};
 use engine::directory::LogDirectory;
 use engine::log::Log;
+use engine::{ListOffsetsQuery, TopicPartition};
 use protocol::batch::control::{ControlRecordType, EndTransactionMarker, TransactionResult};
 use protocol::batch::{BatchBuilder, BatchOptions, Compression, NewRecord};
 use protocol::ids::{
@@ -55,9 +55,7 @@ pub struct History {
 /// A record of a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Written {
-    /// Its offset.
     pub offset: i64,
-    /// Its key.
     pub key: Option<Vec<u8>>,
     /// Its value; none for a tombstone.
     pub value: Option<Vec<u8>>,
@@ -370,7 +368,7 @@ impl Writer {
 
     fn finish(self) -> History {
         let directory = self.log.directory().to_path_buf();
-        assert!(self.log.segment_count() > 3, "several segments");
+        assert!(segment_count(&self.log) > 3, "several segments");
         self.log.close().expect("the disk works");
         let epoch = BrokerEpoch(1);
         self.parent.mark_clean(epoch).expect("the disk works");
@@ -403,4 +401,13 @@ pub fn key_and_value(rng: &mut Rng) -> (Option<Vec<u8>>, Option<Vec<u8>>) {
         value
     });
     (key, value)
+}
+
+/// Counts the segments as ListOffsets version 0 lists them. The log's end is listed as modified
+/// `now`, so a query for an earlier time leaves it out.
+fn segment_count(log: &Log) -> usize {
+    let query = ListOffsetsQuery::At(TimestampMs(i64::MAX - 1));
+    let now = TimestampMs(i64::MAX);
+    let bases = log.segment_offsets().run_blocking(query, now, usize::MAX);
+    bases.expect("the active segment exists").len()
 }

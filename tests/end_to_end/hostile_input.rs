@@ -10,6 +10,7 @@ use chiplog_tests::raw::{
     API_VERSIONS, Body, Connection, METADATA, PRODUCE, batch, end_offset, header, produce,
     produce_to,
 };
+use chiplog_tests::rng::Rng;
 use chiplog_tests::state::SOON;
 
 const MIB: u64 = 1024 * 1024;
@@ -173,15 +174,14 @@ fn truncated_requests_close_the_connection() -> io::Result<()> {
 #[test]
 fn random_requests_do_not_affect_other_clients() -> io::Result<()> {
     let mut attacked = Attacked::new();
-    let mut random = Random(0x9e37_79b9_7f4a_7c15);
+    let mut rng = Rng::new(1);
     for _ in 0..300 {
-        let mut bytes: Vec<u8> = (0..random.below(600))
-            .map(|_| random.next() as u8)
-            .collect();
-        if random.below(3) > 0 && bytes.len() > 4 {
+        let len = rng.below(600);
+        let mut bytes = rng.bytes(len);
+        if !rng.one_in(3) && bytes.len() > 4 {
             // The header is valid, so that the body is decoded.
-            let key = i16::try_from(random.below(75)).expect("small");
-            let version = i16::try_from(random.below(12)).expect("small");
+            let key = rng.below(75_i16);
+            let version = rng.below(12_i16);
             bytes.splice(..4, Body::new().i16(key).i16(version).0);
         }
         let mut client = attacked.node.connect();
@@ -432,22 +432,6 @@ fn memory_is_reserved_only_for_received_bytes() -> io::Result<()> {
     drop(clients);
     attacked.assert_unharmed();
     Ok(())
-}
-
-/// A random number generator (xorshift64*) with a fixed seed.
-struct Random(u64);
-
-impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 32
-    }
-
-    fn below(&mut self, limit: u64) -> u64 {
-        self.next() % limit
-    }
 }
 
 /// Creates a Zstandard frame without a content size, which has `blocks` blocks of 128 KiB with a

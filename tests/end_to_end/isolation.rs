@@ -9,21 +9,11 @@ use chiplog_tests::batch::{Batch, Record};
 use chiplog_tests::fetched::{Isolation, fetch};
 use chiplog_tests::node::{Node, Setup};
 use chiplog_tests::raw::{Body, Connection, PRODUCE, end_offset, produce_to, try_end_offset};
+use chiplog_tests::rng::Rng;
 use chiplog_tests::state::{SOON, reach};
 use chiplog_tests::transactional::TransactionalProducer;
 
 use crate::transactions::setup;
-
-/// A random number generator, the same in every run.
-struct Rng(u64);
-
-impl Rng {
-    fn below(&mut self, limit: usize) -> usize {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005);
-        self.0 = self.0.wrapping_add(1_442_695_040_888_963_407);
-        usize::try_from(self.0 >> 33).expect("31 bits") % limit
-    }
-}
 
 /// The kind of a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -65,7 +55,7 @@ impl History {
         };
         History {
             topic,
-            rng: Rng(7),
+            rng: Rng::new(7),
             writers: (0..3).map(writer).collect(),
             log: Vec::new(),
             ended: Vec::new(),
@@ -100,7 +90,7 @@ impl History {
     fn write_random_history(&mut self, client: &mut Connection, steps: usize) -> io::Result<()> {
         self.find(client);
         for _ in 0..steps {
-            match self.rng.below(10) {
+            match self.rng.below(10_usize) {
                 0..=1 => self.write_plain(client)?,
                 2..=6 => self.write_in_transaction(client)?,
                 _ => self.end_one(client),
@@ -111,7 +101,7 @@ impl History {
 
     /// Writes a batch of one to five records with random keys.
     fn records(&mut self, batch: Batch) -> (Vec<u8>, Vec<u8>) {
-        let count = 1 + self.rng.below(5);
+        let count = 1 + self.rng.below(5_usize);
         let keys = (0..count).map(|_| self.rng.below(self.keys) as u8);
         let keys: Vec<u8> = keys.collect();
         let value = [b'v'; 40];
@@ -122,7 +112,7 @@ impl History {
                 ..Record::now(&value)
             })
             .collect();
-        let compressed = self.compressed && self.rng.below(2) == 0;
+        let compressed = self.compressed && self.rng.one_in(2);
         (
             Batch {
                 compressed,
@@ -167,7 +157,7 @@ impl History {
 
     fn end_one(&mut self, client: &mut Connection) {
         let at = self.rng.below(self.writers.len());
-        let commits = self.rng.below(2) == 0;
+        let commits = self.rng.one_in(2);
         let Some(transaction) = self.writers[at].open.take() else {
             return;
         };

@@ -16,9 +16,9 @@ const IS_CONTROL: i16 = 0x20;
 /// A record to encode.
 #[derive(Clone, Copy, Debug)]
 pub struct Record<'a> {
-    /// The key.
+    /// The key; `None` is encoded as null.
     pub key: Option<&'a [u8]>,
-    /// The value.
+    /// The value; `None` is a tombstone.
     pub value: Option<&'a [u8]>,
     /// The timestamp in milliseconds.
     pub timestamp_ms: i64,

@@ -13,7 +13,7 @@ pub struct Message<'a> {
     pub attributes: i8,
     /// The timestamp, which only magic 1 has.
     pub timestamp_ms: i64,
-    /// The key.
+    /// The key; `None` is encoded as null.
     pub key: Option<&'a [u8]>,
     /// The value; a wrapper has a compressed record set.
     pub value: Option<&'a [u8]>,

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 pub struct Source {
     /// Its path relative to the root.
     pub path: String,
-    /// Its content.
     pub text: String,
 }
 

@@ -28,7 +28,7 @@ pub struct LiveBrokersView {
 /// What a broker knows about a partition.
 #[derive(Clone, Debug)]
 pub struct PartitionLeaderStatus {
-    /// The partition.
+    /// The topic and index of the partition.
     pub partition: PartitionName,
     /// The id of the leader, or -1.
     pub leader: i32,

@@ -24,7 +24,7 @@ const OPERATION_SET: i8 = 0;
 /// A topic to create.
 #[derive(Clone, Debug)]
 pub struct BenchTopicSpec {
-    /// Its name.
+    /// The name that is sent in CreateTopics.
     pub name: String,
     /// The number of partitions.
     pub partitions: u32,

@@ -28,7 +28,7 @@ pub struct NewTopic {
     pub replication_factor: i16,
     /// The index of each partition with its replicas, if the client chose them.
     pub assignments: Vec<(i32, Vec<BrokerId>)>,
-    /// The overrides.
+    /// The topic's own settings as key and value, which override the broker's defaults.
     pub configs: Vec<(String, Option<String>)>,
 }
 

@@ -67,7 +67,7 @@ pub struct UpdateMetadataContent {
 /// Requests for one broker, in the order in which they are sent. Empty ones are left out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerControlRequests {
-    /// The recipient.
+    /// The broker to which the requests are sent.
     pub broker: BrokerId,
     /// The epoch of the broker that they are meant for.
     pub broker_epoch: BrokerEpoch,

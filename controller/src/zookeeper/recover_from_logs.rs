@@ -30,7 +30,7 @@ const PRODUCER_IDS_PER_MS: i64 = 1000;
 /// A topic as ZooKeeper has it.
 #[derive(Clone, Debug, Default)]
 pub struct TopicBeforeRecovery {
-    /// Its partitions.
+    /// The replicas of each partition before the recovery.
     pub assignment: TopicAssignment,
     /// The leader epochs of the partitions that have a state.
     pub leader_epochs: BTreeMap<PartitionIndex, LeaderEpoch>,
@@ -39,7 +39,7 @@ pub struct TopicBeforeRecovery {
 /// What is written for a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoveredTopic {
-    /// Its partitions.
+    /// The replicas of each partition after the recovery.
     pub assignment: TopicAssignment,
     /// The new states. Partitions of which no broker has a log keep theirs, unless the topic is new.
     pub states: Vec<(PartitionIndex, PartitionState)>,

@@ -139,7 +139,7 @@ fn make() -> Intact {
             assert!(append(&mut log, plain.clone(), AppendOrigin::Client, round));
         }
     }
-    assert!(log.segment_count() > 3);
+    assert!(segment_count(&log) > 3);
     let batches = read(&log);
     let closed = log.close().expect("it closes");
     let point = [(partition(), closed.recovery_point)];
@@ -340,4 +340,13 @@ fn check(log: &Log, trusted: bool) {
 
 fn batch_of_the_end() -> Bytes {
     batch(2, NOW.0, BatchOptions::default())
+}
+
+/// Counts the segments as ListOffsets version 0 lists them. The log's end is listed as modified
+/// `now`, so a query for an earlier time leaves it out.
+fn segment_count(log: &Log) -> usize {
+    let query = ListOffsetsQuery::At(TimestampMs(i64::MAX - 1));
+    let now = TimestampMs(i64::MAX);
+    let bases = log.segment_offsets().run_blocking(query, now, usize::MAX);
+    bases.expect("the active segment exists").len()
 }

@@ -17,7 +17,7 @@ pub enum LogOpenError {
     /// The partition already has a log.
     #[error("{}: already exists", path.display())]
     Exists {
-        /// The directory.
+        /// The existing directory of the partition.
         path: PathBuf,
     },
 }

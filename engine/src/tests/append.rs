@@ -205,7 +205,9 @@ fn log_append_time_replaces_the_producers() {
         assert_eq!(stored.header.max_timestamp, NOW);
         let kind = stored.header.attributes.timestamp_type();
         assert_eq!(kind, BatchTimestampType::LogAppendTime);
-        stored.validate_strict(&mut Vec::new(), 10_000).unwrap();
+        for record in stored.records_in(&mut Vec::new(), 10_000).unwrap() {
+            record.unwrap();
+        }
     }
 }
 

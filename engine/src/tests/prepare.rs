@@ -31,9 +31,7 @@ fn stored(log: &Log) -> Vec<(protocol::batch::BatchHeader, Vec<Record>)> {
     let bytes = read_bytes(log, Offset(0), 1 << 30);
     let batches = BatchIter::new(&bytes).map(|batch| {
         let batch = batch.unwrap();
-        batch
-            .validate_strict(&mut Vec::new(), usize::MAX >> 1)
-            .unwrap();
+        batch.validate_relaxed().unwrap();
         (batch.header, records_of(&batch))
     });
     batches.collect()

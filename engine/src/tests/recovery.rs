@@ -3,6 +3,7 @@
 use super::*;
 use crate::index::entry::{IndexEntry, OffsetIndexEntry};
 use protocol::batch::BatchHeader;
+use test_rng::Rng;
 
 fn crash(recovery_point: i64) -> Shutdown {
     Shutdown::Crashed {
@@ -74,17 +75,14 @@ fn a_flipped_bit_truncates_the_log_before_its_batch() {
     let original = TestLog::new(small_segments());
     drop(filled(&original, 60));
     let bases = original.bases();
-    let mut seed = 1u64;
+    let mut rng = Rng::new(1);
     for _ in 0..60 {
-        seed = seed
-            .wrapping_mul(6364136223846793005)
-            .wrapping_add(1442695040888963407);
         let dir = TestLog::new((*original.config).clone());
         copy(&original.directory, &dir.directory);
-        let base = bases[(seed >> 33) as usize % bases.len()];
+        let base = rng.one_of(&bases);
         let path = dir.path(base, SegmentFileKind::Log);
         let mut bytes = std::fs::read(&path).unwrap();
-        let bit = (seed >> 20) as usize % (bytes.len() * 8);
+        let bit = rng.below(bytes.len() * 8);
         bytes[bit / 8] ^= 1 << (bit % 8);
         // Base offset and leader epoch are not covered by the CRC, so their damage may not be
         // detected.

@@ -5,8 +5,8 @@
 
 use libfuzzer_sys::fuzz_target;
 use protocol::batch::{
-    BATCH_OVERHEAD, BatchBuilder, BatchOptions, BatchView, BatchIter, CRC_AT, CRC_COVERS_FROM,
-    LENGTH_AT, LOG_OVERHEAD, MAGIC_AT, NewRecord,
+    BATCH_OVERHEAD, BatchBuilder, BatchError, BatchOptions, BatchView, BatchIter, CRC_AT,
+    CRC_COVERS_FROM, LENGTH_AT, LOG_OVERHEAD, MAGIC_AT, NewRecord,
 };
 use protocol::checksum;
 use protocol::ids::{Offset, TimestampMs};
@@ -42,7 +42,7 @@ fn check(batch: &BatchView<'_>) {
         records.for_each(drop);
     }
     let mut scratch = Vec::new();
-    let is_strictly_valid = batch.validate_strict(&mut scratch, LIMIT).is_ok();
+    let is_strictly_valid = validate_records(batch, &mut scratch, LIMIT).is_ok();
     assert!(scratch.len() <= LIMIT);
     // Offsets and timestamps of damaged batches can have any value; valid ones are smaller.
     let in_range = |number: i64| (0..1 << 60).contains(&number);
@@ -98,4 +98,14 @@ fn rebuild(batch: &BatchView<'_>) {
         assert_eq!((ours.key, ours.value), (theirs.key, theirs.value));
         assert!(ours.headers.eq(theirs.headers));
     }
+}
+
+/// Checks the batch and each of its records, which are decompressed up to `limit` bytes.
+fn validate_records(
+    batch: &BatchView<'_>,
+    scratch: &mut Vec<u8>,
+    limit: usize,
+) -> Result<(), BatchError> {
+    batch.validate_relaxed()?;
+    batch.records_in(scratch, limit)?.try_for_each(|record| record.map(drop))
 }

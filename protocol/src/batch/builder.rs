@@ -93,12 +93,6 @@ impl BatchBuilder {
         }
     }
 
-    /// The number of records.
-    #[must_use]
-    pub const fn records_count(&self) -> i32 {
-        self.records_count
-    }
-
     /// The current size of the uncompressed batch in bytes.
     #[must_use]
     pub fn size_uncompressed(&self) -> usize {

@@ -178,14 +178,14 @@ fn compressed_batches_round_trip() {
         let batch = BatchView::first_of(&bytes).unwrap();
         assert_eq!(batch.compression(), Ok(compression));
         let mut scratch = Vec::new();
-        batch.validate_strict(&mut scratch, plain).unwrap();
+        validate_records(&batch, &mut scratch, plain).unwrap();
         let records: Result<Vec<_>, _> = batch.records_in(&mut scratch, plain).unwrap().collect();
         assert_eq!(records.unwrap().len(), 1000);
         if compression != Compression::None {
             assert!(bytes.len() < plain / 2);
             assert_eq!(batch.records().err(), Some(BatchError::Compressed));
             let limit = 1000;
-            let result = batch.validate_strict(&mut scratch, limit);
+            let result = validate_records(&batch, &mut scratch, limit);
             assert_eq!(result, Err(BatchError::TooLarge { limit }));
         }
     }
@@ -206,7 +206,7 @@ fn strict_validation_reads_every_record() {
         let bytes = with_crc(bytes);
         let batch = BatchView::first_of(&bytes).unwrap();
         batch.validate_relaxed().unwrap();
-        batch.validate_strict(scratch, 1000)
+        validate_records(&batch, scratch, 1000)
     };
     strict(good.clone(), &mut scratch).unwrap();
 
@@ -241,4 +241,16 @@ fn strict_validation_reads_every_record() {
             what: "its offset is out of order, or beyond the batch"
         })
     );
+}
+
+/// Checks the batch and each of its records, which are decompressed up to `limit` bytes.
+fn validate_records(
+    batch: &BatchView<'_>,
+    scratch: &mut Vec<u8>,
+    limit: usize,
+) -> Result<(), BatchError> {
+    batch.validate_relaxed()?;
+    batch
+        .records_in(scratch, limit)?
+        .try_for_each(|record| record.map(drop))
 }

@@ -147,14 +147,6 @@ impl<'a> BatchView<'a> {
         Ok(())
     }
 
-    /// Checks every record: lengths, offsets, header names, and that no bytes remain. Compressed
-    /// records are decompressed into `scratch`, up to `limit` bytes.
-    pub fn validate_strict(&self, scratch: &mut Vec<u8>, limit: usize) -> Result<(), BatchError> {
-        self.validate_relaxed()?;
-        self.records_in(scratch, limit)?
-            .try_for_each(|record| record.map(drop))
-    }
-
     /// The records. Compressed ones are decompressed into `scratch`, up to `limit` bytes.
     pub fn records_in<'s>(
         &self,

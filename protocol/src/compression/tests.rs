@@ -1,6 +1,7 @@
 //! Codecs: round trips, formats of other clients, limits, damaged input.
 
 use super::*;
+use test_rng::Rng;
 
 const CODECS: [Compression; 4] = [
     Compression::Gzip,
@@ -11,12 +12,11 @@ const CODECS: [Compression; 4] = [
 
 /// Compressible text with some noise.
 fn sample(len: usize) -> Vec<u8> {
-    let mut state = 1u32;
+    let mut rng = Rng::new(1);
     (0..len)
         .map(|at| {
-            state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
             if at % 7 == 0 {
-                (state >> 24) as u8
+                rng.bits() as u8
             } else {
                 b"a log server "[at % 13]
             }

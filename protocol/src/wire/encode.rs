@@ -201,12 +201,6 @@ impl Encoder {
         self.raw(&value.to_be_bytes());
     }
 
-    /// Writes 4 bytes as an unsigned big-endian integer.
-    #[inline]
-    pub fn u32(&mut self, value: u32) {
-        self.raw(&value.to_be_bytes());
-    }
-
     /// Writes 8 bytes as a big-endian IEEE 754 number.
     #[inline]
     pub fn f64(&mut self, value: f64) {

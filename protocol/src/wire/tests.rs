@@ -39,7 +39,7 @@ proptest! {
             out.i32(c);
             out.i64(d);
             out.u16(e);
-            out.u32(f);
+            out.i32(f as i32);
             out.f64(g);
             out.bool(h);
             out.uuid(Uuid(id));

@@ -54,9 +54,7 @@ fn batches_of_every_compression_are_read() {
         let mut scratch = Vec::new();
         for batch in BatchIter::new(&set.bytes) {
             let batch = batch.unwrap();
-            batch
-                .validate_strict(&mut scratch, CONTENT_BYTES_MAX)
-                .unwrap();
+            batch.validate_relaxed().unwrap();
             for record in batch.records_in(&mut scratch, CONTENT_BYTES_MAX).unwrap() {
                 let record = record.unwrap();
                 let mut line = format!(

@@ -30,8 +30,6 @@ pub(crate) enum Syscall {
     },
     /// `recv(2)`.
     Receive { into: *mut u8, len: u32 },
-    /// `fsync(2)`.
-    Sync,
     /// `fdatasync(2)`.
     SyncData,
     /// `poll(2)`: waits until the descriptor is ready for `events` or has failed.
@@ -51,9 +49,7 @@ impl Syscall {
     pub(crate) fn work(&self) -> DiskCallKind {
         match self {
             Self::Write { .. } => DiskCallKind::Write,
-            Self::Sync | Self::SyncData | Self::Allocate { .. } | Self::WriteBack { .. } => {
-                DiskCallKind::Sync
-            }
+            Self::SyncData | Self::Allocate { .. } | Self::WriteBack { .. } => DiskCallKind::Sync,
             _ => DiskCallKind::Read,
         }
     }

@@ -254,7 +254,6 @@ fn entry(fd: Fd, call: Syscall) -> squeue::Entry {
             position,
         } => opcode::Read::new(fd, into, len).offset(position).build(),
         Syscall::Receive { into, len } => opcode::Recv::new(fd, into, len).build(),
-        Syscall::Sync => opcode::Fsync::new(fd).build(),
         Syscall::SyncData => opcode::Fsync::new(fd).flags(FsyncFlags::DATASYNC).build(),
         Syscall::WaitReady { events } => opcode::PollAdd::new(fd, events as u32).build(),
         Syscall::Write {

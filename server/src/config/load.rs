@@ -29,17 +29,17 @@ pub enum ConfigError {
     /// The file cannot be read.
     #[error("cannot read {path}: {source}")]
     Read {
-        /// The file.
+        /// The path of the properties file.
         path: PathBuf,
-        /// The error.
+        /// The error of the operating system.
         source: std::io::Error,
     },
     /// The file is not a properties file.
     #[error("cannot read {path}: {reason}")]
     Syntax {
-        /// The file.
+        /// The path of the file that could not be parsed.
         path: PathBuf,
-        /// The error.
+        /// What the parser found to be wrong.
         reason: String,
     },
     /// A value is not allowed.

@@ -86,10 +86,10 @@ fn with_broker(test: impl AsyncFnOnce(Broker)) {
     let node = Arc::new(Node::new(config, metadata_mode, directories, &image));
     let mut runtime = ring::Runtime::new(ring::RuntimeOptions::default()).unwrap();
     runtime.block_on(async {
-        let parts = ShardServiceRegistry::default().with(ShardCoordinators::default());
+        let services = ShardServiceRegistry::default().with(ShardCoordinators::default());
         let outbox = ShardOutbox::new(METADATA_SHARD, Vec::new());
-        let observers: &[&dyn RoleChangeHook] = &[&CoordinatorRoleHook];
-        let shard = Shard::new(ShardId(0), node, outbox, Arc::new(image), parts, observers);
+        let hooks: &[&dyn RoleChangeHook] = &[&CoordinatorRoleHook];
+        let shard = Shard::new(ShardId(0), node, outbox, Arc::new(image), services, hooks);
         let partition = open(&shard, GroupCoordinator::TOPIC, KEY);
         test(Broker { shard, partition }).await;
     });

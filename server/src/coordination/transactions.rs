@@ -128,6 +128,6 @@ pub async fn verify(
             results.retain(|(_, error)| *error != ErrorCode::None);
             Ok(results)
         }
-        other => unreachable!("unexpected reply to a verification: {other:?}"),
+        other => unreachable!("unexpected response to a verification: {other:?}"),
     }
 }

@@ -27,7 +27,7 @@ pub enum FrameError {
     TooLarge {
         /// The announced size.
         size: i32,
-        /// The limit.
+        /// The value of `socket.request.max.bytes`.
         max: usize,
     },
     /// The first bytes are those of a TLS client hello.

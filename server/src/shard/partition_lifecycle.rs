@@ -79,7 +79,7 @@ impl Shard {
     }
 
     /// Changes the role of a partition to the one that `metadata` assigns to this node, and notifies
-    /// the observers of a new role.
+    /// the hooks of a new role.
     pub async fn update_role(
         self: &Rc<Self>,
         partition: &Rc<Partition>,
@@ -112,8 +112,8 @@ impl Shard {
     pub async fn close_partition(self: &Rc<Self>, key: &PartitionKey) -> Option<(Log, Offset)> {
         let partition = self.partitions.borrow_mut().remove(key)?;
         self.notify(&partition, partition.role_kind().changes_to(RoleKind::None));
-        for observer in self.observers {
-            observer.release_log(self, &partition).await;
+        for hook in self.hooks {
+            hook.release_log(self, &partition).await;
         }
         partition.retire().await
     }
@@ -151,12 +151,12 @@ impl Shard {
 
     fn notify(self: &Rc<Self>, partition: &Rc<Partition>, changes: &[RoleChangeEffect]) {
         for change in changes {
-            for observer in self.observers {
+            for hook in self.hooks {
                 match change {
-                    RoleChangeEffect::BeginLeading => observer.leadership_began(self, partition),
-                    RoleChangeEffect::EndLeading => observer.leadership_ended(self, partition),
-                    RoleChangeEffect::BeginFollowing => observer.following_began(self, partition),
-                    RoleChangeEffect::EndFollowing => observer.following_ended(self, partition),
+                    RoleChangeEffect::BeginLeading => hook.leadership_began(self, partition),
+                    RoleChangeEffect::EndLeading => hook.leadership_ended(self, partition),
+                    RoleChangeEffect::BeginFollowing => hook.following_began(self, partition),
+                    RoleChangeEffect::EndFollowing => hook.following_ended(self, partition),
                 }
             }
         }

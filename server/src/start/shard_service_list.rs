@@ -27,10 +27,10 @@ use crate::zk::isr_notification;
 use crate::zk::startup_steps::RegisteredZkBroker;
 
 /// Makes each type a [`ShardService`] and adds its value, so that neither can be forgotten.
-macro_rules! parts {
-    ($($part:ty = $value:expr;)*) => {{
-        $(#[allow(non_local_definitions)] impl ShardService for $part {})*
-        ShardServiceRegistry::default()$(.with::<$part>($value))*
+macro_rules! services {
+    ($($service:ty = $value:expr;)*) => {{
+        $(#[allow(non_local_definitions)] impl ShardService for $service {})*
+        ShardServiceRegistry::default()$(.with::<$service>($value))*
     }};
 }
 
@@ -46,7 +46,7 @@ pub fn of_shard(
     let ids = |cache| FetchSessionIdAllocator::new(2 * id.0 + cache, 2 * node.shards);
     let is_metadata_shard = store.is_some();
     let notifier = joined.map(|joined| isr_notification::notifier(joined.session.clone()));
-    parts! {
+    services! {
         ConnectionRegistry = ConnectionRegistry::default();
         ShardCoordinators = ShardCoordinators::default();
         DelayedFetches = DelayedFetches::default();

@@ -97,7 +97,6 @@ fn type_name(ty: &SchemaFieldType) -> String {
         SchemaFieldType::I16 => "int16".to_owned(),
         SchemaFieldType::U16 => "uint16".to_owned(),
         SchemaFieldType::I32 => "int32".to_owned(),
-        SchemaFieldType::U32 => "uint32".to_owned(),
         SchemaFieldType::I64 => "int64".to_owned(),
         SchemaFieldType::F64 => "float64".to_owned(),
         SchemaFieldType::Uuid => "uuid".to_owned(),

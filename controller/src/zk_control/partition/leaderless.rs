@@ -23,7 +23,7 @@ pub enum LeaderlessReason {
     },
     /// The logs of all candidates are incomplete, so those of all replicas have to be compared.
     AllReplicas {
-        /// The candidates.
+        /// The candidates, each of which may have lost records.
         incomplete: Vec<BrokerId>,
         /// The absent replicas.
         absent: Vec<(BrokerId, ReplicaOfflineReason)>,

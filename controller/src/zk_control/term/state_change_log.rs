@@ -19,7 +19,7 @@ pub enum StateChangeLogEntry {
     Reassigned(ZkTopicPartition, ReplicaAssignment),
     /// Clients can no longer use a topic.
     DeletionBegan {
-        /// The topic.
+        /// The name of the topic that is being deleted.
         topic: Arc<str>,
         /// The brokers for whose return the deletion waits.
         unavailable: Vec<BrokerId>,

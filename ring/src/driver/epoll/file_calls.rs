@@ -136,7 +136,6 @@ fn execute(descriptor: RawFd, call: Syscall) -> i32 {
                     len,
                     position,
                 } => libc::pread(descriptor, into.cast(), len as usize, position as i64),
-                Syscall::Sync => libc::fsync(descriptor) as isize,
                 Syscall::SyncData => libc::fdatasync(descriptor) as isize,
                 Syscall::Write {
                     vectors,

@@ -27,7 +27,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         results.extend(ids.iter().zip(responses).map(|(id, (_, result))| {
             let error = match result {
                 Ok(GroupResponse::Delete(error)) | Err(error) => error,
-                Ok(_) => unreachable!("unexpected reply to a deletion"),
+                Ok(_) => unreachable!("unexpected response to a deletion"),
             };
             static LINES: LogLineLimiter = LogLineLimiter::new(1000, 5);
             if error == ErrorCode::None

@@ -60,7 +60,7 @@ fn described(
 ) -> DescribedGroup<'static> {
     let mut described = match result {
         Ok(GroupResponse::Describe(described)) => described,
-        Ok(_) => unreachable!("unexpected reply to a description"),
+        Ok(_) => unreachable!("unexpected response to a description"),
         Err(error) => DescribedGroup {
             error_code: error.code(),
             group_id: Cow::Owned(id.to_owned()),

@@ -17,7 +17,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let result = groups::send_request(&shard, &group_id, GroupRequest::Heartbeat(requested)).await;
     let error = match result {
         Ok(GroupResponse::Heartbeat(error)) => error,
-        Ok(_) => unreachable!("unexpected reply to a heartbeat"),
+        Ok(_) => unreachable!("unexpected response to a heartbeat"),
         // The group with the member's session will be loaded in a moment.
         Err(ErrorCode::CoordinatorLoadInProgress) => ErrorCode::None,
         Err(error) => error,

@@ -51,7 +51,7 @@ pub async fn handle(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOutcome
     let joined = groups::send_request(&shard, &group_id, GroupRequest::Join(Box::new(join))).await;
     let mut response = match joined {
         Ok(GroupResponse::Join(response)) => response,
-        Ok(_) => unreachable!("unexpected reply to a join"),
+        Ok(_) => unreachable!("unexpected response to a join"),
         Err(error) => JoinGroupResponse {
             error_code: error.code(),
             generation_id: -1,

@@ -25,7 +25,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let result = groups::send_request(&shard, &group_id, GroupRequest::Leave(requested)).await;
     let mut response = match result {
         Ok(GroupResponse::Leave(response)) => response,
-        Ok(_) => unreachable!("unexpected reply to a leave"),
+        Ok(_) => unreachable!("unexpected response to a leave"),
         Err(error) => LeaveGroupResponse {
             error_code: error.code(),
             ..Default::default()

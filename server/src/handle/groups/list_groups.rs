@@ -41,7 +41,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
                     response.groups.extend(page.listed);
                     parts.extend(page.next_after.map(|after| (key, Some(after))));
                 }
-                Ok(_) => unreachable!("unexpected reply to a list"),
+                Ok(_) => unreachable!("unexpected response to a list"),
                 // As in Kafka, the groups that are loaded are returned nevertheless.
                 Err(error @ ErrorCode::CoordinatorLoadInProgress) => {
                     response.error_code = error.code();

@@ -46,7 +46,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let committed = groups::send_request(&shard, &group_id, GroupRequest::Commit(requested)).await;
     results.extend(match committed {
         Ok(GroupResponse::Commit(response)) => response.topics,
-        Ok(_) => unreachable!("unexpected reply to a commit"),
+        Ok(_) => unreachable!("unexpected response to a commit"),
         Err(error) => failed(known_results, error).await,
     });
     respond(&request, merged(results))

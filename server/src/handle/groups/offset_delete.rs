@@ -50,7 +50,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let result = groups::send_request(&shard, &group_id, delete).await;
     let mut response = match result {
         Ok(GroupResponse::DeleteOffsets(response)) => response,
-        Ok(_) => unreachable!("unexpected reply to a deletion of offsets"),
+        Ok(_) => unreachable!("unexpected response to a deletion of offsets"),
         Err(error) => OffsetDeleteResponse {
             error_code: error.code(),
             ..Default::default()

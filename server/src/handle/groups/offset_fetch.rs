@@ -110,7 +110,7 @@ async fn fetch(
     });
     match groups::send_request(shard, &requested.group_id, request).await {
         Ok(GroupResponse::Fetch(described)) => described,
-        Ok(_) => unreachable!("unexpected reply to a fetch of offsets"),
+        Ok(_) => unreachable!("unexpected response to a fetch of offsets"),
         Err(error) => failed(&requested, version, error),
     }
 }

@@ -30,7 +30,7 @@ pub async fn handle(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOutcome
     };
     let response = match result {
         Ok(GroupResponse::Sync(response)) => response,
-        Ok(_) => unreachable!("unexpected reply to a sync"),
+        Ok(_) => unreachable!("unexpected response to a sync"),
         Err(error) => SyncGroupResponse {
             error_code: match error {
                 // The rebalance was lost. Old clients rejoin only after this error.

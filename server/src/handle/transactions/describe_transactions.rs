@@ -40,7 +40,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 async fn describe(shard: &Rc<Shard>, id: &str) -> TransactionState<'static> {
     match transactions::send_request(shard, id, TxnRequest::Describe(id.into())).await {
         Ok(TxnResponse::Described(state)) => state,
-        Ok(other) => unreachable!("unexpected reply to a description: {other:?}"),
+        Ok(other) => unreachable!("unexpected response to a description: {other:?}"),
         Err(error) => TransactionState {
             error_code: error.code(),
             transactional_id: Cow::Owned(id.to_owned()),

@@ -58,7 +58,7 @@ async fn initialise(
     };
     match transactions::send_request(shard, transactional_id, requested).await? {
         TxnResponse::Producer(producer) => Ok(producer),
-        other => unreachable!("unexpected reply to an initialisation: {other:?}"),
+        other => unreachable!("unexpected response to an initialisation: {other:?}"),
     }
 }
 

@@ -83,7 +83,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
                     }));
                 }
             }
-            Ok(_) => unreachable!("unexpected reply to a commit"),
+            Ok(_) => unreachable!("unexpected response to a commit"),
             Err(error) => {
                 for (topic, partitions) in sent {
                     let described = partitions.into_iter().map(|(index, _)| (index, error));

@@ -44,7 +44,7 @@ const OTHER: i32 = 1;
 const TOPIC: Uuid = Uuid([1; 16]);
 const REGISTERED: BrokerEpoch = BrokerEpoch(70);
 
-/// The calls of observers, as a part of the shard.
+/// The calls of hooks, as a service of the shard.
 type Observed = RefCell<Vec<String>>;
 
 impl crate::shard::services::ShardService for Observed {}
@@ -110,7 +110,7 @@ fn with_log_dirs(log_dirs: &[&Path], test: impl AsyncFnOnce(Broker, &Path)) {
         let zookeeper = InMemoryZooKeeper::new();
         let shared = Arc::new(zookeeper.clone());
         let store = ZooKeeperStore::new(shared.clone(), live.clone(), 1);
-        let parts = ShardServiceRegistry::default()
+        let services = ShardServiceRegistry::default()
             .with(Some(MetadataChangeQueue::new(Box::new(store))))
             .with(Some(ControlRequestQueue::new(
                 live.clone(),
@@ -121,8 +121,8 @@ fn with_log_dirs(log_dirs: &[&Path], test: impl AsyncFnOnce(Broker, &Path)) {
             )))
             .with(Observed::default());
         let outbox = ShardOutbox::new(METADATA_SHARD, Vec::new());
-        let observers: &[&dyn RoleChangeHook] = &[&Recorder];
-        let shard = Shard::new(ShardId(0), node, outbox, image.into(), parts, observers);
+        let hooks: &[&dyn RoleChangeHook] = &[&Recorder];
+        let shard = Shard::new(ShardId(0), node, outbox, image.into(), services, hooks);
         test(Broker { shard, zookeeper }, log_dirs[0]).await;
     });
 }
@@ -258,7 +258,7 @@ impl Broker {
         })
     }
 
-    /// The calls of observers since the last look.
+    /// The calls of hooks since the last look.
     fn observed(&self) -> Vec<String> {
         self.shard.service::<Observed>().take()
     }

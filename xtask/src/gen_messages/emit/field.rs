@@ -36,7 +36,6 @@ pub fn number_name(ty: &SchemaFieldType) -> &'static str {
         SchemaFieldType::I16 => "i16",
         SchemaFieldType::U16 => "u16",
         SchemaFieldType::I32 => "i32",
-        SchemaFieldType::U32 => "u32",
         SchemaFieldType::I64 => "i64",
         SchemaFieldType::F64 => "f64",
         SchemaFieldType::Uuid => "uuid",

@@ -157,7 +157,7 @@ fn least_size(message: &MessageSchema, ty: &SchemaFieldType) -> usize {
     match ty {
         SchemaFieldType::Bool | SchemaFieldType::I8 => 1,
         SchemaFieldType::I16 | SchemaFieldType::U16 => 2,
-        SchemaFieldType::I32 | SchemaFieldType::U32 => 4,
+        SchemaFieldType::I32 => 4,
         SchemaFieldType::I64 | SchemaFieldType::F64 => 8,
         SchemaFieldType::Uuid => 16,
         SchemaFieldType::Struct(name) => {
