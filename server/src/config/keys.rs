@@ -207,7 +207,7 @@ mod tests {
                 continue;
             }
             let text = std::fs::read_to_string(&path).unwrap();
-            let (text, _) = text.split_once("#[cfg(test)]").unwrap_or((&text, ""));
+            let (text, _) = text.split_once("\n#[cfg(test)]").unwrap_or((&text, ""));
             // The rows of the table come first.
             let (_, text) = match name {
                 "topic_config.rs" => text.split_once("pub fn validate").unwrap(),
