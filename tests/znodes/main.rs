@@ -30,6 +30,8 @@ fn start_without_brokers() -> Cluster {
 
 fn add_kafka(cluster: &mut Cluster) {
     let setup = cluster.setup(KAFKA.0, BrokerKind::Kafka);
+    // A test sets two cleaner threads, and Kafka demands more than 1 MiB for each.
+    let setup = setup.set("log.cleaner.dedupe.buffer.size", "8388608");
     cluster.add(vec![(KAFKA.0, setup)]);
 }
 
