@@ -280,21 +280,6 @@ fn large_commits_are_atomic() {
 }
 
 #[test]
-fn many_groups_and_members() -> io::Result<()> {
-    assert_bounded_decoding(fully_decoded::groups())
-}
-
-#[test]
-fn many_transactions_and_their_partitions() -> io::Result<()> {
-    assert_bounded_decoding(fully_decoded::transactions())
-}
-
-#[test]
-fn administration_of_many_resources() -> io::Result<()> {
-    assert_bounded_decoding(fully_decoded::administration())
-}
-
-#[test]
 fn concurrent_large_requests_wait_for_memory() -> io::Result<()> {
     const CONNECTIONS: usize = 40;
     const LIMIT_BYTES: u64 = 32 * MIB;
@@ -349,4 +334,24 @@ fn concurrent_large_requests_wait_for_memory() -> io::Result<()> {
         "{all} bytes at a time took {grown} bytes"
     );
     Ok(())
+}
+
+/// More requests that are decoded completely, under the same limit as the commits of offsets.
+mod long {
+    use super::*;
+
+    #[test]
+    fn many_groups_and_members() -> io::Result<()> {
+        assert_bounded_decoding(fully_decoded::groups())
+    }
+
+    #[test]
+    fn many_transactions_and_their_partitions() -> io::Result<()> {
+        assert_bounded_decoding(fully_decoded::transactions())
+    }
+
+    #[test]
+    fn administration_of_many_resources() -> io::Result<()> {
+        assert_bounded_decoding(fully_decoded::administration())
+    }
 }

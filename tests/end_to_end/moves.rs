@@ -237,7 +237,7 @@ fn logs_can_be_moved_while_in_use() {
             (end_offset(&mut node.connect(), "busy") > 5_000).then_some(())
         });
         let reader = scope.spawn(|| assert_in_order(&node, "busy", 20_000));
-        for _ in 0..4 {
+        for _ in 0..if chiplog_tests::is_full_check() { 4 } else { 2 } {
             let to = elsewhere(&node, "busy");
             assert_eq!(alter(&node, to, "busy"), 0);
             wait_until_in(&node, to, "busy");

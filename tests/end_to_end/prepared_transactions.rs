@@ -9,6 +9,7 @@ use std::fs;
 use std::path::Path;
 
 use chiplog_tests::batch::FetchedBatch;
+use chiplog_tests::is_full_check;
 use chiplog_tests::node::{Node, Target};
 use chiplog_tests::state::{SOON, reach};
 use rdkafka::consumer::{BaseConsumer, Consumer};
@@ -148,15 +149,15 @@ fn prepared_transactions_are_completed_after_migration() {
     node.create_topic("source", 1);
     node.create_topic(TOPIC, PARTITIONS);
     let (mut expected, mut offset) = (Vec::new(), Offset::Invalid);
-    let next = [
-        Target::Chiplog,
-        Target::Kafka,
-        Target::Chiplog,
-        Target::Kafka,
+    // The next owner, and whether it has to commit. A full check commits and aborts in both directions.
+    let rounds = [
+        (Target::Chiplog, true),
+        (Target::Kafka, true),
+        (Target::Chiplog, false),
+        (Target::Kafka, false),
     ];
-    for (number, next) in next.into_iter().enumerate() {
-        // Tests commit and abort in both directions.
-        let commits = number < 2;
+    let count = if is_full_check() { 4 } else { 3 };
+    for (number, (next, commits)) in rounds.into_iter().take(count).enumerate() {
         let value = format!("{number} of {:?}", node.target());
         let at = 100 + number as i64;
         run_transaction(&node, &value, at, commits);

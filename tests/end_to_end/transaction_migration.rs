@@ -3,7 +3,6 @@
 //! aborted. Open transactions block read_committed consumers until the coordinator of the next
 //! owner aborts them. Producers continue with their transactional ids.
 
-use chiplog_tests::is_full_check;
 use chiplog_tests::node::{Node, Target};
 use chiplog_tests::state::{SOON, reach};
 use chiplog_tests::zookeeper::ZooKeeper;
@@ -62,15 +61,12 @@ fn migrate_transactions(kafka: Target) {
     node.create_topic("moved", 1);
     let mut expected = Vec::new();
     owner(&node, "Kafka", &mut expected);
-    let owners = [
+    for (target, name, cleanly) in [
         (Target::Chiplog, "chiplog", true),
         (kafka, "Kafka again", true),
         (Target::Chiplog, "chiplog after a crash", false),
         (kafka, "Kafka after a crash", false),
-    ];
-    // `prepared_transactions` has migrations after a crash in every check.
-    let count = if is_full_check() { owners.len() } else { 2 };
-    for (target, name, cleanly) in owners.into_iter().take(count) {
+    ] {
         match cleanly {
             true => drop(node.stop()),
             false => node.kill(),
@@ -88,13 +84,14 @@ fn migrate_transactions(kafka: Target) {
     }
 }
 
-#[test]
-fn transactions_survive_migration() {
-    migrate_transactions(Target::Kafka);
-}
-
+/// Every check migrates ended transactions in `migration`, and prepared ones in `prepared_transactions`.
 mod long {
     use super::*;
+
+    #[test]
+    fn transactions_survive_migration() {
+        migrate_transactions(Target::Kafka);
+    }
 
     #[test]
     fn transactions_survive_migration_with_zookeeper() {

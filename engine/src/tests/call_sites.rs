@@ -3,7 +3,8 @@
 //!
 //! The calls are not listed by hand: a run without failures counts them, and the test searches the
 //! source for call sites, so that none is missing. With `CHIPLOG_CRASH_RUNS` set, each call gets
-//! every failure, otherwise one of them. `CHIPLOG_FAULT="<scenario>/<call>/<failure>"` replays one.
+//! every failure, otherwise every fifth call gets one of them.
+//! `CHIPLOG_FAULT="<scenario>/<call>/<failure>"` replays one.
 
 use super::scenarios::{ALL, Scenario};
 use super::world::World;
@@ -105,7 +106,7 @@ fn no_failing_call_loses_acknowledged_records() {
     for scenario in ALL {
         let seen = run_scenario(scenario, None);
         reached.extend(seen.sites);
-        for at in 0..seen.calls {
+        for at in (0..seen.calls).step_by(if thorough { 1 } else { 5 }) {
             let injected =
                 (0..FAULTS.len()).filter(|s| thorough || at as usize % FAULTS.len() == *s);
             work.extend(injected.map(|index| (scenario, at, index)));

@@ -226,8 +226,13 @@ fn newest(records: &BTreeMap<i64, Seen>) -> BTreeMap<i64, Seen> {
 fn seeds() -> Vec<u64> {
     match std::env::var("ENGINE_COMPACTION_SEED") {
         Ok(seed) => vec![seed.parse().expect("a number")],
-        Err(_) => (0..SEEDS).collect(),
+        Err(_) => (0..for_this_run(SEEDS)).collect(),
     }
+}
+
+/// All of `seeds` if `CHIPLOG_CRASH_RUNS` is set, otherwise a third.
+fn for_this_run(seeds: u64) -> u64 {
+    std::env::var_os("CHIPLOG_CRASH_RUNS").map_or(seeds.div_ceil(3), |_| seeds)
 }
 
 #[test]
@@ -300,7 +305,7 @@ fn sequence_numbers_survive_compaction_and_replay() {
 
 #[test]
 fn a_crash_during_the_swap_loses_nothing() {
-    for seed in 0..2 {
+    for seed in 0..for_this_run(2) {
         let mut steps = 0;
         loop {
             let dir = compacted();

@@ -8,9 +8,9 @@ use chiplog_tests::load::PLAIN;
 pub type Fault = (&'static str, fn(&mut Cluster, i32));
 
 const RESTART: Fault = ("stopped and started", restart);
-pub const KILL: Fault = ("killed and started", kill);
-pub const PAUSE: Fault = ("paused past its session", pause);
-pub const CUT_OFF_FROM_BROKER: Fault = ("cut off from a broker", cut_off_from_broker);
+const KILL: Fault = ("killed and started", kill);
+const PAUSE: Fault = ("paused past its session", pause);
+const CUT_OFF_FROM_BROKER: Fault = ("cut off from a broker", cut_off_from_broker);
 const CUT_OFF_FROM_ZOOKEEPER: Fault = ("cut off from ZooKeeper", cut_off_from_zookeeper);
 
 /// All faults.

@@ -21,7 +21,7 @@ use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, Network};
 use chiplog_tests::load::{Acks, Load, LoadOptions};
 use chiplog_tests::node::Setup;
 
-use faults::{CUT_OFF_FROM_BROKER, Fault, KILL, PAUSE};
+use faults::Fault;
 
 /// Starts brokers 1, 2 and 3, of which the first is the controller.
 fn start(kinds: [BrokerKind; 3], adapt: impl Fn(i32, Setup) -> Setup) -> Cluster {
@@ -70,11 +70,7 @@ fn assert_faults_lose_nothing(faults: impl IntoIterator<Item = (Fault, i32, i32)
     load.finish(&cluster);
 }
 
-#[test]
-fn no_acknowledged_record_is_lost() {
-    assert_faults_lose_nothing([(KILL, 3, 1), (CUT_OFF_FROM_BROKER, 2, 3), (PAUSE, 3, 3)]);
-}
-
+/// Every check has stops and kills of both kinds of broker in `rolling`, and the other faults in `tests/chaos`.
 mod long {
     use super::assert_faults_lose_nothing;
     use super::faults::{CONTROLLER_FAULTS, FAULTS};

@@ -41,9 +41,10 @@ const EPOLL_END_TO_END: &[&str] = &[
 /// Those that a full check repeats too.
 const EPOLL_END_TO_END_FULL: &[&str] = &["groups::", "moves::", "round_trip::"];
 /// The engine's tests that only a full check repeats with epoll: they replace the results of the
-/// disk's calls or damage files, which is the same with both interfaces.
+/// disk's calls, damage files or compact them by blocking calls, which is the same with both interfaces.
 const EPOLL_ENGINE_SKIPPED: &[&str] = &[
     "--skip=tests::call_sites::",
+    "--skip=tests::compaction::",
     "--skip=tests::crash::",
     "--skip=tests::damage::",
     "--skip=tests::power_loss::",
@@ -52,6 +53,7 @@ const EPOLL_ENGINE_SKIPPED: &[&str] = &[
 /// The variables with which a full check runs the random tests of a program for longer.
 const LONG_RUNS: &[(&str, &str, &str)] = &[
     ("controller", "CHIPLOG_CONTROL_SEEDS", "3000"),
+    ("coordinator:groups", "CHIPLOG_COORDINATOR_SEEDS", "2000"),
     ("engine", "CHIPLOG_CRASH_RUNS", "100"),
     ("engine", "CHIPLOG_DAMAGE_RUNS", "300"),
     ("tests/cleaner:cleaner", "CHIPLOG_CLEANER_HISTORIES", "6"),
