@@ -140,7 +140,8 @@ fn pieces_of_bytes_and_files_arrive_in_order() {
         expected.extend_from_slice(&contents[4 << 20..]);
         expected.extend_from_slice(&header);
         expected.extend_from_slice(&pattern(1 << 20, 3));
-        for cold in [false, true] {
+        // Cold first: the kernel cannot evict pages that a socket still refers to after `sendfile`.
+        for cold in [true, false] {
             if cold {
                 drop_cache(&path);
                 assert!(!file.is_cached(0, 5 << 20));
