@@ -89,3 +89,25 @@ impl Decoder<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::Encoder;
+
+    #[test]
+    fn no_field_beyond_the_limit_is_read() {
+        let mut encoder = Encoder::new();
+        encoder.unsigned_varint(2 * UNKNOWN_TAGS_MAX);
+        for tag in 0..2 * UNKNOWN_TAGS_MAX {
+            encoder.unsigned_varint(tag);
+            encoder.unsigned_varint(0);
+        }
+        let frame = encoder.finish().bytes;
+        let mut decoder = Decoder::new(&frame);
+        decoder.layout = Layout::Flexible;
+        decoder.skip_tags();
+        assert_eq!(decoder.status(), Err(DecodeError::TooManyTags));
+        assert_eq!(decoder.unknown_tags, UNKNOWN_TAGS_MAX + 1);
+    }
+}
