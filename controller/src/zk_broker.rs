@@ -5,16 +5,16 @@
 
 mod assigned_partitions;
 mod epoch_fence;
+mod log_loss_rules;
 mod partitions_to_stop;
-mod startup_log_check;
 mod substitute_topic_id;
 mod update_metadata_records;
 mod zookeeper_identity;
 
 pub use assigned_partitions::{AssignedPartition, AssignedTopic, assigned_topics};
 pub use epoch_fence::{ControlRequestEpochFence, ControlRequestEpochs};
+pub use log_loss_rules::{LogAtStartup, LogIntegrityAtStartup, is_older_copy};
 pub use partitions_to_stop::{PartitionToStop, stopped_partitions};
-pub use startup_log_check::{LogAtStartup, LogIntegrityAtStartup, is_older_copy};
 pub use substitute_topic_id::{substitute_id, wire_topic_id};
 pub use update_metadata_records::{assigned_records, epoch_records, published_records};
 pub use zookeeper_identity::{LastSeenZkState, ZkStateMismatch};

@@ -3,12 +3,13 @@
 //! to a Kafka error code.
 //!
 //! Step by step: `check_batches_and_enqueue` checks the batches and queues them; `validate_and_convert` checks or converts
-//! their records first, if that is necessary, with `record_rules` and `up_conversion`; `sequences_and_offsets`
+//! their records first, if that is necessary, with `record_rules` and `up_conversion`; `assign_offsets_and_plan_write`
 //! sets offsets, leader epochs and times for all that is queued, and plans one write, with
 //! `write_buffers` and `roll`; `write` writes to the files; `finish` updates the log and returns the
 //! results. `flush` makes the result durable, `preallocate` allocates space ahead, and `blocking` does
 //! all steps at once.
 
+pub(crate) mod assign_offsets_and_plan_write;
 pub(crate) mod blocking;
 pub(crate) mod check_batches_and_enqueue;
 pub(crate) mod finish;
@@ -16,7 +17,6 @@ pub(crate) mod flush;
 pub(crate) mod preallocate;
 pub(crate) mod record_rules;
 pub(crate) mod roll;
-pub(crate) mod sequences_and_offsets;
 pub(crate) mod up_conversion;
 pub(crate) mod validate_and_convert;
 pub(crate) mod write;

@@ -7,7 +7,7 @@
 //! for start-up and `ring::offload`.
 //!
 //! - An append: `append` (types) → `append/check_batches_and_enqueue` (first checks) → `append/validate_and_convert` (only if
-//!   records must be checked or encoded again) → `append/sequences_and_offsets` (sequence numbers, offsets,
+//!   records must be checked or encoded again) → `append/assign_offsets_and_plan_write` (sequence numbers, offsets,
 //!   one write of everything queued) → `append/write` (and `roll`) → `append/finish`.
 //! - A read: `read` → `read/recent_batches`, or an index (`index/active`, `index/mapped`) and
 //!   `read/search` → `read/log_slice`.

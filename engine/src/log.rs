@@ -3,13 +3,13 @@
 //! A [`Log`] is owned by one shard. It is `Send`, so that another thread can load it and
 //! `ring::offload` can borrow it. Operations on files are either plans that own what they need
 //! (`LogWrite`, `LogReadPlan`, `LogFlush`, `OffsetLookup`) or documented as blocking. The steps of an append are
-//! in `check_batches_and_enqueue`, `sequences_and_offsets`, `write` and `finish`.
+//! in `check_batches_and_enqueue`, `assign_offsets_and_plan_write`, `write` and `finish`.
 //!
 //! Invariants: `log_start <= recovery_point <= log_end`; the active segment contains the end of the
 //! log; base offsets of segments increase; at most one write and one flush are in flight.
 
+use crate::append::assign_offsets_and_plan_write::InFlightWrite;
 use crate::append::check_batches_and_enqueue::{AppendCheckOutcome, AppendQueue, QueuedAppend};
-use crate::append::sequences_and_offsets::InFlightWrite;
 use crate::append::{AppendError, AppendRequest};
 use crate::compact::LogCleaningStatus;
 use crate::config::LogConfig;

@@ -20,6 +20,7 @@ pub(crate) mod delete_records;
 pub(crate) mod fetch_session_changes;
 pub(crate) mod fetch_watcher;
 mod flush_log;
+pub(crate) mod follower_next_step;
 pub(crate) mod kafka_error;
 mod log_ownership;
 pub(crate) mod offline;

@@ -45,7 +45,7 @@ use crate::shard::{METADATA_SHARD, Shard, ShardId};
 use crate::start::load_logs::ShardAssignedLog;
 use crate::stop;
 use crate::zk::reregister_and_reload;
-use crate::zk::startup_steps::{JoinClusterError, RegisteredZkBroker};
+use crate::zk::startup_session::{JoinClusterError, RegisteredZkBroker};
 
 /// The parts of the server that follow changes to a shard's partitions.
 const OBSERVERS: &[&dyn RoleChangeHook] =

@@ -1,6 +1,6 @@
 //! ZooKeeper mode: this node as a broker of a Kafka cluster. It is used only if `zookeeper.connect` is set.
 //!
-//! `startup_steps` registers the broker, `reregister_and_reload` follows ZooKeeper, `metadata_store` writes to it.
+//! `startup_session` registers the broker, `reregister_and_reload` follows ZooKeeper, `metadata_store` writes to it.
 //! `detect_wrong_zookeeper` detects a wrong or outdated ZooKeeper, which `offline_recovery` can rebuild.
 //! `control_requests` serves the controller's requests; `controller` sends them if this broker is elected.
 //!
@@ -25,7 +25,7 @@ mod peer_registrations;
 mod registration;
 pub(crate) mod reregister_and_reload;
 pub(crate) mod standalone_records;
-pub(crate) mod startup_steps;
+pub(crate) mod startup_session;
 mod unreadable_settings;
 pub(crate) mod unwritable_partitions;
 pub(crate) mod update_endpoints;

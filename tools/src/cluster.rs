@@ -47,7 +47,7 @@ struct PartitionOverview {
 }
 
 /// The brokers and partitions that `chiplog cluster` prints.
-struct ClusterOverview {
+struct ClusterReplicationStatus {
     controller: Option<i32>,
     brokers: Vec<BrokerOverview>,
     partitions: Vec<PartitionOverview>,
@@ -64,7 +64,7 @@ pub fn run(options: &ClusterCommandOptions, out: &mut dyn Write) -> ToolResult {
     // While the tool waits for a silent broker, its partitions get other leaders.
     let cluster = loop {
         let metadata = client.retry_at_any(&request)?;
-        let mut cluster = ClusterOverview::of(metadata);
+        let mut cluster = ClusterReplicationStatus::of(metadata);
         match cluster.find_lags(&mut client, &silent) {
             Ok(()) => break cluster,
             Err(broker) => silent.insert(broker),
@@ -92,8 +92,8 @@ impl PartitionOverview {
     }
 }
 
-impl ClusterOverview {
-    fn of(metadata: MetadataResponse<'_>) -> ClusterOverview {
+impl ClusterReplicationStatus {
+    fn of(metadata: MetadataResponse<'_>) -> ClusterReplicationStatus {
         let mut partitions = Vec::new();
         for topic in metadata.topics {
             let name = topic.name.unwrap_or_default();
@@ -119,7 +119,7 @@ impl ClusterOverview {
             let address = Some((address, rack));
             brokers.insert(id, BrokerOverview { id, address });
         }
-        ClusterOverview {
+        ClusterReplicationStatus {
             controller: Some(metadata.controller_id).filter(|id| *id >= 0),
             brokers: brokers.into_values().collect(),
             partitions,

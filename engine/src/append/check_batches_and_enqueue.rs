@@ -3,7 +3,7 @@
 //!
 //! Looks only at the append and the topic's configuration, never at single records: if those need a
 //! check, it returns a [`UnvalidatedAppend`] for `validate_and_convert`. Checks that depend on the log's state
-//! (offsets, sequence numbers, time) happen in `sequences_and_offsets`.
+//! (offsets, sequence numbers, time) happen in `assign_offsets_and_plan_write`.
 
 use crate::append::AppendError::{Corrupt, InvalidRecord};
 use crate::append::record_rules::BatchTimestampRange;

@@ -1,7 +1,7 @@
 //! The last step of an append: updates the log after a write and returns the result of each append.
 
+use crate::append::assign_offsets_and_plan_write::InFlightWrite;
 use crate::append::roll::SegmentRoll;
-use crate::append::sequences_and_offsets::InFlightWrite;
 use crate::append::write::{CompletedWrite, IndexWrites, LogWriteFailure};
 use crate::append::{AppendError, AppendRequest, LogAppendInfo};
 use crate::index::mapped::MappedIndex;

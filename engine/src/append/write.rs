@@ -1,4 +1,4 @@
-//! The step after `sequences_and_offsets`: writes the bytes to the files.
+//! The step after `assign_offsets_and_plan_write`: writes the bytes to the files.
 //!
 //! A [`LogWrite`] owns everything it needs and does not know the log's state; [`CompletedWrite`] is its
 //! result. Order: checkpoint of the leader epochs, new segment, batches, index of aborted
@@ -6,10 +6,10 @@
 //! file to its old length. Space for later writes (`preallocate`) is prepared after the batches or in
 //! the background.
 
+use crate::append::assign_offsets_and_plan_write::InFlightWrite;
 use crate::append::preallocate;
 use crate::append::preallocate::PreallocationRange;
 use crate::append::roll::SegmentRoll;
-use crate::append::sequences_and_offsets::InFlightWrite;
 use crate::directory::checkpoint::EpochStart;
 use crate::directory::{checkpoint, partition_files};
 use crate::disk;

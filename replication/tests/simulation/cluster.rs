@@ -110,13 +110,13 @@ impl CoverageEvent {
 
 /// What becomes of the steps of a schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verbosity {
+pub enum StepPrinting {
     PrintSteps,
     Silent,
 }
 
 pub struct Cluster {
-    pub verbosity: Verbosity,
+    pub verbosity: StepPrinting,
     pub now: Instant,
     pub min_insync_replicas: usize,
     pub brokers: Vec<Broker>,
@@ -144,7 +144,7 @@ impl Cluster {
     ) -> Cluster {
         let replicas = (0..brokers as i32).map(|id| Broker::new(BrokerId(id), fault));
         let mut cluster = Cluster {
-            verbosity: Verbosity::Silent,
+            verbosity: StepPrinting::Silent,
             now: Instant::now(),
             min_insync_replicas,
             brokers: replicas.collect(),
@@ -182,7 +182,7 @@ impl Cluster {
             return;
         }
         let stored = self.controller.stored();
-        if self.verbosity == Verbosity::PrintSteps && self.printed.as_ref() != Some(stored) {
+        if self.verbosity == StepPrinting::PrintSteps && self.printed.as_ref() != Some(stored) {
             println!("Stored {stored:?}");
             self.printed = Some(stored.clone());
         }
@@ -235,7 +235,7 @@ impl Cluster {
     /// Delivers a message. Returns what the receiver sends next.
     pub fn deliver(&mut self, message: Message) -> Option<Message> {
         let now = self.now;
-        if self.verbosity == Verbosity::PrintSteps {
+        if self.verbosity == StepPrinting::PrintSteps {
             println!("{message:?}");
         }
         match message {

@@ -34,7 +34,7 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::{Duration, Instant};
 
-use cluster::{CoverageEvent, Verbosity};
+use cluster::{CoverageEvent, StepPrinting};
 use controller_interface::ControllerKind;
 use fault::Fault;
 
@@ -59,10 +59,10 @@ fn random_schedules_keep_the_invariants_with_chiplogs_controller() {
 
 fn play_seeds(kind: ControllerKind) {
     let (seeds, verbosity) = match number("CHIPLOG_REPLICATION_SEED") {
-        Some(seed) => (seed..seed + 1, Verbosity::PrintSteps),
+        Some(seed) => (seed..seed + 1, StepPrinting::PrintSteps),
         None => {
             let count = number("CHIPLOG_REPLICATION_SEEDS").unwrap_or(SEEDS);
-            (0..count, Verbosity::Silent)
+            (0..count, StepPrinting::Silent)
         }
     };
     let count = seeds.end - seeds.start;
@@ -98,7 +98,7 @@ fn random_schedules_find_a_broker_that_trusts_an_older_zookeeper() {
     let fault = Some(Fault::TrustsOlderZooKeeper);
     let fails = |seed| {
         catch_unwind(|| {
-            random_schedule::play(ControllerKind::Chiplog, seed, fault, Verbosity::Silent)
+            random_schedule::play(ControllerKind::Chiplog, seed, fault, StepPrinting::Silent)
         })
         .is_err()
     };
@@ -108,7 +108,7 @@ fn random_schedules_find_a_broker_that_trusts_an_older_zookeeper() {
 #[test]
 fn random_schedules_are_repeatable() {
     for (seed, kind) in (0..).zip([ControllerKind::Model, ControllerKind::Chiplog].repeat(4)) {
-        let play = || random_schedule::play(kind, seed, None, Verbosity::Silent);
+        let play = || random_schedule::play(kind, seed, None, StepPrinting::Silent);
         assert_eq!(play(), play());
     }
 }
@@ -123,7 +123,7 @@ fn random_schedules_find_missing_rules() {
                     ControllerKind::Model,
                     *seed,
                     Some(*fault),
-                    Verbosity::Silent,
+                    StepPrinting::Silent,
                 )
             };
             catch_unwind(AssertUnwindSafe(play)).is_err()

@@ -7,7 +7,7 @@ use protocol::ids::{BrokerId, Offset};
 use test_rng::Rng;
 
 use crate::broker::LAG_MAX;
-use crate::cluster::{Cluster, CoverageEvent, LogRestore, Verbosity};
+use crate::cluster::{Cluster, CoverageEvent, LogRestore, StepPrinting};
 use crate::controller_interface::{ControllerKind, ControllerStep, ProposalHandling, ZkWriteFate};
 use crate::fault::Fault;
 use crate::network::{Message, NetworkEndpoint};
@@ -125,7 +125,7 @@ pub fn play(
     kind: ControllerKind,
     seed: u64,
     fault: Option<Fault>,
-    verbosity: Verbosity,
+    verbosity: StepPrinting,
 ) -> ScheduleSummary {
     let mut rng = Rng::scrambled(seed);
     let actions = ACTIONS.map(|(action, frequency, factors)| {
@@ -223,7 +223,8 @@ impl RandomSchedule {
             true => leader,
             false => any,
         };
-        if cluster.verbosity == Verbosity::PrintSteps && !matches!(action, RandomAction::Deliver) {
+        if cluster.verbosity == StepPrinting::PrintSteps && !matches!(action, RandomAction::Deliver)
+        {
             println!("{action:?} {broker}");
         }
         match action {
@@ -371,7 +372,7 @@ impl RandomSchedule {
             _ => return,
         };
         step(&mut self.cluster);
-        if self.cluster.verbosity == Verbosity::PrintSteps {
+        if self.cluster.verbosity == StepPrinting::PrintSteps {
             let is_rejected = self.cluster.is_without_zookeeper();
             println!(
                 "ZooKeeper, refused: {is_rejected}, {:?}",

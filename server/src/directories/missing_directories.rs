@@ -24,7 +24,7 @@ pub struct PresentDirectories<'a> {
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct MissingDirectories {
+pub struct ReplicasInMissingDirs {
     /// The ids of missing directories that may contain logs.
     pub ids: Vec<Uuid>,
     /// The replicas of this node without a log.
@@ -36,7 +36,7 @@ pub fn absent(
     image: &MetadataImage,
     node: BrokerId,
     present: &PresentDirectories<'_>,
-) -> MissingDirectories {
+) -> ReplicasInMissingDirs {
     let registered = image.broker(node).map(|broker| broker.log_dirs.as_slice());
     let registered = registered.unwrap_or_default();
     let is_absent = |id: &Uuid| !present.ids.contains(id) && !present.lost.contains(id);
@@ -66,13 +66,13 @@ pub fn absent(
     };
     without_log
         .retain(|directory, _| directory.map_or(unrecorded_is_absent, |id| ids.contains(&id)));
-    MissingDirectories {
+    ReplicasInMissingDirs {
         ids,
         partitions: without_log.into_values().flatten().collect(),
     }
 }
 
-impl MissingDirectories {
+impl ReplicasInMissingDirs {
     pub fn is_empty(&self) -> bool {
         self.partitions.is_empty()
     }
@@ -227,7 +227,7 @@ mod tests {
                 lost: row.lost,
             };
             let found = absent(&image(row.registered, row.replicas), NODE, &present);
-            let expected = MissingDirectories {
+            let expected = ReplicasInMissingDirs {
                 ids: row.absent.0.to_vec(),
                 partitions: row.absent.1.iter().map(|name| (*name).to_owned()).collect(),
             };

@@ -26,7 +26,7 @@ use super::locate_metadata_log::{
     DirectoryContentsSummary, DirectoryLayoutError, DirectoryScan, MetadataLogLocation,
     ScannedDirectory, summarize,
 };
-use super::missing_directories::{MissingDirectories, PresentDirectories, absent};
+use super::missing_directories::{PresentDirectories, ReplicasInMissingDirs, absent};
 use super::missing_logs::LogsToRetry;
 use super::{LogDirectories, LogDirectoriesError, at};
 use crate::clock;
@@ -146,7 +146,7 @@ impl StandaloneDirectoryOpener {
     fn into_directories(
         self,
         ids: &HashMap<usize, Uuid>,
-        absent: MissingDirectories,
+        absent: ReplicasInMissingDirs,
     ) -> LogDirectories {
         let log_dirs = self.survey.log_dirs;
         let usable: Vec<usize> = (0..self.opened.len())
@@ -241,7 +241,7 @@ impl StandaloneDirectoryOpener {
         config: &ServerConfig,
         image: &MetadataImage,
         ids: &HashMap<usize, Uuid>,
-    ) -> MissingDirectories {
+    ) -> ReplicasInMissingDirs {
         let mut logs = HashSet::new();
         for directory in self.opened.iter().flatten() {
             // A directory that can no longer be read is handled when its logs are loaded.
@@ -259,7 +259,7 @@ impl StandaloneDirectoryOpener {
         absent(image, self.survey.node, &present)
     }
 
-    fn describe_absent(&self, absent: &MissingDirectories) -> DirectoryContentsSummary {
+    fn describe_absent(&self, absent: &ReplicasInMissingDirs) -> DirectoryContentsSummary {
         let unused = self.survey.directories.iter().zip(&self.opened);
         let unused = unused.filter(|(_, opened)| opened.is_none());
         let unused: Vec<String> = unused.map(|(one, _)| one.describe()).collect();

@@ -8,7 +8,7 @@
 //! 3. Leader: `fetch_partition` in `shard_requests/fetch_records` checks the epoch, compares the logs and plans the read.
 //!    Its step `commit_replicated` advances the high watermark to what the followers have.
 //! 4. Leader: without records the fetch waits in `partition/waiting_fetches`, and is then read again.
-//! 5. Follower: `fetch_response` gets the next step from `FollowerState::after_fetch`.
+//! 5. Follower: `fetch_response` gets the next step from `partition/follower_next_step`.
 //!    `partition/append_as_follower` appends the batches and takes the leader's high watermark, or
 //!    `partition/truncate_log` cuts a log that diverges.
 //!

@@ -24,7 +24,7 @@ const LOGGERS: [&str; 7] = [
     "server",
 ];
 /// The modules of the server that belong to another logger. Each is the beginning of a module's path.
-const MODULES: [(&str, &str); 16] = [
+const MODULES: &[(&str, &str)] = &[
     ("controller", "server::zk::controller"),
     ("controller", "server::metadata"),
     ("controller", "server::shard::partition_lifecycle"),
@@ -41,6 +41,7 @@ const MODULES: [(&str, &str); 16] = [
     ("replication", "server::partition::advance_high_watermark"),
     ("replication", "server::partition::append_as_follower"),
     ("replication", "server::partition::check_min_isr"),
+    ("replication", "server::partition::follower_next_step"),
     ("replication", "server::partition::truncate_log"),
     ("ring", "server::listeners"),
     ("ring", "server::start::kernel_interface"),

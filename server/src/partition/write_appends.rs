@@ -1,7 +1,7 @@
 //! Writes a partition's queued appends to its log, and acknowledges them: at once (acks=1), after a flush if
 //! one is required, or when the high watermark has passed them (acks=all; `advance_high_watermark`).
 //!
-//! All appends of one turn are coalesced into one write (`engine/append/sequences_and_offsets`).
+//! All appends of one turn are coalesced into one write (`engine/append/assign_offsets_and_plan_write`).
 
 use std::rc::Rc;
 

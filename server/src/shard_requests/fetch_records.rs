@@ -17,8 +17,8 @@ use protocol::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use replication::{EpochEnd, FetchPosition, ValidatedFetch, diverging_end};
 
 use crate::config::topic_log::DownConversionSettings;
-use crate::partition::append_as_follower::end_of;
 use crate::partition::fetch_watcher::FetchWatcher;
+use crate::partition::follower_next_step::end_of;
 use crate::partition::{Partition, PartitionKey, kafka_error};
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};

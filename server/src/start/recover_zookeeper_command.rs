@@ -13,7 +13,7 @@ use super::{kernel_interface, load_logs, raise_file_limit};
 use crate::config::ServerConfig;
 use crate::directories::{LogDirectories, LogDirectoriesError, ZkDirectoryOpener};
 use crate::zk::offline_recovery::{self, ZkRecoveryProgress};
-use crate::zk::startup_steps::{JoinClusterError, StartupZkSession};
+use crate::zk::startup_session::{JoinClusterError, StartupZkSession};
 
 /// Why the logs of a broker are not reported.
 #[derive(Debug, thiserror::Error)]

@@ -24,7 +24,7 @@ use crate::shard_requests::isr_changes::ProposedIsrChanges;
 use crate::zk::ZkServices;
 use crate::zk::control_requests::ControlRequestQueue;
 use crate::zk::isr_notification;
-use crate::zk::startup_steps::RegisteredZkBroker;
+use crate::zk::startup_session::RegisteredZkBroker;
 
 /// Makes each type a [`ShardService`] and adds its value, so that neither can be forgotten.
 macro_rules! services {

@@ -12,7 +12,7 @@ use protocol::ids::{BrokerId, Uuid};
 
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
-use super::startup_steps::{JoinClusterError, StartupZkSession};
+use super::startup_session::{JoinClusterError, StartupZkSession};
 use super::zookeeper::{ZkResult, ZkWriteOp, ZooKeeper};
 
 /// The logs whose topic has another id in the image, unless one of its logs has that id.

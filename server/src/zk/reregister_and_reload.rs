@@ -23,7 +23,7 @@ use super::detect_wrong_zookeeper::watch_cluster_id;
 use super::live_image::LiveMetadataImage;
 use super::metadata_reader::ZkMetadataReader;
 use super::registration::{BrokerRegistrationError, register, replace};
-use super::startup_steps::{RegisteredZkBroker, registration_timeout};
+use super::startup_session::{RegisteredZkBroker, registration_timeout};
 use super::zookeeper::session::ZkSession;
 use super::zookeeper::{
     VersionedZnode, ZkResult, ZkSessionId, ZkWriteOp, ZnodeChangeFuture, ZooKeeper,

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use serde_json::{Value, json};
 
-use super::{BrokerOverview, ClusterOverview, PartitionOverview};
+use super::{BrokerOverview, ClusterReplicationStatus, PartitionOverview};
 use crate::join::join;
 use crate::table::{NOTHING, TextTable, or_nothing};
 
@@ -20,7 +20,7 @@ struct BrokerReplicaCounts {
     lag: Option<i64>,
 }
 
-impl ClusterOverview {
+impl ClusterReplicationStatus {
     fn replica_counts_of(&self, broker: i32) -> BrokerReplicaCounts {
         let mut counts = BrokerReplicaCounts {
             lag: Some(0),
@@ -205,9 +205,9 @@ mod tests {
         }
     }
 
-    fn cluster() -> ClusterOverview {
+    fn cluster() -> ClusterReplicationStatus {
         let address = Some(("h:9092".to_owned(), Some("a".to_owned())));
-        ClusterOverview {
+        ClusterReplicationStatus {
             controller: Some(1),
             brokers: vec![
                 BrokerOverview { id: 1, address },

@@ -8,7 +8,7 @@ use controller::zk_broker::{LogAtStartup, is_older_copy};
 use controller::zookeeper::LogCondition;
 use protocol::ids::{BrokerId, Offset};
 
-use super::{Cluster, CoverageEvent, Verbosity};
+use super::{Cluster, CoverageEvent, StepPrinting};
 use crate::log::Log;
 
 /// A copy of a broker's log directory. If the broker was running, it has no marker of a clean shutdown.
@@ -53,7 +53,7 @@ impl Cluster {
     /// of the losses that `min.insync.replicas` allows for, and so does any copy beside such a loss.
     pub fn restore(&mut self, id: BrokerId, what: LogRestore) {
         let registered = *self.change_count(id);
-        let is_printed = self.verbosity == Verbosity::PrintSteps;
+        let is_printed = self.verbosity == StepPrinting::PrintSteps;
         let is_tolerated = self.tolerates_unnoticed_loss(id);
         let mut others = self.brokers.iter().filter(|it| it.me != id);
         let has_unnoticed_loss = others.any(|it| it.has_lost_records && !it.is_restored);
