@@ -60,6 +60,8 @@ const COMMANDS: &[(Tool, &[&str])] = &[
         "--describe --entity-type brokers --entity-name #",
         "--describe --entity-type brokers",
         "--alter --entity-type brokers --entity-name # --delete-config log.cleaner.threads",
+        // Kafka responds before it has applied a broker's setting.
+        "--describe --entity-type brokers --entity-name #",
         "--alter --entity-type brokers --entity-name # --delete-config log.cleaner.threads",
         "--alter --entity-type brokers --entity-name # --add-config log.dirs=/x",
         "--alter --entity-type users --entity-name $ --add-config producer_byte_rate=9,SCRAM-SHA-256=[password=x]",
@@ -118,7 +120,12 @@ const COMMANDS: &[(Tool, &[&str])] = &[
     (Tool::Topics, &["--describe --topic $"]),
     (Tool::LeaderElection, &["--election-type preferred --topic $ --partition 1"]),
     (Tool::Topics, &["--describe --topic $"]),
-    // A copy that hardly advances is cancelled.
+    // A copy that hardly advances. Its leader has the throttle before the copy begins.
+    (Tool::Configs, &[
+        "--alter --entity-type topics --entity-name $ --add-config leader.replication.throttled.replicas=0:2",
+        "--alter --entity-type brokers --entity-name 2 --add-config leader.replication.throttled.rate=1",
+        "--describe --entity-type brokers --entity-name 2",
+    ]),
     (Tool::ReassignPartitions, &[
         "--execute --additional --throttle 1 --reassignment-json-file {[1,2]}",
         "--list",
@@ -286,12 +293,13 @@ fn tools_print_the_same_with_chiplog_as_with_kafka() {
         loop {
             let of_kafka = result(tool, command, &addresses[0], 1);
             let of_chiplog = result(tool, command, &addresses[1], 2);
-            if of_kafka == of_chiplog {
-                println!("{tool:?} {command}\n{of_kafka}");
+            let is_early = command.starts_with("--verify --reassignment-json-file")
+                && of_kafka.contains("still in progress");
+            if of_kafka == of_chiplog && !is_early {
                 break;
             }
             // Changes take a moment to reach all brokers.
-            if !is_query || begin.elapsed() > SOON / 6 {
+            if !is_query || begin.elapsed() > SOON / 2 {
                 differences.push(format!(
                     "{tool:?} {command}\nKafka: {of_kafka}\nchiplog: {of_chiplog}"
                 ));
