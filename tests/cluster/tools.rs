@@ -56,13 +56,13 @@ const COMMANDS: &[(Tool, &[&str])] = &[
         "--describe --entity-type topics --entity-name $",
         "--alter --entity-type brokers --entity-default --add-config log.cleaner.backoff.ms=16000",
         "--describe --entity-type brokers --entity-default",
-        "--alter --entity-type brokers --entity-name # --add-config log.cleaner.threads=2",
+        "--alter --entity-type brokers --entity-name # --add-config log.cleaner.backoff.ms=17000",
         "--describe --entity-type brokers --entity-name #",
         "--describe --entity-type brokers",
-        "--alter --entity-type brokers --entity-name # --delete-config log.cleaner.threads",
+        "--alter --entity-type brokers --entity-name # --delete-config log.cleaner.backoff.ms",
         // Kafka responds before it has applied a broker's setting.
         "--describe --entity-type brokers --entity-name #",
-        "--alter --entity-type brokers --entity-name # --delete-config log.cleaner.threads",
+        "--alter --entity-type brokers --entity-name # --delete-config log.cleaner.backoff.ms",
         "--alter --entity-type brokers --entity-name # --add-config log.dirs=/x",
         "--alter --entity-type users --entity-name $ --add-config producer_byte_rate=9,SCRAM-SHA-256=[password=x]",
         "--alter --entity-type users --entity-name $ --add-config SCRAM-SHA-256=[iterations=4096,password=x]",
@@ -169,6 +169,10 @@ fn result(tool: Tool, command: &str, address: &str, id: usize) -> String {
                 file.path().display().to_string()
             }
         });
+    }
+    if tool == Tool::ConsumerGroups {
+        // Its default of 5 s includes the creation of the offsets topic.
+        words.extend(["--timeout".to_owned(), SOON.as_millis().to_string()]);
     }
     let words = words.iter().map(|word| &**word);
     let words: Vec<_> = ["--bootstrap-server", address]
