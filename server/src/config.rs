@@ -22,7 +22,6 @@ pub(crate) mod metadata_log;
 mod misspelled_keys;
 pub(crate) mod replication;
 pub(crate) mod request_versions;
-pub(crate) mod secret;
 pub(crate) mod throttled_replicas;
 pub(crate) mod topic_log;
 mod unsupported_features;

@@ -18,6 +18,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use ring::event::{LocalNotify, oneshot};
 use ring::net::{OutgoingChunk, TcpStream};
+use security::principal::KafkaPrincipal;
 
 use crate::connection::dispatch::RequestAdmissionGuards;
 use crate::connection::response_queue::ResponseQueue;
@@ -37,6 +38,7 @@ pub struct ClientConnection {
     /// The number of its listener.
     pub listener: usize,
     pub peer: SocketAddr,
+    principal: RefCell<KafkaPrincipal>,
     stream: TcpStream,
     responses: Rc<ResponseQueue>,
     /// The number of requests up to the last one with [`RequestOrdering::Changes`].
@@ -79,6 +81,7 @@ impl ClientConnection {
         Rc::new(ClientConnection {
             listener,
             peer,
+            principal: RefCell::new(KafkaPrincipal::anonymous()),
             stream,
             responses: Rc::default(),
             changes: Cell::new(0),
@@ -124,6 +127,11 @@ impl ClientConnection {
             .borrow_mut()
             .get_or_insert_with(|| reason.to_owned());
         self.stream.shutdown();
+    }
+
+    /// The client's identity.
+    pub fn principal(&self) -> KafkaPrincipal {
+        self.principal.borrow().clone()
     }
 
     /// When bytes were last received or sent.

@@ -17,7 +17,6 @@ mod directories;
 mod entropy;
 mod handle;
 mod inter_broker;
-mod key_store;
 mod listeners;
 mod log_dir_moves;
 pub mod logging;

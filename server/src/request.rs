@@ -13,6 +13,7 @@ use protocol::wire::{DecodeError, Decoder, EncodeError, EncodedFrame, Encoder};
 use ring::buffer::MemoryCharge;
 use ring::event::OneshotSender;
 use ring::net::OutgoingChunk;
+use security::principal::KafkaPrincipal;
 
 use crate::shard::Shard;
 use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, MemoryPermit};
@@ -59,6 +60,8 @@ pub struct ApiRequest {
     pub api_version: i16,
     pub correlation_id: i32,
     pub peer: SocketAddr,
+    /// The principal that the connection had when the request began.
+    pub principal: KafkaPrincipal,
     /// The number of the listener, which determines the advertised addresses in responses.
     pub listener: usize,
     /// The permit of a large request, held until its response is sent.

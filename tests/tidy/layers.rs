@@ -6,6 +6,7 @@ use crate::sources::{Source, all, assert_none};
 const LAYERS: &[(&str, &[&str])] = &[
     ("text", &[]),
     ("protocol", &[]),
+    ("security", &["text", "protocol"]),
     ("ring", &[]),
     ("engine", &["text", "protocol", "ring"]),
     ("replication", &["protocol"]),
@@ -16,6 +17,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         &[
             "text",
             "protocol",
+            "security",
             "ring",
             "engine",
             "replication",
@@ -24,12 +26,16 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     // The load harness uses the protocol; micro-benchmarks measure single layers.
-    ("benches", &["protocol", "ring", "engine"]),
+    (
+        "benches",
+        &["text", "protocol", "security", "ring", "engine"],
+    ),
     (
         "tools",
         &[
             "text",
             "protocol",
+            "security",
             "ring",
             "engine",
             "replication",
@@ -74,7 +80,6 @@ const SERVER_PARTS: &[&str] = &[
     "clock",
     "entropy",
     "logging",
-    "key_store",
     "config",
     "directories",
     "partition",

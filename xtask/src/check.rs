@@ -41,6 +41,7 @@ const QUICK_TESTS: &[&str] = &[
     "--package=chiplog-protocol",
     "--package=chiplog-replication",
     "--package=chiplog-ring",
+    "--package=chiplog-security",
     "--package=chiplog-server",
     "--package=chiplog-text",
     "--lib",

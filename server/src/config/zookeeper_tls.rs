@@ -7,9 +7,9 @@ use rustls::SupportedCipherSuite;
 use rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES;
 
 use super::load::reject;
-use super::secret::Secret;
 use super::{ConfigError, ValidatedConfigValues};
-use crate::key_store::KeyStoreFormat;
+use security::key_store::KeyStoreFormat;
+use security::secret::Secret;
 
 /// How connections to ZooKeeper are encrypted.
 #[derive(Clone, Debug, PartialEq)]

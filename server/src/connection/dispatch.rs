@@ -171,6 +171,7 @@ fn parse(
         api_version: version,
         correlation_id: header.correlation_id,
         peer: connection.peer,
+        principal: connection.principal(),
         listener: connection.listener,
         frame: frame.clone(),
         permit: Cell::new(admitted.permit),

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use text::jaas::{self, LoginModule};
 
-use crate::config::secret::Secret;
+use security::secret::Secret;
 
 /// A user with a password.
 #[derive(Clone, Debug, PartialEq, Eq)]

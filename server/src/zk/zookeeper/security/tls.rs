@@ -16,8 +16,8 @@ use zookeeper_client::TlsOptions;
 
 use crate::config::ZooKeeperTls;
 use crate::config::zookeeper_tls::TlsStoreFile;
-use crate::key_store::{KeyStore, PrivateKeyEntry};
 use crate::zk::zookeeper::connect_string::ZkServerAddress;
+use security::key_store::{KeyStore, PrivateKeyEntry};
 
 /// How connections are encrypted.
 #[derive(Debug)]

@@ -1,5 +1,5 @@
 //! Reads stores with the same two certificates: that of a broker with its key, and that of the authority
-//! which issued it. The files in `server/samples/key_stores` were written by
+//! which issued it. The files in `security/samples/key_stores` were written by
 //!
 //! | | |
 //! |---|---|
