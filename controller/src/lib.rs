@@ -14,7 +14,6 @@
 
 pub mod adopt_logs;
 pub mod alter_configs;
-pub mod base64;
 mod client_metrics;
 pub mod config_key;
 pub mod config_source;
@@ -31,7 +30,6 @@ pub mod record;
 pub mod record_codec;
 pub mod replica_directories;
 pub mod scram;
-pub mod scram_formatter;
 pub mod standalone_bootstrap;
 pub mod standalone_elect_leaders;
 pub mod standalone_partition_change;

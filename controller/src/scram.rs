@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 
 use protocol::error::ErrorCode;
+use protocol::scram_formatter::ScramMechanism;
 
 use crate::decision::{ApiError, ErrorMessageBudget, MetadataDecision};
 use crate::image::MetadataImage;
 use crate::record::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
-use crate::scram_formatter::ScramMechanism;
 use crate::topics::{RECORDS_PER_REQUEST_MAX, too_large};
 
 const ITERATIONS_MIN: i32 = 4096;

@@ -4,6 +4,7 @@
 //! network and are not trusted: decoding a frame allocates at most a small multiple of its size.
 
 pub mod api;
+pub mod base64;
 pub mod batch;
 pub mod checksum;
 pub mod compression;
@@ -13,4 +14,5 @@ pub mod legacy_record_set;
 pub mod log_entry;
 pub mod messages;
 pub mod records;
+pub mod scram_formatter;
 pub mod wire;

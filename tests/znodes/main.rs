@@ -8,7 +8,6 @@ use chiplog_tests::paths::free_port;
 use chiplog_tests::state::{SOON, reach};
 use controller::image::{AdvertisedEndpoint, LeaderRecoveryState};
 use controller::scram;
-use controller::scram_formatter::ScramMechanism;
 use controller::zookeeper::{
     ActiveController, AdminPreferredElections, AdminReassignments, ClusterId,
     ConfigChangeNotification, ConfigEntity, ControllerEpoch, EntityConfigs, FinalizedFeatures,
@@ -17,6 +16,7 @@ use controller::zookeeper::{
     Znode, ZnodeContent, credential, credential_text, quota_text, quotas, read,
 };
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, TimestampMs, Uuid};
+use protocol::scram_formatter::ScramMechanism;
 
 const KAFKA: BrokerId = BrokerId(1);
 

@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 
 use protocol::ids::Uuid;
+use protocol::scram_formatter::ScramMechanism;
 
 use super::MetadataImage;
 use crate::record::{
     AccessControlEntryRecord, ClientQuotaRecord, DelegationTokenRecord, MetadataRecord,
     UserScramCredentialRecord,
 };
-use crate::scram_formatter::ScramMechanism;
 
 /// The entity of a quota (types and names; a missing name is the default), and the quota's key.
 type QuotaKey = (Vec<(String, Option<String>)>, String);

@@ -1,11 +1,12 @@
 //! The settings of users, clients and IP addresses: quotas and SCRAM credentials.
 
-use crate::base64;
+use protocol::base64;
+use protocol::scram_formatter::ScramMechanism;
+
 use crate::config_key::{ConfigType, java_double};
 use crate::quotas::value_type;
 use crate::record::UserScramCredentialRecord;
 use crate::scram::StoredScramCredential;
-use crate::scram_formatter::ScramMechanism;
 
 use super::config_entity::ConfigEntity;
 use super::content::{InvalidZnodeContent, invalid};

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::ids::{BrokerEpoch, BrokerId, ProducerId, Uuid};
+use protocol::scram_formatter::ScramMechanism;
 
 use super::ProducerIdBlock;
 use super::broker_registration::ZkBrokerRegistration;
@@ -19,7 +20,6 @@ use crate::record::{
     MetadataRecord, PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord,
     RemoveUserScramCredentialRecord, config_record, raw_ids, topic_record,
 };
-use crate::scram_formatter::ScramMechanism;
 
 /// The record of a registered broker. Its epoch is the transaction that created the znode.
 pub fn broker_record(

@@ -6,10 +6,10 @@ use std::fmt::Debug;
 
 use proptest::prelude::*;
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, TimestampMs, Uuid};
+use protocol::scram_formatter::ScramMechanism;
 
 use super::*;
 use crate::image::{AdvertisedEndpoint, LeaderRecoveryState, SupportedFeature};
-use crate::scram_formatter::ScramMechanism;
 
 const REGISTRATION: &str = r#"{"features":{"x":{"min_version":1,"max_version":3}},"listener_security_protocol_map":{"PLAINTEXT":"PLAINTEXT","IN":"SSL"},"endpoints":["PLAINTEXT://h:9092","IN://[::1]:9093"],"rack":"r","jmx_port":9999,"port":9092,"host":"h","version":5,"timestamp":"1797617177107"}"#;
 const TOPIC: &str = r#"{"partitions":{"0":[1,2,3],"1":[1,2,3],"2":[1,2,3]},"topic_id":"AAAAAAAAAAAAAAAAAAAAAQ","adding_replicas":{"1":[3]},"removing_replicas":{"1":[1]},"version":3}"#;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use protocol::error::ErrorCode;
 use protocol::ids::{BrokerId, PartitionIndex, Uuid};
+use protocol::scram_formatter::ScramMechanism;
 
 use super::client_settings::{credential_text, quota_text};
 use super::cluster_and_producer_ids::ProducerIdBlock;
@@ -15,7 +16,6 @@ use super::topic_assignment::{ReplicaAssignment, TopicAssignment};
 use crate::decision::ApiError;
 use crate::image::{ConfigResourceType, MetadataImage};
 use crate::record::{MetadataRecord, PartitionChangeRecord, broker_ids};
-use crate::scram_formatter::ScramMechanism;
 
 /// New values of settings by key; `None` removes a setting.
 pub type SettingChanges = Vec<(String, Option<String>)>;

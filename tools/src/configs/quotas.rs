@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::io::Write;
 
 use controller::config_key::java_double;
-use controller::scram_formatter::ScramMechanism;
 use protocol::messages::alter_client_quotas::{
     AlterClientQuotasRequest, OpData, RequestEntityData, RequestEntryData,
 };
 use protocol::messages::describe_client_quotas::{
     ComponentData, DescribeClientQuotasRequest, EntryData, ValueData,
 };
+use protocol::scram_formatter::ScramMechanism;
 use serde_json::{Value, json};
 
 use super::entity::{ConfigEntitySelector, ConfigEntityType};

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 
-use controller::scram_formatter::ScramMechanism;
 use protocol::error::ErrorCode;
 use protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
@@ -12,6 +11,7 @@ use protocol::messages::alter_user_scram_credentials::{
 use protocol::messages::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResult, UserName,
 };
+use protocol::scram_formatter::ScramMechanism;
 use serde_json::{Value, json};
 
 use crate::client::{ClientError, ClusterClient};

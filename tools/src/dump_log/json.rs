@@ -207,7 +207,7 @@ impl fmt::Display for OrderedJsonValue {
             Self::Integer(value) => write!(f, "{value}"),
             Self::Double(value) => f.write_str(&controller::config_key::java_double(*value)),
             Self::Text(text) => write_text(f, text),
-            Self::Bytes(bytes) => write!(f, "\"{}\"", controller::base64::encode(bytes)),
+            Self::Bytes(bytes) => write!(f, "\"{}\"", protocol::base64::encode(bytes)),
             Self::Array(elements) => {
                 f.write_str("[")?;
                 for (at, element) in elements.iter().enumerate() {

@@ -67,14 +67,16 @@ impl ScramMechanism {
         }
     }
 
-    fn hmac(self, key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
+    /// `HMAC` of RFC 5802, over the parts one after the other.
+    pub fn hmac(self, key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
         match self {
             Self::Sha256 => mac::<Hmac<Sha256>>(key, parts),
             Self::Sha512 => mac::<Hmac<Sha512>>(key, parts),
         }
     }
 
-    fn hash(self, bytes: &[u8]) -> Vec<u8> {
+    /// `H` of RFC 5802.
+    pub fn hash(self, bytes: &[u8]) -> Vec<u8> {
         match self {
             Self::Sha256 => Sha256::digest(bytes).to_vec(),
             Self::Sha512 => Sha512::digest(bytes).to_vec(),
