@@ -206,6 +206,34 @@ impl fmt::Display for ErrorCode {
 
 impl std::error::Error for ErrorCode {}
 
+/// A set of error codes, without [`ErrorCode::None`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ErrorCodeSet(u128);
+
+impl ErrorCodeSet {
+    /// Adds the code with this number. Other numbers than Kafka's count as
+    /// [`ErrorCode::UnknownServerError`], as they do in its clients.
+    pub(crate) fn insert(&mut self, code: i16) {
+        self.0 |= Self::bit(code);
+    }
+
+    /// Whether the set has this code.
+    #[must_use]
+    pub fn contains(self, code: ErrorCode) -> bool {
+        !code.is_none() && self.0 & Self::bit(code.code()) != 0
+    }
+
+    /// The lowest bit is that of the code -1.
+    fn bit(code: i16) -> u128 {
+        match code {
+            1..128 => 1 << code,
+            _ => 1,
+        }
+    }
+}
+
+const _: () = assert!(ErrorCode::ALL.len() <= 129, "each code but NONE has a bit");
+
 #[cfg(test)]
 mod tests {
     use super::ErrorCode;

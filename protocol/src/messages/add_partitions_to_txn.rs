@@ -310,9 +310,9 @@ impl<'a> AddPartitionsToTxnResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         if version >= 4 {
-            e.i16(self.error_code);
+            e.error_code(self.error_code);
         }
         if version >= 4 {
             e.array(
@@ -337,9 +337,9 @@ impl<'a> AddPartitionsToTxnResponse<'a> {
 
     /// Writes what is before the elements of `results_by_topic_v3_and_below`, of which `count` are written next.
     pub fn begin_results_by_topic_v3_and_below(&self, e: &mut Encoder, version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         if version >= 4 {
-            e.i16(self.error_code);
+            e.error_code(self.error_code);
         }
         if version >= 4 {
             e.array(
@@ -491,7 +491,7 @@ impl AddPartitionsToTxnPartitionResult {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
         e.i32(self.partition_index);
-        e.i16(self.partition_error_code);
+        e.error_code(self.partition_error_code);
         e.no_tags();
     }
 }

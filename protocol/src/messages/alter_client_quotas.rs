@@ -249,14 +249,14 @@ impl<'a> AlterClientQuotasResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.entries, version, ResponseEntryData::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `entries`, of which `count` are written next.
     pub fn begin_entries(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
@@ -311,7 +311,7 @@ impl<'a> ResponseEntryData<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(&self.entity, version, ResponseEntityData::write);
         e.no_tags();
@@ -319,7 +319,7 @@ impl<'a> ResponseEntryData<'a> {
 
     /// Writes what is before the elements of `entity`, of which `count` are written next.
     pub fn begin_entity(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array_len(count);
     }

@@ -282,7 +282,7 @@ impl<'a> AlterConfigsResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array(
             &self.responses,
             version,
@@ -293,7 +293,7 @@ impl<'a> AlterConfigsResponse<'a> {
 
     /// Writes what is before the elements of `responses`, of which `count` are written next.
     pub fn begin_responses(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
@@ -354,7 +354,7 @@ impl<'a> AlterConfigsResourceResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.i8(self.resource_type);
         e.string(&self.resource_name);

@@ -223,8 +223,8 @@ impl<'a> AlterPartitionReassignmentsResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(&self.responses, version, ReassignableTopicResponse::write);
         e.no_tags();
@@ -232,8 +232,8 @@ impl<'a> AlterPartitionReassignmentsResponse<'a> {
 
     /// Writes what is before the elements of `responses`, of which `count` are written next.
     pub fn begin_responses(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array_len(count);
     }
@@ -338,7 +338,7 @@ impl<'a> ReassignablePartitionResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.no_tags();
     }

@@ -202,10 +202,10 @@ impl<'a> ApiVersionsResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.array(&self.api_keys, version, ApiVersion::write);
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         if e.is_flexible() {
             let mut tags = e.begin_tags();
@@ -243,14 +243,14 @@ impl<'a> ApiVersionsResponse<'a> {
 
     /// Writes what is before the elements of `api_keys`, of which `count` are written next.
     pub fn begin_api_keys(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `api_keys`.
     pub fn end_api_keys(&self, e: &mut Encoder, version: i16) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         if e.is_flexible() {
             let mut tags = e.begin_tags();

@@ -209,16 +209,16 @@ impl AssignReplicasToDirsResponse {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.array(&self.directories, version, ResponseDirectoryData::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `directories`, of which `count` are written next.
     pub fn begin_directories(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.array_len(count);
     }
 
@@ -326,7 +326,7 @@ impl ResponsePartitionData {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.no_tags();
     }
 }

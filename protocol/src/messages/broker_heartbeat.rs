@@ -186,8 +186,8 @@ impl BrokerHeartbeatResponse {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.bool(self.is_caught_up);
         e.bool(self.is_fenced);
         e.bool(self.should_shut_down);

@@ -138,14 +138,14 @@ impl<'a> ConsumerGroupDescribeResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.groups, version, DescribedGroup::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `groups`, of which `count` are written next.
     pub fn begin_groups(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
@@ -236,7 +236,7 @@ impl<'a> DescribedGroup<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.string(&self.group_id);
         e.string(&self.group_state);
@@ -250,7 +250,7 @@ impl<'a> DescribedGroup<'a> {
 
     /// Writes what is before the elements of `members`, of which `count` are written next.
     pub fn begin_members(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.string(&self.group_id);
         e.string(&self.group_state);

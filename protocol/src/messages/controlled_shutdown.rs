@@ -142,7 +142,7 @@ impl<'a> ControlledShutdownResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.array(
             &self.remaining_partitions,
             version,
@@ -153,7 +153,7 @@ impl<'a> ControlledShutdownResponse<'a> {
 
     /// Writes what is before the elements of `remaining_partitions`, of which `count` are written next.
     pub fn begin_remaining_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.array_len(count);
     }
 

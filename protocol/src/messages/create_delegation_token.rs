@@ -264,7 +264,7 @@ impl<'a> CreateDelegationTokenResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.string(&self.principal_type);
         e.string(&self.principal_name);
         if version >= 3 {
@@ -282,7 +282,7 @@ impl<'a> CreateDelegationTokenResponse<'a> {
         e.i64(self.max_timestamp_ms);
         e.string(&self.token_id);
         e.bytes(&self.hmac);
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.no_tags();
     }
 }

@@ -381,7 +381,7 @@ impl<'a> CreateTopicsResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         if version >= 2 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         e.array(&self.topics, version, CreatableTopicResult::write);
         e.no_tags();
@@ -390,7 +390,7 @@ impl<'a> CreateTopicsResponse<'a> {
     /// Writes what is before the elements of `topics`, of which `count` are written next.
     pub fn begin_topics(&self, e: &mut Encoder, version: i16, count: usize) {
         if version >= 2 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         e.array_len(count);
     }
@@ -494,7 +494,7 @@ impl<'a> CreatableTopicResult<'a> {
         if version >= 7 {
             e.uuid(self.topic_id);
         }
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         if version >= 1 {
             e.nullable_string(self.error_message.as_deref());
         }
@@ -515,7 +515,7 @@ impl<'a> CreatableTopicResult<'a> {
             let mut tags = e.begin_tags();
             if self.topic_config_error_code != 0 {
                 let tag = e.begin_tag(&mut tags, 0);
-                e.i16(self.topic_config_error_code);
+                e.error_code(self.topic_config_error_code);
                 e.end_tag(tag);
             }
             e.end_tags(tags);

@@ -211,14 +211,14 @@ impl<'a> DeleteAclsResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.filter_results, version, DeleteAclsFilterResult::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `filter_results`, of which `count` are written next.
     pub fn begin_filter_results(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
@@ -273,7 +273,7 @@ impl<'a> DeleteAclsFilterResult<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(&self.matching_acls, version, DeleteAclsMatchingAcl::write);
         e.no_tags();
@@ -281,7 +281,7 @@ impl<'a> DeleteAclsFilterResult<'a> {
 
     /// Writes what is before the elements of `matching_acls`, of which `count` are written next.
     pub fn begin_matching_acls(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array_len(count);
     }
@@ -373,7 +373,7 @@ impl<'a> DeleteAclsMatchingAcl<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.i8(self.resource_type);
         e.string(&self.resource_name);

@@ -129,14 +129,14 @@ impl<'a> DeleteGroupsResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.results, version, DeletableGroupResult::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `results`, of which `count` are written next.
     pub fn begin_results(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
@@ -177,7 +177,7 @@ impl<'a> DeletableGroupResult<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
         e.string(&self.group_id);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.no_tags();
     }
 }

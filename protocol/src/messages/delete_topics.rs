@@ -242,7 +242,7 @@ impl<'a> DeleteTopicsResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         e.array(&self.responses, version, DeletableTopicResult::write);
         e.no_tags();
@@ -251,7 +251,7 @@ impl<'a> DeleteTopicsResponse<'a> {
     /// Writes what is before the elements of `responses`, of which `count` are written next.
     pub fn begin_responses(&self, e: &mut Encoder, version: i16, count: usize) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         e.array_len(count);
     }
@@ -327,7 +327,7 @@ impl<'a> DeletableTopicResult<'a> {
         if version >= 6 {
             e.uuid(self.topic_id);
         }
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         if version >= 5 {
             e.nullable_string(self.error_message.as_deref());
         }

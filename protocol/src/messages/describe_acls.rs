@@ -205,8 +205,8 @@ impl<'a> DescribeAclsResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(&self.resources, version, DescribeAclsResource::write);
         e.no_tags();
@@ -214,8 +214,8 @@ impl<'a> DescribeAclsResponse<'a> {
 
     /// Writes what is before the elements of `resources`, of which `count` are written next.
     pub fn begin_resources(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array_len(count);
     }

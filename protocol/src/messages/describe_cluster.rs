@@ -186,8 +186,8 @@ impl<'a> DescribeClusterResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         if version >= 1 {
             e.i8(self.endpoint_type);
@@ -203,8 +203,8 @@ impl<'a> DescribeClusterResponse<'a> {
 
     /// Writes what is before the elements of `brokers`, of which `count` are written next.
     pub fn begin_brokers(&self, e: &mut Encoder, version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         if version >= 1 {
             e.i8(self.endpoint_type);

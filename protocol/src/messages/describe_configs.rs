@@ -275,14 +275,14 @@ impl<'a> DescribeConfigsResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.results, version, DescribeConfigsResult::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `results`, of which `count` are written next.
     pub fn begin_results(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
@@ -349,7 +349,7 @@ impl<'a> DescribeConfigsResult<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.i8(self.resource_type);
         e.string(&self.resource_name);
@@ -359,7 +359,7 @@ impl<'a> DescribeConfigsResult<'a> {
 
     /// Writes what is before the elements of `configs`, of which `count` are written next.
     pub fn begin_configs(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.i8(self.resource_type);
         e.string(&self.resource_name);

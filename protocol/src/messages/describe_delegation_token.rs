@@ -180,21 +180,21 @@ impl<'a> DescribeDelegationTokenResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.array(&self.tokens, version, DescribedDelegationToken::write);
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `tokens`, of which `count` are written next.
     pub fn begin_tokens(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.array_len(count);
     }
 
     /// Writes what is behind the elements of `tokens`.
     pub fn end_tokens(&self, e: &mut Encoder, _version: i16) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.no_tags();
     }
 }

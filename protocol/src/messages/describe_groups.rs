@@ -142,7 +142,7 @@ impl<'a> DescribeGroupsResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         e.array(&self.groups, version, DescribedGroup::write);
         e.no_tags();
@@ -151,7 +151,7 @@ impl<'a> DescribeGroupsResponse<'a> {
     /// Writes what is before the elements of `groups`, of which `count` are written next.
     pub fn begin_groups(&self, e: &mut Encoder, version: i16, count: usize) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         e.array_len(count);
     }
@@ -231,7 +231,7 @@ impl<'a> DescribedGroup<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.string(&self.group_id);
         e.string(&self.group_state);
         e.string(&self.protocol_type);
@@ -247,7 +247,7 @@ impl<'a> DescribedGroup<'a> {
 
     /// Writes what is before the elements of `members`, of which `count` are written next.
     pub fn begin_members(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.string(&self.group_id);
         e.string(&self.group_state);
         e.string(&self.protocol_type);

@@ -178,9 +178,9 @@ impl<'a> DescribeLogDirsResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         if version >= 3 {
-            e.i16(self.error_code);
+            e.error_code(self.error_code);
         }
         e.array(&self.results, version, DescribeLogDirsResult::write);
         e.no_tags();
@@ -188,9 +188,9 @@ impl<'a> DescribeLogDirsResponse<'a> {
 
     /// Writes what is before the elements of `results`, of which `count` are written next.
     pub fn begin_results(&self, e: &mut Encoder, version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         if version >= 3 {
-            e.i16(self.error_code);
+            e.error_code(self.error_code);
         }
         e.array_len(count);
     }
@@ -258,7 +258,7 @@ impl<'a> DescribeLogDirsResult<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.string(&self.log_dir);
         e.array(&self.topics, version, DescribeLogDirsTopic::write);
         if version >= 4 {
@@ -272,7 +272,7 @@ impl<'a> DescribeLogDirsResult<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
     pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.string(&self.log_dir);
         e.array_len(count);
     }

@@ -164,14 +164,14 @@ impl<'a> DescribeProducersResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.topics, version, TopicResponse::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
     pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
@@ -266,7 +266,7 @@ impl<'a> PartitionResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(&self.active_producers, version, ProducerState::write);
         e.no_tags();
@@ -275,7 +275,7 @@ impl<'a> PartitionResponse<'a> {
     /// Writes what is before the elements of `active_producers`, of which `count` are written next.
     pub fn begin_active_producers(&self, e: &mut Encoder, _version: i16, count: usize) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array_len(count);
     }

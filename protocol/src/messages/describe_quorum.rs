@@ -213,7 +213,7 @@ impl<'a> DescribeQuorumResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         if version >= 2 {
             e.nullable_string(self.error_message.as_deref());
         }
@@ -228,7 +228,7 @@ impl<'a> DescribeQuorumResponse<'a> {
 
     /// Writes what is before the elements of `nodes`, of which `count` are written next.
     pub fn begin_nodes(&self, e: &mut Encoder, version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         if version >= 2 {
             e.nullable_string(self.error_message.as_deref());
         }
@@ -373,7 +373,7 @@ impl<'a> ResponsePartitionData<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         if version >= 2 {
             e.nullable_string(self.error_message.as_deref());
         }
@@ -388,7 +388,7 @@ impl<'a> ResponsePartitionData<'a> {
     /// Writes what is before the elements of `observers`, of which `count` are written next.
     pub fn begin_observers(&self, e: &mut Encoder, version: i16, count: usize) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         if version >= 2 {
             e.nullable_string(self.error_message.as_deref());
         }

@@ -224,7 +224,7 @@ impl<'a> DescribeTopicPartitionsResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array(
             &self.topics,
             version,
@@ -236,7 +236,7 @@ impl<'a> DescribeTopicPartitionsResponse<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
     pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
@@ -310,7 +310,7 @@ impl<'a> DescribeTopicPartitionsResponseTopic<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.name.as_deref());
         e.uuid(self.topic_id);
         e.bool(self.is_internal);
@@ -325,7 +325,7 @@ impl<'a> DescribeTopicPartitionsResponseTopic<'a> {
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
     pub fn begin_partitions(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.name.as_deref());
         e.uuid(self.topic_id);
         e.bool(self.is_internal);
@@ -405,7 +405,7 @@ impl DescribeTopicPartitionsResponsePartition {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.i32(self.partition_index);
         e.i32(self.leader_id);
         e.i32(self.leader_epoch);

@@ -129,14 +129,14 @@ impl<'a> DescribeTransactionsResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.transaction_states, version, TransactionState::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `transaction_states`, of which `count` are written next.
     pub fn begin_transaction_states(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
@@ -206,7 +206,7 @@ impl<'a> TransactionState<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.string(&self.transactional_id);
         e.string(&self.transaction_state);
         e.i32(self.transaction_timeout_ms);
@@ -219,7 +219,7 @@ impl<'a> TransactionState<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
     pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.string(&self.transactional_id);
         e.string(&self.transaction_state);
         e.i32(self.transaction_timeout_ms);

@@ -184,8 +184,8 @@ impl<'a> DescribeUserScramCredentialsResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(
             &self.results,
@@ -197,8 +197,8 @@ impl<'a> DescribeUserScramCredentialsResponse<'a> {
 
     /// Writes what is before the elements of `results`, of which `count` are written next.
     pub fn begin_results(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array_len(count);
     }
@@ -261,7 +261,7 @@ impl<'a> DescribeUserScramCredentialsResult<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         e.string(&self.user);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(&self.credential_infos, version, CredentialInfo::write);
         e.no_tags();
@@ -270,7 +270,7 @@ impl<'a> DescribeUserScramCredentialsResult<'a> {
     /// Writes what is before the elements of `credential_infos`, of which `count` are written next.
     pub fn begin_credential_infos(&self, e: &mut Encoder, _version: i16, count: usize) {
         e.string(&self.user);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array_len(count);
     }

@@ -204,9 +204,9 @@ impl<'a> ElectLeadersResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         if version >= 1 {
-            e.i16(self.error_code);
+            e.error_code(self.error_code);
         } else if self.error_code != 0 {
             e.not_in_version("error_code", version);
         }
@@ -220,9 +220,9 @@ impl<'a> ElectLeadersResponse<'a> {
 
     /// Writes what is before the elements of `replica_election_results`, of which `count` are written next.
     pub fn begin_replica_election_results(&self, e: &mut Encoder, version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         if version >= 1 {
-            e.i16(self.error_code);
+            e.error_code(self.error_code);
         } else if self.error_code != 0 {
             e.not_in_version("error_code", version);
         }
@@ -328,7 +328,7 @@ impl<'a> PartitionResult<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
         e.i32(self.partition_id);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.no_tags();
     }

@@ -314,7 +314,7 @@ impl<'a> EndQuorumEpochResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.array(&self.topics, version, ResponseTopicData::write);
         if version < 1 && !self.node_endpoints.is_empty() {
             e.not_in_version("node_endpoints", version);
@@ -332,7 +332,7 @@ impl<'a> EndQuorumEpochResponse<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
     pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.array_len(count);
     }
 
@@ -431,7 +431,7 @@ impl ResponsePartitionData {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.i32(self.leader_id);
         e.i32(self.leader_epoch);
         e.no_tags();

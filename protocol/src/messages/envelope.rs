@@ -146,7 +146,7 @@ impl<'a> EnvelopeResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
         e.nullable_bytes(self.response_data.as_deref());
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.no_tags();
     }
 }

@@ -663,10 +663,10 @@ impl<'a> FetchResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         if version >= 7 {
-            e.i16(self.error_code);
+            e.error_code(self.error_code);
         }
         if version >= 7 {
             e.i32(self.session_id);
@@ -691,10 +691,10 @@ impl<'a> FetchResponse<'a> {
     /// Writes what is before the elements of `responses`, of which `count` are written next.
     pub fn begin_responses(&self, e: &mut Encoder, version: i16, count: usize) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         if version >= 7 {
-            e.i16(self.error_code);
+            e.error_code(self.error_code);
         }
         if version >= 7 {
             e.i32(self.session_id);
@@ -893,7 +893,7 @@ impl<'a> PartitionData<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.i64(self.high_watermark);
         if version >= 4 {
             e.i64(self.last_stable_offset);

@@ -301,8 +301,8 @@ impl<'a> FetchSnapshotResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.array(&self.topics, version, ResponseTopicSnapshot::write);
         if version < 1 && !self.node_endpoints.is_empty() {
             e.not_in_version("node_endpoints", version);
@@ -320,8 +320,8 @@ impl<'a> FetchSnapshotResponse<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
     pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.array_len(count);
     }
 
@@ -451,7 +451,7 @@ impl<'a> ResponsePartitionSnapshot<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         e.i32(self.index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         self.snapshot_id.write(e, version);
         e.i64(self.size);
         e.i64(self.position);

@@ -267,10 +267,10 @@ impl<'a> FindCoordinatorResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         if version <= 3 {
-            e.i16(self.error_code);
+            e.error_code(self.error_code);
         } else if self.error_code != 0 {
             e.not_in_version("error_code", version);
         }
@@ -303,10 +303,10 @@ impl<'a> FindCoordinatorResponse<'a> {
     /// Writes what is before the elements of `coordinators`, of which `count` are written next.
     pub fn begin_coordinators(&self, e: &mut Encoder, version: i16, count: usize) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         if version <= 3 {
-            e.i16(self.error_code);
+            e.error_code(self.error_code);
         } else if self.error_code != 0 {
             e.not_in_version("error_code", version);
         }
@@ -408,7 +408,7 @@ impl<'a> Coordinator<'a> {
         e.i32(self.node_id);
         e.string(&self.host);
         e.i32(self.port);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.no_tags();
     }

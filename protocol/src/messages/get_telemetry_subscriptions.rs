@@ -151,8 +151,8 @@ impl<'a> GetTelemetrySubscriptionsResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.uuid(self.client_instance_id);
         e.i32(self.subscription_id);
         e.array(&self.accepted_compression_types, version, element::write_i8);

@@ -171,8 +171,8 @@ impl InitProducerIdResponse {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.i64(self.producer_id);
         e.i16(self.producer_epoch);
         e.no_tags();

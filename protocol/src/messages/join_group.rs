@@ -294,9 +294,9 @@ impl<'a> JoinGroupResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         if version >= 2 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.i32(self.generation_id);
         if version >= 7 {
             e.nullable_string(self.protocol_type.as_deref());
@@ -319,9 +319,9 @@ impl<'a> JoinGroupResponse<'a> {
     /// Writes what is before the elements of `members`, of which `count` are written next.
     pub fn begin_members(&self, e: &mut Encoder, version: i16, count: usize) {
         if version >= 2 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.i32(self.generation_id);
         if version >= 7 {
             e.nullable_string(self.protocol_type.as_deref());

@@ -448,7 +448,7 @@ impl<'a> LeaderAndIsrResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         if version <= 4 {
             e.array(
                 &self.partition_errors,
@@ -468,7 +468,7 @@ impl<'a> LeaderAndIsrResponse<'a> {
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
     pub fn begin_topics(&self, e: &mut Encoder, version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         if version <= 4 {
             e.array(
                 &self.partition_errors,
@@ -588,7 +588,7 @@ impl<'a> LeaderAndIsrPartitionError<'a> {
             e.string(&self.topic_name);
         }
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.no_tags();
     }
 }

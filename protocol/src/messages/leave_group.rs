@@ -215,9 +215,9 @@ impl<'a> LeaveGroupResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         if version >= 3 {
             e.array(&self.members, version, MemberResponse::write);
         } else if !self.members.is_empty() {
@@ -229,9 +229,9 @@ impl<'a> LeaveGroupResponse<'a> {
     /// Writes what is before the elements of `members`, of which `count` are written next.
     pub fn begin_members(&self, e: &mut Encoder, version: i16, count: usize) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         if version >= 3 {
             e.array_len(count);
         } else if !self.members.is_empty() {
@@ -292,7 +292,7 @@ impl<'a> MemberResponse<'a> {
     pub fn write(&self, e: &mut Encoder, _version: i16) {
         e.string(&self.member_id);
         e.nullable_string(self.group_instance_id.as_deref());
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.no_tags();
     }
 }

@@ -124,8 +124,8 @@ impl<'a> ListClientMetricsResourcesResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.array(
             &self.client_metrics_resources,
             version,
@@ -136,8 +136,8 @@ impl<'a> ListClientMetricsResourcesResponse<'a> {
 
     /// Writes what is before the elements of `client_metrics_resources`, of which `count` are written next.
     pub fn begin_client_metrics_resources(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.array_len(count);
     }
 

@@ -159,9 +159,9 @@ impl<'a> ListGroupsResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.array(&self.groups, version, ListedGroup::write);
         e.no_tags();
     }
@@ -169,9 +169,9 @@ impl<'a> ListGroupsResponse<'a> {
     /// Writes what is before the elements of `groups`, of which `count` are written next.
     pub fn begin_groups(&self, e: &mut Encoder, version: i16, count: usize) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.array_len(count);
     }
 

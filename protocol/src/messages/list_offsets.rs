@@ -295,7 +295,7 @@ impl<'a> ListOffsetsResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         if version >= 2 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         e.array(&self.topics, version, ListOffsetsTopicResponse::write);
         e.no_tags();
@@ -304,7 +304,7 @@ impl<'a> ListOffsetsResponse<'a> {
     /// Writes what is before the elements of `topics`, of which `count` are written next.
     pub fn begin_topics(&self, e: &mut Encoder, version: i16, count: usize) {
         if version >= 2 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         e.array_len(count);
     }
@@ -419,7 +419,7 @@ impl ListOffsetsPartitionResponse {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         if version <= 0 {
             e.array(&self.old_style_offsets, version, element::write_i64);
         } else if !self.old_style_offsets.is_empty() {

@@ -167,8 +167,8 @@ impl<'a> ListTransactionsResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.array(&self.unknown_state_filters, version, element::write_string);
         e.array(&self.transaction_states, version, TransactionState::write);
         e.no_tags();
@@ -176,8 +176,8 @@ impl<'a> ListTransactionsResponse<'a> {
 
     /// Writes what is before the elements of `transaction_states`, of which `count` are written next.
     pub fn begin_transaction_states(&self, e: &mut Encoder, version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.array(&self.unknown_state_filters, version, element::write_string);
         e.array_len(count);
     }

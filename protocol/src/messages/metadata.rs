@@ -328,7 +328,7 @@ impl<'a> MetadataResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         if version >= 3 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         e.array(&self.brokers, version, MetadataResponseBroker::write);
         if version >= 2 {
@@ -349,7 +349,7 @@ impl<'a> MetadataResponse<'a> {
     /// Writes what is before the elements of `topics`, of which `count` are written next.
     pub fn begin_topics(&self, e: &mut Encoder, version: i16, count: usize) {
         if version >= 3 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         e.array(&self.brokers, version, MetadataResponseBroker::write);
         if version >= 2 {
@@ -492,7 +492,7 @@ impl<'a> MetadataResponseTopic<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         if version < 12 && self.name.is_none() {
             e.unexpected_null("name", version);
         }
@@ -514,7 +514,7 @@ impl<'a> MetadataResponseTopic<'a> {
 
     /// Writes what is before the elements of `partitions`, of which `count` are written next.
     pub fn begin_partitions(&self, e: &mut Encoder, version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         if version < 12 && self.name.is_none() {
             e.unexpected_null("name", version);
         }
@@ -599,7 +599,7 @@ impl MetadataResponsePartition {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.i32(self.partition_index);
         e.i32(self.leader_id);
         if version >= 7 {

@@ -303,7 +303,7 @@ impl<'a> OffsetCommitResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         if version >= 3 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         e.array(&self.topics, version, OffsetCommitResponseTopic::write);
         e.no_tags();
@@ -312,7 +312,7 @@ impl<'a> OffsetCommitResponse<'a> {
     /// Writes what is before the elements of `topics`, of which `count` are written next.
     pub fn begin_topics(&self, e: &mut Encoder, version: i16, count: usize) {
         if version >= 3 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         e.array_len(count);
     }
@@ -394,7 +394,7 @@ impl OffsetCommitResponsePartition {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.no_tags();
     }
 }

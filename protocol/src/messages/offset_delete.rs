@@ -187,15 +187,15 @@ impl<'a> OffsetDeleteResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
-        e.i32(self.throttle_time_ms);
+        e.error_code(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.topics, version, OffsetDeleteResponseTopic::write);
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
     pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i16(self.error_code);
-        e.i32(self.throttle_time_ms);
+        e.error_code(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
@@ -269,6 +269,6 @@ impl OffsetDeleteResponsePartition {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
     }
 }

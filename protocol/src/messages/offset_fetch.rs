@@ -361,7 +361,7 @@ impl<'a> OffsetFetchResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         if version >= 3 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         if version <= 7 {
             e.array(&self.topics, version, OffsetFetchResponseTopic::write);
@@ -369,7 +369,7 @@ impl<'a> OffsetFetchResponse<'a> {
             e.not_in_version("topics", version);
         }
         if (2..=7).contains(&version) {
-            e.i16(self.error_code);
+            e.error_code(self.error_code);
         }
         if version >= 8 {
             e.array(&self.groups, version, OffsetFetchResponseGroup::write);
@@ -382,7 +382,7 @@ impl<'a> OffsetFetchResponse<'a> {
     /// Writes what is before the elements of `groups`, of which `count` are written next.
     pub fn begin_groups(&self, e: &mut Encoder, version: i16, count: usize) {
         if version >= 3 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         if version <= 7 {
             e.array(&self.topics, version, OffsetFetchResponseTopic::write);
@@ -390,7 +390,7 @@ impl<'a> OffsetFetchResponse<'a> {
             e.not_in_version("topics", version);
         }
         if (2..=7).contains(&version) {
-            e.i16(self.error_code);
+            e.error_code(self.error_code);
         }
         if version >= 8 {
             e.array_len(count);
@@ -516,7 +516,7 @@ impl<'a> OffsetFetchResponsePartition<'a> {
             e.i32(self.committed_leader_epoch);
         }
         e.nullable_string(self.metadata.as_deref());
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.no_tags();
     }
 }
@@ -558,7 +558,7 @@ impl<'a> OffsetFetchResponseGroup<'a> {
     pub fn write(&self, e: &mut Encoder, version: i16) {
         e.string(&self.group_id);
         e.array(&self.topics, version, OffsetFetchResponseTopics::write);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.no_tags();
     }
 
@@ -570,7 +570,7 @@ impl<'a> OffsetFetchResponseGroup<'a> {
 
     /// Writes what is behind the elements of `topics`.
     pub fn end_topics(&self, e: &mut Encoder, _version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.no_tags();
     }
 }
@@ -684,7 +684,7 @@ impl<'a> OffsetFetchResponsePartitions<'a> {
         e.i64(self.committed_offset);
         e.i32(self.committed_leader_epoch);
         e.nullable_string(self.metadata.as_deref());
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.no_tags();
     }
 }

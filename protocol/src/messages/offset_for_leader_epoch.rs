@@ -276,7 +276,7 @@ impl<'a> OffsetForLeaderEpochResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         if version >= 2 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         e.array(&self.topics, version, OffsetForLeaderTopicResult::write);
         e.no_tags();
@@ -285,7 +285,7 @@ impl<'a> OffsetForLeaderEpochResponse<'a> {
     /// Writes what is before the elements of `topics`, of which `count` are written next.
     pub fn begin_topics(&self, e: &mut Encoder, version: i16, count: usize) {
         if version >= 2 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         e.array_len(count);
     }
@@ -381,7 +381,7 @@ impl EpochEndOffset {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.i32(self.partition);
         if version >= 1 {
             e.i32(self.leader_epoch);

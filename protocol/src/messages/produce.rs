@@ -309,7 +309,7 @@ impl<'a> ProduceResponse<'a> {
     pub fn write(&self, e: &mut Encoder, version: i16) {
         e.array(&self.responses, version, TopicProduceResponse::write);
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         if version < 10 && !self.node_endpoints.is_empty() {
             e.not_in_version("node_endpoints", version);
@@ -333,7 +333,7 @@ impl<'a> ProduceResponse<'a> {
     /// Writes what is behind the elements of `responses`.
     pub fn end_responses(&self, e: &mut Encoder, version: i16) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
         if version < 10 && !self.node_endpoints.is_empty() {
             e.not_in_version("node_endpoints", version);
@@ -494,7 +494,7 @@ impl<'a> PartitionProduceResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         e.i32(self.index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.i64(self.base_offset);
         if version >= 2 {
             e.i64(self.log_append_time_ms);
@@ -529,7 +529,7 @@ impl<'a> PartitionProduceResponse<'a> {
     /// Writes what is before the elements of `record_errors`, of which `count` are written next.
     pub fn begin_record_errors(&self, e: &mut Encoder, version: i16, count: usize) {
         e.i32(self.index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.i64(self.base_offset);
         if version >= 2 {
             e.i64(self.log_append_time_ms);

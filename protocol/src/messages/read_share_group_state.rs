@@ -294,7 +294,7 @@ impl<'a> PartitionResult<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         e.i32(self.partition);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.i32(self.state_epoch);
         e.i64(self.start_offset);
@@ -305,7 +305,7 @@ impl<'a> PartitionResult<'a> {
     /// Writes what is before the elements of `state_batches`, of which `count` are written next.
     pub fn begin_state_batches(&self, e: &mut Encoder, _version: i16, count: usize) {
         e.i32(self.partition);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.i32(self.state_epoch);
         e.i64(self.start_offset);

@@ -125,9 +125,9 @@ impl RenewDelegationTokenResponse {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.i64(self.expiry_timestamp_ms);
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.no_tags();
     }
 }

@@ -142,7 +142,7 @@ impl<'a> SaslAuthenticateResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.bytes(&self.auth_bytes);
         if version >= 1 {

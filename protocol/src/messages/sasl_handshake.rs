@@ -119,7 +119,7 @@ impl<'a> SaslHandshakeResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.array(&self.mechanisms, version, element::write_string);
     }
 }

@@ -266,8 +266,8 @@ impl<'a> ShareAcknowledgeResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(
             &self.responses,
@@ -280,8 +280,8 @@ impl<'a> ShareAcknowledgeResponse<'a> {
 
     /// Writes what is before the elements of `node_endpoints`, of which `count` are written next.
     pub fn begin_node_endpoints(&self, e: &mut Encoder, version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(
             &self.responses,
@@ -385,7 +385,7 @@ impl<'a> PartitionData<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         self.current_leader.write(e, version);
         e.no_tags();

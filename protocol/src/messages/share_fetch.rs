@@ -327,8 +327,8 @@ impl<'a> ShareFetchResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(&self.responses, version, ShareFetchableTopicResponse::write);
         e.array(&self.node_endpoints, version, NodeEndpoint::write);
@@ -337,8 +337,8 @@ impl<'a> ShareFetchResponse<'a> {
 
     /// Writes what is before the elements of `node_endpoints`, of which `count` are written next.
     pub fn begin_node_endpoints(&self, e: &mut Encoder, version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(&self.responses, version, ShareFetchableTopicResponse::write);
         e.array_len(count);
@@ -458,9 +458,9 @@ impl<'a> PartitionData<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
-        e.i16(self.acknowledge_error_code);
+        e.error_code(self.acknowledge_error_code);
         e.nullable_string(self.acknowledge_error_message.as_deref());
         self.current_leader.write(e, version);
         e.records(self.records.as_ref());
@@ -471,9 +471,9 @@ impl<'a> PartitionData<'a> {
     /// Writes what is before the elements of `acquired_records`, of which `count` are written next.
     pub fn begin_acquired_records(&self, e: &mut Encoder, version: i16, count: usize) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
-        e.i16(self.acknowledge_error_code);
+        e.error_code(self.acknowledge_error_code);
         e.nullable_string(self.acknowledge_error_message.as_deref());
         self.current_leader.write(e, version);
         e.records(self.records.as_ref());

@@ -181,8 +181,8 @@ impl<'a> ShareGroupHeartbeatResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.nullable_string(self.member_id.as_deref());
         e.i32(self.member_epoch);

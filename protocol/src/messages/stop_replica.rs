@@ -383,7 +383,7 @@ impl<'a> StopReplicaResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.array(
             &self.partition_errors,
             version,
@@ -394,7 +394,7 @@ impl<'a> StopReplicaResponse<'a> {
 
     /// Writes what is before the elements of `partition_errors`, of which `count` are written next.
     pub fn begin_partition_errors(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.array_len(count);
     }
 
@@ -441,7 +441,7 @@ impl<'a> StopReplicaPartitionError<'a> {
     pub fn write(&self, e: &mut Encoder, _version: i16) {
         e.string(&self.topic_name);
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.no_tags();
     }
 }

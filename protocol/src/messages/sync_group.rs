@@ -242,9 +242,9 @@ impl<'a> SyncGroupResponse<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
         if version >= 1 {
-            e.i32(self.throttle_time_ms);
+            e.throttle_time_ms(self.throttle_time_ms);
         }
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         if version >= 5 {
             e.nullable_string(self.protocol_type.as_deref());
         }

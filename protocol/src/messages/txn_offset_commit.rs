@@ -303,14 +303,14 @@ impl<'a> TxnOffsetCommitResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array(&self.topics, version, TxnOffsetCommitResponseTopic::write);
         e.no_tags();
     }
 
     /// Writes what is before the elements of `topics`, of which `count` are written next.
     pub fn begin_topics(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
+        e.throttle_time_ms(self.throttle_time_ms);
         e.array_len(count);
     }
 
@@ -391,7 +391,7 @@ impl TxnOffsetCommitResponsePartition {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
         e.i32(self.partition_index);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.no_tags();
     }
 }

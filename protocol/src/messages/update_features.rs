@@ -243,8 +243,8 @@ impl<'a> UpdateFeaturesResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array(&self.results, version, UpdatableFeatureResult::write);
         e.no_tags();
@@ -252,8 +252,8 @@ impl<'a> UpdateFeaturesResponse<'a> {
 
     /// Writes what is before the elements of `results`, of which `count` are written next.
     pub fn begin_results(&self, e: &mut Encoder, _version: i16, count: usize) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.array_len(count);
     }
@@ -310,7 +310,7 @@ impl<'a> UpdatableFeatureResult<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
         e.string(&self.feature);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.no_tags();
     }

@@ -490,7 +490,7 @@ impl UpdateMetadataResponse {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.no_tags();
     }
 }

@@ -242,8 +242,8 @@ impl<'a> UpdateRaftVoterResponse<'a> {
 
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, version: i16) {
-        e.i32(self.throttle_time_ms);
-        e.i16(self.error_code);
+        e.throttle_time_ms(self.throttle_time_ms);
+        e.error_code(self.error_code);
         if e.is_flexible() {
             let mut tags = e.begin_tags();
             if self.current_leader != CurrentLeader::default() {

@@ -331,7 +331,7 @@ impl<'a> PartitionResult<'a> {
     /// Writes it as this version.
     pub fn write(&self, e: &mut Encoder, _version: i16) {
         e.i32(self.partition);
-        e.i16(self.error_code);
+        e.error_code(self.error_code);
         e.nullable_string(self.error_message.as_deref());
         e.no_tags();
     }

@@ -2,10 +2,12 @@
 //!
 //! Record batches need not be in memory: the encoder writes their length and records their position
 //! as a [`FrameSplice`], so that they can be sent from a file to a socket without being copied to the
-//! frame.
+//! frame. It also notes where a response has its throttle time, and which error codes it has, so that
+//! the server handles both in one place for all APIs.
 
 use super::varint::{unsigned_varint_len, zigzag32, zigzag64};
 use super::{EncodeError, Layout, Records};
+use crate::error::ErrorCodeSet;
 use crate::ids::Uuid;
 
 /// Writes a frame. Errors are kept, as described in [`wire`](super).
@@ -15,6 +17,8 @@ pub struct Encoder {
     splices: Vec<FrameSplice>,
     layout: Layout,
     error: Option<EncodeError>,
+    throttle_time_at: Option<usize>,
+    error_codes: ErrorCodeSet,
 }
 
 /// The bytes of a frame, and the places where bytes from elsewhere are spliced in.
@@ -150,6 +154,19 @@ impl Encoder {
         self.bytes[at..at + 4].copy_from_slice(&value.to_be_bytes());
     }
 
+    /// Overwrites `throttle_time_ms`, if the version of the written response has that field.
+    pub fn set_throttle_time_ms(&mut self, value: i32) {
+        if let Some(at) = self.throttle_time_at {
+            self.patch_i32(at, value);
+        }
+    }
+
+    /// The error codes that were written, at any depth of the message.
+    #[must_use]
+    pub fn error_codes(&self) -> ErrorCodeSet {
+        self.error_codes
+    }
+
     /// Returns the frame, which is complete if [`Encoder::status`] returns no error.
     #[must_use]
     pub fn finish(self) -> EncodedFrame {
@@ -187,6 +204,22 @@ impl Encoder {
     #[inline]
     pub fn i32(&mut self, value: i32) {
         self.raw(&value.to_be_bytes());
+    }
+
+    /// Writes the field `throttle_time_ms`, and notes its position.
+    #[inline]
+    pub fn throttle_time_ms(&mut self, value: i32) {
+        self.throttle_time_at = Some(self.bytes.len());
+        self.i32(value);
+    }
+
+    /// Writes a field with an error code, and notes the code.
+    #[inline]
+    pub fn error_code(&mut self, code: i16) {
+        if code != 0 {
+            self.error_codes.insert(code);
+        }
+        self.i16(code);
     }
 
     /// Writes 8 bytes as a signed big-endian integer.
@@ -322,6 +355,9 @@ impl Encoder {
         let at = elements_at - before;
         self.bytes[at..at + after].copy_from_slice(&counted.bytes);
         self.bytes.drain(at + after..elements_at);
+        if let Some(moved) = self.throttle_time_at.as_mut().filter(|it| **it > at) {
+            *moved -= before - after;
+        }
     }
 
     /// An array whose elements are written by `write`.

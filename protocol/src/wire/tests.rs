@@ -293,3 +293,45 @@ fn external_records_become_splices() {
         assert_eq!([front, &[9; 300], back].concat(), whole);
     }
 }
+
+#[test]
+fn throttle_time_is_set_after_the_response_is_written() {
+    for layout in LAYOUTS {
+        let expected = encoded(layout, |e| {
+            e.array_len(1);
+            e.i8(5);
+            e.i32(700);
+        });
+        let patched = encoded(layout, |e| {
+            e.array_len(200);
+            let elements_at = e.len();
+            e.i8(5);
+            e.throttle_time_ms(0);
+            e.recount(elements_at, 200, 1);
+            e.set_throttle_time_ms(700);
+        });
+        assert_eq!(patched, expected);
+        let without = encoded(layout, |e| {
+            e.i32(1);
+            e.set_throttle_time_ms(700);
+        });
+        assert_eq!(without, [0, 0, 0, 1]);
+    }
+}
+
+#[test]
+fn written_error_codes_are_noted() {
+    use crate::error::ErrorCode;
+    for &written in ErrorCode::ALL {
+        let mut e = Encoder::new();
+        e.error_code(0);
+        e.error_code(written.code());
+        for &code in ErrorCode::ALL {
+            let expected = code == written && !code.is_none();
+            assert_eq!(e.error_codes().contains(code), expected, "{written} {code}");
+        }
+    }
+    let mut e = Encoder::new();
+    e.error_code(30_000);
+    assert!(e.error_codes().contains(ErrorCode::UnknownServerError));
+}

@@ -234,6 +234,10 @@ fn write_expression(field: &SchemaField) -> String {
                 format!("e.array(&{it}, version, {write})")
             }
         }
+        SchemaFieldType::I32 if field.name == "throttle_time_ms" => {
+            format!("e.throttle_time_ms({it})")
+        }
+        SchemaFieldType::I16 if field.name.ends_with("error_code") => format!("e.error_code({it})"),
         number => format!("e.{}({it})", number_name(number)),
     };
     if field.never_flexible {
