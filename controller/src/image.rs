@@ -34,6 +34,7 @@ pub use shared_map::{SharedMap, SharedMapDifference};
 pub(crate) use snapshot::{broker_record, partition_record};
 pub use topics::{LeaderRecoveryState, PartitionEpoch, PartitionImage, TopicImage};
 
+use crate::acls::AclIndex;
 use crate::record::RegisterControllerRecord;
 use crate::topic_name;
 
@@ -81,6 +82,7 @@ pub struct MetadataImage {
     configs: Arc<SharedMap<(ConfigResourceType, String), Arc<ConfigOverrides>>>,
     next_producer_id: Option<ProducerId>,
     migration_state: i8,
+    acls: AclIndex,
     preserved: Arc<preserved_records::SecurityAndQuotaRecords>,
     hashed_partitions: Arc<BTreeMap<String, usize>>,
 }
@@ -187,6 +189,11 @@ impl MetadataImage {
         let all = self.configs.iter_from(&(kind, String::new()));
         let own = all.take_while(move |((other, _), _)| *other == kind);
         own.map(|((_, name), _)| name.as_str())
+    }
+
+    /// All ACLs.
+    pub fn acls(&self) -> &AclIndex {
+        &self.acls
     }
 
     /// The first producer id that is in no allocated block.

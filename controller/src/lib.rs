@@ -1,6 +1,6 @@
 //! Decisions about cluster metadata, and the image on which they are made.
 //!
-//! A decision turns a request into records and a response (`topics`, `producer_ids`,
+//! A decision turns a request into records and a response (`topics`, `producer_ids`, [`acls`],
 //! `alter_configs`, `quotas`, `scram`, `features`, [`replica_directories`]; in standalone mode also
 //! [`standalone_elect_leaders`], [`standalone_reassignments`] and [`standalone_unregister_broker`]).
 //! The caller commits the records to the metadata log, applies them to the image, and then sends the
@@ -12,6 +12,7 @@
 //! This crate reads no clock and does no I/O; randomness is passed in as `RandomSource`. Records have
 //! KRaft's format, so that Kafka's tools can read the log.
 
+pub mod acls;
 pub mod adopt_logs;
 pub mod alter_configs;
 mod client_metrics;

@@ -1,7 +1,4 @@
 //! The records of the metadata log, and the construction of those that several decisions write.
-//!
-//! Some types (ACLs, delegation tokens) are not used by this node. They are decoded and preserved,
-//! so that nothing is lost from a log that another node wrote.
 
 use protocol::ids::{BrokerId, Uuid};
 use protocol::records::any::AnyMetadataRecord;

@@ -1,4 +1,4 @@
-//! Metadata that this node stores but does not use: ACLs, quotas, SCRAM credentials, delegation
+//! Metadata that this node stores but does not use: quotas, SCRAM credentials, delegation
 //! tokens.
 //!
 //! It is stored as the records that set it, each under the key by which a later record replaces or
@@ -11,8 +11,7 @@ use protocol::scram_formatter::ScramMechanism;
 
 use super::MetadataImage;
 use crate::record::{
-    AccessControlEntryRecord, ClientQuotaRecord, DelegationTokenRecord, MetadataRecord,
-    UserScramCredentialRecord,
+    ClientQuotaRecord, DelegationTokenRecord, MetadataRecord, UserScramCredentialRecord,
 };
 
 /// The entity of a quota (types and names; a missing name is the default), and the quota's key.
@@ -22,7 +21,6 @@ type QuotaKey = (Vec<(String, Option<String>)>, String);
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct SecurityAndQuotaRecords {
     quotas: BTreeMap<QuotaKey, ClientQuotaRecord<'static>>,
-    acls: BTreeMap<Uuid, AccessControlEntryRecord<'static>>,
     scram: BTreeMap<(String, i8), UserScramCredentialRecord<'static>>,
     tokens: BTreeMap<String, DelegationTokenRecord<'static>>,
 }
@@ -37,12 +35,6 @@ impl SecurityAndQuotaRecords {
             }
             MetadataRecord::ClientQuota(record) => {
                 self.quotas.insert(quota_key(record), record.clone());
-            }
-            MetadataRecord::AccessControlEntry(record) => {
-                self.acls.insert(record.id, record.clone());
-            }
-            MetadataRecord::RemoveAccessControlEntry(record) => {
-                self.acls.remove(&record.id);
             }
             MetadataRecord::UserScramCredential(record) => {
                 let key = (record.name.to_string(), record.mechanism);
@@ -69,13 +61,12 @@ impl SecurityAndQuotaRecords {
         quotas.map(MetadataRecord::ClientQuota)
     }
 
-    /// The records of ACLs, SCRAM credentials and delegation tokens.
+    /// The records of SCRAM credentials and delegation tokens.
     pub(super) fn security(&self) -> impl Iterator<Item = MetadataRecord> {
-        let acls = self.acls.values().cloned();
         let scram = self.scram.values().cloned();
         let tokens = self.tokens.values().cloned();
-        acls.map(MetadataRecord::AccessControlEntry)
-            .chain(scram.map(MetadataRecord::UserScramCredential))
+        scram
+            .map(MetadataRecord::UserScramCredential)
             .chain(tokens.map(MetadataRecord::DelegationToken))
     }
 }

@@ -114,12 +114,12 @@ impl MetadataImage {
                 }
                 self.next_producer_id = Some(given);
             }
+            MetadataRecord::AccessControlEntry(record) => self.acls.insert(record),
+            MetadataRecord::RemoveAccessControlEntry(record) => self.acls.remove(record.id),
             MetadataRecord::ZkMigrationState(record) => {
                 self.migration_state = record.zk_migration_state
             }
             MetadataRecord::ClientQuota(_)
-            | MetadataRecord::AccessControlEntry(_)
-            | MetadataRecord::RemoveAccessControlEntry(_)
             | MetadataRecord::UserScramCredential(_)
             | MetadataRecord::RemoveUserScramCredential(_)
             | MetadataRecord::DelegationToken(_)

@@ -31,6 +31,7 @@ impl MetadataImage {
         records.extend(self.preserved.quotas());
         let next_id = self.next_producer_id;
         records.extend(next_id.map(|id| next_producer_id_record(id.0)));
+        records.extend(self.acls.records());
         records.extend(self.preserved.security());
         records
     }

@@ -1,0 +1,24 @@
+//! Access control lists: what they consist of, what they allow, and how requests change them.
+//!
+//! An [`AclBinding`] is one ACL. The image has all of them in an [`AclIndex`], which decides on
+//! requests as both of Kafka's authorizers do. Super users and the log of decisions are the server's.
+
+mod binding;
+mod decide;
+mod elements;
+mod index;
+mod radix_tree;
+
+pub use binding::{AccessControlEntry, AclBinding, ResourcePattern, host_text};
+pub use decide::{ANY_TOPIC_PROBE, AclDecision, AclSubject, AuthorizerKind, DefaultResult};
+pub use elements::{AclOperation, AclPermissionType, PatternType, ResourceType};
+pub use index::AclIndex;
+
+/// The only name of [`ResourceType::Cluster`].
+pub const CLUSTER_NAME: &str = "kafka-cluster";
+
+/// As a literal pattern it matches all resources of a type, and as a host all addresses.
+pub const WILDCARD: &str = "*";
+
+/// Matches all principals.
+pub const WILDCARD_PRINCIPAL: &str = "User:*";

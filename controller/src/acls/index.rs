@@ -1,0 +1,303 @@
+//! All ACLs of an image, arranged for lookups by resource, principal and host.
+//!
+//! An index is a value like the image: a clone shares everything, and a change copies the path to
+//! one ACL. Invariant: every ACL of `by_id` is in `by_resource`, and no level of that is empty.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use protocol::ids::Uuid;
+
+use super::radix_tree::RadixTree;
+use super::{
+    AclBinding, AclOperation, AclPermissionType, AclSubject, PatternType, ResourcePattern,
+    ResourceType, WILDCARD, WILDCARD_PRINCIPAL,
+};
+use crate::image::SharedMap;
+use crate::record::{AccessControlEntryRecord, MetadataRecord};
+
+/// The ACLs of a cluster.
+#[derive(Clone, Default)]
+pub struct AclIndex(Arc<AclTables>);
+
+#[derive(Clone, Default)]
+struct AclTables {
+    by_id: SharedMap<Uuid, Arc<AclBinding>>,
+    /// For each resource type, by the name of the pattern.
+    by_resource: [RadixTree<AclsOfName>; ResourceType::VALUES.len()],
+    /// By principal, the ACLs that allow writing to topics.
+    topic_writers: RadixTree<SharedMap<Uuid, IndexedAcl>>,
+    /// Records with codes that only a later Kafka knows. They decide nothing, and stay in snapshots.
+    unknown: SharedMap<Uuid, AccessControlEntryRecord<'static>>,
+}
+
+/// The ACLs of the two patterns that have one name.
+#[derive(Clone, Default)]
+struct AclsOfName {
+    literal: PatternAcls,
+    prefixed: PatternAcls,
+}
+
+/// The ACLs of one pattern, by principal. Those of a principal are sorted by host.
+#[derive(Clone, Default)]
+pub(super) struct PatternAcls(RadixTree<Vec<IndexedAcl>>);
+
+#[derive(Clone)]
+pub(super) struct IndexedAcl {
+    pub(super) id: Uuid,
+    pub(super) binding: Arc<AclBinding>,
+    hosts: MatchedHosts,
+}
+
+/// The clients to which the host of an ACL applies.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum MatchedHosts {
+    All,
+    One(IpAddr),
+    None,
+}
+
+impl AclIndex {
+    /// Adds the ACL of a record, in place of an earlier one with its id.
+    pub(crate) fn insert(&mut self, record: &AccessControlEntryRecord<'static>) {
+        self.remove(record.id);
+        let tables = Arc::make_mut(&mut self.0);
+        let Some(binding) = AclBinding::from_record(record) else {
+            return tables.unknown.insert(record.id, record.clone());
+        };
+        let acl = IndexedAcl::new(record.id, binding);
+        let AclBinding { pattern, entry } = &*acl.binding;
+        tables.by_id.insert(acl.id, acl.binding.clone());
+        if allows_writing_to_topics(&acl.binding) {
+            let writer = tables.topic_writers.entry(&entry.principal);
+            writer.insert(acl.id, acl.clone());
+        }
+        let of_name = tables.by_resource[slot(pattern.resource_type)].entry(&pattern.name);
+        let of_pattern = of_name.of_type_mut(pattern.pattern_type);
+        let of_principal = of_pattern.0.entry(&entry.principal);
+        let at = of_principal.partition_point(|other| other.hosts <= acl.hosts);
+        of_principal.insert(at, acl.clone());
+    }
+
+    /// Removes the ACL with an id, if there is one.
+    pub(crate) fn remove(&mut self, id: Uuid) {
+        let tables = Arc::make_mut(&mut self.0);
+        tables.unknown.remove(&id);
+        let Some(binding) = tables.by_id.remove(&id) else {
+            return;
+        };
+        let AclBinding { pattern, entry } = &*binding;
+        if allows_writing_to_topics(&binding) {
+            let writer = tables.topic_writers.entry(&entry.principal);
+            writer.remove(&id);
+            if writer.is_empty() {
+                tables.topic_writers.remove(&entry.principal);
+            }
+        }
+        let of_type = &mut tables.by_resource[slot(pattern.resource_type)];
+        let of_name = of_type.entry(&pattern.name);
+        let of_pattern = of_name.of_type_mut(pattern.pattern_type);
+        let of_principal = of_pattern.0.entry(&entry.principal);
+        of_principal.retain(|acl| acl.id != id);
+        if of_principal.is_empty() {
+            of_pattern.0.remove(&entry.principal);
+        }
+        if of_name.literal.is_empty() && of_name.prefixed.is_empty() {
+            of_type.remove(&pattern.name);
+        }
+    }
+
+    /// The number of ACLs.
+    pub fn len(&self) -> usize {
+        self.0.by_id.len()
+    }
+
+    /// Whether there is no ACL.
+    pub fn is_empty(&self) -> bool {
+        self.0.by_id.is_empty()
+    }
+
+    /// Whether one index is an unchanged clone of the other. This compares two pointers.
+    pub fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    /// The ACL with an id.
+    pub fn get(&self, id: Uuid) -> Option<&Arc<AclBinding>> {
+        self.0.by_id.get(&id)
+    }
+
+    /// All ACLs, sorted by id.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (Uuid, &Arc<AclBinding>)> {
+        self.0.by_id.iter().map(|(id, binding)| (*id, binding))
+    }
+
+    /// The ACLs of exactly this pattern, sorted by principal.
+    pub fn of_pattern(
+        &self,
+        pattern: &ResourcePattern,
+    ) -> impl Iterator<Item = (Uuid, &Arc<AclBinding>)> + use<'_> {
+        let acls = self.pattern(pattern.resource_type, &pattern.name, pattern.pattern_type);
+        let acls = acls.into_iter().flat_map(PatternAcls::iter);
+        acls.map(|acl| (acl.id, &acl.binding))
+    }
+
+    /// Whether an equal ACL exists.
+    pub fn contains(&self, binding: &AclBinding) -> bool {
+        let AclBinding { pattern, entry } = binding;
+        let acls = self.pattern(pattern.resource_type, &pattern.name, pattern.pattern_type);
+        let acls = acls.map_or(&[][..], |acls| acls.of_principal(&entry.principal));
+        with_hosts(acls, MatchedHosts::of(binding)).any(|acl| acl.binding.entry == *entry)
+    }
+
+    /// The records that produce this index.
+    pub(crate) fn records(&self) -> impl Iterator<Item = MetadataRecord> {
+        let known = self.iter().map(|(id, binding)| binding.record(id));
+        let all = known.chain(self.0.unknown.values().cloned());
+        all.map(MetadataRecord::AccessControlEntry)
+    }
+
+    /// The ACLs of one pattern, if it has any.
+    pub(super) fn pattern(
+        &self,
+        resource_type: ResourceType,
+        name: &str,
+        pattern_type: PatternType,
+    ) -> Option<&PatternAcls> {
+        let of_name = self.0.by_resource[slot(resource_type)].get(name)?;
+        Some(of_name.of_type(pattern_type)).filter(|acls| !acls.is_empty())
+    }
+
+    /// The prefixed patterns that apply to a resource, shortest first, and then its literal pattern.
+    pub(super) fn patterns_by_name<'a>(
+        &'a self,
+        resource_type: ResourceType,
+        name: &str,
+    ) -> impl Iterator<Item = &'a PatternAcls> {
+        let prefixes = self.0.by_resource[slot(resource_type)].prefixes_of(name);
+        let patterns = prefixes.flat_map(move |(length, acls)| {
+            let literal = (length == name.len()).then_some(&acls.literal);
+            std::iter::once(&acls.prefixed).chain(literal)
+        });
+        patterns.filter(|acls| !acls.is_empty())
+    }
+
+    /// The prefixed patterns that apply to a resource.
+    pub(super) fn prefixed_patterns<'a>(
+        &'a self,
+        resource_type: ResourceType,
+        name: &str,
+    ) -> impl Iterator<Item = &'a PatternAcls> {
+        let prefixes = self.0.by_resource[slot(resource_type)].prefixes_of(name);
+        prefixes.map(|(_, acls)| &acls.prefixed)
+    }
+
+    /// The ACLs that allow a client to write to topics.
+    pub(super) fn topic_write_grants<'a>(
+        &'a self,
+        subject: AclSubject<'_>,
+    ) -> impl Iterator<Item = &'a AclBinding> {
+        let hosts = MatchedHosts::matching(subject.address);
+        let principals = [subject.principal, WILDCARD_PRINCIPAL].into_iter();
+        let writers = principals.filter_map(move |principal| self.0.topic_writers.get(principal));
+        let acls = writers.flat_map(|acls| acls.values());
+        acls.filter(move |acl| hosts.contains(&acl.hosts))
+            .map(|acl| &*acl.binding)
+    }
+}
+
+impl PartialEq for AclIndex {
+    fn eq(&self, other: &Self) -> bool {
+        self.is_same(other) || (self.0.by_id == other.0.by_id && self.0.unknown == other.0.unknown)
+    }
+}
+
+impl fmt::Debug for AclIndex {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self.iter()).finish()
+    }
+}
+
+impl AclsOfName {
+    fn of_type_mut(&mut self, pattern_type: PatternType) -> &mut PatternAcls {
+        match pattern_type {
+            PatternType::Literal => &mut self.literal,
+            PatternType::Prefixed => &mut self.prefixed,
+        }
+    }
+
+    fn of_type(&self, pattern_type: PatternType) -> &PatternAcls {
+        match pattern_type {
+            PatternType::Literal => &self.literal,
+            PatternType::Prefixed => &self.prefixed,
+        }
+    }
+}
+
+impl PatternAcls {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &IndexedAcl> {
+        self.0.values().flatten()
+    }
+
+    /// Calls `visit` for each ACL whose principal and host match a client.
+    pub(super) fn for_subject<'a>(
+        &'a self,
+        subject: AclSubject<'_>,
+        mut visit: impl FnMut(&'a AclBinding),
+    ) {
+        for principal in [subject.principal, WILDCARD_PRINCIPAL] {
+            let acls = self.of_principal(principal);
+            for hosts in MatchedHosts::matching(subject.address) {
+                with_hosts(acls, hosts).for_each(|acl| visit(&acl.binding));
+            }
+        }
+    }
+
+    fn of_principal(&self, principal: &str) -> &[IndexedAcl] {
+        self.0.get(principal).map_or(&[], Vec::as_slice)
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl IndexedAcl {
+    fn new(id: Uuid, binding: AclBinding) -> Self {
+        Self {
+            id,
+            hosts: MatchedHosts::of(&binding),
+            binding: Arc::new(binding),
+        }
+    }
+}
+
+impl MatchedHosts {
+    fn of(binding: &AclBinding) -> Self {
+        match binding.entry.host.as_str() {
+            WILDCARD => Self::All,
+            _ => binding.entry.address().map_or(Self::None, Self::One),
+        }
+    }
+
+    fn matching(address: IpAddr) -> [Self; 2] {
+        [Self::All, Self::One(address.to_canonical())]
+    }
+}
+
+fn with_hosts(sorted: &[IndexedAcl], hosts: MatchedHosts) -> impl Iterator<Item = &IndexedAcl> {
+    let first = sorted.partition_point(|acl| acl.hosts < hosts);
+    let from_first = sorted[first..].iter();
+    from_first.take_while(move |acl| acl.hosts == hosts)
+}
+
+fn slot(resource_type: ResourceType) -> usize {
+    resource_type as usize - ResourceType::Topic as usize
+}
+
+fn allows_writing_to_topics(binding: &AclBinding) -> bool {
+    binding.pattern.resource_type == ResourceType::Topic
+        && binding.entry.permission_type == AclPermissionType::Allow
+        && binding.entry.covers(AclOperation::Write)
+}
