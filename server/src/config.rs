@@ -10,6 +10,7 @@
 //! Nothing here opens a socket or a data directory. Invariant: a `ServerConfig` is completely validated; no
 //! later step rejects a value.
 
+pub(crate) mod authorizer;
 pub(crate) mod connections;
 pub(crate) mod coordinators;
 pub(crate) mod describe;
@@ -38,6 +39,7 @@ pub(crate) use controller::config_values::ValidatedConfigValues;
 use controller::topics::internal::InternalTopicSettings;
 use protocol::ids::{BrokerId, Uuid};
 
+pub(crate) use authorizer::AuthorizerSettings;
 pub(crate) use connections::ConnectionLimitSettings;
 pub(crate) use coordinators::{GroupSettings, TransactionSettings};
 pub(crate) use engine::config::BatchValidationLevel;
@@ -63,6 +65,8 @@ pub struct ServerConfig {
     /// The ZooKeeper cluster that the node belongs to; `None` if it is standalone.
     pub(crate) zookeeper: Option<ZooKeeperSettings>,
     pub(crate) rack: Option<String>,
+    /// `None` if there is no authorizer: then every client may do everything.
+    pub(crate) authorizer: Option<AuthorizerSettings>,
     /// `listeners`: the addresses to bind. An empty host is all addresses.
     pub(crate) listeners: Vec<ListenerEndpoint>,
     /// `advertised.listeners`, by default `listeners`. An empty host and port 0 are replaced when

@@ -4,6 +4,7 @@ mod apis;
 pub(crate) mod authorized_operations;
 mod change_chunks;
 mod cluster;
+mod cluster_denials;
 mod configs;
 mod duplicates;
 mod error_fields;

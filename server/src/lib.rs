@@ -9,6 +9,7 @@
 
 #![recursion_limit = "256"]
 
+mod authorizer;
 mod clock;
 pub mod config;
 mod connection;

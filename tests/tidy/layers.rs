@@ -86,6 +86,7 @@ const SERVER_PARTS: &[&str] = &[
     "node",
     "shard",
     "request",
+    "authorizer",
     "shard_requests",
     "metadata",
     "inter_broker",

@@ -18,8 +18,8 @@ use super::coordinators::{self, GroupSettings, TransactionSettings};
 use super::file::{self, ServerProperties};
 use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated};
 use super::{
-    BatchValidationLevel, ControllerSettings, MetadataLogSettings, ReplicationSettings,
-    ServerConfig, ValidatedConfigValues, ZooKeeperSettings, keys, replication,
+    AuthorizerSettings, BatchValidationLevel, ControllerSettings, MetadataLogSettings,
+    ReplicationSettings, ServerConfig, ValidatedConfigValues, ZooKeeperSettings, keys, replication,
     unsupported_features, warnings, zk_mode_hints,
 };
 
@@ -386,6 +386,7 @@ fn build(
         node_id: configured_id(v).unwrap_or(BrokerId(0)),
         zookeeper: ZooKeeperSettings::of(v, &replication.inter_broker_listener)?,
         rack: v.text("broker.rack"),
+        authorizer: AuthorizerSettings::of(v)?,
         listeners,
         advertised_listeners,
         metadata_log_dir: v.text("metadata.log.dir").map(PathBuf::from),

@@ -10,12 +10,7 @@ pub(super) fn check(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
         None => check_stands_alone(values)?,
     }
     check_values_are_written_out(values)?;
-    if let Some(class) = values.text("authorizer.class.name") {
-        return reject(format!(
-            "authorizer.class.name={class}: this version has no authorizer yet and would let \
-             every client do everything; remove the key if that is meant"
-        ));
-    }
+
     if values.flag("remote.log.storage.system.enable") {
         return reject("remote.log.storage.system.enable: tiered storage is not supported");
     }

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use super::coordinators::offsets_codec;
 use super::{
-    ListenerEndpoint, ValidatedConfigValues, keys, misspelled_keys, replication, zk_mode_hints,
+    ListenerEndpoint, ValidatedConfigValues, authorizer, keys, misspelled_keys, replication,
+    zk_mode_hints,
 };
 
 /// All warnings. `inter_broker` is the name of the listener between brokers.
@@ -14,7 +15,11 @@ pub(super) fn all(
     log_dirs: &[PathBuf],
     inter_broker: &str,
 ) -> Vec<String> {
-    let mut warnings: Vec<String> = values.unknown().map(unknown_key).collect();
+    let unknown = values
+        .unknown()
+        .filter(|name| !authorizer::is_authorizer_key(name));
+    let mut warnings: Vec<String> = unknown.map(unknown_key).collect();
+    warnings.extend(authorizer::warnings(values));
     if values.is_given("process.roles") {
         warnings.push("process.roles has no effect: the node keeps its metadata itself.".into());
     }

@@ -1,32 +1,34 @@
-//! The operations that a client is authorized for, as the bit fields in Metadata and
-//! DescribeCluster (KIP-430). Without an authorizer these are all operations of the resource.
+//! The operations that a client is authorized for, as bit fields in responses (KIP-430). Without an
+//! authorizer these are all operations of the resource.
+
+use controller::acls::ResourceType;
+
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 
 /// The value if the authorized operations were not requested.
 pub const NOT_REQUESTED: i32 = i32::MIN;
 
-const READ: i32 = 1 << 3;
-const WRITE: i32 = 1 << 4;
-const CREATE: i32 = 1 << 5;
-const DELETE: i32 = 1 << 6;
-const ALTER: i32 = 1 << 7;
-const DESCRIBE: i32 = 1 << 8;
-const CLUSTER_ACTION: i32 = 1 << 9;
-const DESCRIBE_CONFIGS: i32 = 1 << 10;
-const ALTER_CONFIGS: i32 = 1 << 11;
-const IDEMPOTENT_WRITE: i32 = 1 << 12;
+/// The client's operations on a topic.
+pub fn of_topic(authorizer: &RequestAuthorizer, name: &str) -> i32 {
+    bit_field(authorizer, Resource::Topic(name), ResourceType::Topic)
+}
 
-/// All operations on a topic.
-pub const TOPIC: i32 =
-    READ | WRITE | CREATE | DELETE | ALTER | DESCRIBE | DESCRIBE_CONFIGS | ALTER_CONFIGS;
+/// The client's operations on a group.
+pub fn of_group(authorizer: &RequestAuthorizer, id: &str) -> i32 {
+    bit_field(authorizer, Resource::Group(id), ResourceType::Group)
+}
 
-/// All operations on a group.
-pub const GROUP: i32 = READ | DELETE | DESCRIBE;
+/// The client's operations on the cluster; none are shown without Describe.
+pub fn of_cluster(authorizer: &RequestAuthorizer) -> i32 {
+    match authorizer.allows(AclOperation::Describe, Resource::Cluster) {
+        true => bit_field(authorizer, Resource::Cluster, ResourceType::Cluster),
+        false => 0,
+    }
+}
 
-/// All operations on the cluster.
-pub const CLUSTER: i32 = CREATE
-    | ALTER
-    | DESCRIBE
-    | CLUSTER_ACTION
-    | DESCRIBE_CONFIGS
-    | ALTER_CONFIGS
-    | IDEMPOTENT_WRITE;
+/// The number of an operation's bit is its code.
+fn bit_field(authorizer: &RequestAuthorizer, resource: Resource<'_>, of: ResourceType) -> i32 {
+    let operations = of.operations().iter().copied();
+    let allowed = operations.filter(|operation| authorizer.allows_silently(*operation, resource));
+    allowed.fold(0, |bits, operation| bits | 1 << (operation as i32))
+}

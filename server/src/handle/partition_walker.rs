@@ -13,6 +13,9 @@ use crate::shard::messaging::ShardRequest;
 use crate::shard::{STEPS_MAX, Shard};
 use crate::shard_requests::split_by_shard::PartitionsByShard;
 
+/// A topic of a request: `None` if it does not exist, or the error of all its partitions.
+pub type TopicLookup<'i> = Result<Option<&'i Arc<TopicImage>>, ErrorCode>;
+
 /// One step of the iteration over a request's topics and partitions.
 pub enum TopicPartitionStep<T, P> {
     Topic(T),
@@ -45,18 +48,18 @@ impl<'a, T, P> TopicPartitionWalker<'a, T, P> {
     }
 
     /// Sends requests to the owning shards and writes their results. `plan` gets each partition with the
-    /// topic that `topic_of` has found, and returns its part of a shard's request, or rejects it.
+    /// result of `topic_of` for its topic, and returns its part of a shard's request, or rejects it.
     pub async fn send_request<'i, S, A, Q>(
         self,
         shard: &Rc<Shard>,
-        topic_of: impl Fn(&T) -> Option<&'i Arc<TopicImage>>,
-        mut plan: impl FnMut(Option<&Arc<TopicImage>>, P) -> Result<(PartitionKey, S), ErrorCode>,
+        topic_of: impl Fn(&T) -> TopicLookup<'i>,
+        mut plan: impl FnMut(TopicLookup<'i>, P) -> Result<(PartitionKey, S), ErrorCode>,
         mut shard_request: impl FnMut(Vec<S>) -> Q,
         write: impl FnMut(TopicPartitionStep<T, (P, Result<A, ErrorCode>)>),
     ) where
         Q: ShardRequest<Response = Vec<Result<A, ErrorCode>>>,
     {
-        let mut known = None;
+        let mut known = Ok(None);
         let plan = |step, scatter: &mut PartitionsByShard<_, _>| match step {
             TopicPartitionStep::Topic(topic) => known = topic_of(&topic),
             TopicPartitionStep::Partition(part) => match plan(known, part) {

@@ -2,13 +2,34 @@
 
 use std::sync::Arc;
 
-use controller::image::TopicImage;
+use controller::image::{ConfigResourceType, MetadataImage, TopicImage};
 use controller::topics::CommitOrValidate;
 use coordinator::state_machine::ProducerIdAndEpoch;
 use protocol::error::ErrorCode;
 use protocol::ids::{PartitionIndex, ProducerEpoch, ProducerId};
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::partition::PartitionKey;
+
+/// Looks up a topic for a client that needs `operation` on it. Without that right the error is the same
+/// whether the topic exists or not.
+pub fn authorized_topic<'i>(
+    authorizer: &RequestAuthorizer,
+    operation: AclOperation,
+    image: &'i MetadataImage,
+    name: &str,
+) -> Result<Option<&'i Arc<TopicImage>>, ErrorCode> {
+    authorizer.check(operation, Resource::Topic(name))?;
+    Ok(image.topic(name))
+}
+
+/// The resource whose ACLs apply to the configuration with this type and name.
+pub fn config_resource(resource_type: i8, name: &str) -> Resource<'_> {
+    match ConfigResourceType::from_wire(resource_type) {
+        Some(ConfigResourceType::Topic) => Resource::Topic(name),
+        _ => Resource::Cluster,
+    }
+}
 
 /// The key of a partition, if it and its topic exist.
 pub fn partition_key(

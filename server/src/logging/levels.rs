@@ -1,6 +1,6 @@
 //! The log levels of each logger, changed at run time (KIP-412). Changes are lost at a restart.
 //!
-//! A logger is one of the program's crates, or `root` for all others. Five crates do not log: their
+//! A logger is one of the program's crates, the authorizer, or `root` for all others. Five crates do not log: their
 //! loggers stand for the modules of the server that work for them, and have the level of `server`
 //! unless they have their own. The program that writes the log registers itself with [`on_change`].
 
@@ -13,11 +13,14 @@ use protocol::error::ErrorCode;
 
 /// The logger of everything without its own level.
 const ROOT: &str = "root";
+/// The logger of the authorizer's decisions, with Kafka's name.
+pub const AUTHORIZER: &str = "kafka.authorizer.logger";
 /// The other loggers.
-const LOGGERS: [&str; 7] = [
+const LOGGERS: [&str; 8] = [
     "controller",
     "coordinator",
     "engine",
+    AUTHORIZER,
     "protocol",
     "replication",
     "ring",

@@ -13,6 +13,7 @@ use replication::{
 };
 
 use super::Partition;
+use crate::logging::rate_limit::LogLineLimiter;
 
 impl Partition {
     /// The leader that this node follows.
@@ -47,6 +48,18 @@ impl Partition {
         requested: &FetchPosition,
         response: LeaderFetchResult,
     ) -> FetchResultAction {
+        static DENIALS: LogLineLimiter = LogLineLimiter::few();
+        if matches!(
+            response,
+            LeaderFetchResult::Rejected(ErrorCode::TopicAuthorizationFailed)
+        ) && let Some(more) = DENIALS.due(&*self.topic)
+        {
+            tracing::warn!(
+                partition = %self.name(),
+                "cannot replicate a partition: its leader does not authorize this broker. Add the \
+                 principal of the brokers to super.users on all of them{more}"
+            );
+        }
         self.next_step(|follower, log| {
             let own = |epoch| end_of(log, epoch);
             follower.after_fetch(requested, response, &position(follower, log), own)

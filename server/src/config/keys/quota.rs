@@ -68,7 +68,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("password.encoder.iterations", Int, Some("4096"), AtLeast(1024), READ_ONLY,
         "Accepted without effect. The iterations for that."),
     row("authorizer.class.name", Text, Some(""), Any, READ_ONLY,
-        "Refused at the start: every client may do everything."),
+        "Enables ACLs: `org.apache.kafka.metadata.authorizer.StandardAuthorizer` on a standalone node, `kafka.security.authorizer.AclAuthorizer` with zookeeper.connect. It reads super.users and allow.everyone.if.no.acl.found."),
     row("principal.builder.class", Class, Some(PRINCIPAL_BUILDER), ClassOf(&[PRINCIPAL_BUILDER]), PER_BROKER,
         "Accepted without effect. What makes principals: Kafka's own; a Java class cannot be loaded."),
     row("security.providers", Text, None, Any, READ_ONLY,

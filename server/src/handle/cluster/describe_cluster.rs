@@ -8,6 +8,7 @@ use protocol::messages::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
 };
 
+use crate::authorizer::RequestAuthorizer;
 use crate::handle::authorized_operations;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -15,7 +16,11 @@ use crate::shard::Shard;
 /// The endpoint type of brokers, as opposed to controllers (KIP-919).
 const BROKERS: i8 = 1;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(DescribeClusterRequest::decode)?;
     if body.endpoint_type != BROKERS {
         let response = DescribeClusterResponse {
@@ -44,7 +49,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         controller_id: shard.node.controller().map_or(-1, |id| id.0),
         brokers: brokers.collect(),
         cluster_authorized_operations: match body.include_cluster_authorized_operations {
-            true => authorized_operations::CLUSTER,
+            true => authorized_operations::of_cluster(&authorizer),
             false => authorized_operations::NOT_REQUESTED,
         },
         ..Default::default()

@@ -20,10 +20,12 @@ use protocol::messages::incremental_alter_configs::{
 };
 use protocol::wire::{Elements, Encoder};
 
+use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::config::describe::BrokerConfigDescriber;
 use crate::config::dynamic::{self, DynamicConfigScope};
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
+use crate::handle::request_fields::config_resource;
 use crate::logging::levels;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::node::Node;
@@ -73,24 +75,46 @@ struct ConfigResourceResult {
     error_message: Option<Cow<'static, str>>,
 }
 
-pub async fn incremental_alter_configs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn incremental_alter_configs(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(single::in_frame::IncrementalAlterConfigsRequest::decode)?;
     let mut encoder = request.begin_response();
     let response = IncrementalAlterConfigsResponse::default();
     response.begin(&mut encoder, request.version(), body.resources.len());
     let (resources, validate_only) = (&body.resources, body.validate_only);
-    alter_each(&shard, &request, resources, validate_only, &mut encoder).await;
+    alter_each(
+        &shard,
+        (&request, &authorizer),
+        resources,
+        validate_only,
+        &mut encoder,
+    )
+    .await;
     response.end_responses(&mut encoder, request.version());
     request.finish_response(encoder)
 }
 
-pub async fn alter_configs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn alter_configs(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(whole::in_frame::AlterConfigsRequest::decode)?;
     let mut encoder = request.begin_response();
     let response = AlterConfigsResponse::default();
     response.begin(&mut encoder, request.version(), body.resources.len());
     let (resources, validate_only) = (&body.resources, body.validate_only);
-    alter_each(&shard, &request, resources, validate_only, &mut encoder).await;
+    alter_each(
+        &shard,
+        (&request, &authorizer),
+        resources,
+        validate_only,
+        &mut encoder,
+    )
+    .await;
     response.end_responses(&mut encoder, request.version());
     request.finish_response(encoder)
 }
@@ -98,7 +122,7 @@ pub async fn alter_configs(shard: Rc<Shard>, request: ApiRequest) -> RequestOutc
 /// Alters the resources of a request in chunks, and writes a result for each.
 async fn alter_each<'a, R: AlterableConfigResource<'a>>(
     shard: &Rc<Shard>,
-    request: &ApiRequest,
+    (request, authorizer): (&ApiRequest, &RequestAuthorizer),
     resources: &Elements<'a, R>,
     validate_only: bool,
     encoder: &mut Encoder,
@@ -107,7 +131,13 @@ async fn alter_each<'a, R: AlterableConfigResource<'a>>(
     let cost = |resource: &R| 1 + resource.configs_len().min(CONFIGS_MAX);
     let mut chunks = MetadataChangeChunks::new(resources, R::key, cost).await;
     while let Some(chunk) = chunks.next().await {
-        let requested = chunk.iter().map(|resource| {
+        let authorize = |resource: &R| {
+            let (kind, name) = resource.clone().key();
+            authorizer.check(AclOperation::AlterConfigs, config_resource(kind, &name))
+        };
+        let authorized: Vec<_> = chunk.iter().map(authorize).collect();
+        let allowed = chunk.iter().zip(&authorized).filter(|(_, it)| it.is_ok());
+        let requested = allowed.map(|(resource, _)| {
             let (kind, name) = resource.clone().key();
             ResourceConfigChanges {
                 kind,
@@ -116,7 +146,12 @@ async fn alter_each<'a, R: AlterableConfigResource<'a>>(
             }
         });
         let results = alter(shard, requested.collect(), validate_only).await;
-        for (resource, result) in chunk.into_iter().zip(results) {
+        let mut results = results.into_iter();
+        for (resource, authorized) in chunk.into_iter().zip(authorized) {
+            let result = match authorized {
+                Ok(()) => results.next().expect("one result for each resource"),
+                Err(denied) => Err(ApiError::silent(denied)),
+            };
             let result = ConfigResourceResult {
                 error_code: code_of(&result),
                 error_message: message_of(result).filter(|_| request.has_room_for_texts(encoder)),
@@ -193,6 +228,9 @@ async fn alter(
     requested: Vec<ResourceConfigChanges>,
     validate_only: bool,
 ) -> Vec<Result<(), ApiError>> {
+    if requested.is_empty() {
+        return Vec::new();
+    }
     let (node, count) = (shard.node.clone(), requested.len());
     let written = requested.iter().filter(|_| !validate_only);
     let entities = written.filter_map(|it| it.entity(&shard.image())).collect();

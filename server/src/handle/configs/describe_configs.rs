@@ -17,9 +17,11 @@ use protocol::messages::describe_configs::{
     DescribeConfigsSynonym,
 };
 
+use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::config::describe::BrokerConfigDescriber;
 use crate::handle::error_fields::invalid_request;
 use crate::handle::partition_walker::yield_between_steps;
+use crate::handle::request_fields::config_resource;
 use crate::logging::levels;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -37,7 +39,11 @@ const RESOURCE_BYTES: usize = 4 * 1024;
 const REPEATED_BYTES_MAX: usize = 16 * 1024 * 1024;
 const REPEATED: &str = "The resource is described already.";
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(DescribeConfigsRequest::decode)?;
     let version = request.version();
     let image = shard.image();
@@ -61,7 +67,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         let entries = match &unexpected {
             Some(text) => Err(invalid_request(text)),
             None if repeated => Err(invalid_request(REPEATED)),
-            None => entries(&shard, &broker, &image, &resource),
+            None => entries(&shard, &authorizer, &broker, &image, &resource),
         };
         match entries {
             Ok(entries) => {
@@ -101,11 +107,16 @@ async fn unexpected(body: &DescribeConfigsRequest<'_>) -> Option<String> {
 
 fn entries(
     shard: &Shard,
+    authorizer: &RequestAuthorizer,
     broker: &BrokerConfigDescriber<'_>,
     image: &MetadataImage,
     resource: &DescribeConfigsResource<'_>,
 ) -> Result<Vec<ConfigEntry>, ApiError> {
     let name = &*resource.resource_name;
+    let protected = config_resource(resource.resource_type, name);
+    authorizer
+        .check(AclOperation::DescribeConfigs, protected)
+        .map_err(ApiError::silent)?;
     match resource.resource_type {
         TOPIC => {
             topic_name::validate(name)

@@ -10,18 +10,29 @@ use protocol::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
 };
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::groups;
 use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(DeleteGroupsRequest::decode)?;
     let ids: BTreeSet<&str> = body.groups_names.iter().map(|id| &**id).collect();
     let ids: Vec<&str> = ids.into_iter().collect();
     let mut results = Vec::with_capacity(ids.len());
     for ids in ids.chunks(STEPS_MAX) {
+        let is_allowed = |id: &&str| authorizer.allows(AclOperation::Delete, Resource::Group(id));
+        let (ids, denied): (Vec<&str>, Vec<&str>) = ids.iter().copied().partition(is_allowed);
+        results.extend(denied.into_iter().map(|id| DeletableGroupResult {
+            group_id: Cow::Borrowed(id),
+            error_code: ErrorCode::GroupAuthorizationFailed.code(),
+        }));
         let requested = ids.iter().map(ToString::to_string).collect();
         let responses = groups::send_to_each(&shard, requested, GroupRequest::Delete).await;
         results.extend(ids.iter().zip(responses).map(|(id, (_, result))| {

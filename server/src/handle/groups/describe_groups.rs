@@ -11,13 +11,18 @@ use protocol::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup,
 };
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::groups;
 use crate::handle::authorized_operations;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(DescribeGroupsRequest::decode)?;
     let (mut seen, mut count) = (HashSet::new(), 0);
     let version = request.version();
@@ -27,11 +32,17 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let begins_at = encoder.len();
     for named in body.groups.chunks(STEPS_MAX) {
         let ids: BTreeSet<&str> = named.iter().map(|id| &**id).collect();
-        let ids = ids.into_iter().map(ToOwned::to_owned).collect();
+        let is_allowed =
+            |id: &String| authorizer.allows(AclOperation::Describe, Resource::Group(id));
+        let (ids, denied): (Vec<_>, Vec<_>) =
+            ids.into_iter().map(str::to_owned).partition(is_allowed);
         let responses = groups::send_to_each(&shard, ids, GroupRequest::Describe).await;
         let mut of_id = HashMap::with_capacity(responses.len());
-        for (id, result) in responses {
-            let described = described(&id, result, body.include_authorized_operations);
+        let denied = denied
+            .into_iter()
+            .map(|id| (id, Err(ErrorCode::GroupAuthorizationFailed)));
+        for (id, result) in responses.into_iter().chain(denied) {
+            let described = described(&authorizer, &id, result, body.include_authorized_operations);
             of_id.insert(id, described);
         }
         for id in named {
@@ -54,6 +65,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 }
 
 fn described(
+    authorizer: &RequestAuthorizer,
     id: &str,
     result: Result<GroupResponse, ErrorCode>,
     with_operations: bool,
@@ -69,7 +81,7 @@ fn described(
     };
     let is_described = described.error_code == ErrorCode::None.code();
     described.authorized_operations = match is_described && with_operations {
-        true => authorized_operations::GROUP,
+        true => authorized_operations::of_group(authorizer, id),
         false => authorized_operations::NOT_REQUESTED,
     };
     described

@@ -9,6 +9,7 @@ use protocol::error::ErrorCode;
 use protocol::messages::find_coordinator::in_frame::FindCoordinatorRequest;
 use protocol::messages::find_coordinator::{Coordinator, FindCoordinatorResponse};
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::internal_topic;
 use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
 use crate::handle::partition_walker::yield_between_steps;
@@ -27,12 +28,16 @@ const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(FindCoordinatorRequest::decode)?;
     if request.version() >= BATCHED_SINCE {
-        return find_all(&shard, &request, &body).await;
+        return find_all(&shard, &request, &authorizer, &body).await;
     }
-    let found = find(&shard, &request, body.key_type, &body.key).await;
+    let found = find(&shard, &request, &authorizer, body.key_type, &body.key).await;
     let message = match &found {
         Ok(_) => ErrorCode::None.name(),
         Err(error) => error.message(),
@@ -53,6 +58,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 async fn find_all(
     shard: &Rc<Shard>,
     request: &ApiRequest,
+    authorizer: &RequestAuthorizer,
     body: &FindCoordinatorRequest<'_>,
 ) -> RequestOutcome {
     let version = request.version();
@@ -70,7 +76,7 @@ async fn find_all(
             names.add(place, &key, |at| keys.at(at)) == ElementOccurrence::First
         });
         if is_new {
-            let found = find(shard, request, body.key_type, &key).await;
+            let found = find(shard, request, authorizer, body.key_type, &key).await;
             coordinator(key, body.key_type, found).write(&mut encoder, version);
             described += 1;
         }
@@ -115,13 +121,21 @@ fn coordinator(
 async fn find(
     shard: &Rc<Shard>,
     request: &ApiRequest,
+    authorizer: &RequestAuthorizer,
     key_type: i8,
     key: &str,
 ) -> Result<BrokerAddress, ErrorCode> {
     let topic = match key_type {
-        GROUP => CONSUMER_OFFSETS,
-        TRANSACTION => TRANSACTION_STATE,
+        GROUP => {
+            authorizer.check(AclOperation::Describe, Resource::Group(key))?;
+            CONSUMER_OFFSETS
+        }
+        TRANSACTION => {
+            authorizer.check(AclOperation::Describe, Resource::TransactionalId(key))?;
+            TRANSACTION_STATE
+        }
         SHARE if request.version() >= SHARE_SINCE => {
+            authorizer.check(AclOperation::ClusterAction, Resource::Cluster)?;
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
         _ => return Err(ErrorCode::InvalidRequest),

@@ -6,15 +6,23 @@ use coordinator::group::request::{GroupRequest, GroupResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::groups;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(HeartbeatRequest::decode)?;
     let requested = Box::new(body.into_owned());
     let group_id = requested.group_id.to_string();
-    let result = groups::send_request(&shard, &group_id, GroupRequest::Heartbeat(requested)).await;
+    let result = match authorizer.check(AclOperation::Read, Resource::Group(&group_id)) {
+        Ok(()) => groups::send_request(&shard, &group_id, GroupRequest::Heartbeat(requested)).await,
+        Err(denied) => Err(denied),
+    };
     let error = match result {
         Ok(GroupResponse::Heartbeat(error)) => error,
         Ok(_) => unreachable!("unexpected response to a heartbeat"),

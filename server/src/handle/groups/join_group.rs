@@ -11,6 +11,7 @@ use coordinator::group::request::{GroupRequest, GroupResponse, JoinGroupInput};
 use protocol::error::ErrorCode;
 use protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::groups;
 use crate::entropy::random_uuid;
 use crate::logging::rate_limit::LogLineLimiter;
@@ -27,7 +28,11 @@ const NULL_PROTOCOL_SINCE: i16 = 7;
 /// The first version in which the leader may have nothing to assign (KIP-814).
 const SKIP_ASSIGNMENT_SINCE: i16 = 9;
 
-pub async fn handle(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    mut request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(JoinGroupRequest::decode)?;
     let version = request.version();
     let mut requested = body.into_owned();
@@ -45,10 +50,14 @@ pub async fn handle(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOutcome
         request: requested,
     };
     let client_id = join.client_id.clone();
+    let authorized = authorizer.check(AclOperation::Read, Resource::Group(&group_id));
     // The coordinator has what it needs, and the response may take minutes.
     request.frame = Bytes::new();
-    drop(request.permit.take());
-    let joined = groups::send_request(&shard, &group_id, GroupRequest::Join(Box::new(join))).await;
+    drop((request.permit.take(), authorizer));
+    let joined = match authorized {
+        Ok(()) => groups::send_request(&shard, &group_id, GroupRequest::Join(Box::new(join))).await,
+        Err(denied) => Err(denied),
+    };
     let mut response = match joined {
         Ok(GroupResponse::Join(response)) => response,
         Ok(_) => unreachable!("unexpected response to a join"),

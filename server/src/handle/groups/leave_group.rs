@@ -5,6 +5,7 @@ use std::rc::Rc;
 use coordinator::group::request::{GroupRequest, GroupResponse};
 use protocol::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::groups;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -12,7 +13,11 @@ use crate::shard::Shard;
 /// The first version with several members.
 const BATCHED_SINCE: i16 = 3;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(LeaveGroupRequest::decode)?;
     let mut requested = Box::new(body.into_owned());
     if request.version() < BATCHED_SINCE {
@@ -22,7 +27,10 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         }];
     }
     let group_id = requested.group_id.to_string();
-    let result = groups::send_request(&shard, &group_id, GroupRequest::Leave(requested)).await;
+    let result = match authorizer.check(AclOperation::Read, Resource::Group(&group_id)) {
+        Ok(()) => groups::send_request(&shard, &group_id, GroupRequest::Leave(requested)).await,
+        Err(denied) => Err(denied),
+    };
     let mut response = match result {
         Ok(GroupResponse::Leave(response)) => response,
         Ok(_) => unreachable!("unexpected response to a leave"),

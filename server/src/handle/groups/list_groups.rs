@@ -9,12 +9,17 @@ use coordinator::group::request::{GroupRequest, GroupResponse, ListGroupsFilter}
 use protocol::error::ErrorCode;
 use protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::groups::GroupCoordinator;
 use crate::coordination::{call_coordinators, internal_topic};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(ListGroupsRequest::decode)?;
     // Ignores case and removes duplicates, since every group is compared with all filters.
     let owned = |names: &[Cow<'_, str>]| {
@@ -26,6 +31,9 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         states: owned(&body.states_filter),
         types: owned(&body.types_filter),
     };
+    let authorizer = authorizer.unless_cluster_allows(AclOperation::Describe);
+    let is_visible =
+        |id: &str| authorizer.allows_quietly(AclOperation::Describe, Resource::Group(id));
     let partitions = internal_topic::partitions(&shard, CONSUMER_OFFSETS).into_iter();
     let mut parts: Vec<_> = partitions.map(|key| (key, None)).collect();
     let mut response = ListGroupsResponse::default();
@@ -38,7 +46,10 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         for (key, result) in keys.into_iter().zip(responses) {
             match result {
                 Ok(GroupResponse::List(page)) => {
-                    response.groups.extend(page.listed);
+                    let listed = page.listed.into_iter();
+                    response
+                        .groups
+                        .extend(listed.filter(|it| is_visible(&it.group_id)));
                     parts.extend(page.next_after.map(|after| (key, Some(after))));
                 }
                 Ok(_) => unreachable!("unexpected response to a list"),

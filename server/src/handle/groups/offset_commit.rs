@@ -14,18 +14,28 @@ use protocol::messages::offset_commit::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::groups;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::request_fields::partition_key;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(OffsetCommitRequest::decode)?;
+    if let Err(denied) = authorizer.check(AclOperation::Read, Resource::Group(&body.group_id)) {
+        return respond(&request, topic_results(&body.topics, denied).await);
+    }
     let image = shard.image();
     let mut body = body.into_owned();
-    let (known, unknown) = split(std::mem::take(&mut body.topics), &image).await;
+    let (allowed, denied) = split_by_right(std::mem::take(&mut body.topics), &authorizer).await;
+    let (known, unknown) = split(allowed, &image).await;
     let mut results = topic_results(&unknown, ErrorCode::UnknownTopicOrPartition).await;
+    results.extend(topic_results(&denied, ErrorCode::TopicAuthorizationFailed).await);
     if known.is_empty() {
         return respond(&request, results);
     }
@@ -68,6 +78,25 @@ pub fn batch_bytes_max(shard: &Shard, partitions: usize) -> Option<usize> {
 
 type OwnedOffsetCommitTopic = OffsetCommitRequestTopic<'static>;
 type OffsetCommitTopicResults = Vec<OffsetCommitResponseTopic<'static>>;
+
+/// Splits the topics into those that the client may read and the others.
+async fn split_by_right(
+    topics: Vec<OwnedOffsetCommitTopic>,
+    authorizer: &RequestAuthorizer,
+) -> (Vec<OwnedOffsetCommitTopic>, Vec<OwnedOffsetCommitTopic>) {
+    if !authorizer.is_enabled() {
+        return (topics, Vec::new());
+    }
+    let (mut allowed, mut denied) = (Vec::new(), Vec::new());
+    for (n, topic) in topics.into_iter().enumerate() {
+        match authorizer.allows(AclOperation::Read, Resource::Topic(&topic.name)) {
+            true => allowed.push(topic),
+            false => denied.push(topic),
+        }
+        yield_between_steps(n).await;
+    }
+    (allowed, denied)
+}
 
 /// Splits the partitions into existing and unknown ones.
 async fn split(

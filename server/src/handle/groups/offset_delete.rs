@@ -10,33 +10,45 @@ use protocol::messages::offset_delete::{
     OffsetDeleteResponseTopic,
 };
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::groups;
-use crate::handle::request_fields::partition_key;
+use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(OffsetDeleteRequest::decode)?;
+    if let Err(denied) = authorizer.check(AclOperation::Delete, Resource::Group(&body.group_id)) {
+        let response = OffsetDeleteResponse {
+            error_code: denied.code(),
+            ..Default::default()
+        };
+        return request.respond(&response, OffsetDeleteResponse::encode);
+    }
     let image = shard.image();
     let mut requested = Box::new(body.into_owned());
-    let mut unknown = Vec::new();
+    let mut rejected = Vec::new();
     for topic in &mut requested.topics {
-        let known = image.topic(&topic.name);
+        let known = authorized_topic(&authorizer, AclOperation::Read, &image, &topic.name);
         let mut partitions = Vec::new();
         topic.partitions.retain(|partition| {
-            let exists = partition_key(known, partition.partition_index).is_ok();
-            if !exists {
+            let key = known.and_then(|known| partition_key(known, partition.partition_index));
+            if let Err(error) = key {
                 partitions.push(OffsetDeleteResponsePartition {
                     partition_index: partition.partition_index,
-                    error_code: ErrorCode::UnknownTopicOrPartition.code(),
+                    error_code: error.code(),
                 });
             }
-            exists
+            key.is_ok()
         });
         if !partitions.is_empty() {
-            unknown.push(OffsetDeleteResponseTopic {
+            rejected.push(OffsetDeleteResponseTopic {
                 name: topic.name.clone(),
                 partitions,
             });
@@ -70,7 +82,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     if response.error_code == ErrorCode::None.code() {
         let names = response.topics.iter().map(|topic| topic.name.clone());
         let mut places: HashMap<_, usize> = names.zip(0..).collect();
-        for topic in unknown {
+        for topic in rejected {
             match places.get(&topic.name) {
                 Some(at) => response.topics[*at].partitions.extend(topic.partitions),
                 None => {

@@ -14,8 +14,10 @@ use protocol::messages::offset_fetch::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::groups;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
+use crate::handle::partition_walker::yield_between_steps;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -24,7 +26,11 @@ const GROUP_ERROR_SINCE: i16 = 2;
 /// The first version with several groups.
 const BATCHED_SINCE: i16 = 8;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(OffsetFetchRequest::decode)?;
     let version = request.version();
     let require_stable = body.require_stable;
@@ -42,7 +48,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
             if !before.add(&mut requested) {
                 continue;
             }
-            let described = fetch(&shard, version, requested, require_stable).await;
+            let described = fetch(&shard, &authorizer, version, requested, require_stable).await;
             response_bytes += bytes_of(&described);
             groups.push(described);
         }
@@ -57,7 +63,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let described = match version {
         // Kafka stores these offsets in ZooKeeper.
         0 => failed(&requested, version, ErrorCode::UnsupportedVersion),
-        _ => fetch(&shard, version, requested, require_stable).await,
+        _ => fetch(&shard, &authorizer, version, requested, require_stable).await,
     };
     request.respond(&flat(described), OffsetFetchResponse::encode)
 }
@@ -96,7 +102,46 @@ impl<'a> RequestedGroupOffsets<'a> {
     }
 }
 
+/// Returns the offsets that the client may see. A topic that it may not describe gets an error if it is
+/// named, and is omitted otherwise.
 async fn fetch(
+    shard: &Rc<Shard>,
+    authorizer: &RequestAuthorizer,
+    version: i16,
+    mut requested: OffsetFetchRequestGroup<'_>,
+    require_stable: bool,
+) -> OffsetFetchResponseGroup<'static> {
+    let group = Resource::Group(&requested.group_id);
+    if let Err(denied) = authorizer.check(AclOperation::Describe, group) {
+        return failed(&requested, version, denied);
+    }
+    let is_visible =
+        |topic: &str| authorizer.allows(AclOperation::Describe, Resource::Topic(topic));
+    let mut denied = Vec::new();
+    if let Some(topics) = requested
+        .topics
+        .as_mut()
+        .filter(|_| authorizer.is_enabled())
+    {
+        for (n, topic) in std::mem::take(topics).into_iter().enumerate() {
+            match is_visible(&topic.name) {
+                true => topics.push(topic),
+                false => denied.push(failed_topic(&topic, ErrorCode::TopicAuthorizationFailed)),
+            }
+            yield_between_steps(n).await;
+        }
+    }
+    let is_all = requested.topics.is_none();
+    let mut described = from_coordinator(shard, version, requested, require_stable).await;
+    if is_all {
+        described.topics.retain(|topic| is_visible(&topic.name));
+    } else if described.error_code == ErrorCode::None.code() || version < GROUP_ERROR_SINCE {
+        described.topics.extend(denied);
+    }
+    described
+}
+
+async fn from_coordinator(
     shard: &Rc<Shard>,
     version: i16,
     requested: OffsetFetchRequestGroup<'_>,
@@ -159,19 +204,9 @@ fn failed(
     version: i16,
     error: ErrorCode,
 ) -> OffsetFetchResponseGroup<'static> {
-    let partition = |index: &i32| OffsetFetchResponsePartitions {
-        partition_index: *index,
-        committed_offset: -1,
-        committed_leader_epoch: -1,
-        metadata: Some(Cow::Borrowed("")),
-        error_code: error.code(),
-    };
     let topics = requested.topics.iter().flatten();
     let topics = topics.filter(|topic| !topic.partition_indexes.is_empty());
-    let topics = topics.map(|topic| OffsetFetchResponseTopics {
-        name: Cow::Owned(topic.name.to_string()),
-        partitions: topic.partition_indexes.iter().map(partition).collect(),
-    });
+    let topics = topics.map(|topic| failed_topic(topic, error));
     OffsetFetchResponseGroup {
         group_id: Cow::Owned(requested.group_id.to_string()),
         topics: match version >= GROUP_ERROR_SINCE {
@@ -179,5 +214,22 @@ fn failed(
             false => topics.collect(),
         },
         error_code: error.code(),
+    }
+}
+
+fn failed_topic(
+    topic: &OffsetFetchRequestTopics<'_>,
+    error: ErrorCode,
+) -> OffsetFetchResponseTopics<'static> {
+    let partition = |index: &i32| OffsetFetchResponsePartitions {
+        partition_index: *index,
+        committed_offset: -1,
+        committed_leader_epoch: -1,
+        metadata: Some(Cow::Borrowed("")),
+        error_code: error.code(),
+    };
+    OffsetFetchResponseTopics {
+        name: Cow::Owned(topic.name.to_string()),
+        partitions: topic.partition_indexes.iter().map(partition).collect(),
     }
 }

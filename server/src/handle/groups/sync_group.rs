@@ -8,6 +8,7 @@ use coordinator::group::request::{GroupRequest, GroupResponse};
 use protocol::error::ErrorCode;
 use protocol::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::groups;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -15,16 +16,24 @@ use crate::shard::Shard;
 /// The first version with the protocol of the group (KIP-559).
 const PROTOCOL_SINCE: i16 = 5;
 
-pub async fn handle(shard: Rc<Shard>, mut request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    mut request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(SyncGroupRequest::decode)?;
     let has_protocol = body.protocol_type.is_some() && body.protocol_name.is_some();
-    let result = match request.version() >= PROTOCOL_SINCE && !has_protocol {
+    let accepted = match request.version() >= PROTOCOL_SINCE && !has_protocol {
         true => Err(ErrorCode::InconsistentGroupProtocol),
-        false => {
+        false => authorizer.check(AclOperation::Read, Resource::Group(&body.group_id)),
+    };
+    let result = match accepted {
+        Err(error) => Err(error),
+        Ok(()) => {
             let requested = Box::new(body.into_owned());
             let group_id = requested.group_id.to_string();
             request.frame = Bytes::new();
-            drop(request.permit.take());
+            drop((request.permit.take(), authorizer));
             groups::send_request(&shard, &group_id, GroupRequest::Sync(requested)).await
         }
     };

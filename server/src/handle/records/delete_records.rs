@@ -14,8 +14,9 @@ use protocol::messages::delete_records::{
 };
 use protocol::wire::Encoder;
 
+use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
-use crate::handle::request_fields::partition_key;
+use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::maintenance::checkpoints::WriteCheckpoints;
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -28,7 +29,11 @@ const NO_LOW_WATERMARK: i64 = -1;
 /// How long a deletion waits for its checkpoint.
 const CHECKPOINT_WITHIN: Duration = Duration::from_secs(5);
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(DeleteRecordsRequest::decode)?;
     let version = request.version();
     let image = shard.image();
@@ -40,8 +45,9 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
     walk.send_request(
         &shard,
-        |topic| image.topic(&topic.name),
+        |topic| authorized_topic(&authorizer, AclOperation::Delete, &image, &topic.name),
         |known, part| {
+            let known = known?;
             let key = partition_key(known, part.partition_index)?;
             if known.is_some_and(|known| topic_name::is_internal(&known.name)) {
                 return Err(ErrorCode::InvalidTopicException);

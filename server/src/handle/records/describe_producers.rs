@@ -14,8 +14,9 @@ use protocol::messages::describe_producers::{
     TopicResponse,
 };
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
-use crate::handle::request_fields::partition_key;
+use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -27,10 +28,14 @@ type ActiveProducersResult = Result<Vec<ActiveProducer>, ApiError>;
 /// Requests from a shard the producers of its partitions.
 struct DescribeProducersShardRequest(Vec<PartitionKey>);
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(DescribeProducersRequest::decode)?;
     let image = shard.image();
-    let (scatter, mut requested) = plan(&shard, &image, &body);
+    let (scatter, mut requested) = plan(&shard, &authorizer, &image, &body);
     let found: Vec<ActiveProducersResult> =
         scatter.gather(&shard, DescribeProducersShardRequest).await;
     let mut found = found.into_iter();
@@ -42,7 +47,10 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let mut described: HashMap<(Uuid, i32), PartitionResponse<'_>> = HashMap::new();
     for topic in &body.topics {
         let indexes = &topic.partition_indexes;
-        let id = image.topic(&topic.name).map(|topic| topic.id);
+        let is_allowed =
+            authorizer.allows_silently(AclOperation::Read, Resource::Topic(&topic.name));
+        let known = image.topic(&topic.name).filter(|_| is_allowed);
+        let id = known.map(|topic| topic.id);
         let head = TopicResponse {
             name: topic.name.clone(),
             ..Default::default()
@@ -76,9 +84,10 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 }
 
 /// Plans a request for the producers of each partition, once. Also returns the partitions of
-/// existing topics in the request.
+/// the topics in the request that exist and may be read.
 fn plan(
     shard: &Shard,
+    authorizer: &RequestAuthorizer,
     image: &MetadataImage,
     body: &DescribeProducersRequest<'_>,
 ) -> (
@@ -93,7 +102,8 @@ fn plan(
             .map_err(|reason| ApiError::new(ErrorCode::InvalidTopicException, reason));
         let known = rejected.and_then(|()| {
             let unknown = || ApiError::standard(ErrorCode::UnknownTopicOrPartition);
-            image.topic(&topic.name).ok_or_else(unknown)
+            let found = authorized_topic(authorizer, AclOperation::Read, image, &topic.name);
+            found.map_err(ApiError::silent)?.ok_or_else(unknown)
         });
         for index in &topic.partition_indexes {
             match &known {

@@ -2,6 +2,7 @@
 //! returns file slices that are sent without copying (KIP-74, 227, 392, 516). Records are converted only
 //! for clients that do not support batches.
 
+mod authorization;
 mod byte_budget;
 mod down_conversion;
 pub(crate) mod follower_session;
@@ -20,6 +21,7 @@ use protocol::ids::{BrokerEpoch, BrokerId, PartitionIndex};
 use protocol::legacy_record_set::LegacyMagic;
 use protocol::messages::fetch::in_frame::FetchRequest;
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::handle::records::fetch::down_conversion::{DownConversionTarget, convert};
 use crate::handle::records::fetch::response::{respond, session_error};
 use crate::handle::records::fetch::session::{
@@ -70,7 +72,11 @@ struct FetchParams {
     replicas: ReadableReplicas,
 }
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(FetchRequest::decode)?;
     let version = request.version();
     let naming = match version {
@@ -84,8 +90,17 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         naming,
         is_follower: has_sessions && follower_of(&request, &body).is_some(),
     };
-    let Some(named) = large_request::named_partitions(&shard, &body, naming).await else {
-        return large_request::fetch(&shard, &request, &body, claim).await;
+    let authorizer = match follower_of(&request, &body) {
+        None => authorizer,
+        Some(_) if authorizer.allows(AclOperation::ClusterAction, Resource::Cluster) => {
+            RequestAuthorizer::UNRESTRICTED
+        }
+        Some(_) => return authorization::deny_follower(&request, &body, claim).await,
+    };
+    let claim = authorization::own_session(&shard, &request, claim);
+    let Some(named) = large_request::named_partitions(&shard, &authorizer, &body, naming).await
+    else {
+        return large_request::fetch(&shard, &request, &authorizer, &body, claim).await;
     };
     let forgotten = forgotten_targets(&shard, &body, naming);
     let now = ring::timer::now();
@@ -106,7 +121,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     };
     session::find_new_topics(&shard.image(), &mut partitions);
     let limits = limits_of(&shard, &request, &body);
-    let mut reads = read_until_enough(&shard, &limits, &partitions).await;
+    let mut reads = read_until_enough(&shard, &authorizer, &limits, &partitions).await;
     let now = ring::timer::now();
     let ended = sessions
         .borrow_mut()
@@ -115,6 +130,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         Ok(ended) => ended,
         Err(error) => return session_error(&request, error),
     };
+    authorization::bind_new_session(&shard, &request, session_use, session_id);
     if version < STORAGE_ERROR_SINCE {
         convert_for_old_client(version, &partitions, &mut reads).await;
     }
@@ -204,10 +220,11 @@ fn limits_of(shard: &Shard, request: &ApiRequest, body: &FetchRequest<'_>) -> Fe
 /// time, and reads again. Returns a result for each partition.
 async fn read_until_enough(
     shard: &Rc<Shard>,
+    authorizer: &RequestAuthorizer,
     limits: &FetchParams,
     partitions: &[RequestedFetchPartition],
 ) -> Vec<LogReadResult> {
-    let fixed: Vec<Option<ErrorCode>> = partitions.iter().map(|part| reject(shard, part)).collect();
+    let fixed = authorization::rejections(shard, authorizer, partitions);
     let waits = shard.service::<DelayedFetches>();
     let may_wait = !limits.wait.is_zero()
         && waits.may_wait()
@@ -226,7 +243,7 @@ async fn read_until_enough(
         let reads = read_once(shard, partitions, &fixed, limits, (attempt, watch)).await;
         attempt = FetchAttempt::Repeated;
         let is_urgent = |(read, rejected): (&LogReadResult, &Option<ErrorCode>)| match rejected {
-            Some(error) => !is_unknown(*error),
+            Some(error) => !is_unavailable(*error),
             None => read.is_urgent(),
         };
         if missing.is_none()
@@ -251,12 +268,14 @@ fn has_enough(limits: &FetchParams, reads: &[LogReadResult]) -> bool {
     total >= limits.min_bytes || available_bytes(reads) >= limits.min_bytes as u64
 }
 
-/// Whether the partition does not exist. This error does not end the wait for other partitions,
-/// since the client may keep requesting a deleted partition.
-fn is_unknown(error: ErrorCode) -> bool {
+/// Whether the partition does not exist, or the client may not read it. This error does not end the wait
+/// for other partitions, since the client may keep requesting the partition.
+fn is_unavailable(error: ErrorCode) -> bool {
     matches!(
         error,
-        ErrorCode::UnknownTopicId | ErrorCode::UnknownTopicOrPartition
+        ErrorCode::UnknownTopicId
+            | ErrorCode::UnknownTopicOrPartition
+            | ErrorCode::TopicAuthorizationFailed
     )
 }
 

@@ -16,11 +16,12 @@ use protocol::messages::list_offsets::{
 use protocol::wire::Encoder;
 
 use super::list_offsets_v0::list_segment_offsets;
+use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
 use crate::handle::partition_walker::{
     TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
 };
-use crate::handle::request_fields::partition_key;
+use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -38,7 +39,11 @@ const LATEST_TIERED: i64 = -5;
 
 type OffsetLookupResult = Result<Option<TimestampAndOffset>, ErrorCode>;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(ListOffsetsRequest::decode)?;
     let version = request.version();
     let isolation = match body.isolation_level {
@@ -50,7 +55,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let image = shard.image();
     let duplicates = find_duplicates(&body).await;
     if version == 0 {
-        return list_segment_offsets(shard, &request, &body, &duplicates).await;
+        return list_segment_offsets(shard, &request, &authorizer, &body, &duplicates).await;
     }
     let mut encoder = request.begin_response();
     let response = ListOffsetsResponse::default();
@@ -59,11 +64,11 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let mut place = 0;
     walk.send_request(
         &shard,
-        |topic| image.topic(&topic.name),
+        |topic| authorized_topic(&authorizer, AclOperation::Describe, &image, &topic.name),
         |known, part| {
             let is_duplicate = duplicates.contains(place);
             place += 1;
-            let (key, query) = target(known, &part, version, is_duplicate)?;
+            let (key, query) = target(known?, &part, version, is_duplicate)?;
             let lookup = OffsetLookupPartition {
                 key,
                 current_leader_epoch: LeaderEpoch(part.current_leader_epoch),

@@ -13,7 +13,9 @@ use protocol::messages::list_offsets::{
 use protocol::wire::Encoder;
 
 use super::list_offsets::{DuplicatePartitions, target};
+use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
+use crate::handle::request_fields::authorized_topic;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard_requests::segment_offsets::{SegmentOffsetsPartition, SegmentOffsetsShardRequest};
@@ -25,6 +27,7 @@ type SegmentOffsetsResult = Result<Vec<Offset>, ErrorCode>;
 pub async fn list_segment_offsets(
     shard: Rc<Shard>,
     request: &ApiRequest,
+    authorizer: &RequestAuthorizer,
     body: &ListOffsetsRequest<'_>,
     duplicates: &DuplicatePartitions,
 ) -> RequestOutcome {
@@ -36,11 +39,11 @@ pub async fn list_segment_offsets(
     let mut place = 0;
     walk.send_request(
         &shard,
-        |topic| image.topic(&topic.name),
+        |topic| authorized_topic(authorizer, AclOperation::Describe, &image, &topic.name),
         |known, part| {
             let is_duplicate = duplicates.contains(place);
             place += 1;
-            let (key, query) = target(known, &part, 0, is_duplicate)?;
+            let (key, query) = target(known?, &part, 0, is_duplicate)?;
             let lookup = SegmentOffsetsPartition {
                 key,
                 query,

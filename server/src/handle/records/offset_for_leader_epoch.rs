@@ -14,27 +14,33 @@ use protocol::messages::offset_for_leader_epoch::{
 };
 use protocol::wire::Encoder;
 
+use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::handle::partition_walker::{TopicPartitionStep, TopicPartitionWalker};
-use crate::handle::request_fields::partition_key;
+use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 use crate::shard_requests::offset_lookup::{EpochEndsShardRequest, EpochLookupPartition};
 
 type EpochEndResult = Result<Option<LeaderEpochEnd>, ErrorCode>;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(OffsetForLeaderEpochRequest::decode)?;
     let version = request.version();
     let image = shard.image();
+    let authorizer = authorizer.unless_cluster_allows(AclOperation::ClusterAction);
     let mut encoder = request.begin_response();
     let response = OffsetForLeaderEpochResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
     let walk = TopicPartitionWalker::new(&body.topics, |topic| topic.partitions);
     walk.send_request(
         &shard,
-        |topic| image.topic(&topic.topic),
+        |topic| authorized_topic(&authorizer, AclOperation::Describe, &image, &topic.topic),
         |known, part| {
-            let key = partition_key(known, part.partition)?;
+            let key = partition_key(known?, part.partition)?;
             let lookup = EpochLookupPartition {
                 key,
                 current_leader_epoch: LeaderEpoch(part.current_leader_epoch),

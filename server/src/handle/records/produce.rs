@@ -29,12 +29,13 @@ use protocol::messages::produce::{
 };
 use protocol::wire::Encoder;
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::transactional_append;
 use crate::coordination::transactional_append::ProduceTransaction;
 use crate::handle::partition_walker::{
     TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
 };
-use crate::handle::request_fields::partition_key;
+use crate::handle::request_fields::{authorized_topic, partition_key};
 use crate::logging::rate_limit::LogLineLimiter;
 use crate::logging::text::QuotedText;
 use crate::node::rejected_first_batches::PartitionBatchBytes;
@@ -50,11 +51,15 @@ const ABORTABLE_SINCE: i16 = 11;
 /// Clients with this id may write to internal topics, as in Kafka.
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(ProduceRequest::decode)?;
     let acks = match acks_of(body.acks) {
         None => Err(ErrorCode::InvalidRequiredAcks),
-        Some(acks) => transaction_of(&body, request.version())
+        Some(acks) => transaction_of(&authorizer, &body, request.version())
             .await
             .map(|transaction| (acks, transaction)),
     };
@@ -64,12 +69,12 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         let response = ProduceResponse::default();
         response.begin(&mut encoder, version, body.topic_data.len());
         let write = |step| write(step, &mut encoder, version);
-        append(&shard, &request, &body, acks, write).await;
+        append(&shard, (&request, &authorizer), &body, acks, write).await;
         response.end_responses(&mut encoder, version);
         return request.finish_response(encoder);
     }
     let mut failed = None;
-    append(&shard, &request, &body, acks, |step| {
+    append(&shard, (&request, &authorizer), &body, acks, |step| {
         if let TopicPartitionStep::Partition((_, outcome)) = step
             && outcome.error != ErrorCode::None
         {
@@ -101,26 +106,27 @@ type ProduceResponseStep<'a> =
 /// Appends to all partitions, or rejects all. `write` gets the outcomes in the order of the request.
 async fn append<'a>(
     shard: &Rc<Shard>,
-    request: &'a ApiRequest,
+    (request, authorizer): (&'a ApiRequest, &RequestAuthorizer),
     body: &ProduceRequest<'a>,
     accepted: Result<(Acks, Option<ProduceTransaction>), ErrorCode>,
     mut write: impl FnMut(ProduceResponseStep<'a>),
 ) {
     let deadline = ring::timer::now() + Duration::from_millis(body.timeout_ms.max(0) as u64);
     let image = shard.image();
-    let (mut name, mut known) = (Cow::Borrowed(""), None);
+    let (mut name, mut known) = (Cow::Borrowed(""), Ok(None));
     let walk = TopicPartitionWalker::new(&body.topic_data, |topic| topic.partition_data);
     let rejected = accepted.as_ref().err().copied();
     let origin = origin_of(shard, &accepted);
     let plan = |step, scatter: &mut PartitionsByShard<_, _>| match step {
         TopicPartitionStep::Topic(topic) => {
             let topic: TopicProduceData<'a> = topic;
-            known = image.topic(&topic.name);
+            let find = || authorized_topic(authorizer, AclOperation::Write, &image, &topic.name);
+            known = rejected.map_or_else(find, Err);
             name = topic.name;
         }
         TopicPartitionStep::End => {}
         TopicPartitionStep::Partition(part) => {
-            match rejected.map_or_else(|| key_of(request, known, &part), Err) {
+            match known.and_then(|known| key_of(request, known, &part)) {
                 Err(error) => scatter.add_result(reject_partition(shard, &name, &part, error)),
                 Ok(key) => match usable_records(request.version(), &part) {
                     Err(rejected) => scatter.add_result(rejected),
@@ -301,8 +307,9 @@ fn first_batch(records: &[u8]) -> Result<Option<&[u8]>, ErrorCode> {
 }
 
 /// Returns the transaction of a request's transactional batches, if there are any. They must have
-/// the same producer, and the request a transactional id.
+/// the same producer, and the request a transactional id that the client may write.
 async fn transaction_of(
+    authorizer: &RequestAuthorizer,
     body: &ProduceRequest<'_>,
     version: i16,
 ) -> Result<Option<ProduceTransaction>, ErrorCode> {
@@ -312,8 +319,10 @@ async fn transaction_of(
         if let TopicPartitionStep::Partition(part) = step
             && let Some(producer) = transactional_producer(&part)
         {
-            if body.transactional_id.is_none() {
-                return Err(ErrorCode::TransactionalIdAuthorizationFailed);
+            if writer.is_none() {
+                let id = body.transactional_id.as_deref();
+                let id = id.ok_or(ErrorCode::TransactionalIdAuthorizationFailed)?;
+                authorizer.check(AclOperation::Write, Resource::TransactionalId(id))?;
             }
             if *writer.get_or_insert(producer) != producer {
                 return Err(ErrorCode::InvalidProducerIdMapping);

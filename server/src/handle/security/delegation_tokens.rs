@@ -18,6 +18,7 @@ use protocol::messages::renew_delegation_token::{
     RenewDelegationTokenRequest, RenewDelegationTokenResponse,
 };
 
+use crate::authorizer::RequestAuthorizer;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -29,7 +30,11 @@ const NEVER_MS: i64 = -1;
 /// The first version with the requester of a token (KIP-373).
 const REQUESTER_SINCE: i16 = 3;
 
-pub async fn create(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn create(
+    _shard: Rc<Shard>,
+    request: ApiRequest,
+    _authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     request.body(CreateDelegationTokenRequest::decode)?;
     let mut response = CreateDelegationTokenResponse {
         error_code: NOT_ALLOWED,
@@ -47,7 +52,11 @@ pub async fn create(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     request.respond(&response, CreateDelegationTokenResponse::encode)
 }
 
-pub async fn renew(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn renew(
+    _shard: Rc<Shard>,
+    request: ApiRequest,
+    _authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     request.body(RenewDelegationTokenRequest::decode)?;
     let response = RenewDelegationTokenResponse {
         error_code: NOT_ALLOWED,
@@ -57,7 +66,11 @@ pub async fn renew(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     request.respond(&response, RenewDelegationTokenResponse::encode)
 }
 
-pub async fn expire(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn expire(
+    _shard: Rc<Shard>,
+    request: ApiRequest,
+    _authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     request.body(ExpireDelegationTokenRequest::decode)?;
     let response = ExpireDelegationTokenResponse {
         error_code: NOT_ALLOWED,
@@ -67,7 +80,11 @@ pub async fn expire(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     request.respond(&response, ExpireDelegationTokenResponse::encode)
 }
 
-pub async fn describe(_shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn describe(
+    _shard: Rc<Shard>,
+    request: ApiRequest,
+    _authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     request.body(DescribeDelegationTokenRequest::decode)?;
     let response = DescribeDelegationTokenResponse {
         error_code: NOT_ALLOWED,

@@ -16,6 +16,7 @@ use protocol::messages::create_partitions::{
     CreatePartitionsResponse, CreatePartitionsTopicResult,
 };
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::entropy::random_u64;
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::error_fields::{code_of, message_of};
@@ -27,7 +28,11 @@ use crate::shard::{METADATA_SHARD, Shard};
 use crate::zk::controller::admin_operations::busy_topics;
 use crate::zk::controller::handler_requests::publish;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(CreatePartitionsRequest::decode)?;
     let mode = execution_mode(body.validate_only);
     let version = request.version();
@@ -43,7 +48,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     )
     .await;
     while let Some(topics) = chunks.next().await {
-        for (name, result) in grow_chunk(&shard, &topics, mode, deadline).await {
+        for (name, result) in grow_chunk((&shard, &authorizer), &topics, mode, deadline).await {
             let result = CreatePartitionsTopicResult {
                 name: Cow::Owned(name),
                 error_code: code_of(&result),
@@ -59,7 +64,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 }
 
 async fn grow_chunk(
-    shard: &Rc<Shard>,
+    (shard, authorizer): (&Rc<Shard>, &RequestAuthorizer),
     topics: &[CreatePartitionsTopic<'_>],
     mode: CommitOrValidate,
     deadline: TopicChangeDeadline,
@@ -68,7 +73,9 @@ async fn grow_chunk(
     let (mut results, mut allowed) = (CreatePartitionsResults::new(), Vec::new());
     for topic in topics {
         let name = &*topic.name;
-        let rejection = if busy.deleted.contains(name) {
+        let rejection = if !authorizer.allows(AclOperation::Alter, Resource::Topic(name)) {
+            ApiError::silent(ErrorCode::TopicAuthorizationFailed)
+        } else if busy.deleted.contains(name) {
             let text = "The topic is queued for deletion.";
             ApiError::new(ErrorCode::InvalidTopicException, text)
         } else if busy.reassigned.contains(name) {
@@ -79,6 +86,9 @@ async fn grow_chunk(
             continue;
         };
         results.push((name.to_owned(), Err(rejection)));
+    }
+    if allowed.is_empty() {
+        return results;
     }
     let before = shard.image();
     let increases: Vec<PartitionIncrease> = allowed.iter().copied().map(increase).collect();

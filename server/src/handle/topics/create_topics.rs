@@ -17,6 +17,7 @@ use protocol::messages::create_topics::{
 };
 use protocol::wire::Elements;
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::request_fields::execution_mode;
 use crate::handle::topics::change_deadline::TopicChangeDeadline;
@@ -30,7 +31,14 @@ use crate::zk::controller::handler_requests::publish;
 /// unknown or duplicate one among them.
 const CONFIGS_MAX: usize = 1000;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+/// The first version whose response has the configuration of a topic.
+const CONFIGS_SINCE: i16 = 5;
+
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(CreateTopicsRequest::decode)?;
     let mode = execution_mode(body.validate_only);
     let version = request.version();
@@ -45,10 +53,21 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         |topic| 1 + topic.assignments.len() + topic.configs.len(),
     )
     .await;
+    let creation = authorizer
+        .clone()
+        .unless_cluster_allows(AclOperation::Create);
     let too_large = partitions_at_least(&body) > RECORDS_PER_REQUEST_MAX;
     while let Some(topics) = chunks.next().await {
-        for mut result in create_chunk(&shard, &topics, (mode, deadline), too_large, version).await
+        for mut result in create_chunk(
+            (&shard, &creation),
+            &topics,
+            (mode, deadline),
+            too_large,
+            version,
+        )
+        .await
         {
+            hide_configs(&authorizer, &mut result, version);
             if !request.has_room_for_texts(&encoder) {
                 result.error_message = None;
             }
@@ -71,7 +90,7 @@ fn partitions_at_least(body: &CreateTopicsRequest<'_>) -> usize {
 }
 
 async fn create_chunk<'a>(
-    shard: &Rc<Shard>,
+    (shard, authorizer): (&Rc<Shard>, &RequestAuthorizer),
     chunk: &[CreatableTopic<'a>],
     (mode, deadline): (CommitOrValidate, TopicChangeDeadline),
     too_large: bool,
@@ -91,6 +110,11 @@ async fn create_chunk<'a>(
                 topics.push(rejected(&topic.name, &rejection));
             }
             Some(_) => {}
+            None if !authorizer.allows(AclOperation::Create, Resource::Topic(&topic.name)) => {
+                let denial =
+                    ApiError::new(ErrorCode::TopicAuthorizationFailed, "Authorization failed.");
+                topics.push(rejected(&topic.name, &denial));
+            }
             None if too_large => {
                 topics.push(rejected(&topic.name, &controller::topics::too_large()))
             }
@@ -190,7 +214,7 @@ fn described<'a>(name: String, created: CreatedTopic, version: i16) -> Creatable
         configs: Some(Vec::new()),
         ..Default::default()
     };
-    if version >= 5 {
+    if version >= CONFIGS_SINCE {
         result.num_partitions = created.partitions;
         result.replication_factor = created.replication_factor;
         result.configs = Some(created.configs.into_iter().map(config).collect());
@@ -199,6 +223,21 @@ fn described<'a>(name: String, created: CreatedTopic, version: i16) -> Creatable
         result.topic_id = created.id;
     }
     result
+}
+
+/// Removes the configuration of a created topic from its result, if the client may not describe it.
+fn hide_configs(
+    authorizer: &RequestAuthorizer,
+    result: &mut CreatableTopicResult<'_>,
+    version: i16,
+) {
+    let has_configs = version >= CONFIGS_SINCE && result.error_code == ErrorCode::None.code();
+    let topic = Resource::Topic(&result.name);
+    if has_configs && !authorizer.allows_quietly(AclOperation::DescribeConfigs, topic) {
+        result.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
+        (result.num_partitions, result.replication_factor) = (-1, -1);
+        result.configs = Some(Vec::new());
+    }
 }
 
 fn config(entry: ConfigEntry) -> CreatableTopicConfigs<'static> {

@@ -13,9 +13,11 @@ use protocol::messages::delete_topics::{
 };
 use protocol::wire::Encoder;
 
+use crate::authorizer::RequestAuthorizer;
 use crate::handle::change_chunks::MetadataChangeChunks;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::topics::change_deadline::TopicChangeDeadline;
+use crate::handle::topics::deletion_authorizer::DeletionAuthorizer;
 use crate::metadata::change::MetadataChangeShardRequest;
 use crate::request::{ApiRequest, ConnectionCloseReason, RequestOutcome};
 use crate::shard::{METADATA_SHARD, Shard};
@@ -28,7 +30,11 @@ const DISABLED_SINCE: i16 = 3;
 /// The first version with error messages.
 const MESSAGES_SINCE: i16 = 5;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(DeleteTopicsRequest::decode)?;
     let mut encoder = request.begin_response();
     let response = DeleteTopicsResponse::default();
@@ -37,6 +43,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let mut writer = DeleteTopicsExecutor {
         shard: &shard,
         request: &request,
+        authorizer: DeletionAuthorizer::new(&shard, authorizer),
         begins_at: encoder.len(),
         encoder,
         written: 0,
@@ -79,6 +86,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 struct DeleteTopicsExecutor<'a> {
     shard: &'a Rc<Shard>,
     request: &'a ApiRequest,
+    authorizer: DeletionAuthorizer,
     encoder: Encoder,
     begins_at: usize,
     written: usize,
@@ -89,6 +97,14 @@ impl DeleteTopicsExecutor<'_> {
     /// Deletes a chunk of the topics and writes their results.
     async fn delete(&mut self, to_delete: Vec<TopicToDelete>) {
         let version = self.request.version();
+        let (to_delete, denied) = self.authorizer.split(self.shard, to_delete);
+        for topic in denied {
+            described(topic, version).write(&mut self.encoder, version);
+            self.written += 1;
+        }
+        if to_delete.is_empty() {
+            return;
+        }
         for mut result in delete_chunk(self.shard, version, to_delete, self.deadline).await {
             if !self.request.has_room_for_texts(&self.encoder) {
                 result.error_message = None;

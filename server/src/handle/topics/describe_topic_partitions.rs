@@ -15,14 +15,20 @@ use protocol::messages::describe_topic_partitions::{
     DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic, ResponseCursor,
 };
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::handle::authorized_operations;
+use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::topics::reachable_brokers::ReachableBrokers;
 use crate::partition::PartitionKey;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
 /// Handles a DescribeTopicPartitions request. If the cursor is invalid, each topic gets the error.
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(DescribeTopicPartitionsRequest::decode)?;
     let (from_topic, from_partition) = match &body.cursor {
         Some(cursor) => (&*cursor.topic_name, cursor.partition_index),
@@ -55,7 +61,13 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let mut response = DescribeTopicPartitionsResponse::default();
     let brokers = shard.node.brokers_for(&image, request.listener);
     let reachable = ReachableBrokers::new(&shard, &image, &brokers);
-    for name in names.range(from_topic..) {
+    for (n, name) in names.range(from_topic..).enumerate() {
+        yield_between_steps(n).await;
+        // The cursor must not name such a topic either.
+        if let Err(error) = authorizer.check(AclOperation::Describe, Resource::Topic(name)) {
+            response.topics.extend((!all).then(|| failed(name, error)));
+            continue;
+        }
         if remaining == 0 {
             response.next_cursor = Some(cursor(name, 0));
             break;
@@ -66,7 +78,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         };
         match image.topic(name) {
             Some(topic) => {
-                let described = described(&reachable, topic, first, remaining);
+                let described = described(&reachable, &authorizer, topic, first, remaining);
                 remaining -= described.partitions.len();
                 let next = first as usize + described.partitions.len();
                 response.topics.push(described);
@@ -75,7 +87,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
                     break;
                 }
             }
-            None if !all => response.topics.push(unknown(name)),
+            None if !all => response.topics.push(unknown(&authorizer, name)),
             None => {}
         }
     }
@@ -91,6 +103,7 @@ fn cursor(topic: &str, partition_index: i32) -> ResponseCursor<'_> {
 
 fn described<'a>(
     reachable: &ReachableBrokers<'_>,
+    authorizer: &RequestAuthorizer,
     topic: &'a TopicImage,
     first: i32,
     count_max: usize,
@@ -109,7 +122,7 @@ fn described<'a>(
         topic_id: wire_topic_id(topic.id),
         is_internal: topic_name::is_internal(&topic.name),
         partitions: partitions.collect(),
-        topic_authorized_operations: authorized_operations::TOPIC,
+        topic_authorized_operations: authorized_operations::of_topic(authorizer, &topic.name),
     }
 }
 
@@ -133,16 +146,25 @@ fn described_partition(
     }
 }
 
-fn unknown(name: &str) -> DescribeTopicPartitionsResponseTopic<'_> {
+fn unknown<'a>(
+    authorizer: &RequestAuthorizer,
+    name: &'a str,
+) -> DescribeTopicPartitionsResponseTopic<'a> {
     let error = match topic_name::validate(name) {
         Ok(()) => ErrorCode::UnknownTopicOrPartition,
         Err(_) => ErrorCode::InvalidTopicException,
     };
     DescribeTopicPartitionsResponseTopic {
+        is_internal: topic_name::is_internal(name),
+        topic_authorized_operations: authorized_operations::of_topic(authorizer, name),
+        ..failed(name, error)
+    }
+}
+
+fn failed(name: &str, error: ErrorCode) -> DescribeTopicPartitionsResponseTopic<'_> {
+    DescribeTopicPartitionsResponseTopic {
         error_code: error.code(),
         name: Some(Cow::Borrowed(name)),
-        is_internal: topic_name::is_internal(name),
-        topic_authorized_operations: authorized_operations::TOPIC,
         ..Default::default()
     }
 }

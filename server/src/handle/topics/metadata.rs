@@ -21,6 +21,7 @@ use protocol::messages::metadata::{
 };
 use protocol::wire::{Elements, Encoder};
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::handle::authorized_operations;
 use crate::handle::duplicates::{DuplicateFinder, ElementOccurrence};
 use crate::handle::partition_walker::yield_between_steps;
@@ -53,16 +54,28 @@ enum RequestedTopics<'a> {
     ById(Elements<'a, MetadataRequestTopic<'a>>),
 }
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(MetadataRequest::decode)?;
     let version = request.version();
     let requested = requested(&body, version).map_err(ConnectionCloseReason)?;
     let create = body.allow_auto_topic_creation && shard.config.auto_create_topics_enable;
-    let mut rejected = HashMap::new();
+    let (mut rejected, mut creation) = (HashMap::new(), RequestAuthorizer::UNRESTRICTED);
     if let RequestedTopics::ByName(topics) = requested
         && create
     {
-        rejected = create_missing(&shard, topics).await;
+        creation = authorizer
+            .clone()
+            .unless_cluster_allows(AclOperation::Create);
+        let may_create = |name: &str| {
+            let topic = Resource::Topic(name);
+            authorizer.allows_silently(AclOperation::Describe, topic)
+                && creation.allows(AclOperation::Create, topic)
+        };
+        rejected = create_missing(&shard, may_create, topics).await;
     }
     let image = shard.image();
     if let RequestedTopics::All = requested {
@@ -81,7 +94,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         cluster_id: Some(Cow::Borrowed(image.cluster_id())),
         controller_id: shard.node.controller().map_or(-1, |id| id.0),
         cluster_authorized_operations: match with_operations {
-            true => authorized_operations::CLUSTER,
+            true => authorized_operations::of_cluster(&authorizer),
             false => authorized_operations::NOT_REQUESTED,
         },
         ..Default::default()
@@ -97,10 +110,9 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         reachable: ReachableBrokers::new(&shard, &image, &brokers),
         image: &image,
         rejected,
-        operations: match body.include_topic_authorized_operations {
-            true => authorized_operations::TOPIC,
-            false => authorized_operations::NOT_REQUESTED,
-        },
+        authorizer: &authorizer,
+        creation,
+        with_operations: body.include_topic_authorized_operations,
         version,
         count: 0,
         yielded_at: begins_at,
@@ -144,6 +156,7 @@ fn requested<'a>(body: &MetadataRequest<'a>, version: i16) -> Result<RequestedTo
 /// errors of those that could not be created.
 async fn create_missing(
     shard: &Rc<Shard>,
+    may_create: impl Fn(&str) -> bool,
     topics: Elements<'_, MetadataRequestTopic<'_>>,
 ) -> HashMap<String, ErrorCode> {
     let mut rejected = HashMap::new();
@@ -154,7 +167,7 @@ async fn create_missing(
         let (mut count, mut missing) = (0, Vec::new());
         for name in considered {
             count += 1;
-            if image.topic(&name).is_none() && !rejected.contains_key(&*name) {
+            if image.topic(&name).is_none() && !rejected.contains_key(&*name) && may_create(&name) {
                 missing.push(name.into_owned());
             }
         }
@@ -164,6 +177,7 @@ async fn create_missing(
         if count < CREATED_TOGETHER_MAX {
             return rejected;
         }
+        ring::yield_now().await;
     }
 }
 
@@ -203,7 +217,10 @@ struct TopicMetadataWriter<'a> {
     reachable: ReachableBrokers<'a>,
     image: &'a MetadataImage,
     rejected: HashMap<String, ErrorCode>,
-    operations: i32,
+    authorizer: &'a RequestAuthorizer,
+    /// Decides on the creation of missing topics; unrestricted if none are to be created.
+    creation: RequestAuthorizer,
+    with_operations: bool,
     version: i16,
     count: usize,
     /// The size of the response when other tasks last ran.
@@ -216,7 +233,13 @@ impl TopicMetadataWriter<'_> {
         match requested {
             RequestedTopics::All => {
                 for (n, topic) in self.image.topics().enumerate() {
-                    self.put(known(&self.reachable, topic, self.version));
+                    let resource = Resource::Topic(&topic.name);
+                    if self
+                        .authorizer
+                        .allows_quietly(AclOperation::Describe, resource)
+                    {
+                        self.put(known(&self.reachable, topic, self.version));
+                    }
                     self.yield_between_steps(n).await;
                 }
             }
@@ -262,10 +285,16 @@ impl TopicMetadataWriter<'_> {
         if requested.topic_id.is_zero() {
             return;
         }
-        match self.image.topic_by_id(requested.topic_id) {
-            Some(topic) => self.put(known(&self.reachable, topic, self.version)),
-            None => self.put(MetadataResponseTopic {
-                error_code: ErrorCode::UnknownTopicId.code(),
+        let found = self.image.topic_by_id(requested.topic_id);
+        let found = found.ok_or(ErrorCode::UnknownTopicId).and_then(|topic| {
+            let resource = Resource::Topic(&topic.name);
+            self.authorizer.check(AclOperation::Describe, resource)?;
+            Ok(topic)
+        });
+        match found {
+            Ok(topic) => self.put(known(&self.reachable, topic, self.version)),
+            Err(error) => self.put_bare(MetadataResponseTopic {
+                error_code: error.code(),
                 name: None,
                 topic_id: requested.topic_id,
                 ..Default::default()
@@ -277,7 +306,18 @@ impl TopicMetadataWriter<'_> {
         let Some(name) = requested.name else {
             return;
         };
-        match self.image.topic(&name) {
+        let (found, resource) = (self.image.topic(&name), Resource::Topic(&name));
+        let is_allowed = self.authorizer.allows(AclOperation::Describe, resource)
+            && (found.is_some()
+                || self
+                    .creation
+                    .allows_silently(AclOperation::Create, resource));
+        match found {
+            _ if !is_allowed => self.put_bare(MetadataResponseTopic {
+                error_code: ErrorCode::TopicAuthorizationFailed.code(),
+                name: Some(Cow::Borrowed(&name)),
+                ..Default::default()
+            }),
             Some(topic) => self.put(known(&self.reachable, topic, self.version)),
             None => {
                 let rejected = self.rejected.get(&*name).copied();
@@ -286,12 +326,17 @@ impl TopicMetadataWriter<'_> {
         }
     }
 
-    fn put(&mut self, topic: MetadataResponseTopic<'_>) {
-        let described = MetadataResponseTopic {
-            topic_authorized_operations: self.operations,
-            ..topic
-        };
-        described.write(self.encoder, self.version);
+    fn put(&mut self, mut topic: MetadataResponseTopic<'_>) {
+        if let Some(name) = topic.name.as_deref().filter(|_| self.with_operations) {
+            topic.topic_authorized_operations =
+                authorized_operations::of_topic(self.authorizer, name);
+        }
+        self.put_bare(topic);
+    }
+
+    /// Writes a topic without authorized operations.
+    fn put_bare(&mut self, topic: MetadataResponseTopic<'_>) {
+        topic.write(self.encoder, self.version);
         self.count += 1;
     }
 }

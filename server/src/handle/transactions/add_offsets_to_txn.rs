@@ -9,6 +9,7 @@ use protocol::error::ErrorCode;
 use protocol::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
 use super::init_producer_id::supported_error;
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::{internal_topic, transactions};
 use crate::handle::request_fields::txn_producer;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -17,9 +18,13 @@ use crate::shard::Shard;
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(AddOffsetsToTxnRequest::decode)?;
-    let added = add(&shard, &body).await;
+    let added = add(&shard, &authorizer, &body).await;
     let error = added.err().unwrap_or(ErrorCode::None);
     let response = AddOffsetsToTxnResponse {
         error_code: supported_error(error, request.version(), FENCED_SINCE).code(),
@@ -28,7 +33,14 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     request.respond(&response, AddOffsetsToTxnResponse::encode)
 }
 
-async fn add(shard: &Rc<Shard>, body: &AddOffsetsToTxnRequest<'_>) -> Result<(), ErrorCode> {
+async fn add(
+    shard: &Rc<Shard>,
+    authorizer: &RequestAuthorizer,
+    body: &AddOffsetsToTxnRequest<'_>,
+) -> Result<(), ErrorCode> {
+    let transactional_id = Resource::TransactionalId(&body.transactional_id);
+    authorizer.check(AclOperation::Write, transactional_id)?;
+    authorizer.check(AclOperation::Read, Resource::Group(&body.group_id))?;
     // The topic may not exist yet.
     internal_topic::ensure(shard, CONSUMER_OFFSETS).await?;
     let key = internal_topic::partition_of(shard, CONSUMER_OFFSETS, &body.group_id)?;

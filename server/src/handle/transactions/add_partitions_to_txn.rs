@@ -18,7 +18,9 @@ use protocol::messages::add_partitions_to_txn::{
 };
 
 use super::init_producer_id::supported_error;
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::transactions;
+use crate::handle::partition_walker::yield_between_steps;
 use crate::handle::request_fields::{partition_key, txn_producer};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
@@ -28,9 +30,26 @@ const FENCED_SINCE: i16 = 2;
 /// The first version with several transactions.
 const BATCHED_SINCE: i16 = 4;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(AddPartitionsToTxnRequest::decode)?;
     let is_batched = request.version() >= BATCHED_SINCE;
+    let authorizer = match is_batched {
+        false => authorizer,
+        true if authorizer.allows(AclOperation::ClusterAction, Resource::Cluster) => {
+            RequestAuthorizer::UNRESTRICTED
+        }
+        true => {
+            let response = AddPartitionsToTxnResponse {
+                error_code: ErrorCode::ClusterAuthorizationFailed.code(),
+                ..Default::default()
+            };
+            return request.respond(&response, AddPartitionsToTxnResponse::encode);
+        }
+    };
     let transactions = match is_batched {
         true => body.transactions,
         false => vec![AddPartitionsToTxnTransaction {
@@ -43,7 +62,7 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     };
     let mut results = Vec::with_capacity(transactions.len());
     for transaction in transactions {
-        let topic_results = serve(&shard, &transaction, request.version()).await;
+        let topic_results = serve(&shard, &authorizer, &transaction, request.version()).await;
         results.push(AddPartitionsToTxnResult {
             transactional_id: transaction.transactional_id,
             topic_results,
@@ -62,13 +81,26 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 /// Returns an error code for each partition of one transaction.
 async fn serve<'a>(
     shard: &Rc<Shard>,
+    authorizer: &RequestAuthorizer,
     transaction: &AddPartitionsToTxnTransaction<'a>,
     version: i16,
 ) -> Vec<AddPartitionsToTxnTopicResult<'a>> {
+    let id = Resource::TransactionalId(&transaction.transactional_id);
+    if let Err(denied) = authorizer.check(AclOperation::Write, id) {
+        return results(transaction, |_, _| denied);
+    }
+    let mut denied = BTreeSet::new();
+    for (n, topic) in transaction.topics.iter().enumerate() {
+        let (resource, references) = (Resource::Topic(&topic.name), topic.partitions.len());
+        if !authorizer.allows_references(AclOperation::Write, resource, references) {
+            denied.insert(&*topic.name);
+        }
+        yield_between_steps(n).await;
+    }
     let image = shard.image();
     let rejection = |topic: &str, index: i32| {
-        if version < BATCHED_SINCE && topic_name::is_internal(topic) {
-            // Clients write to internal topics only through the coordinators.
+        // Clients write to internal topics only through the coordinators.
+        if denied.contains(topic) || version < BATCHED_SINCE && topic_name::is_internal(topic) {
             Some(ErrorCode::TopicAuthorizationFailed)
         } else {
             partition_key(image.topic(topic), index).err()

@@ -10,13 +10,18 @@ use protocol::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TransactionState,
 };
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::transactions;
 use crate::handle::duplicates::REPEATS_BYTES_MAX;
 use crate::handle::partition_walker::yield_between_steps;
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(DescribeTransactionsRequest::decode)?;
     let ids = &body.transactional_ids;
     let (mut seen, mut described) = (HashSet::new(), 0);
@@ -27,7 +32,9 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let begins_at = encoder.len();
     for (n, id) in ids.iter().enumerate() {
         if seen.insert(&**id) || encoder.len() < REPEATS_BYTES_MAX {
-            describe(&shard, id).await.write(&mut encoder, version);
+            describe(&shard, &authorizer, id)
+                .await
+                .write(&mut encoder, version);
             described += 1;
         }
         yield_between_steps(n).await;
@@ -37,9 +44,23 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     request.finish_response(encoder)
 }
 
-async fn describe(shard: &Rc<Shard>, id: &str) -> TransactionState<'static> {
-    match transactions::send_request(shard, id, TxnRequest::Describe(id.into())).await {
-        Ok(TxnResponse::Described(state)) => state,
+/// Describes a transaction, without the topics that the client may not describe.
+async fn describe(
+    shard: &Rc<Shard>,
+    authorizer: &RequestAuthorizer,
+    id: &str,
+) -> TransactionState<'static> {
+    let described = match authorizer.check(AclOperation::Describe, Resource::TransactionalId(id)) {
+        Ok(()) => transactions::send_request(shard, id, TxnRequest::Describe(id.into())).await,
+        Err(denied) => Err(denied),
+    };
+    match described {
+        Ok(TxnResponse::Described(mut state)) => {
+            let is_visible =
+                |topic: &str| authorizer.allows(AclOperation::Describe, Resource::Topic(topic));
+            state.topics.retain(|it| is_visible(&it.topic));
+            state
+        }
         Ok(other) => unreachable!("unexpected response to a description: {other:?}"),
         Err(error) => TransactionState {
             error_code: error.code(),

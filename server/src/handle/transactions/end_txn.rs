@@ -8,6 +8,7 @@ use protocol::error::ErrorCode;
 use protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
 use super::init_producer_id::supported_error;
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::transactions;
 use crate::handle::request_fields::txn_producer;
 use crate::request::{ApiRequest, RequestOutcome};
@@ -16,7 +17,11 @@ use crate::shard::Shard;
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 2;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(EndTxnRequest::decode)?;
     let requested = TxnRequest::EndTransaction {
         transactional_id: body.transactional_id.as_ref().into(),
@@ -26,7 +31,11 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
             false => TransactionResult::Abort,
         },
     };
-    let ended = transactions::send_request(&shard, &body.transactional_id, requested).await;
+    let id = &*body.transactional_id;
+    let ended = match authorizer.check(AclOperation::Write, Resource::TransactionalId(id)) {
+        Ok(()) => transactions::send_request(&shard, id, requested).await,
+        Err(denied) => Err(denied),
+    };
     let error = ended.err().unwrap_or(ErrorCode::None);
     let response = EndTxnResponse {
         error_code: supported_error(error, request.version(), FENCED_SINCE).code(),

@@ -9,6 +9,7 @@ use protocol::error::ErrorCode;
 use protocol::ids::{ProducerEpoch, ProducerId};
 use protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::transactions;
 use crate::handle::request_fields::txn_producer;
 use crate::metadata::producer_ids::ProducerIdManager;
@@ -18,9 +19,13 @@ use crate::shard::Shard;
 /// The first version that supports PRODUCER_FENCED.
 const FENCED_SINCE: i16 = 4;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(InitProducerIdRequest::decode)?;
-    let response = match initialise(&shard, &body).await {
+    let response = match initialise(&shard, &authorizer, &body).await {
         Ok(producer) => InitProducerIdResponse {
             producer_id: producer.id.0,
             producer_epoch: producer.epoch.0,
@@ -38,8 +43,14 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 
 async fn initialise(
     shard: &Rc<Shard>,
+    authorizer: &RequestAuthorizer,
     body: &InitProducerIdRequest<'_>,
 ) -> Result<ProducerIdAndEpoch, ErrorCode> {
+    match &body.transactional_id {
+        Some(id) => authorizer.check(AclOperation::Write, Resource::TransactionalId(id))?,
+        None if authorizer.allows_idempotent_write() => {}
+        None => return Err(ErrorCode::ClusterAuthorizationFailed),
+    }
     let given = txn_producer(body.producer_id, body.producer_epoch);
     let expected = match (given.id, given.epoch) {
         (ProducerId::NONE, ProducerEpoch::NONE) => None,

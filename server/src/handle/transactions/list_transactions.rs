@@ -10,17 +10,22 @@ use protocol::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
 };
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::transactions::Transactions;
 use crate::coordination::{call_coordinators, internal_topic};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(ListTransactionsRequest::decode)?;
     let producers = body.producer_id_filters.iter().copied().map(ProducerId);
     let states = body.state_filters.iter().map(AsRef::as_ref);
     let (filter, unknown) = ListTransactionsFilter::new(producers, states, body.duration_filter);
-    let response = match list(&shard, &filter).await {
+    let response = match list(&shard, &authorizer, &filter).await {
         Ok(transaction_states) => ListTransactionsResponse {
             unknown_state_filters: unknown.into_iter().map(Into::into).collect(),
             transaction_states,
@@ -36,11 +41,16 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
 
 async fn list(
     shard: &Rc<Shard>,
+    authorizer: &RequestAuthorizer,
     filter: &ListTransactionsFilter,
 ) -> Result<Vec<TransactionState<'static>>, ErrorCode> {
     let partitions = internal_topic::partitions(shard, TRANSACTION_STATE).into_iter();
     let mut parts: Vec<_> = partitions.map(|key| (key, None)).collect();
     let mut states = Vec::new();
+    let is_visible = |state: &TransactionState<'_>| {
+        let id = Resource::TransactionalId(&state.transactional_id);
+        authorizer.allows(AclOperation::Describe, id)
+    };
     while !parts.is_empty() {
         let keys: Vec<_> = parts.iter().map(|(key, _)| *key).collect();
         let requested = parts.drain(..);
@@ -50,7 +60,7 @@ async fn list(
         for (key, result) in keys.into_iter().zip(responses) {
             match result {
                 Ok(TxnResponse::Listed(page)) => {
-                    states.extend(page.listed);
+                    states.extend(page.listed.into_iter().filter(|it| is_visible(it)));
                     parts.extend(page.next_after.map(|after| (key, Some(after))));
                 }
                 Err(ErrorCode::CoordinatorLoadInProgress) => {

@@ -12,11 +12,12 @@ use protocol::messages::txn_offset_commit::{
     TxnOffsetCommitResponseTopic,
 };
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::groups;
 use crate::coordination::transactional_append::ProduceTransaction;
 use crate::handle::groups::offset_commit::batch_bytes_max;
 use crate::handle::partition_walker::yield_between_steps;
-use crate::handle::request_fields::{partition_key, txn_producer};
+use crate::handle::request_fields::{authorized_topic, partition_key, txn_producer};
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::Shard;
 
@@ -29,27 +30,36 @@ const ABORTABLE_SINCE: i16 = 4;
 /// The error codes of the response, by topic and partition.
 type PartitionErrorsByTopic = BTreeMap<String, Vec<(i32, ErrorCode)>>;
 
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(TxnOffsetCommitRequest::decode)?;
+    let id = Resource::TransactionalId(&body.transactional_id);
+    let authorized = authorizer
+        .check(AclOperation::Write, id)
+        .and_then(|()| authorizer.check(AclOperation::Read, Resource::Group(&body.group_id)));
     let image = shard.image();
     let mut requested = body.into_owned();
     let (mut codes, mut sent) = (PartitionErrorsByTopic::new(), PartitionErrorsByTopic::new());
     let mut step = 0;
     for mut topic in std::mem::take(&mut requested.topics) {
-        let known = image.topic(&topic.name);
-        let (mut existing, mut unknown) = (Vec::new(), Vec::new());
+        let known = authorized
+            .and_then(|()| authorized_topic(&authorizer, AclOperation::Read, &image, &topic.name));
+        let (mut existing, mut rejected) = (Vec::new(), Vec::new());
         for partition in std::mem::take(&mut topic.partitions) {
             let index = partition.partition_index;
-            match partition_key(known, index) {
+            match known.and_then(|known| partition_key(known, index)) {
                 Ok(_) => existing.push(partition),
-                Err(error) => unknown.push((index, error)),
+                Err(error) => rejected.push((index, error)),
             }
             yield_between_steps(step).await;
             step += 1;
         }
         let name = || topic.name.to_string();
-        if !unknown.is_empty() {
-            codes.entry(name()).or_default().extend(unknown);
+        if !rejected.is_empty() {
+            codes.entry(name()).or_default().extend(rejected);
         }
         if !existing.is_empty() {
             let indexes = existing.iter().map(|partition| partition.partition_index);

@@ -10,6 +10,7 @@ use protocol::messages::write_txn_markers::{
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::coordination::append_markers;
 use crate::coordination::append_markers::TxnMarker;
 use crate::handle::request_fields::txn_producer;
@@ -18,7 +19,11 @@ use crate::shard::{STEPS_MAX, Shard};
 
 /// Handles a WriteTxnMarkers request. The coordinator sends its next markers after the response, so
 /// all markers are written at the same time.
-pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
+pub async fn handle(
+    shard: Rc<Shard>,
+    request: ApiRequest,
+    authorizer: RequestAuthorizer,
+) -> RequestOutcome {
     let body = request.body(WriteTxnMarkersRequest::decode)?;
     let wanted = body.markers.iter().flat_map(|requested| {
         let marker = marker_of(requested);
@@ -28,9 +33,15 @@ pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
         })
     });
     let wanted: Vec<_> = wanted.collect();
+    // Brokers have ClusterAction, and operators who abort a transaction Alter.
+    let authorizer = authorizer.unless_cluster_allows(AclOperation::Alter);
+    let authorized = authorizer.check(AclOperation::ClusterAction, Resource::Cluster);
     let mut errors = Vec::with_capacity(wanted.len());
     for some in wanted.chunks(STEPS_MAX) {
-        errors.extend(append_markers::write(&shard, some.iter().copied()).await);
+        match authorized {
+            Ok(()) => errors.extend(append_markers::write(&shard, some.iter().copied()).await),
+            Err(denied) => errors.extend(some.iter().map(|_| denied)),
+        }
     }
     let mut errors = errors.into_iter();
     let mut result_of = |index: &i32| WritableTxnMarkerPartitionResult {

@@ -14,11 +14,13 @@ use protocol::messages::fetch::in_frame::{FetchRequest, FetchTopic};
 use protocol::messages::fetch::{FetchPartition, FetchResponse, FetchableTopicResponse};
 use protocol::wire::Encoder;
 
+use super::authorization::denial_of;
 use super::response::{partition_data, piece_of, session_error};
 use super::{
     LogReadResult, STORAGE_ERROR_SINCE, convert_for_old_client, limits_of, read_until_enough,
     reject,
 };
+use crate::authorizer::{AclOperation, RequestAuthorizer, Resource};
 use crate::handle::partition_walker::{
     TopicPartitionStep, TopicPartitionWalker, yield_between_steps,
 };
@@ -71,8 +73,10 @@ impl UniqueFetchPartitions {
 }
 
 /// Returns the partitions of the request, or `None` if too many are unknown or forgotten at once.
+/// Those that the client may not read count as unknown, so that the result does not show which exist.
 pub(super) async fn named_partitions(
     shard: &Shard,
+    authorizer: &RequestAuthorizer,
     body: &FetchRequest<'_>,
     naming: TopicNaming,
 ) -> Option<Vec<RequestedFetchPartition>> {
@@ -83,15 +87,19 @@ pub(super) async fn named_partitions(
     }
     let count: usize = body.topics.iter().map(|topic| topic.partitions.len()).sum();
     let mut partitions = UniqueFetchPartitions::default();
-    let mut unknown = 0;
+    let (mut unknown, mut is_denied) = (0, false);
     let mut topic = None;
     for (n, step) in walk(body).enumerate() {
         match step {
-            TopicPartitionStep::Topic(named) => topic = Some(topic_of(shard, &named, naming)),
+            TopicPartitionStep::Topic(named) => {
+                let (name, _) = topic.insert(topic_of(shard, &named, naming));
+                is_denied = count > STEPS_MAX
+                    && !authorizer.allows_silently(AclOperation::Read, Resource::Topic(name));
+            }
             TopicPartitionStep::End => {}
             TopicPartitionStep::Partition(part) => {
                 let part = named(topic.as_ref().expect("it has a topic"), &part);
-                if count > STEPS_MAX && !exists(shard, &part) {
+                if count > STEPS_MAX && (is_denied || !exists(shard, &part)) {
                     unknown += 1;
                     if unknown > STEPS_MAX {
                         return None;
@@ -110,6 +118,7 @@ pub(super) async fn named_partitions(
 pub(super) async fn fetch(
     shard: &Rc<Shard>,
     request: &ApiRequest,
+    authorizer: &RequestAuthorizer,
     body: &FetchRequest<'_>,
     claim: FetchSessionMetadata,
 ) -> RequestOutcome {
@@ -121,7 +130,7 @@ pub(super) async fn fetch(
     let version = request.version();
     let known = known_partitions(shard, body, claim.naming).await;
     let limits = limits_of(shard, request, body);
-    let mut reads = read_until_enough(shard, &limits, &known.partitions).await;
+    let mut reads = read_until_enough(shard, authorizer, &limits, &known.partitions).await;
     if version < STORAGE_ERROR_SINCE {
         convert_for_old_client(version, &known.partitions, &mut reads).await;
     }
@@ -129,11 +138,12 @@ pub(super) async fn fetch(
     let mut encoder = request.begin_response();
     let response = FetchResponse::default();
     response.begin(&mut encoder, version, body.topics.len());
-    let mut topic = None;
+    let (mut topic, mut denial) = (None, None);
     for (n, step) in walk(body).enumerate() {
         match step {
             TopicPartitionStep::Topic(named) => {
-                topic = Some(topic_of(shard, &named, claim.naming));
+                let (name, _) = topic.insert(topic_of(shard, &named, claim.naming));
+                denial = denial_of(authorizer, name, named.partitions.len());
                 begin_topic(&named, version, &mut encoder);
             }
             TopicPartitionStep::End => {
@@ -145,8 +155,8 @@ pub(super) async fn fetch(
                 let data = match known.place_of(&part.target) {
                     Some(place) => partition_data(index, &mut reads[place], &mut slices),
                     None => {
-                        let error =
-                            reject(shard, &part).unwrap_or(ErrorCode::UnknownTopicOrPartition);
+                        let error = denial.or_else(|| reject(shard, &part));
+                        let error = error.unwrap_or(ErrorCode::UnknownTopicOrPartition);
                         partition_data(index, &mut LogReadResult::failed(error), &mut slices)
                     }
                 };
@@ -183,7 +193,9 @@ async fn known_partitions(
     known
 }
 
-fn walk<'a>(body: &FetchRequest<'a>) -> TopicPartitionWalker<'a, FetchTopic<'a>, FetchPartition> {
+pub(super) fn walk<'a>(
+    body: &FetchRequest<'a>,
+) -> TopicPartitionWalker<'a, FetchTopic<'a>, FetchPartition> {
     TopicPartitionWalker::new(&body.topics, |topic| topic.partitions)
 }
 
@@ -210,7 +222,7 @@ fn exists(shard: &Shard, part: &RequestedFetchPartition) -> bool {
     reject(shard, part).is_none()
 }
 
-fn begin_topic(topic: &FetchTopic<'_>, version: i16, encoder: &mut Encoder) {
+pub(super) fn begin_topic(topic: &FetchTopic<'_>, version: i16, encoder: &mut Encoder) {
     let response = FetchableTopicResponse {
         topic: Cow::Borrowed(&topic.topic),
         topic_id: topic.topic_id,

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use controller::MetadataImage;
 use protocol::error::ErrorCode;
 use protocol::ids::{LeaderEpoch, Offset, PartitionIndex, Uuid};
+use security::principal::KafkaPrincipal;
 
 use crate::partition::PartitionKey;
 use crate::shard::Shard;
@@ -179,6 +180,8 @@ struct FetchSession {
     epoch: i32,
     naming: TopicNaming,
     is_follower: bool,
+    /// The only principal that may use it; `None` without an authorizer.
+    owner: Option<KafkaPrincipal>,
     last_used: Instant,
     /// Ordered by the next response: partitions with data move to the end.
     partitions: BTreeMap<u64, CachedPartition>,
@@ -285,6 +288,19 @@ impl FetchSessionCache {
         Ok((session_use, cached.map(|it| it.part.clone()).collect()))
     }
 
+    /// Reserves a session for a principal.
+    pub fn set_owner(&mut self, id: i32, owner: &KafkaPrincipal) {
+        if let Some(session) = self.sessions.get_mut(&id) {
+            session.owner = Some(owner.clone());
+        }
+    }
+
+    /// Whether a session is reserved for another principal.
+    pub fn is_of_another(&self, id: i32, principal: &KafkaPrincipal) -> bool {
+        let owner = self.sessions.get(&id).and_then(|it| it.owner.as_ref());
+        owner.is_some_and(|owner| owner != principal)
+    }
+
     /// Deletes a session, so that its client creates a new one.
     pub fn forget(&mut self, id: i32) -> bool {
         let session = self.sessions.remove(&id);
@@ -312,6 +328,7 @@ impl FetchSessionCache {
                     epoch: next_epoch(INITIAL_EPOCH),
                     naming,
                     is_follower,
+                    owner: None,
                     last_used: now,
                     partitions: BTreeMap::new(),
                     places: HashMap::new(),
