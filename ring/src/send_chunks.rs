@@ -88,7 +88,9 @@ impl TcpStream {
         }
     }
 
-    fn send_now(&self, bytes: &[u8]) -> io::Result<usize> {
+    /// Sends as many of `bytes` as the socket accepts without waiting, and returns their number.
+    /// `WouldBlock` if it is full.
+    pub fn send_now(&self, bytes: &[u8]) -> io::Result<usize> {
         let (to, flags) = (
             self.descriptor().raw(),
             libc::MSG_NOSIGNAL | libc::MSG_DONTWAIT,
