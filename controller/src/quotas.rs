@@ -1,8 +1,11 @@
 //! AlterClientQuotas and DescribeClientQuotas: quotas of users, client ids and IP addresses
 //! (KIP-546).
 //!
-//! Quotas are stored here and enforced elsewhere. An entity is a list of types with names, sorted
-//! by type; a missing name is the default of its type. Error messages are Kafka's.
+//! An entity is a list of types with names, sorted by type; a missing name is the default of its type.
+//! Error messages are Kafka's. [`levels`] finds the quotas of a client, which the server enforces.
+
+pub mod levels;
+pub mod mutations;
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};

@@ -21,6 +21,7 @@ pub(crate) mod listeners;
 pub(crate) mod load;
 pub(crate) mod metadata_log;
 mod misspelled_keys;
+mod quota_windows;
 pub(crate) mod replication;
 pub(crate) mod request_versions;
 pub(crate) mod throttled_replicas;
@@ -46,6 +47,7 @@ pub(crate) use engine::config::BatchValidationLevel;
 pub(crate) use listeners::ListenerEndpoint;
 pub use load::ConfigError;
 pub(crate) use metadata_log::MetadataLogSettings;
+pub(crate) use quota_windows::QuotaWindows;
 pub(crate) use replication::ReplicationSettings;
 pub(crate) use request_versions::InterBrokerVersions;
 pub(crate) use zk_controller::ControllerSettings;
@@ -98,6 +100,7 @@ pub struct ServerConfig {
     /// `connections.max.idle.ms`; `None` never closes idle connections.
     pub(crate) connections_max_idle: Option<Duration>,
     pub(crate) connections: ConnectionLimitSettings,
+    pub(crate) quota_windows: QuotaWindows,
     pub(crate) fetch_max_bytes: usize,
     pub(crate) max_incremental_fetch_session_cache_slots: usize,
     pub(crate) request_timeout: Duration,

@@ -1,7 +1,8 @@
 //! A client's connection: receives requests and sends the responses in the same order.
 //!
 //! Reading pauses while too many requests are in flight, while the shard's buffers exceed their memory limit,
-//! while a large request waits or is served, or while another shard's mailbox is full.
+//! while a large request waits or is served, while another shard's mailbox is full, or while the client has
+//! exceeded a quota.
 //!
 //! Invariant: requests are started in the order in which they arrive.
 
@@ -9,6 +10,7 @@ pub(crate) mod dispatch;
 pub(crate) mod registry;
 pub(crate) mod response_queue;
 mod shard_affinity;
+mod throttle;
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
@@ -25,6 +27,7 @@ use crate::connection::response_queue::ResponseQueue;
 use crate::connection::shard_affinity::PreferredShardHint;
 use crate::handle::RequestOrdering;
 use crate::logging::repeated;
+use crate::quota::connection_throttle::ConnectionThrottle;
 use crate::request::ConnectionCloseReason;
 use crate::request::frame::FrameReader;
 use crate::shard::memory_admission::LARGE_REQUEST_BYTES;
@@ -53,6 +56,9 @@ pub struct ClientConnection {
     first_request: Cell<Option<Bytes>>,
     /// The shard that continues to serve the connection.
     moves_to: Cell<Option<ShardId>>,
+    throttle: ConnectionThrottle,
+    /// Notified when the node closes the connection, which ends a wait for a quota.
+    closed: LocalNotify,
     /// Notified when the connection has ended, so that its waiting fetches end.
     pub ended: LocalNotify,
 }
@@ -92,6 +98,8 @@ impl ClientConnection {
             reason: RefCell::new(None),
             first_request: Cell::new(None),
             moves_to: Cell::new(None),
+            throttle: ConnectionThrottle::default(),
+            closed: LocalNotify::new(),
             ended: LocalNotify::new(),
         })
     }
@@ -126,6 +134,7 @@ impl ClientConnection {
         self.reason
             .borrow_mut()
             .get_or_insert_with(|| reason.to_owned());
+        self.closed.notify();
         self.stream.shutdown();
     }
 
@@ -165,6 +174,9 @@ impl ClientConnection {
         }
         loop {
             self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
+            if !self.wait_while_held(shard, &mut priority).await {
+                return;
+            }
             let partial = reader.partial_bytes() > 0;
             let holds = || partial || !self.responses.is_empty();
             shard.wait_for_room(partial, holds, &mut priority).await;
@@ -200,6 +212,9 @@ impl ClientConnection {
             }
             for frame in frames.drain(..) {
                 self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
+                if !self.wait_for_quotas(shard, &mut priority).await {
+                    return;
+                }
                 self.begin(shard, frame).await;
             }
         }

@@ -25,6 +25,7 @@ mod maintenance;
 mod metadata;
 mod node;
 mod partition;
+mod quota;
 mod request;
 mod shard;
 mod shard_requests;

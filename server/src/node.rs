@@ -29,6 +29,8 @@ use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::node::move_slots::LogDirMoveSlots;
 use crate::node::rejected_first_batches::RejectedFirstBatches;
 use crate::partition::offline::OfflinePartitions;
+use crate::quota::address_rates::AddressRates;
+use crate::quota::bucket_registry::QuotaBucketRegistry;
 
 pub struct Node {
     pub config: Arc<ServerConfig>,
@@ -51,6 +53,9 @@ pub struct Node {
     /// Limits what throttled partitions fetch from leaders.
     pub follower_throttle: Mutex<ReplicationThrottle>,
     pub connection_limits: Arc<ConnectionLimits>,
+    pub address_rates: Arc<AddressRates>,
+    /// What users and client ids have used of their quotas.
+    pub quota_buckets: Arc<QuotaBucketRegistry>,
     /// The memory that requests may use.
     pub memory_budget: NodeMemoryLimits,
 }
@@ -89,6 +94,8 @@ impl Node {
             move_slots: LogDirMoveSlots::new(config.num_replica_alter_log_dirs_threads),
             connection_limits: ConnectionLimits::new(&config.with_dynamic(image).connections)
                 .into(),
+            address_rates: AddressRates::new(config.quota_windows, image),
+            quota_buckets: Arc::default(),
             config: Arc::new(config),
         }
     }

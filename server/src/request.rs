@@ -15,6 +15,7 @@ use ring::event::OneshotSender;
 use ring::net::OutgoingChunk;
 use security::principal::KafkaPrincipal;
 
+use crate::quota::request_quotas::RequestQuotas;
 use crate::shard::Shard;
 use crate::shard::memory_admission::{LARGE_REQUEST_BYTES, MemoryPermit};
 
@@ -64,6 +65,8 @@ pub struct ApiRequest {
     pub principal: KafkaPrincipal,
     /// The number of the listener, which determines the advertised addresses in responses.
     pub listener: usize,
+    /// Counts the request, and sets the throttle time of its response.
+    pub quotas: RequestQuotas,
     /// The permit of a large request, held until its response is sent.
     pub permit: Cell<Option<MemoryPermit>>,
     /// Dropped when the next request of the connection may start, if that waits for this one.
@@ -175,9 +178,10 @@ impl ApiRequest {
     /// Completes a response with record sets from files.
     pub fn finish_response_with_slices(
         &self,
-        encoder: Encoder,
+        mut encoder: Encoder,
         slice: impl FnMut(u64) -> OutgoingChunk,
     ) -> RequestOutcome {
+        self.quotas.complete(&mut encoder);
         let fits = i32::try_from(encoder.wire_len()).map_err(|_| EncodeError::TooLong);
         match encoder.status().and(fits.map(drop)) {
             Ok(()) => Ok(pieces(encoder.finish(), slice, self.permit.take())),

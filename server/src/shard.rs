@@ -29,6 +29,7 @@ use crate::config::ServerConfig;
 use crate::node::Node;
 use crate::node::metadata_mode::MetadataMode;
 use crate::partition::{Partition, PartitionKey};
+use crate::quota::shard_quotas::ShardQuotas;
 use crate::shard::integer_hash_map::TrustedKeyMap;
 use crate::shard::memory_admission::{LargeRequestAdmission, OverLimitPermit};
 use crate::shard::messaging::ShardOutbox;
@@ -62,6 +63,7 @@ pub struct Shard {
     pub outbox: Rc<ShardOutbox>,
     /// Admits large requests.
     pub admission: LargeRequestAdmission,
+    pub quotas: Rc<ShardQuotas>,
     /// Held while a task creates, opens or closes logs, so that a partition's directory is used by
     /// one task at a time.
     pub log_creation: TaskLock,
@@ -94,12 +96,14 @@ impl Shard {
             MetadataMode::Standalone => node.broker_epoch(&image).0,
             MetadataMode::ZooKeeper(_) => 0,
         };
+        let quotas = ShardQuotas::new(node.quota_buckets.clone(), config.quota_windows, &image);
         Rc::new(Shard {
             id,
             node,
             config: config.clone(),
             outbox,
             admission: LargeRequestAdmission::default(),
+            quotas: Rc::new(quotas),
             log_creation: TaskLock::default(),
             metadata_offset: Cell::new(Offset(metadata_offset)),
             ended: LocalNotify::new(),
@@ -145,6 +149,7 @@ impl Shard {
     /// Replaces the image; `live` is the configuration in it.
     pub fn set_image(&self, image: Arc<MetadataImage>, live: Arc<ServerConfig>) {
         let live_brokers = live_brokers(&image);
+        self.quotas.set_image(&image);
         *self.image.borrow_mut() = image;
         if live_brokers != *self.live_brokers.borrow() {
             for partition in self.partitions() {

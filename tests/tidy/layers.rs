@@ -83,6 +83,7 @@ const SERVER_PARTS: &[&str] = &[
     "config",
     "directories",
     "partition",
+    "quota",
     "node",
     "shard",
     "request",

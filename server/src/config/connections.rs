@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::listeners::comma_separated;
 use super::load::{ConfigError, reject};
-use super::{ListenerEndpoint, ValidatedConfigValues};
+use super::{ListenerEndpoint, QuotaWindows, ValidatedConfigValues};
 
 /// The limits on connections. Field names are Kafka's keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +21,8 @@ pub struct ConnectionLimitSettings {
     pub per_ip: usize,
     /// `max.connections.per.ip.overrides`, by address or host name.
     pub per_ip_overrides: BTreeMap<String, usize>,
+    /// How the rates are measured.
+    pub windows: QuotaWindows,
 }
 
 /// The limits that the broker and each listener have.
@@ -51,6 +53,7 @@ impl ConnectionLimitSettings {
             protected_listener: (listeners.len() > 1).then(|| inter_broker.to_owned()),
             per_ip: values.count("max.connections.per.ip"),
             per_ip_overrides: overrides(values)?,
+            windows: QuotaWindows::of(values),
         })
     }
 }

@@ -4,6 +4,7 @@
 //! Names, types, defaults and limits are Kafka's; a test compares their number and order.
 
 mod chiplog_only;
+mod client_quota;
 #[cfg(test)]
 mod docs_check;
 mod group;
@@ -44,12 +45,13 @@ const fn row(
     }
 }
 
-const GROUPS: [&[ConfigKey]; 12] = [
+const GROUPS: [&[ConfigKey]; 13] = [
     group::KEYS,
     identity::KEYS,
     log::KEYS,
     network::KEYS,
     chiplog_only::KEYS,
+    client_quota::KEYS,
     quota::KEYS,
     replication::KEYS,
     sasl::KEYS,

@@ -19,8 +19,8 @@ use super::file::{self, ServerProperties};
 use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated};
 use super::{
     AuthorizerSettings, BatchValidationLevel, ControllerSettings, MetadataLogSettings,
-    ReplicationSettings, ServerConfig, ValidatedConfigValues, ZooKeeperSettings, keys, replication,
-    unsupported_features, warnings, zk_mode_hints,
+    QuotaWindows, ReplicationSettings, ServerConfig, ValidatedConfigValues, ZooKeeperSettings,
+    keys, replication, unsupported_features, warnings, zk_mode_hints,
 };
 
 /// Why the configuration is invalid, in one line.
@@ -407,6 +407,7 @@ fn build(
         socket_listen_backlog_size: v.whole("socket.listen.backlog.size") as u32,
         connections_max_idle: unless_forever(v, "connections.max.idle.ms"),
         connections,
+        quota_windows: QuotaWindows::of(v),
         fetch_max_bytes: v.count("fetch.max.bytes"),
         max_incremental_fetch_session_cache_slots: v
             .count("max.incremental.fetch.session.cache.slots"),

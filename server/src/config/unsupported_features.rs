@@ -14,6 +14,12 @@ pub(super) fn check(values: &ValidatedConfigValues) -> Result<(), ConfigError> {
     if values.flag("remote.log.storage.system.enable") {
         return reject("remote.log.storage.system.enable: tiered storage is not supported");
     }
+    if let Some(class) = values.text("client.quota.callback.class") {
+        return reject(format!(
+            "client.quota.callback.class={class}: a Java class cannot be loaded, so its quotas would \
+             not be enforced; set them with AlterClientQuotas and remove the key"
+        ));
+    }
     for key in [
         "create.topic.policy.class.name",
         "alter.config.policy.class.name",

@@ -17,6 +17,7 @@ use crate::connection::ClientConnection;
 use crate::connection::response_queue::ResponseSlot;
 use crate::handle::{self, ApiDescriptor, RequestMemoryEstimate, RequestOrdering};
 use crate::logging::text::QuotedText;
+use crate::quota::connection_throttle::BegunRequest;
 use crate::request::{self, ApiRequest, ConnectionCloseReason};
 use crate::shard::Shard;
 use crate::shard::memory_admission::MemoryPermit;
@@ -107,7 +108,8 @@ pub fn begin(
         request.api,
         ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup
     );
-    let outcome = handler(shard.clone(), request);
+    let quotas = request.quotas.clone();
+    let outcome = quotas.measure(&shard.quotas, handler(shard.clone(), request));
     if may_wait_long {
         let connection = connection.clone();
         ring::spawn(async move {
@@ -165,13 +167,22 @@ fn parse(
         bytes = frame.len(),
         "received a request"
     );
+    let principal = connection.principal();
+    let begun = BegunRequest {
+        user: principal.name(),
+        client_id: header.client_id.as_deref().unwrap_or_default(),
+        api: key,
+        version,
+        bytes: frame.len(),
+    };
     let request = ApiRequest {
+        quotas: connection.throttle.begin(&shard.quotas, &begun),
         body_at,
         api: key,
         api_version: version,
         correlation_id: header.correlation_id,
         peer: connection.peer,
-        principal: connection.principal(),
+        principal,
         listener: connection.listener,
         frame: frame.clone(),
         permit: Cell::new(admitted.permit),

@@ -93,14 +93,15 @@ impl ConnectionRegistry {
         let idle_max = shard.config.connections_max_idle;
         for RegisteredConnection { connection, .. } in self.all.borrow().values() {
             let idle = now.saturating_duration_since(connection.last_active());
+            let silent = now.saturating_duration_since(connection.silent_since());
             let stalls_others = shard.admission.has_waiting() && connection.is_sending();
-            if idle > PARTIAL_REQUEST_IDLE_MAX && connection.waits_for_rest() {
+            if silent > PARTIAL_REQUEST_IDLE_MAX && connection.waits_for_rest() {
                 connection.close("the rest of a request did not arrive");
             } else if stalls_others && idle > RESPONSE_UNTAKEN_MAX {
                 connection.close(
                     "the client does not receive its replies, and other requests wait for memory",
                 );
-            } else if idle_max.is_some_and(|max| idle > max) && connection.is_idle() {
+            } else if idle_max.is_some_and(|max| silent > max) && connection.is_idle() {
                 connection.close("idle for longer than connections.max.idle.ms");
             }
         }

@@ -12,6 +12,7 @@ use ring::net::{TcpListener, TcpStream};
 use crate::config::{ListenerEndpoint, ServerConfig};
 use crate::connection::ClientConnection;
 use crate::connection::registry::ConnectionRegistry;
+use crate::listeners::address_throttle::AddressThrottle;
 use crate::node::connection_limits::{ConnectionPermit, ConnectionRejection};
 use crate::shard::task_lock::TaskLock;
 use crate::shard::{Shard, ShardId};
@@ -146,6 +147,7 @@ struct SocketAcceptor {
     turn: Cell<usize>,
     /// Held by the connection that waits for a permit.
     admission: TaskLock,
+    address_throttle: AddressThrottle,
     is_closed: Cell<bool>,
 }
 
@@ -164,6 +166,7 @@ pub fn start_accepting(shard: &Rc<Shard>, listener: usize, socket: TcpListener) 
         socket,
         turn: Cell::new(0),
         admission: TaskLock::default(),
+        address_throttle: AddressThrottle::default(),
         is_closed: Cell::new(false),
     });
     for _ in 0..ACCEPTS_IN_FLIGHT {
@@ -176,7 +179,9 @@ async fn accept(shard: Rc<Shard>, from: Rc<SocketAcceptor>) {
     while !shard.is_stopping() && !from.is_closed.get() {
         match from.socket.accept().await {
             Ok((stream, peer)) => {
-                if let Some(permit) = admit(&shard, &from, peer).await {
+                if let Some(stream) = from.address_throttle.admit(&shard, peer, stream)
+                    && let Some(permit) = admit(&shard, &from, peer).await
+                {
                     hand_over(&shard, &from, peer, stream, permit);
                 }
             }

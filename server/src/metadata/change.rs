@@ -6,6 +6,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use controller::quotas::mutations::TopicResult;
 use controller::topics::CommitOrValidate;
 use controller::topics::create::{CreateTopicsResults, NewTopic, create};
 use controller::zookeeper::ConfigEntity;
@@ -18,6 +19,7 @@ use crate::entropy::random_u64;
 use crate::metadata::publish::publish;
 use crate::metadata::store::{DECISIONS_MAX, MetadataStore, MetadataWriteOutcome};
 use crate::node::Node;
+use crate::quota::request_quotas::RequestQuotas;
 use crate::shard::Shard;
 use crate::shard::messaging::{ShardRequest, ShardResponseSender};
 use crate::shard::task_lock::TaskLock;
@@ -59,6 +61,26 @@ impl<T> MetadataChangeShardRequest<T> {
         MetadataChangeShardRequest {
             is_of_controller: true,
             ..self
+        }
+    }
+}
+
+impl<R: TopicResult + 'static> MetadataChangeShardRequest<Vec<R>> {
+    /// The same change of topics, within the `controller_mutation_rate` of the request that makes it.
+    pub fn limited_by(self, quotas: &RequestQuotas) -> Self {
+        let Some(counter) = quotas.mutations() else {
+            return self;
+        };
+        let unlimited = self.decide;
+        let decide: MetadataChangeFn<Vec<R>> = Box::new(move |image| {
+            let mut decision = unlimited(image)?;
+            counter.limit(image, &mut decision, ring::timer::now());
+            Ok(decision)
+        });
+        MetadataChangeShardRequest {
+            decide,
+            is_of_controller: self.is_of_controller,
+            entities: self.entities,
         }
     }
 }

@@ -39,6 +39,7 @@ pub async fn publish(shard: &Rc<Shard>) {
         }
         false => shard.live(),
     };
+    shard.node.address_rates.set_image(&image);
     let partitions = Arc::new(differences.affected_partitions());
     let deleted: Arc<[_]> = differences.deleted_topics().cloned().collect();
     let end = changes.quorum_end();

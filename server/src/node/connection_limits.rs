@@ -16,13 +16,8 @@ use std::time::{Duration, Instant};
 
 use ring::rate_limiter::RateLimiter;
 
-use crate::config::ConnectionLimitSettings;
 use crate::config::connections::ConnectionQuota;
-
-/// The time whose connections may arrive at once, as in Kafka's quota windows.
-const BURST: Duration = Duration::from_secs(10);
-/// The longest delay of a connection by the rate.
-const DELAY_MAX: Duration = Duration::from_secs(1);
+use crate::config::{ConnectionLimitSettings, QuotaWindows};
 
 /// The limits and the current connections.
 pub struct ConnectionLimits {
@@ -119,14 +114,17 @@ impl ConnectionLimits {
     /// Returns the delay of a connection that arrived at `now`, so that the rate is not exceeded.
     pub fn delay(&self, listener: &Arc<str>, now: Instant) -> Duration {
         let counts = &mut *self.counts();
-        let rate = counts.limits(listener).creation_rate;
+        let (rate, windows) = (
+            counts.limits(listener).creation_rate,
+            counts.settings.windows,
+        );
         let own = counts.listeners.entry(listener.clone()).or_default();
-        let delay = own.rate_usage.delay(rate, now);
+        let delay = own.rate_usage.delay(rate, windows, now);
         if counts.settings.is_protected(listener) {
             return delay;
         }
         let rate = counts.settings.broker.creation_rate;
-        delay.max(counts.broker.rate_usage.delay(rate, now))
+        delay.max(counts.broker.rate_usage.delay(rate, windows, now))
     }
 
     /// Returns a permit for a connection of `listener` from `address`.
@@ -207,10 +205,11 @@ impl ConnectionLimitsState {
 }
 
 impl ConnectionRateUsage {
-    fn delay(&mut self, rate: u32, now: Instant) -> Duration {
+    fn delay(&mut self, rate: u32, windows: QuotaWindows, now: Instant) -> Duration {
         let used = self.0.acquire(1.0 / f64::from(rate), 1.0, now);
-        self.0.limit_debt((BURST + DELAY_MAX).as_secs_f64());
-        used.saturating_sub(BURST).min(DELAY_MAX)
+        self.0
+            .limit_debt((windows.burst + windows.size).as_secs_f64());
+        used.saturating_sub(windows.burst).min(windows.size)
     }
 }
 
@@ -355,7 +354,7 @@ mod tests {
         limits.set(&settings(&[("max.connection.creation.rate", "0")]));
         for _ in 0..3 {
             let delay = limits.delay(&client, begin + ms(60_000));
-            assert_eq!(delay, DELAY_MAX, "never longer, as in Kafka");
+            assert_eq!(delay, ms(1000), "never longer, as in Kafka");
         }
     }
 }

@@ -189,8 +189,16 @@ impl Shard {
         }
         let (handle, pending) = self.promise();
         let serve = move |shard: &Rc<Shard>| request.serve(shard, handle.done(shard));
-        self.outbox.post(to, Box::new(serve));
+        self.outbox.post(to, self.measured(Box::new(serve)));
         pending
+    }
+
+    /// Makes the time of a message count for the quota of the client whose request sends it.
+    fn measured(&self, message: ShardMessage) -> ShardMessage {
+        match self.quotas.measured_time() {
+            None => message,
+            Some(time) => Box::new(move |shard: &Rc<Shard>| time.measure(|| message(shard))),
+        }
     }
 
     /// Sends a request to every shard, and then waits for all responses, which are in the order of the shards.

@@ -1,4 +1,4 @@
-//! Broker keys for quotas, metrics, tokens and plug-ins.
+//! Broker keys for the throttles of replicas, metrics, tokens and plug-ins.
 
 use controller::config_key::ConfigKey;
 use controller::config_key::ConfigType::{
@@ -13,10 +13,6 @@ const PRINCIPAL_BUILDER: &str =
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[ConfigKey] = &[
-    row("quota.window.num", Int, Some("11"), AtLeast(1), READ_ONLY,
-        "Accepted without effect. How many windows client quotas are measured over."),
-    row("quota.window.size.seconds", Int, Some("1"), AtLeast(1), READ_ONLY,
-        "Accepted without effect. The length of such a window."),
     row("replication.quota.window.num", Int, Some("11"), AtLeast(1), READ_ONLY,
         "Accepted without effect. How many windows replication quotas are measured over."),
     row("replication.quota.window.size.seconds", Int, Some("1"), AtLeast(1), READ_ONLY,
@@ -25,12 +21,6 @@ pub(super) const KEYS: &[ConfigKey] = &[
         "Accepted without effect. How many windows quotas of moves between directories are measured over."),
     row("alter.log.dirs.replication.quota.window.size.seconds", Int, Some("1"), AtLeast(1), READ_ONLY,
         "Accepted without effect. The length of such a window."),
-    row("controller.quota.window.num", Int, Some("11"), AtLeast(1), READ_ONLY,
-        "Accepted without effect. How many windows controller quotas are measured over."),
-    row("controller.quota.window.size.seconds", Int, Some("1"), AtLeast(1), READ_ONLY,
-        "Accepted without effect. The length of such a window."),
-    row("client.quota.callback.class", Class, None, Any, READ_ONLY,
-        "Accepted without effect. A Java class that sets quotas; not supported."),
     row("metric.reporters", List, Some(""), Any, CLUSTER_WIDE,
         "Accepted without effect. Java classes that report metrics; not supported."),
     row("metrics.num.samples", Int, Some("2"), AtLeast(1), READ_ONLY,

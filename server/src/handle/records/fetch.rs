@@ -4,6 +4,7 @@
 
 mod authorization;
 mod byte_budget;
+mod consumer_quota;
 mod down_conversion;
 pub(crate) mod follower_session;
 mod large_request;
@@ -93,6 +94,7 @@ pub async fn handle(
     let authorizer = match follower_of(&request, &body) {
         None => authorizer,
         Some(_) if authorizer.allows(AclOperation::ClusterAction, Resource::Cluster) => {
+            request.quotas.exempt_follower();
             RequestAuthorizer::UNRESTRICTED
         }
         Some(_) => return authorization::deny_follower(&request, &body, claim).await,
@@ -122,6 +124,9 @@ pub async fn handle(
     session::find_new_topics(&shard.image(), &mut partitions);
     let limits = limits_of(&shard, &request, &body);
     let mut reads = read_until_enough(&shard, &authorizer, &limits, &partitions).await;
+    if let Some(empty) = consumer_quota::throttled_response(&request, session_use, &reads) {
+        return empty;
+    }
     let now = ring::timer::now();
     let ended = sessions
         .borrow_mut()
@@ -183,6 +188,7 @@ fn follower_of(request: &ApiRequest, body: &FetchRequest<'_>) -> Option<Fetching
 
 fn limits_of(shard: &Shard, request: &ApiRequest, body: &FetchRequest<'_>) -> FetchParams {
     let max_bytes = (body.max_bytes.max(0) as usize).min(shard.config.fetch_max_bytes);
+    let max_bytes = max_bytes.min(request.quotas.fetch_bytes_max());
     let wait = Duration::from_millis(body.max_wait_ms.max(0) as u64);
     let follower = follower_of(request, body);
     let isolation = match body.isolation_level {

@@ -48,7 +48,8 @@ pub async fn handle(
     )
     .await;
     while let Some(topics) = chunks.next().await {
-        for (name, result) in grow_chunk((&shard, &authorizer), &topics, mode, deadline).await {
+        let grown = grow_chunk((&shard, &authorizer), &request, &topics, mode, deadline);
+        for (name, result) in grown.await {
             let result = CreatePartitionsTopicResult {
                 name: Cow::Owned(name),
                 error_code: code_of(&result),
@@ -65,6 +66,7 @@ pub async fn handle(
 
 async fn grow_chunk(
     (shard, authorizer): (&Rc<Shard>, &RequestAuthorizer),
+    request: &ApiRequest,
     topics: &[CreatePartitionsTopic<'_>],
     mode: CommitOrValidate,
     deadline: TopicChangeDeadline,
@@ -95,7 +97,7 @@ async fn grow_chunk(
     let change = MetadataChangeShardRequest::new(move |image| {
         grow(image, &increases, mode, &mut random_u64)
     });
-    let change = change.by_controller();
+    let change = change.limited_by(&request.quotas).by_controller();
     match shard.send_request(METADATA_SHARD, change).await {
         Ok(decided) => results.extend(decided),
         Err(rejection) => {

@@ -63,7 +63,7 @@ pub async fn handle(
             &topics,
             (mode, deadline),
             too_large,
-            version,
+            &request,
         )
         .await
         {
@@ -94,7 +94,7 @@ async fn create_chunk<'a>(
     chunk: &[CreatableTopic<'a>],
     (mode, deadline): (CommitOrValidate, TopicChangeDeadline),
     too_large: bool,
-    version: i16,
+    request: &ApiRequest,
 ) -> Vec<CreatableTopicResult<'a>> {
     let mut topics: Vec<CreatableTopicResult<'a>> = Vec::new();
     let mut allowed = Vec::new();
@@ -128,8 +128,9 @@ async fn create_chunk<'a>(
     }
     if !allowed.is_empty() {
         let names: Vec<String> = allowed.iter().map(|topic| topic.name.clone()).collect();
-        let change =
-            MetadataChangeShardRequest::new_topics(&shard.node, allowed, mode).by_controller();
+        let change = MetadataChangeShardRequest::new_topics(&shard.node, allowed, mode)
+            .limited_by(&request.quotas)
+            .by_controller();
         match shard.send_request(METADATA_SHARD, change).await {
             Err(rejection) => {
                 let all = names.into_iter();
@@ -141,7 +142,7 @@ async fn create_chunk<'a>(
                 }
                 topics.extend(results.into_iter().map(|(name, result)| match result {
                     Err(rejection) => rejected(&Cow::Owned(name), &rejection),
-                    Ok(created) => described(name, created, version),
+                    Ok(created) => described(name, created, request.version()),
                 }));
             }
         }

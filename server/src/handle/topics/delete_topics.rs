@@ -105,7 +105,7 @@ impl DeleteTopicsExecutor<'_> {
         if to_delete.is_empty() {
             return;
         }
-        for mut result in delete_chunk(self.shard, version, to_delete, self.deadline).await {
+        for mut result in delete_chunk(self.shard, self.request, to_delete, self.deadline).await {
             if !self.request.has_room_for_texts(&self.encoder) {
                 result.error_message = None;
             }
@@ -117,10 +117,11 @@ impl DeleteTopicsExecutor<'_> {
 
 async fn delete_chunk(
     shard: &Rc<Shard>,
-    version: i16,
+    request: &ApiRequest,
     to_delete: Vec<TopicToDelete>,
     deadline: TopicChangeDeadline,
 ) -> Vec<DeletableTopicResult<'static>> {
+    let version = request.version();
     if !shard.config.delete_topic_enable && shard.node.is_controller() {
         let error = match version {
             ..DISABLED_SINCE => ErrorCode::InvalidRequest,
@@ -129,8 +130,8 @@ async fn delete_chunk(
         return rejected(to_delete, &ApiError::silent(error));
     }
     let requested: Vec<TopicToDelete> = to_delete.clone();
-    let change =
-        MetadataChangeShardRequest::new(move |image| Ok(delete(image, &requested))).by_controller();
+    let change = MetadataChangeShardRequest::new(move |image| Ok(delete(image, &requested)));
+    let change = change.limited_by(&request.quotas).by_controller();
     match shard.send_request(METADATA_SHARD, change).await {
         Ok(mut deleted) => {
             let accepted = deleted.iter().filter(|topic| topic.result.is_ok());

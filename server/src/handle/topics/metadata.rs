@@ -75,7 +75,7 @@ pub async fn handle(
             authorizer.allows_silently(AclOperation::Describe, topic)
                 && creation.allows(AclOperation::Create, topic)
         };
-        rejected = create_missing(&shard, may_create, topics).await;
+        rejected = create_missing(&shard, &request, may_create, topics).await;
     }
     let image = shard.image();
     if let RequestedTopics::All = requested {
@@ -156,6 +156,7 @@ fn requested<'a>(body: &MetadataRequest<'a>, version: i16) -> Result<RequestedTo
 /// errors of those that could not be created.
 async fn create_missing(
     shard: &Rc<Shard>,
+    request: &ApiRequest,
     may_create: impl Fn(&str) -> bool,
     topics: Elements<'_, MetadataRequestTopic<'_>>,
 ) -> HashMap<String, ErrorCode> {
@@ -172,7 +173,7 @@ async fn create_missing(
             }
         }
         if !missing.is_empty() {
-            rejected.extend(create(shard, missing).await);
+            rejected.extend(create(shard, request, missing).await);
         }
         if count < CREATED_TOGETHER_MAX {
             return rejected;
@@ -181,10 +182,15 @@ async fn create_missing(
     }
 }
 
-async fn create(shard: &Rc<Shard>, missing: Vec<String>) -> Vec<(String, ErrorCode)> {
+async fn create(
+    shard: &Rc<Shard>,
+    request: &ApiRequest,
+    missing: Vec<String>,
+) -> Vec<(String, ErrorCode)> {
     let settings = shard.config.internal_topics;
     let new = missing.iter().map(|it| new_topic(it, &settings)).collect();
     let change = MetadataChangeShardRequest::new_topics(&shard.node, new, CommitOrValidate::Commit);
+    let change = change.limited_by(&request.quotas);
     let rejected: Vec<_> = match shard.send_request(METADATA_SHARD, change).await {
         Err(rejection) => missing
             .into_iter()

@@ -15,6 +15,7 @@ use protocol::messages::fetch::{FetchPartition, FetchResponse, FetchableTopicRes
 use protocol::wire::Encoder;
 
 use super::authorization::denial_of;
+use super::consumer_quota::throttled_response;
 use super::response::{partition_data, piece_of, session_error};
 use super::{
     LogReadResult, STORAGE_ERROR_SINCE, convert_for_old_client, limits_of, read_until_enough,
@@ -26,8 +27,8 @@ use crate::handle::partition_walker::{
 };
 use crate::handle::records::fetch::session;
 use crate::handle::records::fetch::session::{
-    FetchPartitionKey, FetchSessionCache, FetchSessionMetadata, RequestedFetchPartition,
-    TopicNaming,
+    FetchPartitionKey, FetchSessionCache, FetchSessionContext, FetchSessionMetadata,
+    RequestedFetchPartition, TopicNaming,
 };
 use crate::request::{ApiRequest, RequestOutcome};
 use crate::shard::{STEPS_MAX, Shard};
@@ -131,6 +132,9 @@ pub(super) async fn fetch(
     let known = known_partitions(shard, body, claim.naming).await;
     let limits = limits_of(shard, request, body);
     let mut reads = read_until_enough(shard, authorizer, &limits, &known.partitions).await;
+    if let Some(empty) = throttled_response(request, FetchSessionContext::Sessionless, &reads) {
+        return empty;
+    }
     if version < STORAGE_ERROR_SINCE {
         convert_for_old_client(version, &known.partitions, &mut reads).await;
     }

@@ -1,0 +1,64 @@
+//! The times over which quotas are measured.
+
+use std::time::Duration;
+
+use super::ValidatedConfigValues;
+
+/// What Kafka's numbers and sizes of windows mean for a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QuotaWindows {
+    /// `quota.window.size.seconds`: the longest delay for request time and for connections.
+    pub size: Duration,
+    /// The time whose quota a client at rest may use at once: all windows but one, and at least one.
+    pub burst: Duration,
+    /// The same for mutations: all of the controller's windows.
+    pub mutation_burst: Duration,
+}
+
+impl QuotaWindows {
+    pub(super) fn of(values: &ValidatedConfigValues) -> QuotaWindows {
+        let count = |key| values.count(key) as u64;
+        let size_s = count("quota.window.size.seconds");
+        let mutation_burst_s =
+            count("controller.quota.window.num") * count("controller.quota.window.size.seconds");
+        QuotaWindows {
+            size: Duration::from_secs(size_s),
+            burst: Duration::from_secs(size_s * (count("quota.window.num") - 1).max(1)),
+            mutation_burst: Duration::from_secs(mutation_burst_s),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::ServerConfig;
+
+    fn seconds(given: &[(&str, &str)]) -> [u64; 3] {
+        let config = ServerConfig::local(given.iter().copied()).unwrap();
+        let windows = config.quota_windows;
+        [windows.size, windows.burst, windows.mutation_burst].map(|time| time.as_secs())
+    }
+
+    #[test]
+    fn bursts_follow_from_the_windows() {
+        assert_eq!(seconds(&[]), [1, 10, 11]);
+        assert_eq!(seconds(&[("quota.window.num", "1")]), [1, 1, 11]);
+        let given = [
+            ("quota.window.num", "4"),
+            ("quota.window.size.seconds", "2"),
+            ("controller.quota.window.num", "5"),
+            ("controller.quota.window.size.seconds", "3"),
+        ];
+        assert_eq!(seconds(&given), [2, 6, 15]);
+    }
+
+    #[test]
+    fn a_class_that_sets_quotas_is_refused() {
+        let given = [("client.quota.callback.class", "org.example.Quotas")];
+        let refusal = ServerConfig::local(given).unwrap_err().to_string();
+        assert!(
+            refusal.starts_with("client.quota.callback.class=org.example.Quotas: "),
+            "{refusal}"
+        );
+    }
+}

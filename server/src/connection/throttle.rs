@@ -1,0 +1,56 @@
+//! Holds a connection whose client has exceeded a quota: nothing is received, and no request begins. Responses
+//! are still sent.
+
+use std::time::{Duration, Instant};
+
+use ring::event::{FirstFinished, first_of};
+
+use crate::connection::ClientConnection;
+use crate::shard::Shard;
+use crate::shard::memory_admission::OverLimitPermit;
+
+/// How often a held connection checks whether its quota was raised.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+impl ClientConnection {
+    /// Since when the client could have sent more, and has not. A held connection is not idle.
+    pub fn silent_since(&self) -> Instant {
+        let last_active = self.last_active.get();
+        let held_until = self.throttle.planned_end();
+        held_until.map_or(last_active, |until| until.max(last_active))
+    }
+
+    /// Waits until the next request may begin. Returns false if the connection was closed meanwhile.
+    pub(super) async fn wait_for_quotas(
+        &self,
+        shard: &Shard,
+        priority: &mut Option<OverLimitPermit>,
+    ) -> bool {
+        if self.throttle.is_serial() && !self.responses.is_empty() {
+            *priority = None;
+            self.responses.wait_below(1).await;
+        }
+        self.wait_while_held(shard, priority).await
+    }
+
+    /// Waits until the connection may receive. Returns false if it was closed meanwhile.
+    pub(super) async fn wait_while_held(
+        &self,
+        shard: &Shard,
+        priority: &mut Option<OverLimitPermit>,
+    ) -> bool {
+        if self.throttle.planned_end().is_none() {
+            return true;
+        }
+        // All other connections of the shard may be waiting for this permit.
+        *priority = None;
+        while let Some(until) = self.throttle.held_until(&shard.quotas, ring::timer::now()) {
+            let step = ring::timer::sleep_until(until.min(ring::timer::now() + CHECK_INTERVAL));
+            if let FirstFinished::A(()) = first_of(self.closed.wait(), step).await {
+                return false;
+            }
+        }
+        self.last_active.set(ring::timer::now());
+        true
+    }
+}

@@ -1,0 +1,94 @@
+//! The quotas of one user's client id, each with its bucket.
+
+use std::time::{Duration, Instant};
+
+use controller::MetadataImage;
+use controller::quotas::levels::{ClientQuotaKind, MatchingQuotas};
+
+use super::bucket::{Quota, QuotaLimit};
+use super::bucket_registry::QuotaBucketRegistry;
+use super::request_time::RequestTimeQuota;
+use crate::config::QuotaWindows;
+
+/// How long bytes beyond the quota delay other connections of the client. Clients that give up on a held
+/// connection and send the same again would otherwise add to the debt without end.
+const BYTES_EXCESS_MAX: Duration = Duration::from_secs(60);
+
+/// The quotas of a client in one image.
+pub(super) struct ClientQuotas {
+    /// The name of the principal.
+    pub user: Box<str>,
+    pub client_id: Box<str>,
+    pub windows: QuotaWindows,
+    pub producer_bytes: Option<Quota>,
+    pub consumer_bytes: Option<Quota>,
+    pub request_time: Option<RequestTimeQuota>,
+    pub mutations: Option<Quota>,
+}
+
+impl ClientQuotas {
+    pub fn new(
+        image: &MetadataImage,
+        buckets: &QuotaBucketRegistry,
+        windows: QuotaWindows,
+        (user, client_id): (&str, &str),
+        now: Instant,
+    ) -> ClientQuotas {
+        let matching = MatchingQuotas::of(image, user, client_id);
+        let quota = |kind| {
+            let effective = matching.effective(kind)?;
+            let owner = (kind, effective.user, effective.client_id);
+            let limit = limit_of(kind, effective.value, windows);
+            Some(buckets.quota(owner, (kind, user), limit, now))
+        };
+        ClientQuotas {
+            user: user.into(),
+            client_id: client_id.into(),
+            windows,
+            producer_bytes: quota(ClientQuotaKind::ProducerBytes),
+            consumer_bytes: quota(ClientQuotaKind::ConsumerBytes),
+            request_time: quota(ClientQuotaKind::RequestPercentage).map(RequestTimeQuota::new),
+            mutations: quota(ClientQuotaKind::ControllerMutations),
+        }
+    }
+
+    /// The limit of one kind, if the client has one.
+    pub fn limit(&self, kind: ClientQuotaKind) -> Option<QuotaLimit> {
+        let quota = match kind {
+            ClientQuotaKind::ProducerBytes => self.producer_bytes.as_ref(),
+            ClientQuotaKind::ConsumerBytes => self.consumer_bytes.as_ref(),
+            ClientQuotaKind::RequestPercentage => self.request_time.as_ref().map(|it| &it.quota),
+            ClientQuotaKind::ControllerMutations => self.mutations.as_ref(),
+        };
+        quota.map(Quota::limit)
+    }
+
+    /// Whether the client has no quota.
+    pub fn is_unlimited(&self) -> bool {
+        self.producer_bytes.is_none()
+            && self.consumer_bytes.is_none()
+            && self.request_time.is_none()
+            && self.mutations.is_none()
+    }
+}
+
+fn limit_of(kind: ClientQuotaKind, value: f64, windows: QuotaWindows) -> QuotaLimit {
+    match kind {
+        ClientQuotaKind::ProducerBytes | ClientQuotaKind::ConsumerBytes => QuotaLimit {
+            per_second: value,
+            burst: windows.burst,
+            excess_max: BYTES_EXCESS_MAX,
+        },
+        // As in Kafka, a single slow request is forgotten after all windows.
+        ClientQuotaKind::RequestPercentage => QuotaLimit {
+            per_second: value / 100.0,
+            burst: windows.burst,
+            excess_max: windows.burst + windows.size,
+        },
+        ClientQuotaKind::ControllerMutations => QuotaLimit {
+            per_second: value,
+            burst: windows.mutation_burst,
+            excess_max: Duration::MAX,
+        },
+    }
+}

@@ -1,0 +1,253 @@
+//! Counts one request for the quotas of its client, and writes the throttle time into its response.
+//!
+//! If several quotas are exceeded, the longest delay applies. Requests between brokers are exempt, unless they are
+//! refused.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use controller::quotas::levels::ClientQuotaKind;
+use protocol::api::ApiKey;
+use protocol::error::ErrorCode;
+use protocol::wire::Encoder;
+
+use super::bucket::Quota;
+use super::client_quotas::ClientQuotas;
+use super::connection_throttle::{BegunRequest, THROTTLE_TIME_MAX, ThrottleState};
+use super::mutation_quota::{MutationCounter, MutationQuota};
+use super::shard_quotas::ShardQuotas;
+
+/// A fetch reserves its bytes only if the earlier reservations are due within this time. With more consumers
+/// than that allows, waits would otherwise outlast their timeouts.
+const RESERVATIONS_AHEAD_MAX: Duration = Duration::from_secs(10);
+
+/// The quotas of a request. The default is none.
+#[derive(Clone, Default)]
+pub struct RequestQuotas(Option<Rc<CountedRequest>>);
+
+struct CountedRequest {
+    connection: Rc<ThrottleState>,
+    client: Rc<ClientQuotas>,
+    api: ApiKey,
+    mutations: Option<MutationQuota>,
+    is_from_broker: Cell<bool>,
+    /// The bytes of records that a fetch has counted, if it found any.
+    counted_fetch_bytes: Cell<Option<usize>>,
+    /// The longest delay so far.
+    throttle_time: Cell<Duration>,
+}
+
+/// Whether a fetch sends the records that it has found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FetchAdmission {
+    Send,
+    /// The response has no partitions, only the throttle time.
+    Withhold,
+}
+
+impl RequestQuotas {
+    pub(super) fn begin(
+        connection: Rc<ThrottleState>,
+        client: Rc<ClientQuotas>,
+        begun: &BegunRequest<'_>,
+        now: Instant,
+    ) -> RequestQuotas {
+        let mutations = client.mutations.as_ref();
+        let request = CountedRequest {
+            mutations: mutations
+                .and_then(|quota| MutationQuota::of(quota, begun.api, begun.version)),
+            connection,
+            client,
+            api: begun.api,
+            is_from_broker: Cell::new(is_between_brokers(begun.api)),
+            counted_fetch_bytes: Cell::new(None),
+            throttle_time: Cell::new(Duration::ZERO),
+        };
+        if begun.api == ApiKey::Produce
+            && let Some(quota) = &request.client.producer_bytes
+        {
+            let delay = quota.record(begun.bytes as f64, now);
+            request.throttle(ClientQuotaKind::ProducerBytes, delay, now);
+        }
+        // What is known only with the response has to be counted before the next request begins. Requests may
+        // overlap while much of their time is left.
+        let time = request.client.request_time.as_ref();
+        request.connection.is_serial.set(
+            request.fetch_quota().is_some()
+                || request.mutations.is_some()
+                || time.is_some_and(|time| time.quota.is_nearly_exceeded(now)),
+        );
+        RequestQuotas(Some(Rc::new(request)))
+    }
+
+    /// Marks a fetch as that of an authorized follower, which has its own throttles.
+    pub fn exempt_follower(&self) {
+        if let Some(request) = &self.0 {
+            request.is_from_broker.set(true);
+        }
+    }
+
+    /// The most that a fetch may read: what it has reserved, or what the quota allows at once.
+    pub fn fetch_bytes_max(&self) -> usize {
+        let Some((request, quota)) = self.of_fetch() else {
+            return usize::MAX;
+        };
+        let limit = quota.limit();
+        let burst_bytes = (limit.per_second * limit.burst.as_secs_f64()) as usize;
+        let reserved = request.connection.reserved_fetch_bytes.get();
+        reserved.unwrap_or(burst_bytes)
+    }
+
+    /// Counts the records that a fetch has found; `bytes` returns their size.
+    ///
+    /// As in Kafka, a fetch that exceeds the quota returns nothing. Unlike there, its bytes stay counted, and the
+    /// connection's next fetch gets them. So consumers that share a quota are served in turn, and a batch that is
+    /// larger than the burst is served at all.
+    pub fn admit_fetch(&self, bytes: impl FnOnce() -> usize, now: Instant) -> FetchAdmission {
+        let Some((request, quota)) = self.of_fetch() else {
+            return FetchAdmission::Send;
+        };
+        let bytes = bytes();
+        if bytes == 0 {
+            return FetchAdmission::Send;
+        }
+        let reserved = &request.connection.reserved_fetch_bytes;
+        if let Some(counted) = reserved.take() {
+            request.counted_fetch_bytes.set(Some(counted));
+            return FetchAdmission::Send;
+        }
+        let delay = match quota.record_unless_exceeded(bytes as f64, RESERVATIONS_AHEAD_MAX, now) {
+            Ok(Duration::ZERO) => {
+                request.counted_fetch_bytes.set(Some(bytes));
+                return FetchAdmission::Send;
+            }
+            Ok(delay) => {
+                reserved.set(Some(bytes));
+                delay
+            }
+            Err(delay) => delay,
+        };
+        request.counted_fetch_bytes.set(Some(0));
+        request.throttle(ClientQuotaKind::ConsumerBytes, delay, now);
+        FetchAdmission::Withhold
+    }
+
+    /// The quota for a change of topics that the request makes.
+    pub fn mutations(&self) -> Option<MutationCounter> {
+        Some(self.0.as_ref()?.mutations.as_ref()?.counter())
+    }
+
+    /// Counts the rest of the request, holds the connection if a quota is exceeded, and writes the throttle time into
+    /// the complete response.
+    #[inline]
+    pub fn complete(&self, response: &mut Encoder) {
+        if self.0.is_some() {
+            self.complete_at(response, ring::timer::now());
+        }
+    }
+
+    pub(super) fn complete_at(&self, response: &mut Encoder, now: Instant) {
+        let Some(request) = &self.0 else {
+            return;
+        };
+        request.count_fetch_response(response.wire_len(), now);
+        request.count_time(response, now);
+        if let Some(mutations) = &request.mutations {
+            request.throttle(
+                ClientQuotaKind::ControllerMutations,
+                mutations.delay(now),
+                now,
+            );
+        }
+        // Rounded up, since Java's consumer takes an empty response without a throttle time for an error.
+        let time_ms = request.throttle_time.get().as_nanos().div_ceil(1_000_000);
+        response.set_throttle_time_ms(time_ms as i32);
+    }
+
+    /// Returns the handler's future, whose time is measured if the client has a quota for it. As in Kafka, a produce
+    /// request with acks=0 is exempt: its outcome is the only one that is successful and empty.
+    pub fn measure<T: 'static, E: 'static>(
+        self,
+        shard: &Rc<ShardQuotas>,
+        mut handler: Pin<Box<dyn Future<Output = Result<Vec<T>, E>>>>,
+    ) -> Pin<Box<dyn Future<Output = Result<Vec<T>, E>>>> {
+        let Some(request) = self.0.filter(|it| it.client.request_time.is_some()) else {
+            return handler;
+        };
+        let shard = shard.clone();
+        Box::pin(poll_fn(move |context| {
+            let time = request.client.request_time.as_ref().expect("checked above");
+            let step = || time.run(|| handler.as_mut().poll(context));
+            let outcome = shard.while_measuring(&time.uncounted, step);
+            if matches!(&outcome, Poll::Ready(Ok(response)) if response.is_empty()) {
+                time.discard();
+            }
+            outcome
+        }))
+    }
+
+    fn of_fetch(&self) -> Option<(&CountedRequest, &Quota)> {
+        let request = self.0.as_deref()?;
+        Some((request, request.fetch_quota()?))
+    }
+}
+
+impl CountedRequest {
+    /// The quota of a consumer's fetch.
+    fn fetch_quota(&self) -> Option<&Quota> {
+        let applies = self.api == ApiKey::Fetch && !self.is_from_broker.get();
+        self.client.consumer_bytes.as_ref().filter(|_| applies)
+    }
+
+    /// Counts what a fetch response has besides its counted records. That delays only fetches that found no
+    /// records; for others the next fetch waits.
+    fn count_fetch_response(&self, bytes: usize, now: Instant) {
+        let Some(quota) = self.fetch_quota() else {
+            return;
+        };
+        let counted = self.counted_fetch_bytes.get();
+        let delay = quota.record(bytes.saturating_sub(counted.unwrap_or(0)) as f64, now);
+        if counted.is_none() {
+            self.throttle(ClientQuotaKind::ConsumerBytes, delay, now);
+        }
+    }
+
+    fn count_time(&self, response: &Encoder, now: Instant) {
+        let Some(time) = &self.client.request_time else {
+            return;
+        };
+        let errors = response.error_codes();
+        let is_refused = errors.contains(ErrorCode::ClusterAuthorizationFailed);
+        if self.is_from_broker.get() && !is_refused {
+            return time.discard();
+        }
+        let delay = time.count(now).min(self.client.windows.size);
+        self.throttle(ClientQuotaKind::RequestPercentage, delay, now);
+    }
+
+    fn throttle(&self, kind: ClientQuotaKind, delay: Duration, now: Instant) {
+        if delay.is_zero() {
+            return;
+        }
+        let delay = delay.min(THROTTLE_TIME_MAX);
+        self.throttle_time.set(self.throttle_time.get().max(delay));
+        self.connection.hold(&self.client, kind, delay, now);
+    }
+}
+
+fn is_between_brokers(api: ApiKey) -> bool {
+    matches!(
+        api,
+        ApiKey::LeaderAndIsr
+            | ApiKey::StopReplica
+            | ApiKey::UpdateMetadata
+            | ApiKey::ControlledShutdown
+            | ApiKey::WriteTxnMarkers
+            | ApiKey::AlterPartition
+            | ApiKey::AllocateProducerIds
+    )
+}
