@@ -8,7 +8,8 @@
 //! };
 //! ```
 //!
-//! The words are Java's: a value with a slash or with a digit at its beginning needs quotes.
+//! The words are Java's: a value with a slash or with a digit at its beginning needs quotes, which
+//! may be double or single. Errors show no part of a value.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -24,6 +25,7 @@ pub struct JaasSection {
 }
 
 /// A login module with its options, which may be secret.
+#[derive(Clone)]
 pub struct LoginModule {
     /// The name of the Java class that implements the module.
     pub class: String,
@@ -54,12 +56,27 @@ pub fn parse(text: &str) -> Result<Vec<JaasSection>, String> {
     Ok(sections)
 }
 
+/// Parses the value of `sasl.jaas.config`: login modules without a section around them.
+pub fn parse_modules(text: &str) -> Result<Vec<LoginModule>, String> {
+    let mut words = JaasTokenizer::new(text)?;
+    let mut modules = Vec::new();
+    while words.next != JaasToken::End {
+        modules.push(login_module(&mut words)?);
+    }
+    Ok(modules)
+}
+
 fn login_module(words: &mut JaasTokenizer<'_>) -> Result<LoginModule, String> {
     let class = words.word("the class of a login module or }")?;
     let flag = words.word("required")?;
     if !FLAGS.iter().any(|known| flag.eq_ignore_ascii_case(known)) {
+        // Any other word may be the rest of a password with a semicolon.
+        let found = match flag.as_str() {
+            "username" | "password" => &flag,
+            _ => "another word",
+        };
         return Err(words.fault(&format!(
-            "expected required after the class of a login module, found {flag}"
+            "expected required after the class of a login module, found {found}"
         )));
     }
     let mut options = BTreeMap::new();
@@ -81,13 +98,14 @@ enum JaasToken {
     End,
 }
 
-/// A token as an error names it. Words may be secret.
+/// A token as an error names it. Words and characters that are not syntax may be secret.
 impl fmt::Display for JaasToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Word(_) => f.write_str("a word"),
-            Self::Symbol(symbol) => write!(f, "{symbol}"),
-            Self::End => f.write_str("the end of the file"),
+            Self::Symbol(symbol @ ('{' | '}' | ';' | '=' | '#')) => write!(f, "{symbol}"),
+            Self::Symbol(_) => f.write_str("a character that needs quotes"),
+            Self::End => f.write_str("the end"),
         }
     }
 }
@@ -175,8 +193,8 @@ impl<'t> JaasTokenizer<'t> {
     }
 
     fn read_token(&mut self, first: char) -> Result<JaasToken, String> {
-        if first == '"' {
-            return self.read_quoted();
+        if matches!(first, '"' | '\'') {
+            return self.read_quoted(first);
         }
         let begins_word = is_in_word(first) && !matches!(first, '0'..='9' | '.' | '-');
         if !begins_word {
@@ -189,11 +207,11 @@ impl<'t> JaasTokenizer<'t> {
         Ok(JaasToken::Word(word))
     }
 
-    fn read_quoted(&mut self) -> Result<JaasToken, String> {
+    fn read_quoted(&mut self, quote: char) -> Result<JaasToken, String> {
         let mut text = String::new();
         loop {
             match self.rest.next_if(|letter| *letter != '\n') {
-                Some('"') => return Ok(JaasToken::Word(text)),
+                Some(letter) if letter == quote => return Ok(JaasToken::Word(text)),
                 Some('\\') => text.extend(self.read_escaped()),
                 Some(letter) => text.push(letter),
                 None => {
@@ -288,6 +306,25 @@ mod tests {
     }
 
     #[test]
+    fn settings_have_modules_without_a_section() {
+        let modules = parse_modules(r#"a.B required username='a"b' password="c'd";"#).unwrap();
+        let [LoginModule { class, options }] = &modules[..] else {
+            panic!("{} modules", modules.len());
+        };
+        assert_eq!(class, "a.B");
+        assert_eq!(options["username"], "a\"b");
+        assert_eq!(options["password"], "c'd");
+        for text in [
+            "a.B required password=se;cret word;",
+            "a.B required password=se@cret;",
+            "a.B required password=\"secret\"",
+        ] {
+            let error = parse_modules(text).map(drop).unwrap_err();
+            assert!(!error.contains("cret") && !error.contains('@'), "{error}");
+        }
+    }
+
+    #[test]
     fn errors_name_the_line_and_no_secret() {
         for (text, expected) in [
             (
@@ -296,7 +333,7 @@ mod tests {
             ),
             (
                 "Client { a.B required; }",
-                "line 1: expected ;, found the end of the file",
+                "line 1: expected ;, found the end",
             ),
             (
                 "Client { a.B username=x; };",
@@ -304,7 +341,7 @@ mod tests {
             ),
             (
                 "Client { a.B required a=1x; };",
-                "with quotes if it does not begin with a letter, found 1",
+                "with quotes if it does not begin with a letter, found a character that needs quotes",
             ),
             (
                 "Client { a.B required a=/x/y;\n};",

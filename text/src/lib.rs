@@ -4,6 +4,7 @@
 
 mod encoding;
 pub mod jaas;
+pub mod jvm_options;
 pub mod properties;
 
 pub use encoding::decode;

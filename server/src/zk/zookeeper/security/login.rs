@@ -3,9 +3,8 @@
 //! `server.properties` has no setting for it. Kafka gets the file's name as an option of its JVM, in the
 //! environment variable KAFKA_OPTS, and so does this node: a migration changes neither.
 
-use std::collections::BTreeMap;
-
 use text::jaas::{self, LoginModule};
+use text::jvm_options::JvmOptions;
 
 use security::secret::Secret;
 
@@ -19,9 +18,8 @@ pub struct ZkSaslLogin {
 }
 
 /// The options of Kafka's JVM that concern the login: `-Dname=value` in KAFKA_OPTS.
-pub struct KafkaJvmOptions(BTreeMap<String, String>);
+pub struct KafkaJvmOptions(JvmOptions);
 
-const FILE: &str = "java.security.auth.login.config";
 const SECTION: &str = "zookeeper.sasl.clientconfig";
 const IS_USED: &str = "zookeeper.sasl.client";
 
@@ -34,22 +32,14 @@ const WITH_PASSWORD: [&str; 3] = [
 const KERBEROS: &str = "com.sun.security.auth.module.Krb5LoginModule";
 
 impl KafkaJvmOptions {
-    /// The options in the value of KAFKA_OPTS. Kafka's scripts separate them at white space, whatever
-    /// quotes are around it. The last one of a name counts.
+    /// The options in the value of KAFKA_OPTS.
     pub fn parse(options: &str) -> Self {
-        let options = options.split_whitespace();
-        let properties = options.filter_map(|option| option.strip_prefix("-D"));
-        let pairs = properties.map(|option| option.split_once('=').unwrap_or((option, "")));
-        let pairs = pairs.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        Self(pairs.collect())
+        Self(JvmOptions::parse(options))
     }
 
-    /// The JAAS file, if one is named. The name may be a URL, and have a second equals sign before it.
+    /// The JAAS file, if one is named.
     pub fn file(&self) -> Option<&str> {
-        let file = self.0.get(FILE)?.trim_start_matches('=');
-        let path = file.strip_prefix("file:").unwrap_or(file);
-        let path = path.strip_prefix("//").unwrap_or(path);
-        Some(path).filter(|path| !path.is_empty())
+        self.0.jaas_file()
     }
 
     /// Whether they encrypt connections to ZooKeeper, which `server.properties` can do too.
@@ -65,7 +55,7 @@ impl KafkaJvmOptions {
             Ok(sections) => sections,
             Err(reason) => return reject(reason),
         };
-        let name = self.0.get(SECTION).map_or("Client", String::as_str);
+        let name = self.0.get(SECTION).unwrap_or("Client");
         let Some(section) = sections.into_iter().find(|section| section.name == name) else {
             return Ok(None);
         };
@@ -102,7 +92,7 @@ impl KafkaJvmOptions {
         let value = |name: &str| -> Result<String, String> {
             let value = module.options.get(name);
             let value = value.ok_or_else(|| format!("the login module has no {name}"))?;
-            let value = self.with_properties(value)?;
+            let value = self.0.expand(value)?;
             check_can_be_sent(name, &value).map(|()| value)
         };
         let user = value("username")?;
@@ -110,22 +100,6 @@ impl KafkaJvmOptions {
             return Err("username has a quote or a backslash".to_owned());
         }
         Ok((user, value("password")?))
-    }
-
-    /// Replaces `${name}` by the JVM's option of that name.
-    fn with_properties(&self, value: &str) -> Result<String, String> {
-        let mut replaced = String::new();
-        let mut rest = value;
-        while let Some((before, after)) = rest.split_once("${")
-            && let Some((name, after)) = after.split_once('}')
-        {
-            let missing = || format!("${{{name}}} has no value: add -D{name}=... to KAFKA_OPTS");
-            let value = self.0.get(name).ok_or_else(missing)?;
-            replaced.extend([before, value]);
-            rest = after;
-        }
-        replaced.push_str(rest);
-        Ok(replaced)
     }
 }
 

@@ -1,0 +1,51 @@
+//! Parses the options that Kafka's scripts pass to a JVM, such as the value of KAFKA_OPTS.
+
+use std::collections::BTreeMap;
+
+/// The option that names the JAAS file.
+pub const JAAS_FILE: &str = "java.security.auth.login.config";
+
+/// The options of the form `-Dname=value`. They may be secret.
+#[derive(Default)]
+pub struct JvmOptions(BTreeMap<String, String>);
+
+impl JvmOptions {
+    /// Kafka's scripts separate the options at white space, whatever quotes are around it. The last
+    /// one of a name counts.
+    pub fn parse(options: &str) -> Self {
+        let options = options.split_whitespace();
+        let properties = options.filter_map(|option| option.strip_prefix("-D"));
+        let pairs = properties.map(|option| option.split_once('=').unwrap_or((option, "")));
+        let pairs = pairs.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        Self(pairs.collect())
+    }
+
+    /// The value of an option.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    /// The JAAS file, if one is named. The name may be a URL, and have a second equals sign before it.
+    pub fn jaas_file(&self) -> Option<&str> {
+        let file = self.get(JAAS_FILE)?.trim_start_matches('=');
+        let path = file.strip_prefix("file:").unwrap_or(file);
+        let path = path.strip_prefix("//").unwrap_or(path);
+        Some(path).filter(|path| !path.is_empty())
+    }
+
+    /// Replaces `${name}` in a value of a JAAS file by the option of that name.
+    pub fn expand(&self, value: &str) -> Result<String, String> {
+        let mut replaced = String::new();
+        let mut rest = value;
+        while let Some((before, after)) = rest.split_once("${")
+            && let Some((name, after)) = after.split_once('}')
+        {
+            let missing = || format!("${{{name}}} has no value: add -D{name}=... to KAFKA_OPTS");
+            let value = self.get(name).ok_or_else(missing)?;
+            replaced.extend([before, value]);
+            rest = after;
+        }
+        replaced.push_str(rest);
+        Ok(replaced)
+    }
+}
