@@ -1,1 +1,3 @@
 //! TLS, SASL, ACLs and quotas, with real clients and with stores that keytool and OpenSSL write.
+
+mod quotas;

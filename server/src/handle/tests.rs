@@ -38,7 +38,7 @@ const NOTES: &[(&[ApiKey], &str)] = &[
         "responds as Kafka does where it is turned off",
     ),
     (
-        &[ApiKey::AlterClientQuotas, ApiKey::AlterUserScramCredentials],
+        &[ApiKey::AlterUserScramCredentials],
         "stored, not enforced yet",
     ),
     (
