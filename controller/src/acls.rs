@@ -4,14 +4,20 @@
 //! requests as both of Kafka's authorizers do. Super users and the log of decisions are the server's.
 
 mod binding;
+mod change;
 mod decide;
 mod elements;
+mod filter;
 mod index;
 mod radix_tree;
+#[cfg(test)]
+mod tests;
 
 pub use binding::{AccessControlEntry, AclBinding, ResourcePattern, host_text};
+pub use change::{AclAction, AclChange};
 pub use decide::{ANY_TOPIC_PROBE, AclDecision, AclSubject, AuthorizerKind, DefaultResult};
 pub use elements::{AclOperation, AclPermissionType, PatternType, ResourceType};
+pub use filter::{AclFilter, PatternTypeFilter, ResourcePatternFilter};
 pub use index::AclIndex;
 
 /// The only name of [`ResourceType::Cluster`].

@@ -10,9 +10,10 @@
 //! [`setting_records`] and its siblings turn contents into records for an image, and [`ZkMetadataWrites`] turns
 //! decisions into contents.
 //!
-//! ACLs (`/kafka-acl*`), delegation tokens (`/delegation_token`) and the state of a migration to KRaft
+//! Delegation tokens (`/delegation_token`) and the state of a migration to KRaft
 //! (`/migration`) have no type here, and must be kept as they are.
 
+mod acl_znodes;
 mod admin_znodes;
 mod adoptable_logs;
 mod broker_registration;
@@ -36,6 +37,7 @@ mod topic_assignment;
 mod writes;
 mod znode;
 
+pub use acl_znodes::{AclChangeNotification, ResourceAcls, is_acl_znode_name};
 pub use admin_znodes::{AdminPreferredElections, AdminReassignments, PartitionReassignment};
 pub use adoptable_logs::AdoptableLogs;
 pub(crate) use broker_registration::SECURITY_PROTOCOLS;

@@ -9,11 +9,12 @@ use chiplog_tests::state::{SOON, reach};
 use controller::image::{AdvertisedEndpoint, LeaderRecoveryState};
 use controller::scram;
 use controller::zookeeper::{
-    ActiveController, AdminPreferredElections, AdminReassignments, ClusterId,
-    ConfigChangeNotification, ConfigEntity, ControllerEpoch, EntityConfigs, FinalizedFeatures,
-    IsrChangeNotification, LogDirFailureNotification, NotificationKind, PartitionReassignment,
-    PartitionState, ProducerIdBlock, ReplicaAssignment, TopicAssignment, ZkBrokerRegistration,
-    Znode, ZnodeContent, credential, credential_text, quota_text, quotas, read,
+    AclChangeNotification, ActiveController, AdminPreferredElections, AdminReassignments,
+    ClusterId, ConfigChangeNotification, ConfigEntity, ControllerEpoch, EntityConfigs,
+    FinalizedFeatures, IsrChangeNotification, LogDirFailureNotification, NotificationKind,
+    PartitionReassignment, PartitionState, ProducerIdBlock, ReplicaAssignment, ResourceAcls,
+    TopicAssignment, ZkBrokerRegistration, Znode, ZnodeContent, credential, credential_text,
+    quota_text, quotas, read,
 };
 use protocol::ids::{BrokerId, LeaderEpoch, PartitionIndex, TimestampMs, Uuid};
 use protocol::scram_formatter::ScramMechanism;
@@ -105,6 +106,11 @@ fn written_again(znode: &Znode, data: &[u8]) -> Vec<u8> {
         Znode::Notification(NotificationKind::LogDirFailures, _) => {
             again::<LogDirFailureNotification>
         }
+        Znode::Notification(
+            NotificationKind::LiteralAclChanges | NotificationKind::PrefixedAclChanges,
+            _,
+        ) => again::<AclChangeNotification>,
+        Znode::Acls(_) => again::<ResourceAcls>,
         Znode::Reassignments => again::<AdminReassignments>,
         Znode::PreferredElections => again::<AdminPreferredElections>,
         Znode::ProducerIds => again::<ProducerIdBlock>,
@@ -117,6 +123,7 @@ fn written_again(znode: &Znode, data: &[u8]) -> Vec<u8> {
         | Znode::Partitions(_)
         | Znode::Partition(..)
         | Znode::ConfigEntities(_)
+        | Znode::AclPatterns(..)
         | Znode::Notifications(_)
         | Znode::DeletedTopics
         | Znode::DeletedTopic(_) => panic!("{znode} is empty"),

@@ -14,7 +14,7 @@ use super::{
     AclBinding, AclOperation, AclPermissionType, AclSubject, PatternType, ResourcePattern,
     ResourceType, WILDCARD, WILDCARD_PRINCIPAL,
 };
-use crate::image::SharedMap;
+use crate::image::{SharedMap, SharedMapDifference};
 use crate::record::{AccessControlEntryRecord, MetadataRecord};
 
 /// The ACLs of a cluster.
@@ -145,10 +145,25 @@ impl AclIndex {
 
     /// Whether an equal ACL exists.
     pub fn contains(&self, binding: &AclBinding) -> bool {
+        self.ids_of(binding).next().is_some()
+    }
+
+    /// The ACLs that were created or deleted since an earlier index.
+    pub fn differences<'a>(
+        &'a self,
+        before: &'a Self,
+    ) -> Vec<SharedMapDifference<'a, Uuid, Arc<AclBinding>>> {
+        self.0.by_id.differences(&before.0.by_id)
+    }
+
+    /// The ids of the ACLs that are equal to one. A metadata log may have several.
+    pub(super) fn ids_of(&self, binding: &AclBinding) -> impl Iterator<Item = Uuid> {
         let AclBinding { pattern, entry } = binding;
         let acls = self.pattern(pattern.resource_type, &pattern.name, pattern.pattern_type);
         let acls = acls.map_or(&[][..], |acls| acls.of_principal(&entry.principal));
-        with_hosts(acls, MatchedHosts::of(binding)).any(|acl| acl.binding.entry == *entry)
+        let of_host = with_hosts(acls, MatchedHosts::of(binding));
+        let equal = of_host.filter(move |acl| acl.binding.entry == *entry);
+        equal.map(|acl| acl.id)
     }
 
     /// The records that produce this index.

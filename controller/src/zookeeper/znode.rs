@@ -4,7 +4,9 @@ use std::fmt;
 
 use protocol::ids::{BrokerId, PartitionIndex};
 
+use super::acl_znodes::{acl_root, acl_znode};
 use super::config_entity::{ConfigEntity, ConfigEntityGroup};
+use crate::acls::{PatternType, ResourcePattern, ResourceType};
 
 /// A znode. `Display` writes its path.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -49,6 +51,10 @@ pub enum Znode {
     ConfigEntities(ConfigEntityGroup),
     /// The [`EntityConfigs`](super::EntitySettings) of an entity.
     Config(ConfigEntity),
+    /// The parent of the patterns of one type that have ACLs, for one type of resources.
+    AclPatterns(PatternType, ResourceType),
+    /// The [`ResourceAcls`](super::ResourceAcls) of a pattern.
+    Acls(ResourcePattern),
     /// The parent of notifications.
     Notifications(NotificationKind),
     /// A notification, with the number that ZooKeeper appended to its name.
@@ -78,6 +84,10 @@ pub enum Znode {
 pub enum NotificationKind {
     /// A [`ConfigChangeNotification`](super::ConfigChangeNotification), for all brokers.
     ConfigChanges,
+    /// An [`AclChangeNotification`](super::AclChangeNotification) of a literal pattern, for all brokers.
+    LiteralAclChanges,
+    /// The same of a prefixed pattern.
+    PrefixedAclChanges,
     /// An [`IsrChangeNotification`](super::IsrChangeNotification), for the controller.
     IsrChanges,
     /// A [`LogDirFailureNotification`](super::LogDirFailureNotification), for the controller.
@@ -86,11 +96,15 @@ pub enum NotificationKind {
 
 impl NotificationKind {
     const ALL: [Self; 3] = [Self::ConfigChanges, Self::IsrChanges, Self::LogDirFailures];
+    /// Their parents exist only in a cluster with an authorizer.
+    const OF_ACLS: [Self; 2] = [Self::LiteralAclChanges, Self::PrefixedAclChanges];
 
     /// The path of a new notification, to which ZooKeeper appends a number.
     pub fn path_prefix(self) -> &'static str {
         match self {
             Self::ConfigChanges => "/config/changes/config_change_",
+            Self::LiteralAclChanges => "/kafka-acl-changes/acl_changes_",
+            Self::PrefixedAclChanges => "/kafka-acl-extended-changes/acl_changes_",
             Self::IsrChanges => "/isr_change_notification/isr_change_",
             Self::LogDirFailures => "/log_dir_event_notification/log_dir_event_",
         }
@@ -167,6 +181,10 @@ impl Znode {
             ["brokers", "topics", topic, "partitions", partition, "state"] => {
                 Self::PartitionState(topic.into(), index(partition)?)
             }
+            ["kafka-acl", ref rest @ ..] => acl_znode(PatternType::Literal, rest)?,
+            ["kafka-acl-extended", "prefixed", ref rest @ ..] => {
+                acl_znode(PatternType::Prefixed, rest)?
+            }
             ["controller"] => Self::Controller,
             ["controller_epoch"] => Self::ControllerEpoch,
             ["admin", "delete_topics"] => Self::DeletedTopics,
@@ -183,7 +201,8 @@ impl Znode {
     }
 
     fn from_notification(path: &str) -> Option<Self> {
-        NotificationKind::ALL.into_iter().find_map(|kind| {
+        let kinds = NotificationKind::ALL.into_iter();
+        kinds.chain(NotificationKind::OF_ACLS).find_map(|kind| {
             if path == kind.parent() {
                 return Some(Self::Notifications(kind));
             }
@@ -219,6 +238,13 @@ impl fmt::Display for Znode {
             Self::ControllerEpoch => f.write_str("/controller_epoch"),
             Self::ConfigEntities(group) => write!(f, "/config/{group}"),
             Self::Config(entity) => write!(f, "/config/{entity}"),
+            Self::AclPatterns(pattern_type, resource_type) => {
+                write!(f, "{}/{}", acl_root(*pattern_type), resource_type.name())
+            }
+            Self::Acls(pattern) => {
+                let parent = Self::AclPatterns(pattern.pattern_type, pattern.resource_type);
+                write!(f, "{parent}/{}", pattern.name)
+            }
             Self::Notifications(kind) => f.write_str(kind.parent()),
             Self::Notification(kind, number) => write!(f, "{}{number:010}", kind.path_prefix()),
             Self::DeletedTopics => f.write_str("/admin/delete_topics"),

@@ -100,7 +100,9 @@ fn paths_are_written_and_parsed() {
         "/config/users/%é",
         "/config/users/%FF",
         "/config/changes/config_change_12",
-        "/kafka-acl/Topic",
+        "/kafka-acl",
+        "/kafka-acl/TOPIC",
+        "/kafka-acl/Topic/a/b",
         "brokers/ids",
     ] {
         assert_eq!(Znode::from_path(path), None, "{path}");
