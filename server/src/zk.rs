@@ -1,12 +1,14 @@
 //! ZooKeeper mode: this node as a broker of a Kafka cluster. It is used only if `zookeeper.connect` is set.
 //!
 //! `startup_session` registers the broker, `reregister_and_reload` follows ZooKeeper, `metadata_store` writes to it.
+//! `acl_store` reads, follows and writes ACLs.
 //! `detect_wrong_zookeeper` detects a wrong or outdated ZooKeeper, which `offline_recovery` can rebuild.
 //! `control_requests` serves the controller's requests; `controller` sends them if this broker is elected.
 //!
 //! Invariant: roles of partitions come from the controller's LeaderAndIsr requests. The metadata in
 //! [`live_image`] is for clients and for settings.
 
+pub(crate) mod acl_store;
 mod change_count;
 mod cluster_and_broker_id;
 pub(crate) mod control_requests;
@@ -45,6 +47,7 @@ pub struct ZkServices {
     session: Arc<zookeeper::session::ZkSession>,
     verifier: Arc<detect_wrong_zookeeper::ZkConnectionVerifier>,
     stored_count: directory_change_count::DirectoryChangeCountTracker,
+    acls: acl_store::ZkAclStore,
     /// `None` if the broker takes no part in the controller's election.
     controller: Option<controller::ControllerThreadHandle>,
 }

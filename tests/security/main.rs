@@ -1,3 +1,4 @@
 //! TLS, SASL, ACLs and quotas, with real clients and with stores that keytool and OpenSSL write.
 
+mod acls;
 mod quotas;

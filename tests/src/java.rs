@@ -41,6 +41,8 @@ pub enum Tool {
     DumpLog,
     /// `kafka-configs`
     Configs,
+    /// `kafka-acls`
+    Acls,
     /// `kafka-consumer-groups`
     ConsumerGroups,
     /// `kafka-consumer-perf-test`
@@ -82,6 +84,7 @@ impl Tool {
             Tool::BrokerApiVersions => "kafka.admin.BrokerApiVersionsCommand",
             Tool::DumpLog => "kafka.tools.DumpLogSegments",
             Tool::Configs => "kafka.admin.ConfigCommand",
+            Tool::Acls => "kafka.admin.AclCommand",
             Tool::ConsumerGroups => "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
             Tool::ConsumerPerfTest => "org.apache.kafka.tools.ConsumerPerformance",
             Tool::VerifiableConsumer => "org.apache.kafka.tools.VerifiableConsumer",

@@ -1,5 +1,6 @@
 //! The `chiplog` command. Each subcommand has its own file.
 
+mod acls;
 mod bench;
 mod client;
 mod clock;
@@ -16,7 +17,6 @@ mod get_offsets;
 mod input_file;
 mod interrupt;
 mod java_order;
-mod java_pattern;
 mod join;
 mod log_dirs;
 mod log_lines;
@@ -60,7 +60,7 @@ struct ServeOnlyArgs {
 #[derive(Subcommand)]
 enum ServeOnlyCommand {
     /// Run a node.
-    Serve(serve::ServeOptions),
+    Serve(serve::ServeCommandOptions),
 }
 
 #[derive(Subcommand)]
@@ -75,6 +75,8 @@ enum ChiplogCommand {
     GetOffsets(get_offsets::GetOffsetsOptions),
     /// Describe and alter settings, as kafka-configs does.
     Configs(Box<configs::ConfigCommandOptions>),
+    /// Add, remove and list ACLs, as kafka-acls does.
+    Acls(Box<acls::AclCommandOptions>),
     /// Print records, as kafka-console-consumer does.
     ConsoleConsumer(Box<console_consumer::ConsoleConsumerOptions>),
     /// List, describe and delete groups and reset their offsets, as kafka-consumer-groups does.
@@ -136,6 +138,7 @@ fn main() -> ExitCode {
         ChiplogCommand::Topics(options) => topics::run(&options),
         ChiplogCommand::GetOffsets(options) => get_offsets::run(&options),
         ChiplogCommand::Configs(options) => configs::run(&options),
+        ChiplogCommand::Acls(options) => acls::run(&options),
         ChiplogCommand::ConsoleConsumer(options) => console_consumer::run(&options),
         ChiplogCommand::ConsumerGroups(options) => consumer_groups::run(&options),
         ChiplogCommand::Transactions(options) => run_tool(transactions::run, &options),

@@ -1,7 +1,8 @@
-//! Logs the changes of topics and settings that take effect on this node, whichever broker got the request.
+//! Logs the changes of topics, settings and ACLs that take effect on this node, whichever broker got the request.
 
 use std::collections::BTreeSet;
 
+use controller::acls::{AclIndex, WILDCARD};
 use controller::image::{ConfigOverrides, ConfigResourceType, MetadataDelta, MetadataImage};
 use controller::topic_config::topic_key;
 
@@ -45,6 +46,33 @@ pub fn log_settings(differences: &MetadataDelta<'_>, image: &MetadataImage) {
                 [config.before, config.after].map(|it| it.map_or(&none, |it| &**it));
             let changes = changes(*kind, before, after);
             tracing::info!(resource = ?kind, name = %QuotedText(name), "settings were changed: {changes}{more}");
+        }
+    }
+}
+
+/// Logs the ACLs that were created or deleted, and warns about hosts that Kafka and chiplog accept but never match.
+pub fn log_acls(before: &AclIndex, after: &AclIndex) {
+    static ACL_LINES: LogLineLimiter = LogLineLimiter::new(200, 200);
+    static HOST_LINES: LogLineLimiter = LogLineLimiter::few();
+    for changed in after.differences(before) {
+        for (what, acl) in [("deleted", changed.before), ("created", changed.after)] {
+            if let Some(acl) = acl
+                && let Some(more) = ACL_LINES.due(())
+            {
+                let (pattern, entry) = (acl.pattern.to_string(), acl.entry.to_string());
+                tracing::info!(pattern = %QuotedText(&pattern), entry = %QuotedText(&entry), "an ACL was {what}{more}");
+            }
+        }
+        if let Some(entry) = changed.after.map(|acl| &acl.entry)
+            && entry.host != WILDCARD
+            && entry.address().is_none()
+            && let Some(more) = HOST_LINES.due(&entry.host)
+        {
+            tracing::warn!(
+                host = %QuotedText(&entry.host),
+                "the host of an ACL matches no client: use * or one IP address, and write IPv6 in full, such as \
+                 0:0:0:0:0:0:0:1{more}"
+            );
         }
     }
 }

@@ -28,6 +28,7 @@ pub async fn publish(shard: &Rc<Shard>) {
         change_logging::log_topics(&differences);
     }
     change_logging::log_settings(&differences, &image);
+    change_logging::log_acls(before.acls(), image.acls());
     let live = match differences.broker_configs_changed() {
         true => {
             shard.config.report_ignored(&image);

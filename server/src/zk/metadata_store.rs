@@ -54,32 +54,6 @@ impl ZooKeeperStore {
         ZkMetadataReader::new(&*self.zookeeper, self.requests_max, &self.live)
     }
 
-    /// Retries a request without a response for as long as a client waits.
-    async fn with_retries<T>(
-        &self,
-        attempt: impl AsyncFn() -> Result<T, ApiError>,
-    ) -> Result<T, ApiError> {
-        let repeating = async {
-            loop {
-                match attempt().await {
-                    Err(rejection) if rejection.code == ErrorCode::RequestTimedOut => {
-                        ring::timer::sleep(RETRY_AFTER).await;
-                    }
-                    result => return result,
-                }
-            }
-        };
-        let within = match self.zookeeper.away_for() > WITHIN {
-            true => Duration::ZERO,
-            false => WITHIN,
-        };
-        let written = ring::timer::timeout(within, repeating).await;
-        written.unwrap_or_else(|_| {
-            tracing::warn!("refused a change of the cluster's metadata: ZooKeeper does not answer");
-            Err(ApiError::standard(ErrorCode::RequestTimedOut))
-        })
-    }
-
     /// Carries out the writes of a decision on `image`. Each topic and each entity is changed as a whole.
     async fn write_all(
         &self,
@@ -193,7 +167,7 @@ impl MetadataStore for ZooKeeperStore {
             let writes = ZkMetadataWrites::of(&image, records)?;
             let write = async || self.write_all(&image, &writes).await;
             if writes != ZkMetadataWrites::default()
-                && self.with_retries(write).await? == MetadataWriteOutcome::Outdated
+                && with_retries(&*self.zookeeper, write).await? == MetadataWriteOutcome::Outdated
             {
                 return Ok(MetadataWriteOutcome::Outdated);
             }
@@ -213,7 +187,7 @@ impl MetadataStore for ZooKeeperStore {
                     // The decision or its write rejects a name that is no path.
                     _ => Ok(()),
                 };
-                self.with_retries(read).await?;
+                with_retries(&*self.zookeeper, read).await?;
             }
             Ok(())
         })
@@ -231,6 +205,32 @@ impl MetadataStore for ZooKeeperStore {
         self.closed.set(true);
         None
     }
+}
+
+/// Retries a request without a response for as long as a client waits.
+pub(super) async fn with_retries<T>(
+    zookeeper: &dyn ZooKeeper,
+    attempt: impl AsyncFn() -> Result<T, ApiError>,
+) -> Result<T, ApiError> {
+    let repeating = async {
+        loop {
+            match attempt().await {
+                Err(rejection) if rejection.code == ErrorCode::RequestTimedOut => {
+                    ring::timer::sleep(RETRY_AFTER).await;
+                }
+                result => return result,
+            }
+        }
+    };
+    let within = match zookeeper.away_for() > WITHIN {
+        true => Duration::ZERO,
+        false => WITHIN,
+    };
+    let written = ring::timer::timeout(within, repeating).await;
+    written.unwrap_or_else(|_| {
+        tracing::warn!("refused a change of the cluster's metadata: ZooKeeper does not answer");
+        Err(ApiError::standard(ErrorCode::RequestTimedOut))
+    })
 }
 
 impl From<ZooKeeperError> for ApiError {

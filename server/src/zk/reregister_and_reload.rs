@@ -58,6 +58,7 @@ pub async fn watch_cluster(shard: Rc<Shard>, joined: RegisteredZkBroker) {
     ring::spawn(offline_replicas::report_forever(shard.clone(), of_reports));
     ring::spawn(report_no_controller::warn_forever(joined.session.clone()));
     super::internal_partition_count::follow(&shard, joined.session.clone(), &joined.live);
+    super::acl_store::follow_acls(&shard);
     let watcher = Rc::new(ZkClusterWatcher {
         session: joined.session,
         registration: joined.registration,
@@ -248,11 +249,11 @@ fn renewed(member: &ZkBrokerStatus, registration: ZkBrokerRegistration) -> ZkBro
     }
 }
 
-fn is_old(created_at: TimestampMs, now: TimestampMs) -> bool {
+pub(super) fn is_old(created_at: TimestampMs, now: TimestampMs) -> bool {
     now.0 - created_at.0 > NOTIFICATION_AGE_MAX_MS
 }
 
-fn number(notification: &Znode) -> Option<i32> {
+pub(super) fn number(notification: &Znode) -> Option<i32> {
     match notification {
         Znode::Notification(_, number) => Some(*number),
         _ => None,

@@ -18,6 +18,7 @@ use ring::event::{FirstFinished, first_of};
 use ring::signal::TerminationSignal;
 
 use super::ZkServices;
+use super::acl_store::ZkAclStore;
 use super::cluster_and_broker_id;
 use super::control_requests::ControlRequestQueue;
 use super::controller::ControllerThreadHandle;
@@ -34,6 +35,8 @@ use super::zookeeper::{
     ZkResult, ZkSessionId, ZooKeeper, ZooKeeperError, read_valid, retry_until_response,
 };
 use crate::config::{ServerConfig, ZooKeeperSettings};
+use crate::metadata::first_credentials::FirstCredentials;
+use crate::metadata::store::{DECISIONS_MAX, MetadataStore, MetadataWriteOutcome};
 use crate::node::Node;
 
 /// Why the node cannot join the cluster.
@@ -56,6 +59,8 @@ pub enum JoinClusterError {
     Recovery(#[from] ZkRecoveryError),
     #[error(transparent)]
     Registration(#[from] BrokerRegistrationError),
+    #[error("--add-scram: the credentials cannot be written to ZooKeeper: {0}")]
+    FirstCredentials(String),
     #[error("could not start the thread for ZooKeeper: {0}")]
     Thread(String),
     /// The process received a signal to stop.
@@ -206,6 +211,45 @@ impl StartupZkSession {
         ))))
     }
 
+    /// Stores the credentials of `--add-scram`, unless the cluster has others.
+    pub fn add_first_credentials(
+        &self,
+        live: &Arc<LiveMetadataImage>,
+        credentials: &FirstCredentials,
+    ) -> Result<(), JoinClusterError> {
+        let store = ZooKeeperStore::new(
+            self.session.clone(),
+            live.clone(),
+            self.settings.requests_max,
+        );
+        let credentials = credentials.clone();
+        run(&self.control, async move || {
+            let fail = JoinClusterError::FirstCredentials;
+            for _ in 0..DECISIONS_MAX {
+                let records = credentials.records(&store.image());
+                let written = match records.is_empty() {
+                    true => Ok(MetadataWriteOutcome::Stored),
+                    false => store.write(&records).await,
+                };
+                if written.map_err(|error| fail(error.code.message().to_owned()))?
+                    == MetadataWriteOutcome::Stored
+                {
+                    credentials.report(&store.image());
+                    return Ok(());
+                }
+            }
+            Err(fail("others keep changing the users".to_owned()))
+        })
+    }
+
+    fn read_acls(&self, live: Arc<LiveMetadataImage>) -> Result<(), JoinClusterError> {
+        let (session, requests_max) = (self.session.clone(), self.settings.requests_max);
+        run(&self.control, async move || {
+            let store = ZkAclStore::new(session, live, requests_max);
+            Ok(retry_until_response(async || store.load().await).await?)
+        })
+    }
+
     /// Has every later connection checked, and checks the present one again.
     fn guard(
         &self,
@@ -268,6 +312,10 @@ impl StartupZkSession {
     ) -> Result<(RegisteredZkBroker, BrokerEpoch, Option<BrokerId>), JoinClusterError> {
         let id = config.node_id;
         let verifier = self.guard(id, live.clone())?;
+        // As late as possible, since the first requests are decided by them.
+        if config.authorizer.is_some() {
+            self.read_acls(live.clone())?;
+        }
         let timeout = registration_timeout(&self.settings);
         let listener = self.settings.inter_broker_listener.clone();
         let (registration, epoch, registered_in, (controller, controller_epoch)) = self
@@ -347,6 +395,11 @@ impl RegisteredZkBroker {
             stored_count: DirectoryChangeCountTracker::new(
                 self.session.clone(),
                 self.verifier.clone(),
+            ),
+            acls: ZkAclStore::new(
+                self.session.clone(),
+                self.live.clone(),
+                self.settings.requests_max,
             ),
             controller: self.controller.clone(),
         })

@@ -58,11 +58,14 @@ exchanges! {
     alter_client_quotas::AlterClientQuotasRequest<'_> => AlterClientQuotasResponse<'static>, AlterClientQuotas, 0..=1;
     alter_user_scram_credentials::AlterUserScramCredentialsRequest<'_> => AlterUserScramCredentialsResponse<'static>, AlterUserScramCredentials, 0..=0;
     api_versions::ApiVersionsRequest<'_> => ApiVersionsResponse<'static>, ApiVersions, 3..=3;
+    create_acls::CreateAclsRequest<'_> => CreateAclsResponse<'static>, CreateAcls, 1..=3;
     create_topics::CreateTopicsRequest<'_> => CreateTopicsResponse<'static>, CreateTopics, 2..=7;
     create_partitions::CreatePartitionsRequest<'_> => CreatePartitionsResponse<'static>, CreatePartitions, 0..=3;
+    delete_acls::DeleteAclsRequest<'_> => DeleteAclsResponse<'static>, DeleteAcls, 1..=3;
     delete_groups::DeleteGroupsRequest<'_> => DeleteGroupsResponse<'static>, DeleteGroups, 0..=2;
     delete_records::DeleteRecordsRequest<'_> => DeleteRecordsResponse<'static>, DeleteRecords, 0..=2;
     delete_topics::DeleteTopicsRequest<'_> => DeleteTopicsResponse<'static>, DeleteTopics, 1..=5;
+    describe_acls::DescribeAclsRequest<'_> => DescribeAclsResponse<'static>, DescribeAcls, 1..=3;
     describe_client_quotas::DescribeClientQuotasRequest<'_> => DescribeClientQuotasResponse<'static>, DescribeClientQuotas, 0..=1;
     describe_configs::DescribeConfigsRequest<'_> => DescribeConfigsResponse<'static>, DescribeConfigs, 1..=4;
     describe_groups::DescribeGroupsRequest<'_> => DescribeGroupsResponse<'static>, DescribeGroups, 0..=5;
