@@ -14,8 +14,10 @@ use crate::image::MetadataImage;
 use crate::record::{MetadataRecord, RemoveUserScramCredentialRecord, UserScramCredentialRecord};
 use crate::topics::{RECORDS_PER_REQUEST_MAX, too_large};
 
-const ITERATIONS_MIN: i32 = 4096;
-const ITERATIONS_MAX: i32 = 16384;
+/// The fewest iterations of a new credential.
+pub const ITERATIONS_MIN: i32 = 4096;
+/// The most iterations of a new credential.
+pub const ITERATIONS_MAX: i32 = 16384;
 
 /// The change of one credential.
 #[derive(Clone, Debug, PartialEq)]

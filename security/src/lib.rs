@@ -2,6 +2,13 @@
 //!
 //! Must not know the node's runtime, its metadata or its logs.
 
+pub mod delegation_token;
+mod der_element;
+pub mod java_pattern;
 pub mod key_store;
+pub mod oauth;
+pub mod password_encoder;
 pub mod principal;
+pub mod sasl;
 pub mod secret;
+pub mod tls;

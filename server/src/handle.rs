@@ -22,4 +22,6 @@ mod tests;
 pub use apis::{
     ApiDescriptor, RequestHandler, RequestMemoryEstimate, RequestOrdering, api, is_enabled,
 };
-pub use cluster::api_versions::unsupported as api_versions_unsupported;
+pub use cluster::api_versions::{
+    response as api_versions_response, unsupported as api_versions_unsupported,
+};

@@ -33,8 +33,10 @@ mod start;
 mod stop;
 #[cfg(test)]
 mod tests;
+mod transport;
 mod zk;
 
+pub use metadata::first_credentials::FirstCredentials;
 pub use start::recover_zookeeper_command::{RecoverZooKeeperError, recover_zookeeper};
 pub use start::{ServeError, serve};
 pub use zk::offline_recovery::ZkRecoveryProgress;

@@ -3,6 +3,7 @@
 pub(crate) mod assign_directories;
 pub(crate) mod change;
 mod change_logging;
+pub(crate) mod first_credentials;
 pub(crate) mod install_image;
 mod kraft;
 pub(crate) mod producer_ids;

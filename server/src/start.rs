@@ -2,6 +2,7 @@
 //! `zk_broker` in ZooKeeper mode), then runs a thread for each shard.
 
 mod kernel_interface;
+mod load_listener_security;
 mod load_logs;
 pub(crate) mod log_loss_check;
 mod reconcile_standalone_logs;
@@ -35,6 +36,7 @@ use crate::log_dir_moves::LogDirMoveCanceller;
 use crate::maintenance::{
     checkpoints, cleaner, expire_delayed_operations, producer_expiry, reopen_logs, retention,
 };
+use crate::metadata::first_credentials::FirstCredentials;
 use crate::metadata::store::{MetadataStore, MetadataStoreStartupError};
 use crate::node::Node;
 use crate::node::metadata_mode::unassigned_partition;
@@ -44,12 +46,16 @@ use crate::shard::role_change_hooks::RoleChangeHook;
 use crate::shard::{METADATA_SHARD, Shard, ShardId};
 use crate::start::load_logs::ShardAssignedLog;
 use crate::stop;
+use crate::transport::reload_stores;
 use crate::zk::reregister_and_reload;
 use crate::zk::startup_session::{JoinClusterError, RegisteredZkBroker};
 
 /// The parts of the server that follow changes to a shard's partitions.
 const OBSERVERS: &[&dyn RoleChangeHook] =
     &[&CoordinatorRoleHook, &FetcherRoleHook, &LogDirMoveCanceller];
+
+const DYNAMIC_SECURITY_HINT: &str =
+    ". Settings of this listener were set at run time, and take precedence over the file";
 
 /// Why the node could not start, or ended early.
 #[derive(Debug, thiserror::Error)]
@@ -60,6 +66,14 @@ pub enum ServeError {
     /// An address cannot be bound.
     #[error(transparent)]
     Bind(#[from] BindError),
+    /// The stores or logins of a listener cannot be loaded.
+    #[error("{error}{}", if *.is_dynamic { DYNAMIC_SECURITY_HINT } else { "" })]
+    ListenerSecurity {
+        /// The listener, the key and the cause.
+        error: crate::config::ConfigError,
+        /// Whether some of the listener's settings are not those of the file.
+        is_dynamic: bool,
+    },
     /// The listeners that were set at run time cannot be opened.
     #[error(
         "{error}. It was set at run time, and is in ZooKeeper at /config/brokers/{broker}. To use the \
@@ -119,7 +133,7 @@ struct ShardSetup {
 }
 
 /// Runs a node until SIGTERM, SIGINT or SIGHUP.
-pub fn serve(config: ServerConfig) -> Result<(), ServeError> {
+pub fn serve(config: ServerConfig, credentials: &FirstCredentials) -> Result<(), ServeError> {
     let began = Instant::now();
     for warning in &config.warnings {
         tracing::warn!("{warning}");
@@ -139,8 +153,8 @@ pub fn serve(config: ServerConfig) -> Result<(), ServeError> {
         ring::file::prefer_inline_writes();
     }
     let prepared = match config.zookeeper.clone() {
-        None => standalone::prepare(config)?,
-        Some(settings) => match zk_broker::prepare(&config, &settings, interface) {
+        None => standalone::prepare(config, credentials)?,
+        Some(settings) => match zk_broker::prepare(&config, &settings, interface, credentials) {
             Err(ServeError::Join(JoinClusterError::Ended(signal))) => {
                 tracing::info!(?signal, "ended before the node has joined its cluster");
                 return Ok(());
@@ -316,6 +330,7 @@ async fn run_node(shard: &Rc<Shard>, listeners: Vec<BoundListener>, began: Insta
     checkpoints::start(shard);
     cleaner::start(shard);
     reconfigure::start(shard, listeners);
+    ring::spawn(reload_stores::reload_forever(shard.clone()));
     tracing::info!(
         "[KafkaServer id={id}] started ({} shards, {} topics, {:.0} ms)",
         shard.count(),

@@ -4,12 +4,24 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use server::FirstCredentials;
 use server::config::ServerConfig;
 
 use crate::log_lines;
 use crate::note::note;
 
 /// The options of `chiplog serve`.
+#[derive(Args)]
+pub struct ServeCommandOptions {
+    #[command(flatten)]
+    node: ServeOptions,
+    /// A SCRAM credential for a cluster that has none yet, as for kafka-storage:
+    /// 'SCRAM-SHA-256=[name=NAME,password=PASSWORD]'; may be given several times.
+    #[arg(long, value_name = "CREDENTIAL")]
+    add_scram: Vec<String>,
+}
+
+/// The options that configure a node.
 #[derive(Args)]
 pub struct ServeOptions {
     /// Kafka's server.properties; without it, a local node with its data in ./data.
@@ -39,13 +51,21 @@ impl ServeOptions {
     }
 }
 
-pub fn run(options: ServeOptions) -> ExitCode {
+pub fn run(options: ServeCommandOptions) -> ExitCode {
     log_lines::begin();
-    let config = match options.load() {
+    let config = match options.node.load() {
         Ok(config) => config,
         Err(code) => return code,
     };
-    match server::serve(config) {
+    // Clap's errors would show the password.
+    let credentials = match FirstCredentials::parse(&options.add_scram) {
+        Ok(credentials) => credentials,
+        Err(error) => {
+            note!("chiplog: {error}");
+            return ExitCode::from(2);
+        }
+    };
+    match server::serve(config, &credentials) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             tracing::error!("the node ended: {error}");

@@ -100,7 +100,8 @@ impl MetadataImage {
         records.map(|it| (it.mechanism, it.iterations)).collect()
     }
 
-    pub(crate) fn scram_credential(
+    /// The credential with which a user logs in.
+    pub fn scram_credential(
         &self,
         user: &str,
         mechanism: ScramMechanism,

@@ -93,8 +93,15 @@ pub fn read(
     id: SnapshotId,
     each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
 ) -> io::Result<()> {
-    let path = id.path(directory, SUFFIX);
-    let file = disk::open_to_read(&path)?;
+    read_file(&id.path(directory, SUFFIX), each)
+}
+
+/// The same for any file in the format of a snapshot.
+pub fn read_file(
+    path: &Path,
+    each: &mut dyn FnMut(&BatchView<'_>) -> ControlFlow<()>,
+) -> io::Result<()> {
+    let file = disk::open_to_read(path)?;
     let end = u32::try_from(disk::length(&file)?).map_err(io::Error::other)?;
     let mut scan = SegmentScan::new(&file, Position::ZERO, Position(end));
     loop {

@@ -13,6 +13,7 @@ use controller::{MetadataDecision, MetadataImage};
 use protocol::ids::BrokerId;
 
 use crate::entropy;
+use crate::metadata::first_credentials::FirstCredentials;
 use crate::metadata::store::{
     DECISIONS_MAX, MetadataStoreStartupError, MetadataWriteOutcome, StandaloneMetadataStore,
 };
@@ -28,6 +29,19 @@ pub fn register(
         records: standalone_bootstrap::elect(image, node),
         outcome: (),
     })
+}
+
+/// Stores the credentials of `--add-scram`, unless the cluster has others.
+pub fn add_first_credentials(
+    store: &mut dyn StandaloneMetadataStore,
+    credentials: &FirstCredentials,
+) -> Result<(), MetadataStoreStartupError> {
+    commit(store, |image| MetadataDecision {
+        records: credentials.records(image),
+        outcome: (),
+    })?;
+    credentials.report(&store.image());
+    Ok(())
 }
 
 /// Creates the topics of logs that a broker running with ZooKeeper left in the log directories.

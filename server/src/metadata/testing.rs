@@ -121,7 +121,7 @@ impl StandaloneMetadataStore for InMemoryMetadataStore {
         registration: NodeRegistration,
     ) -> Result<(), MetadataStoreStartupError> {
         // The offset after the record with which an epoch begins.
-        for record in start_records(&self.image(), Offset(1), registration) {
+        for record in start_records(&self.image(), Offset(1), registration, Vec::new()) {
             self.loader.get_mut().apply(&record)?;
         }
         Ok(())

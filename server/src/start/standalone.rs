@@ -9,22 +9,27 @@ use engine::TopicPartition;
 use protocol::ids::{BrokerEpoch, Uuid};
 
 use super::load_logs::{self, ShardAssignedLog, is_replica};
-use super::{PreparedNode, ServeError};
+use super::{PreparedNode, ServeError, load_listener_security};
 use crate::config::ServerConfig;
 use crate::directories::StandaloneDirectoryOpener;
 use crate::entropy::random_uuid;
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
+use crate::metadata::first_credentials::FirstCredentials;
 use crate::metadata::{assign_directories, startup_records, store};
 use crate::node::Node;
 use crate::node::metadata_mode::MetadataMode;
 
 /// Opens everything that the shards need.
-pub fn prepare(config: ServerConfig) -> Result<PreparedNode, ServeError> {
+pub fn prepare(
+    config: ServerConfig,
+    credentials: &FirstCredentials,
+) -> Result<PreparedNode, ServeError> {
     let listeners = accept::bind(&config)?;
     let opening = StandaloneDirectoryOpener::begin(&config)?;
     let mut store = store::open(&config, &opening)?;
     let directories = opening.finish(&config, &store.image())?;
+    let security = load_listener_security::load(&config, &store.image(), &listeners)?;
     let ports = listeners.iter().map(BoundListener::port).collect();
     let registration = NodeRegistration {
         id: config.node_id,
@@ -35,6 +40,7 @@ pub fn prepare(config: ServerConfig) -> Result<PreparedNode, ServeError> {
         log_dirs: directories.ids(),
     };
     startup_records::register(&mut *store, registration)?;
+    startup_records::add_first_credentials(&mut *store, credentials)?;
     if let Some(found) = directories.of_zookeeper_broker()? {
         let internal = &config.internal_topics;
         startup_records::adopt_topics(&mut *store, config.node_id, &found, internal)?;
@@ -46,6 +52,7 @@ pub fn prepare(config: ServerConfig) -> Result<PreparedNode, ServeError> {
     };
     let found = load_logs::load(&config, &directories, &image, &is_own)?;
     let node = Node::new(config, MetadataMode::Standalone, directories, &image);
+    node.listener_security.set_all(security);
     let logs = found.assign_replicas(&node, &image);
     let assigned = misrecorded_directories(&node, &image, &logs);
     startup_records::assign_directories(&mut *store, node.broker_id, &assigned)?;

@@ -20,12 +20,13 @@ use protocol::ids::Uuid;
 
 use super::load_logs::{self, is_kept_by_zk_broker};
 use super::reconcile_standalone_logs::RejoiningBroker;
-use super::{PreparedNode, ServeError, log_loss_check};
+use super::{PreparedNode, ServeError, load_listener_security, log_loss_check};
 use crate::clock;
 use crate::config::{ConfigError, ServerConfig, ZooKeeperSettings};
 use crate::directories::ZkDirectoryOpener;
 use crate::listeners::accept::{self, BoundListener};
 use crate::listeners::advertised;
+use crate::metadata::first_credentials::FirstCredentials;
 use crate::node::Node;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::zk::lost_topic_ids::with_other_id;
@@ -36,6 +37,7 @@ pub fn prepare(
     config: &ServerConfig,
     settings: &ZooKeeperSettings,
     interface: ring::IoInterface,
+    credentials: &FirstCredentials,
 ) -> Result<PreparedNode, ServeError> {
     let mut session = StartupZkSession::begin(settings, interface)?;
     let mut opener = ZkDirectoryOpener::begin(config, session.cluster_id())?;
@@ -51,7 +53,9 @@ pub fn prepare(
     let own_metadata = opener.standalone_metadata_log(&cluster_id);
     let directories = opener.finish(&cluster_id, id)?;
     let live = session.read_metadata()?;
+    session.add_first_credentials(&live, credentials)?;
     let (listeners, endpoints) = bind(&config, &live.newest())?;
+    let security = load_listener_security::load(&config, &live.newest(), &listeners)?;
     // Nothing is known about the logs yet.
     let registration = ZkBrokerRegistration {
         endpoints,
@@ -98,6 +102,7 @@ pub fn prepare(
         status.follow_controller(controller);
     }
     let node = Node::new(config, MetadataMode::ZooKeeper(status), directories, &image);
+    node.listener_security.set_all(security);
     let logs = found.assign_all(&node, &image);
     let node = Arc::new(node);
     joined.stand_for_election(&node, interface)?;
@@ -116,7 +121,7 @@ fn bind(
     config: &ServerConfig,
     image: &MetadataImage,
 ) -> Result<(Vec<BoundListener>, Vec<AdvertisedEndpoint>), ServeError> {
-    if let Err(error @ ConfigError::SecuredListener(_)) = config.try_with_dynamic(image) {
+    if let Err(error @ ConfigError::ListenerSecurity { .. }) = config.try_with_dynamic(image) {
         let broker = config.node_id;
         return Err(ServeError::DynamicListener { broker, error });
     }

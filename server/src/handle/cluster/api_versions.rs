@@ -22,35 +22,43 @@ const SOFTWARE_SINCE: i16 = 3;
 
 pub async fn handle(shard: Rc<Shard>, request: ApiRequest) -> RequestOutcome {
     let body = request.body(ApiVersionsRequest::decode)?;
-    if request.version() >= SOFTWARE_SINCE
+    let response = response(&shard, &body, request.version());
+    request.respond(&response, ApiVersionsResponse::encode)
+}
+
+/// The response, which clients also get before they have authenticated.
+pub fn response(
+    shard: &Shard,
+    body: &ApiVersionsRequest<'_>,
+    version: i16,
+) -> ApiVersionsResponse<'static> {
+    if version >= SOFTWARE_SINCE
         && !(is_software_text(&body.client_software_name)
             && is_software_text(&body.client_software_version))
     {
         let error_code = ErrorCode::InvalidRequest.code();
-        let response = ApiVersionsResponse {
+        return ApiVersionsResponse {
             error_code,
             ..Default::default()
         };
-        return request.respond(&response, ApiVersionsResponse::encode);
     }
     let image = shard.image();
     let finalized = image.features().map(|(name, level)| FinalizedFeatureKey {
-        name: Cow::Borrowed(name),
+        name: Cow::Owned(name.to_owned()),
         max_version_level: level,
         min_version_level: level,
     });
-    let response = ApiVersionsResponse {
+    ApiVersionsResponse {
         api_keys: enabled(&shard.node),
         supported_features: match shard.node.metadata_mode {
-            MetadataMode::Standalone => supported(request.version()),
+            MetadataMode::Standalone => supported(version),
             // Brokers with ZooKeeper support no features.
             MetadataMode::ZooKeeper(_) => Vec::new(),
         },
         finalized_features_epoch: shard.metadata_offset.get().0,
         finalized_features: finalized.collect(),
         ..Default::default()
-    };
-    request.respond(&response, ApiVersionsResponse::encode)
+    }
 }
 
 /// Handles an ApiVersions request of an unknown version. The response has version 0 and the

@@ -1,5 +1,5 @@
-//! SaslHandshake and SaslAuthenticate: rejected, as in Kafka on a listener without SASL. This node
-//! has no others.
+//! SaslHandshake and SaslAuthenticate: rejected, as in Kafka, on a listener without SASL and in a session
+//! that is not due for re-authentication. `connection/authentication` serves those of a login.
 
 use std::borrow::Cow;
 use std::rc::Rc;

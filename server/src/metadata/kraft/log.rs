@@ -9,7 +9,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use controller::image::MetadataLoader;
+use controller::image::{METADATA_VERSION, MetadataLoader};
 use controller::record::AbortTransactionRecord;
 use controller::standalone_bootstrap::NodeRegistration;
 use controller::{ApiError, MetadataImage, MetadataRecord};
@@ -23,6 +23,7 @@ use ring::DiskCallKind;
 use crate::clock;
 use crate::config::MetadataLogSettings;
 use crate::metadata::kraft::batches::in_batches;
+use crate::metadata::kraft::bootstrap;
 use crate::metadata::kraft::quorum;
 use crate::metadata::kraft::replay::{KraftVersionAndVoters, replay};
 use crate::metadata::kraft::snapshots::SnapshotGenerator;
@@ -200,6 +201,10 @@ impl StandaloneMetadataStore for KraftMetadataLog {
         registration: NodeRegistration,
     ) -> Result<(), MetadataStoreStartupError> {
         let log = self.log.get_mut().as_mut().expect("it is not closed yet");
+        let credentials = match self.loader.get_mut().image().feature(METADATA_VERSION) {
+            None => bootstrap::credentials(log.directory())?,
+            Some(_) => Vec::new(),
+        };
         let (epoch, leader_change) =
             quorum::begin_epoch(log.directory(), self.epoch, &self.kraft, registration.id)?;
         self.epoch = epoch;
@@ -210,7 +215,7 @@ impl StandaloneMetadataStore for KraftMetadataLog {
             let _ = self.write_blocking(&[abort])?;
         }
         let log_end = self.quorum_end().map_or(Offset::ZERO, |(_, end)| end);
-        let records = quorum::start_records(&self.image(), log_end, registration);
+        let records = quorum::start_records(&self.image(), log_end, registration, credentials);
         let _ = self.write_blocking(&records)?;
         Ok(())
     }

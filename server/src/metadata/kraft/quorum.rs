@@ -59,13 +59,19 @@ pub fn begin_epoch(
     Ok((epoch, leader_change(node, epoch)))
 }
 
-/// Returns the node's registration, preceded in a new log by the first records.
+/// Returns the node's registration, preceded in a new log by the first records, with `credentials`
+/// inside their transaction.
 pub fn start_records(
     image: &MetadataImage,
     log_end: Offset,
     mut registration: NodeRegistration,
+    credentials: Vec<MetadataRecord>,
 ) -> Vec<MetadataRecord> {
     let mut records = standalone_bootstrap::first_records(image);
+    if let Some(end) = records.pop() {
+        records.extend(credentials);
+        records.push(end);
+    }
     if !replica_directories::are_recorded(image) {
         registration.log_dirs.clear();
     }

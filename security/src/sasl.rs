@@ -1,0 +1,35 @@
+//! SASL as Kafka has it (KIP-43, KIP-152, KIP-368), for both ends of a connection.
+//!
+//! Settings are parsed (`server_settings`, `client_settings`, with `jaas_file`) and loaded (`server`,
+//! `client`). Then `server_session` and `client_login` turn frames into frames, with the mechanisms
+//! `plain`, `scram` and [`crate::oauth`].
+//!
+//! Must not know sockets.
+
+mod client;
+mod client_login;
+mod client_settings;
+mod failure;
+mod frames;
+mod jaas_file;
+mod mechanism;
+mod mechanism_config;
+mod plain;
+mod scram;
+mod server;
+mod server_session;
+mod server_settings;
+#[cfg(test)]
+mod tests;
+
+pub use client::SaslClient;
+pub use client_login::{ClientLogin, ClientSession, LOGIN_RESPONSE_BYTES_MAX, LoginStep};
+pub use client_settings::SaslClientSettings;
+pub use failure::{AuthenticationFailure, LoginError, SaslSettingsError};
+pub use jaas_file::JaasFile;
+pub use mechanism::SaslMechanism;
+pub use mechanism_config::Lookup;
+pub use scram::{CredentialQuery, ScramCredential, random_salt};
+pub use server::SaslServer;
+pub use server_session::{ServerContext, ServerSession, SessionStep};
+pub use server_settings::SaslServerSettings;

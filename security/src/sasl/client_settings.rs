@@ -1,0 +1,131 @@
+//! The mechanism and the credentials of a client, or of a broker that connects to other brokers.
+
+use protocol::scram_formatter::ScramMechanism;
+
+use super::failure::SaslSettingsError;
+use super::jaas_file::{JaasEntry, JaasFile};
+use super::mechanism::{KERBEROS, PLAIN_MODULE, SCRAM_MODULE, SaslMechanism};
+use super::mechanism_config::{Lookup, MechanismConfig, SaslConfig};
+use super::server_settings::{ENABLED_MECHANISMS, enabled_mechanisms};
+use crate::oauth::{self, LoginSettings};
+use crate::secret::Secret;
+
+const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
+const CLIENT_HANDLERS: &[&str] = &[
+    "authenticator.SaslClientCallbackHandler",
+    "oauthbearer.internals.OAuthBearerSaslClientCallbackHandler",
+];
+
+/// How a client logs in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SaslClientSettings(pub(super) CredentialSettings);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum CredentialSettings {
+    Plain(PasswordLogin),
+    Scram(ScramMechanism, PasswordLogin),
+    OAuthBearer(Box<LoginSettings>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct PasswordLogin {
+    pub user: String,
+    pub password: Secret,
+    /// Whether user and password are the id and the HMAC of a delegation token.
+    pub is_token: bool,
+}
+
+impl SaslClientSettings {
+    /// Reads a client's properties: `sasl.mechanism`, and `sasl.jaas.config` or the section `KafkaClient`.
+    pub fn parse(client: Lookup<'_>, jaas_file: &JaasFile) -> Result<Self, SaslSettingsError> {
+        let config = SaslConfig {
+            listener: None,
+            lookup: client,
+            jaas_file,
+        };
+        Self::of(&config.of(mechanism(&config, "sasl.mechanism")?))
+    }
+
+    /// Reads how a broker logs in to a listener of other brokers. `broker` looks up keys as
+    /// `server.properties` has them, with their prefixes.
+    pub fn for_broker(
+        listener: &str,
+        broker: Lookup<'_>,
+        jaas_file: &JaasFile,
+    ) -> Result<Self, SaslSettingsError> {
+        let config = SaslConfig {
+            listener: Some(listener),
+            lookup: broker,
+            jaas_file,
+        };
+        let mechanism = mechanism(&config, INTER_BROKER_MECHANISM)?;
+        if !enabled_mechanisms(&config)?.contains(&mechanism) {
+            let cause = format!(
+                "{mechanism} must be in {ENABLED_MECHANISMS} of the listener {listener}, which \
+                 brokers use among themselves"
+            );
+            return Err(SaslSettingsError::of(INTER_BROKER_MECHANISM, cause));
+        }
+        Self::of(&config.of(mechanism))
+    }
+
+    /// The mechanism.
+    pub fn mechanism(&self) -> SaslMechanism {
+        match &self.0 {
+            CredentialSettings::Plain(_) => SaslMechanism::Plain,
+            CredentialSettings::Scram(mechanism, _) => SaslMechanism::Scram(*mechanism),
+            CredentialSettings::OAuthBearer(_) => SaslMechanism::OAuthBearer,
+        }
+    }
+
+    fn of(config: &MechanismConfig<'_>) -> Result<Self, SaslSettingsError> {
+        config.check_login_classes()?;
+        let general = &config.config;
+        general.check_class("sasl.client.callback.handler.class", CLIENT_HANDLERS)?;
+        let entry = config.required_jaas_entry()?;
+        Ok(Self(match config.mechanism {
+            SaslMechanism::Plain => CredentialSettings::Plain(password_login(config, &entry)?),
+            SaslMechanism::Scram(mechanism) => {
+                CredentialSettings::Scram(mechanism, password_login(config, &entry)?)
+            }
+            SaslMechanism::OAuthBearer => {
+                let module = entry.module(oauth::LOGIN_MODULE);
+                let module = module.ok_or_else(|| config.missing_module(&entry))?;
+                let lookup = |key: &str| config.find(key).map(|setting| setting.value);
+                let settings = LoginSettings::parse(&lookup, &module.options);
+                CredentialSettings::OAuthBearer(Box::new(settings.map_err(SaslSettingsError)?))
+            }
+        }))
+    }
+}
+
+/// The mechanism that a key names. As in Kafka, the key has no prefix.
+fn mechanism(config: &SaslConfig<'_>, key: &str) -> Result<SaslMechanism, SaslSettingsError> {
+    let name = config.exact(key).map(|setting| setting.value);
+    let mechanism = SaslMechanism::from_setting(name.as_deref().unwrap_or(KERBEROS));
+    mechanism.map_err(|cause| SaslSettingsError::of(key, cause))
+}
+
+/// Java's clients take user and password from either module. That of the mechanism comes first here.
+fn password_login(
+    config: &MechanismConfig<'_>,
+    entry: &JaasEntry,
+) -> Result<PasswordLogin, SaslSettingsError> {
+    let classes = [config.mechanism.login_module(), PLAIN_MODULE, SCRAM_MODULE];
+    let of_class = |class| entry.modules.iter().filter(move |it| it.class == class);
+    let modules = || classes.into_iter().flat_map(of_class);
+    let with_user = modules().find(|module| module.options.contains_key("username"));
+    let module = with_user.or_else(|| modules().next());
+    let module = module.ok_or_else(|| config.missing_module(entry))?;
+    let option = |name: &str| {
+        let value = module.options.get(name).filter(|value| !value.is_empty());
+        let missing = || format!("the login module has no {name} to log in to brokers with");
+        value.cloned().ok_or_else(|| entry.invalid(missing()))
+    };
+    let is_token = module.options.get("tokenauth");
+    Ok(PasswordLogin {
+        user: option("username")?,
+        password: Secret(option("password")?),
+        is_token: is_token.is_some_and(|value| value.eq_ignore_ascii_case("true")),
+    })
+}

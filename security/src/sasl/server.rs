@@ -1,0 +1,135 @@
+//! The mechanisms of a listener, and the server's part of one exchange of messages with any of them.
+
+use std::sync::Arc;
+
+use protocol::scram_formatter::ScramMechanism;
+
+use super::failure::{AuthenticationFailure, SaslSettingsError};
+use super::plain::PlainUsers;
+use super::scram::{ScramChallenge, ScramRequest};
+use super::server_settings::{EnabledMechanism, SaslServerSettings, VerifierSettings};
+use crate::oauth::{OAuthServer, OAuthStep, TokenValidator};
+use crate::principal::KafkaPrincipal;
+
+/// What all connections of a listener share. Cloning it does not allocate.
+#[derive(Clone, Debug)]
+pub struct SaslServer(Arc<LoadedServer>);
+
+#[derive(Debug)]
+struct LoadedServer {
+    settings: SaslServerSettings,
+    /// One for each enabled mechanism.
+    verifiers: Vec<Verifier>,
+}
+
+#[derive(Debug)]
+enum Verifier {
+    Plain(Arc<PlainUsers>),
+    Scram(ScramMechanism),
+    OAuthBearer(TokenValidator),
+}
+
+/// An exchange that waits for the client's next message.
+pub(super) enum ServerExchange {
+    Plain(Arc<PlainUsers>),
+    ScramFirst(ScramMechanism),
+    ScramFinal(Box<ScramChallenge>),
+    OAuthBearer(Box<OAuthServer>),
+    /// Fails, whatever the message is.
+    Rejecting(AuthenticationFailure),
+}
+
+/// The result of a message that is not rejected.
+pub(super) enum ExchangeStep {
+    /// The message says why the credential is rejected, and the exchange fails after the client's reply.
+    Rejection(Vec<u8>, ServerExchange, AuthenticationFailure),
+    NeedsCredential(ScramRequest),
+    Complete(Vec<u8>, ProvenIdentity),
+}
+
+pub(super) struct ProvenIdentity {
+    pub principal: KafkaPrincipal,
+    /// When the credential expires, by the wall clock.
+    pub expires_at_ms: Option<i64>,
+}
+
+impl SaslServer {
+    /// Prepares the mechanisms. Blocks while the keys of OAUTHBEARER are read.
+    pub fn load(settings: &SaslServerSettings) -> Result<SaslServer, SaslSettingsError> {
+        let load = |enabled: &EnabledMechanism| match &enabled.verifier {
+            VerifierSettings::Plain(users) => Ok(Verifier::Plain(Arc::new(users.clone()))),
+            VerifierSettings::Scram(mechanism) => Ok(Verifier::Scram(*mechanism)),
+            VerifierSettings::OAuthBearer(settings) => {
+                TokenValidator::load(settings).map(Verifier::OAuthBearer)
+            }
+        };
+        let verifiers: Result<_, _> = settings.enabled.iter().map(load).collect();
+        Ok(SaslServer(Arc::new(LoadedServer {
+            settings: settings.clone(),
+            verifiers: verifiers.map_err(SaslSettingsError)?,
+        })))
+    }
+
+    /// The settings that it was loaded with.
+    pub fn settings(&self) -> &SaslServerSettings {
+        &self.0.settings
+    }
+
+    /// Begins an exchange, if the mechanism of this name is enabled.
+    pub(super) fn begin(&self, name: &str) -> Option<(&EnabledMechanism, ServerExchange)> {
+        let mut all = self.0.settings.enabled.iter().zip(&self.0.verifiers);
+        let (enabled, verifier) = all.find(|(it, _)| it.mechanism.name() == name)?;
+        let exchange = match verifier {
+            Verifier::Plain(users) => ServerExchange::Plain(users.clone()),
+            Verifier::Scram(mechanism) => ServerExchange::ScramFirst(*mechanism),
+            Verifier::OAuthBearer(validator) => {
+                ServerExchange::OAuthBearer(Box::new(OAuthServer::new(validator.clone())))
+            }
+        };
+        Some((enabled, exchange))
+    }
+}
+
+impl ServerExchange {
+    pub fn on_message(
+        self,
+        message: &[u8],
+        now_ms: i64,
+    ) -> Result<ExchangeStep, AuthenticationFailure> {
+        let complete = |message, principal, expires_at_ms| {
+            let identity = ProvenIdentity {
+                principal,
+                expires_at_ms,
+            };
+            Ok(ExchangeStep::Complete(message, identity))
+        };
+        match self {
+            Self::Plain(users) => complete(Vec::new(), users.verify(message)?, None),
+            Self::ScramFirst(mechanism) => {
+                ScramRequest::parse(mechanism, message).map(ExchangeStep::NeedsCredential)
+            }
+            Self::ScramFinal(challenge) => {
+                let (message, credential) = challenge.verify(message)?;
+                complete(message, credential.principal, credential.expires_at_ms)
+            }
+            Self::OAuthBearer(mut server) => match server.step(message, now_ms) {
+                OAuthStep::Authenticated {
+                    user,
+                    expires_at_ms,
+                } => complete(Vec::new(), KafkaPrincipal::user(&user), Some(expires_at_ms)),
+                OAuthStep::Challenge(message) => {
+                    let cause = server.rejection_reason().unwrap_or_default();
+                    let failure = AuthenticationFailure::because(cause);
+                    let next = Self::OAuthBearer(server);
+                    Ok(ExchangeStep::Rejection(message, next, failure))
+                }
+                OAuthStep::Failed { message, reason } => Err(AuthenticationFailure {
+                    message,
+                    cause: reason,
+                    user: None,
+                }),
+            },
+            Self::Rejecting(failure) => Err(failure),
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Logs the client of a SASL listener in, and lets only requests of a valid session pass.
+//!
+//! [`ServerSession`] decides. This file looks credentials up, sends the responses, waits after a
+//! failure and logs it. Invariant: after a failure no frame of the connection is read.
+
+mod credentials;
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use ring::net::OutgoingChunk;
+use security::principal::KafkaPrincipal;
+use security::sasl::{
+    AuthenticationFailure, SaslMechanism, SaslServer, ServerContext, ServerSession, SessionStep,
+};
+
+use crate::clock;
+use crate::connection::response_queue::ResponseQueue;
+use crate::handle;
+use crate::logging::rate_limit::LogLineLimiter;
+use crate::logging::text::QuotedText;
+use crate::request::ConnectionCloseReason;
+use crate::shard::Shard;
+
+/// The SASL state of a connection. It moves with the connection to another shard.
+pub struct Authentication {
+    session: ServerSession,
+}
+
+/// What the connection does with a frame.
+pub enum FrameVerdict {
+    /// It is a request of a valid session.
+    Serve,
+    /// It belongs to a login, and its response is queued.
+    Handled,
+    /// It has completed a login, and its response is queued.
+    Authenticated(KafkaPrincipal),
+}
+
+struct ShardContext<'s>(&'s Shard);
+
+impl Authentication {
+    pub fn new(server: SaslServer) -> Authentication {
+        Authentication {
+            session: ServerSession::new(server),
+        }
+    }
+
+    /// Takes each frame of the connection, in order. After a failure it queues the end of the connection
+    /// and does not return.
+    pub async fn on_frame(
+        &mut self,
+        shard: &Shard,
+        responses: &Rc<ResponseQueue>,
+        peer: SocketAddr,
+        frame: &[u8],
+    ) -> FrameVerdict {
+        let respond = |response: Vec<u8>| {
+            let response = vec![OutgoingChunk::Bytes(Bytes::from(response))];
+            responses.reserve().fill(Ok(response));
+        };
+        let reason = match self.session.on_frame(frame, &ShardContext(shard)) {
+            SessionStep::Serve => return FrameVerdict::Serve,
+            SessionStep::Respond(response) => {
+                respond(response);
+                return FrameVerdict::Handled;
+            }
+            SessionStep::Reject(response, failure) => {
+                self.log_failure(peer, &failure);
+                respond(response);
+                return FrameVerdict::Handled;
+            }
+            SessionStep::LookUp(query) => {
+                let credential = credentials::find(shard, &query).await;
+                respond(self.session.on_credential(credential));
+                return FrameVerdict::Handled;
+            }
+            SessionStep::Authenticated(response, principal) => {
+                let name = QuotedText(principal.as_str());
+                tracing::debug!(%peer, principal = %name, "a client has authenticated");
+                respond(response);
+                return FrameVerdict::Authenticated(principal);
+            }
+            SessionStep::Fail(response, failure) => {
+                self.log_failure(peer, &failure);
+                // The delay slows down guessing, and clients that reconnect at once.
+                ring::timer::sleep(self.session.server().settings().failure_delay).await;
+                response.into_iter().for_each(respond);
+                "authentication failed".to_owned()
+            }
+            SessionStep::Expired(principal) => format!(
+                "the SASL session of {} has expired, and the client did not re-authenticate",
+                QuotedText(principal.as_str())
+            ),
+        };
+        responses.reserve().fill(Err(ConnectionCloseReason(reason)));
+        std::future::pending().await
+    }
+
+    /// Whether a login is complete, and no re-authentication is in progress.
+    pub fn is_complete(&self) -> bool {
+        self.session.is_open()
+    }
+
+    /// Whether the client has logged in at least once.
+    pub fn has_logged_in(&self) -> bool {
+        self.session.has_logged_in()
+    }
+
+    /// The largest frame, during a login.
+    pub fn frame_bytes_max(&self) -> Option<usize> {
+        let settings = self.session.server().settings();
+        (!self.is_complete()).then_some(settings.frame_bytes_max)
+    }
+
+    fn log_failure(&self, peer: SocketAddr, failure: &AuthenticationFailure) {
+        static LINES: LogLineLimiter = LogLineLimiter::new(50, 1);
+        let Some(more) = LINES.due((peer.ip(), &failure.user, &failure.cause)) else {
+            return;
+        };
+        let user = failure.user.as_deref().map(QuotedText);
+        tracing::info!(
+            %peer,
+            listener = self.session.server().settings().listener,
+            mechanism = self.session.mechanism().map(SaslMechanism::name),
+            user = user.map(tracing::field::display),
+            cause = %QuotedText(&failure.cause),
+            "a client failed to authenticate{more}"
+        );
+    }
+}
+
+impl ServerContext for ShardContext<'_> {
+    fn now(&self) -> Instant {
+        ring::timer::now()
+    }
+
+    fn wall_clock_ms(&self) -> i64 {
+        clock::now_ms().0
+    }
+
+    fn api_versions(
+        &self,
+        request: &ApiVersionsRequest<'_>,
+        version: i16,
+    ) -> ApiVersionsResponse<'static> {
+        handle::api_versions_response(self.0, request, version)
+    }
+}

@@ -1,0 +1,51 @@
+//! Reads the SCRAM credentials that `kafka-storage format --add-scram` has left for a new cluster, in
+//! the file `bootstrap.checkpoint` beside the metadata log (KIP-900).
+//!
+//! Its other records are levels of features, which this node chooses itself.
+
+use std::io;
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use controller::{MetadataRecord, record_codec};
+use engine::metadata_log_files::snapshot;
+use protocol::batch::BatchView;
+
+use crate::metadata::store::MetadataStoreStartupError;
+
+/// The credentials for the metadata log in `log_directory`; none without the file. Blocking.
+pub fn credentials(log_directory: &Path) -> Result<Vec<MetadataRecord>, MetadataStoreStartupError> {
+    let path = log_directory.with_file_name("bootstrap.checkpoint");
+    let (mut credentials, mut failure) = (Vec::new(), None);
+    let read = snapshot::read_file(&path, &mut |batch| {
+        failure = collect(batch, &mut credentials).err();
+        match failure {
+            None => ControlFlow::Continue(()),
+            Some(_) => ControlFlow::Break(()),
+        }
+    });
+    let read = read.err().filter(|it| it.kind() != io::ErrorKind::NotFound);
+    if let Some(cause) = failure.or(read.map(|error| error.to_string())) {
+        return Err(MetadataStoreStartupError::Bootstrap { path, cause });
+    }
+    if !credentials.is_empty() {
+        let (file, credentials) = (path.display(), credentials.len());
+        tracing::info!(%file, credentials, "the new cluster begins with SCRAM credentials");
+    }
+    Ok(credentials)
+}
+
+fn collect(batch: &BatchView<'_>, credentials: &mut Vec<MetadataRecord>) -> Result<(), String> {
+    if batch.header.attributes.is_control() {
+        return Ok(());
+    }
+    for record in batch.records().map_err(|error| error.to_string())? {
+        let value = record.map_err(|error| error.to_string())?.value;
+        let record = record_codec::decode(value.unwrap_or_default());
+        let record = record.map_err(|error| error.to_string())?;
+        if matches!(record, MetadataRecord::UserScramCredential(_)) {
+            credentials.push(record);
+        }
+    }
+    Ok(())
+}
