@@ -2,6 +2,7 @@
 //!
 //! `file` reads it, `keys` is the table of its keys, `listeners` parses addresses, and `load` creates the
 //! typed [`ServerConfig`], with `connections`, `coordinators` and `metadata_log` for parts of it.
+//! `listener_security` has the TLS and SASL settings of each listener.
 //! `unsupported_features` rejects what chiplog lacks, `warnings` and `misspelled_keys` name what is ignored,
 //! `zk_mode_hints` detects a forgotten `zookeeper.connect`, `dynamic` applies settings that are changed at
 //! run time, `zookeeper` has the settings of ZooKeeper mode and `zookeeper_tls` those of its connections,
@@ -17,6 +18,7 @@ pub(crate) mod describe;
 pub(crate) mod dynamic;
 mod file;
 pub(crate) mod keys;
+pub(crate) mod listener_security;
 pub(crate) mod listeners;
 pub(crate) mod load;
 pub(crate) mod metadata_log;
@@ -74,6 +76,8 @@ pub struct ServerConfig {
     /// `advertised.listeners`, by default `listeners`. An empty host and port 0 are replaced when
     /// the listeners are bound (`advertised`).
     pub(crate) advertised_listeners: Vec<ListenerEndpoint>,
+    /// The TLS and SASL settings of each of `listeners`.
+    pub(crate) listener_security: listener_security::ListenerSecurityMap,
     /// `log.dirs` or `log.dir`; at least one, without duplicates.
     pub(crate) log_dirs: Vec<PathBuf>,
     pub(crate) metadata_log_dir: Option<PathBuf>,

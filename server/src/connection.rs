@@ -4,11 +4,17 @@
 //! while a large request waits or is served, while another shard's mailbox is full, or while the client has
 //! exceeded a quota.
 //!
-//! Invariant: requests are started in the order in which they arrive.
+//! A connection begins with the TLS handshake (`secure`) and the SASL login (`authentication`) that its listener
+//! requires, within the limits of `pending_logins`.
+//!
+//! Invariants: requests are started in the order in which they arrive, and none before the login.
 
+mod authentication;
 pub(crate) mod dispatch;
+mod pending_logins;
 pub(crate) mod registry;
 pub(crate) mod response_queue;
+mod secure;
 mod shard_affinity;
 mod throttle;
 
@@ -22,8 +28,10 @@ use ring::event::{LocalNotify, oneshot};
 use ring::net::{OutgoingChunk, TcpStream};
 use security::principal::KafkaPrincipal;
 
+use crate::connection::authentication::{Authentication, FrameVerdict};
 use crate::connection::dispatch::RequestAdmissionGuards;
 use crate::connection::response_queue::ResponseQueue;
+use crate::connection::secure::SaslState;
 use crate::connection::shard_affinity::PreferredShardHint;
 use crate::handle::RequestOrdering;
 use crate::logging::repeated;
@@ -32,6 +40,7 @@ use crate::request::ConnectionCloseReason;
 use crate::request::frame::FrameReader;
 use crate::shard::memory_admission::LARGE_REQUEST_BYTES;
 use crate::shard::{Shard, ShardId};
+use crate::transport::{Transport, TransportError};
 
 /// The maximum number of requests of a connection that have no response yet.
 const REQUESTS_IN_FLIGHT_MAX: usize = 64;
@@ -42,7 +51,7 @@ pub struct ClientConnection {
     pub listener: usize,
     pub peer: SocketAddr,
     principal: RefCell<KafkaPrincipal>,
-    stream: TcpStream,
+    transport: Transport,
     responses: Rc<ResponseQueue>,
     /// The number of requests up to the last one with [`RequestOrdering::Changes`].
     changes: Cell<u64>,
@@ -52,12 +61,12 @@ pub struct ClientConnection {
     partial: Cell<bool>,
     sending: Cell<bool>,
     reason: RefCell<Option<String>>,
-    /// Received by the shard that served the connection before.
-    first_request: Cell<Option<Bytes>>,
+    /// What the task that reads gets from the shard that served the connection before, or leaves for the next.
+    reader_state: Cell<Option<MovedReaderState>>,
     /// The shard that continues to serve the connection.
     moves_to: Cell<Option<ShardId>>,
     throttle: ConnectionThrottle,
-    /// Notified when the node closes the connection, which ends a wait for a quota.
+    /// Notified when the node closes the connection, which ends a wait for a quota and a handshake.
     closed: LocalNotify,
     /// Notified when the connection has ended, so that its waiting fetches end.
     pub ended: LocalNotify,
@@ -69,26 +78,38 @@ pub struct MovedConnection {
     pub to: ShardId,
     listener: usize,
     peer: SocketAddr,
-    stream: TcpStream,
+    principal: KafkaPrincipal,
+    transport: Transport,
+    reader_state: MovedReaderState,
+}
+
+struct MovedReaderState {
+    /// Has arrived, and is served first.
     request: Bytes,
+    authentication: Option<Box<Authentication>>,
 }
 
 impl MovedConnection {
     /// The connection on its new shard, which first serves the request that has arrived.
     pub fn arrive(self) -> Rc<ClientConnection> {
-        let connection = ClientConnection::new(self.listener, self.peer, self.stream);
-        connection.first_request.set(Some(self.request));
+        let connection = ClientConnection::over(self.transport, self.listener, self.peer);
+        connection.principal.replace(self.principal);
+        connection.reader_state.set(Some(self.reader_state));
         connection
     }
 }
 
 impl ClientConnection {
     pub fn new(listener: usize, peer: SocketAddr, stream: TcpStream) -> Rc<ClientConnection> {
+        ClientConnection::over(Transport::new(stream), listener, peer)
+    }
+
+    fn over(transport: Transport, listener: usize, peer: SocketAddr) -> Rc<ClientConnection> {
         Rc::new(ClientConnection {
             listener,
             peer,
             principal: RefCell::new(KafkaPrincipal::anonymous()),
-            stream,
+            transport,
             responses: Rc::default(),
             changes: Cell::new(0),
             appends: Cell::new(0),
@@ -96,7 +117,7 @@ impl ClientConnection {
             partial: Cell::new(false),
             sending: Cell::new(false),
             reason: RefCell::new(None),
-            first_request: Cell::new(None),
+            reader_state: Cell::new(None),
             moves_to: Cell::new(None),
             throttle: ConnectionThrottle::default(),
             closed: LocalNotify::new(),
@@ -115,11 +136,12 @@ impl ClientConnection {
                 to,
                 listener: self.listener,
                 peer: self.peer,
-                stream: self.stream.clone(),
-                request: self.first_request.take()?,
+                principal: self.principal(),
+                transport: self.transport.hand_over(),
+                reader_state: self.reader_state.take()?,
             });
         }
-        self.stream.shutdown();
+        self.transport.shutdown();
         self.ended.notify();
         if let Some(reason) = self.reason.take()
             && let Some(more) = repeated::due(format!("{} {reason}", self.peer.ip()))
@@ -135,7 +157,7 @@ impl ClientConnection {
             .borrow_mut()
             .get_or_insert_with(|| reason.to_owned());
         self.closed.notify();
-        self.stream.shutdown();
+        self.transport.shutdown();
     }
 
     /// The client's identity.
@@ -150,7 +172,7 @@ impl ClientConnection {
 
     /// Whether a request is incomplete and no more of it has arrived.
     pub fn waits_for_rest(&self) -> bool {
-        self.partial.get() && self.stream.unreceived_bytes().is_ok_and(|bytes| bytes == 0)
+        self.partial.get() && self.transport.is_drained()
     }
 
     /// Whether responses are being sent.
@@ -163,61 +185,109 @@ impl ClientConnection {
         self.responses.is_empty()
     }
 
-    async fn read_requests(self: &Rc<Self>, shard: &Rc<Shard>) {
-        let mut reader = FrameReader::new(shard.config.socket_request_max_bytes);
+    async fn read_requests(self: &Rc<Self>, shard: &Rc<Shard>) -> Option<()> {
         let mut frames = Vec::new();
         let mut priority = None;
-        let moved = self.first_request.take();
+        let moved = self.reader_state.take();
         let mut may_move = moved.is_none();
-        if let Some(request) = moved {
-            self.begin(shard, request).await;
-        }
-        loop {
-            self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
-            if !self.wait_while_held(shard, &mut priority).await {
-                return;
+        let mut sasl = match moved {
+            Some(moved) => {
+                frames.push(moved.request);
+                SaslState::logged_in(moved.authentication)
             }
-            let partial = reader.partial_bytes() > 0;
-            let holds = || partial || !self.responses.is_empty();
-            shard.wait_for_room(partial, holds, &mut priority).await;
-            let (buffer, limit) = reader.take_buffer();
-            let (received, buffer) = self.stream.recv_at_most(buffer, limit).await;
-            match received {
-                Ok(0) => return,
-                Ok(_) => self.last_active.set(ring::timer::now()),
-                Err(error) => {
-                    tracing::debug!(peer = %self.peer, %error, "could not receive from a client");
-                    return;
+            None => self.secure(shard).await?,
+        };
+        let mut reader = FrameReader::new(shard.config.socket_request_max_bytes);
+        loop {
+            for frame in frames.drain(..) {
+                self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
+                if !self.wait_for_quotas(shard, &mut priority).await {
+                    return None;
+                }
+                if self.authenticate(shard, &mut sasl, &frame).await {
+                    self.begin(shard, frame).await;
                 }
             }
-            if let Err(error) = reader.put_buffer(buffer, &mut frames) {
-                self.close(&error.to_string());
-                return;
+            self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
+            if !self.wait_while_held(shard, &mut priority).await {
+                return None;
             }
-            self.partial.set(reader.partial_bytes() > 0);
+            // A login has its own limit on memory, and must not take the permit that others wait for.
+            if sasl.pending.is_none() {
+                let partial = self.transport.has_partial_frame(&reader);
+                let holds = || partial || !self.responses.is_empty();
+                shard.wait_for_room(partial, holds, &mut priority).await;
+            }
+            self.receive(&mut reader, &mut frames, &sasl).await?;
             if may_move
-                && reader.partial_bytes() == 0
+                && !self.partial.get()
                 && self.is_idle()
+                && !self.is_sending()
+                && sasl.is_complete()
                 && let [request] = &frames[..]
             {
                 match shard_affinity::shard_affinity_of(request, shard.count()) {
                     PreferredShardHint::Unknown => {}
                     PreferredShardHint::Owner(owner) if owner != shard.id => {
-                        self.first_request.set(frames.pop());
+                        self.reader_state.set(Some(MovedReaderState {
+                            request: frames.pop()?,
+                            authentication: sasl.authentication,
+                        }));
                         self.moves_to.set(Some(owner));
-                        return;
+                        return None;
                     }
                     PreferredShardHint::Any | PreferredShardHint::Owner(_) => may_move = false,
                 }
             }
-            for frame in frames.drain(..) {
-                self.responses.wait_below(REQUESTS_IN_FLIGHT_MAX).await;
-                if !self.wait_for_quotas(shard, &mut priority).await {
-                    return;
-                }
-                self.begin(shard, frame).await;
+        }
+    }
+
+    /// Receives once. Returns `None` if the connection has ended.
+    async fn receive(
+        &self,
+        reader: &mut FrameReader,
+        frames: &mut Vec<Bytes>,
+        sasl: &SaslState<'_>,
+    ) -> Option<()> {
+        if let Some(authentication) = &sasl.authentication {
+            reader.set_login_size_max(authentication.frame_bytes_max());
+        }
+        let received = self.transport.receive(reader, frames).await;
+        let received = received.map_err(|error| self.on_transport_error(&error));
+        let bytes = received.ok().filter(|bytes| *bytes > 0)?;
+        self.last_active.set(ring::timer::now());
+        self.partial.set(self.transport.has_partial_frame(reader));
+        if let Some(pending) = &sasl.pending {
+            pending.on_received(bytes);
+        }
+        Some(())
+    }
+
+    /// Clients may end their connections at any time, so errors of the socket are not reported.
+    fn on_transport_error(&self, error: &TransportError) {
+        match error {
+            TransportError::Io(error) => {
+                tracing::debug!(peer = %self.peer, %error, "lost a client's connection");
+            }
+            TransportError::Frame(_) | TransportError::Tls(_) => self.close(&error.to_string()),
+        }
+    }
+
+    /// Passes a frame to SASL, if the listener has it. Returns whether it is a request to serve.
+    async fn authenticate(&self, shard: &Shard, sasl: &mut SaslState<'_>, frame: &[u8]) -> bool {
+        let Some(authentication) = &mut sasl.authentication else {
+            return true;
+        };
+        let verdict = authentication.on_frame(shard, &self.responses, self.peer, frame);
+        match verdict.await {
+            FrameVerdict::Serve => return true,
+            FrameVerdict::Handled => {}
+            FrameVerdict::Authenticated(principal) => {
+                self.principal.replace(principal);
+                sasl.pending = None;
             }
         }
+        false
     }
 
     /// Starts a request. A large one waits for its permit and is served alone, since it is served
@@ -285,9 +355,9 @@ impl ClientConnection {
             }
             self.sending.set(true);
             if !pieces.is_empty()
-                && let Err(error) = self.stream.send_pieces(pieces).await
+                && let Err(error) = self.transport.send_pieces(pieces).await
             {
-                tracing::debug!(peer = %self.peer, %error, "could not send to a client");
+                self.on_transport_error(&error);
                 return;
             }
             self.sending.set(false);

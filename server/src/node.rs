@@ -3,6 +3,7 @@
 
 pub(crate) mod connection_limits;
 pub(crate) mod listener_names;
+pub(crate) mod listener_security;
 pub(crate) mod memory_budget;
 pub(crate) mod metadata_mode;
 pub(crate) mod move_slots;
@@ -24,6 +25,7 @@ use crate::config::topic_log::{TopicSettings, topic_settings};
 use crate::directories::LogDirectories;
 use crate::node::connection_limits::ConnectionLimits;
 use crate::node::listener_names::ListenerNames;
+use crate::node::listener_security::ListenerSecurityRegistry;
 use crate::node::memory_budget::NodeMemoryLimits;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
 use crate::node::move_slots::LogDirMoveSlots;
@@ -44,6 +46,8 @@ pub struct Node {
     pub offline: OfflinePartitions,
     pub first_batches: RejectedFirstBatches,
     pub listener_names: ListenerNames,
+    /// The certificates and logins of the open listeners.
+    pub listener_security: Arc<ListenerSecurityRegistry>,
     /// The rate of moves between log directories.
     pub move_rate: Mutex<RateLimiter>,
     /// The number of concurrent moves.
@@ -88,6 +92,7 @@ impl Node {
             offline: OfflinePartitions::default(),
             first_batches: RejectedFirstBatches::default(),
             listener_names: ListenerNames::new(&config),
+            listener_security: ListenerSecurityRegistry::new(&config).into(),
             move_rate: Mutex::default(),
             leader_throttle: Mutex::default(),
             follower_throttle: Mutex::default(),

@@ -2,3 +2,4 @@
 
 mod acls;
 mod quotas;
+mod transport;

@@ -87,6 +87,7 @@ const SERVER_PARTS: &[&str] = &[
     "node",
     "shard",
     "request",
+    "transport",
     "authorizer",
     "shard_requests",
     "metadata",

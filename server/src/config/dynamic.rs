@@ -277,6 +277,13 @@ fn check_listeners(now: &ServerConfig, next: &ServerConfig) -> Result<(), String
                 "Security protocol cannot be updated for existing listener ListenerName({name})"
             ));
         }
+        let security = now.listener_security.get(name);
+        if security.is_some_and(|was| !was.differs_only_in_stores(&next.listener_security[name])) {
+            return Err(format!(
+                "Configs cannot be updated dynamically for existing listener ListenerName({name}), \
+                 restart broker or create a new listener for update"
+            ));
+        }
     }
     let advertised = |config: &ServerConfig| -> BTreeSet<String> {
         let listeners = config.advertised_listeners.iter();

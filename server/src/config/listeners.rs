@@ -33,6 +33,16 @@ impl SecurityProtocol {
         self as i16
     }
 
+    /// Whether connections are encrypted.
+    pub fn has_tls(self) -> bool {
+        matches!(self, Self::Ssl | Self::SaslSsl)
+    }
+
+    /// Whether clients log in with SASL.
+    pub fn has_sasl(self) -> bool {
+        matches!(self, Self::SaslPlaintext | Self::SaslSsl)
+    }
+
     fn from_name(name: &str) -> Option<Self> {
         [
             Self::Plaintext,

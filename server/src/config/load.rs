@@ -3,7 +3,7 @@
 //! Without a file the node is local: it listens on 127.0.0.1, stores its data in `./data`, and its
 //! internal topics have one replica. With a file, Kafka's defaults apply, except that the internal
 //! topics of a standalone node have one replica too. If ignoring an
-//! unsupported feature would be unsafe, the node does not start (`unsupported_features`): security, a quorum of
+//! unsupported feature would be unsafe, the node does not start (`unsupported_features`): a quorum of
 //! several nodes, tiered storage.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +16,7 @@ use protocol::ids::{BrokerId, Uuid};
 use super::connections::ConnectionLimitSettings;
 use super::coordinators::{self, GroupSettings, TransactionSettings};
 use super::file::{self, ServerProperties};
+use super::listener_security;
 use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated};
 use super::{
     AuthorizerSettings, BatchValidationLevel, ControllerSettings, MetadataLogSettings,
@@ -48,9 +49,14 @@ pub enum ConfigError {
     /// Values are inconsistent or need an unsupported feature.
     #[error("{0}")]
     Rejected(String),
-    /// A listener is meant to be encrypted or authenticated.
-    #[error("listener {0}: security protocol {name} is not supported yet, only PLAINTEXT is", name = .0.protocol.name())]
-    SecuredListener(ListenerEndpoint),
+    /// The TLS or SASL settings of a listener cannot be used.
+    #[error("listener {listener}: {reason}")]
+    ListenerSecurity {
+        /// The name of the listener.
+        listener: String,
+        /// The key, without the listener's prefix, and the cause.
+        reason: String,
+    },
 }
 
 /// The settings of a node without a file, besides [`zk_mode_hints::DEFAULTS`].
@@ -253,11 +259,6 @@ fn read_listeners(
     };
     let text = values.text("listeners").unwrap_or_default();
     let bound = parse(&text)?;
-    let is_secured =
-        |listener: &&ListenerEndpoint| listener.protocol != SecurityProtocol::Plaintext;
-    if let Some(listener) = bound.iter().find(is_secured) {
-        return Err(ConfigError::SecuredListener(listener.clone()));
-    }
     listeners::check_ports(&bound, &text).map_err(ConfigError::Rejected)?;
     let advertised = match values.text("advertised.listeners") {
         Some(text) => parse(&text)?,
@@ -381,8 +382,12 @@ fn build(
 ) -> Result<ServerConfig, ConfigError> {
     let v = &values;
     let log_dirs = log_dirs(v)?;
+    let inter_broker = &replication.inter_broker_listener;
+    let mut warnings = warnings::all(v, &log_dirs, inter_broker);
+    warnings.extend(listener_security::warnings(v, &listeners));
     Ok(ServerConfig {
-        warnings: warnings::all(v, &log_dirs, &replication.inter_broker_listener),
+        warnings,
+        listener_security: listener_security::read(v, &listeners, inter_broker)?,
         node_id: configured_id(v).unwrap_or(BrokerId(0)),
         zookeeper: ZooKeeperSettings::of(v, &replication.inter_broker_listener)?,
         rack: v.text("broker.rack"),
@@ -641,7 +646,10 @@ mod tests {
                 &[("advertised.listeners", "SSL://a:1")],
                 "advertised.listeners listener names",
             ),
-            (&[("listeners", "SSL://:9093")], "is not supported yet"),
+            (
+                &[("listeners", "SSL://:9093")],
+                "inter.broker.listener.name must be",
+            ),
             (
                 &[("process.roles", "controller")],
                 "process.roles=controller",

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use crate::connection::ClientConnection;
+use crate::connection::pending_logins::PendingLogins;
 use crate::node::connection_limits::ConnectionPermit;
 use crate::shard::Shard;
 
@@ -28,6 +29,7 @@ struct RegisteredConnection {
 pub struct ConnectionRegistry {
     all: RefCell<HashMap<u64, RegisteredConnection>>,
     next: Cell<u64>,
+    pub(super) logins: PendingLogins,
 }
 
 impl ConnectionRegistry {
@@ -91,6 +93,7 @@ impl ConnectionRegistry {
 
     fn close_stalled(&self, shard: &Shard, now: Instant) {
         let idle_max = shard.config.connections_max_idle;
+        self.logins.close_late(now, idle_max);
         for RegisteredConnection { connection, .. } in self.all.borrow().values() {
             let idle = now.saturating_duration_since(connection.last_active());
             let silent = now.saturating_duration_since(connection.silent_since());

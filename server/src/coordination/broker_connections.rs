@@ -83,8 +83,7 @@ impl CoordinatorConnections {
             None => {
                 let endpoint =
                     endpoint_of(shard, broker).ok_or(CoordinatorRequestError::Unknown)?;
-                let peer =
-                    Rc::new(VersionedConnection::open(&endpoint, shard.node.broker_id).await?);
+                let peer = Rc::new(VersionedConnection::open(&shard.node, &endpoint).await?);
                 // Concurrent requests may each open a connection. The last one is kept.
                 let mut connected = self.connected.borrow_mut();
                 connected.insert((broker, api), peer.clone());

@@ -1,8 +1,12 @@
 //! A client connection to another broker. Requests are sent without waiting for the responses to earlier
 //! ones; responses arrive in the order of the requests.
 //!
-//! Used on one shard. Invariant: the connection is closed as soon as one response is late, so a later
+//! TLS and SASL (`login`) have the settings of this node's listener with the endpoint's name.
+//!
+//! Used on one thread. Invariant: the connection is closed as soon as one response is late, so a later
 //! response is never mistaken for it.
+
+mod login;
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -15,17 +19,22 @@ use bytes::Bytes;
 use controller::image::AdvertisedEndpoint;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
-use protocol::ids::BrokerId;
 use protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::wire::{DecodeError, Decoder, EncodeError, Encoder};
 use ring::event::{FirstFinished, LocalNotify, OneshotReceiver, OneshotSender, first_of, oneshot};
 use ring::net::{OutgoingChunk, TcpStream};
 
+use crate::config::listeners::SecurityProtocol;
+use crate::inter_broker::broker_connection::login::ExpiringLogin;
+use crate::logging::repeated;
+use crate::node::Node;
+use crate::node::listener_security::{ListenerSecurity, ListenerSecurityRegistry};
 use crate::request::SIZE_PREFIX_BYTES;
-use crate::request::frame::{FrameError, FrameReader};
+use crate::request::frame::FrameReader;
+use crate::transport::{Transport, TransportError};
 
-/// How long a broker may take to accept a connection.
+/// How long a broker may take to accept a connection, and as long for the handshake and the login.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A version that every broker since Kafka 0.10 supports.
 const API_VERSIONS_VERSION: i16 = 0;
@@ -40,6 +49,9 @@ pub enum BrokerConnectionError {
     ConnectTimeout(Duration),
     #[error("no answer within {0:?}")]
     ResponseTimeout(Duration),
+    /// TLS or SASL failed, for this cause.
+    #[error("{0}")]
+    Security(String),
     /// The connection ended before the response.
     #[error("the connection was closed")]
     Closed,
@@ -55,13 +67,22 @@ pub struct BrokerConnection {
 }
 
 struct BrokerConnectionState {
-    stream: TcpStream,
+    transport: Transport,
+    endpoint: AdvertisedEndpoint,
     client_id: String,
     next_correlation_id: Cell<i32>,
+    /// One piece for each of the last requests of `in_flight`.
     unsent: RefCell<Vec<OutgoingChunk>>,
     /// Notified when there is something to send.
     queued: LocalNotify,
     in_flight: RefCell<VecDeque<InFlightRequest>>,
+    /// Notified when a response has arrived.
+    responded: LocalNotify,
+    login: RefCell<Option<ExpiringLogin>>,
+    /// Gets the next response, during a login.
+    login_response: Cell<Option<OneshotSender<Bytes>>>,
+    /// Why TLS or SASL failed.
+    security_failure: RefCell<Option<String>>,
     is_closed: Cell<bool>,
     /// Part of a response has arrived.
     is_receiving: Cell<bool>,
@@ -72,15 +93,15 @@ struct InFlightRequest {
     frame: OneshotSender<Bytes>,
 }
 
-/// Why a connection ends. The requests in flight get [`BrokerConnectionError::Closed`].
+/// Why a connection ends. The requests in flight get [`BrokerConnectionState::closed`].
 #[derive(Debug, thiserror::Error)]
 enum DisconnectReason {
     #[error("the broker closed it")]
     ByPeer,
     #[error(transparent)]
-    Io(#[from] io::Error),
+    Transport(#[from] TransportError),
     #[error(transparent)]
-    Frame(#[from] FrameError),
+    Login(#[from] BrokerConnectionError),
     #[error("an answer that no request waits for")]
     Unexpected,
 }
@@ -106,11 +127,11 @@ impl PendingResponse {
     /// Waits for the response. Closes the connection if it takes longer than `timeout`.
     pub async fn response(self, timeout: Duration) -> Result<ResponseFrame, BrokerConnectionError> {
         let Ok(frame) = ring::timer::timeout(timeout, self.frame).await else {
-            self.connection.stream.shutdown();
+            self.connection.transport.shutdown();
             return Err(BrokerConnectionError::ResponseTimeout(timeout));
         };
         Ok(ResponseFrame {
-            frame: frame.ok_or(BrokerConnectionError::Closed)?,
+            frame: frame.ok_or_else(|| self.connection.closed())?,
             api: self.api,
             version: self.version,
         })
@@ -132,26 +153,38 @@ impl ResponseFrame {
 impl BrokerConnection {
     /// `client_id` names this node in its requests.
     pub async fn open(
+        listeners: &ListenerSecurityRegistry,
         endpoint: &AdvertisedEndpoint,
         client_id: String,
         timeout: Duration,
     ) -> Result<BrokerConnection, BrokerConnectionError> {
+        let Some(security) = listeners.of(&endpoint.name) else {
+            let cause = format!("this broker's listener {} is not open", endpoint.name);
+            return Err(BrokerConnectionError::Security(cause));
+        };
         let stream = ring::timer::timeout(timeout, connect(endpoint, timeout)).await;
         let stream = stream
             .map_err(|_| BrokerConnectionError::ConnectTimeout(timeout))?
             .map_err(BrokerConnectionError::Connect)?;
         let shared = Rc::new(BrokerConnectionState {
-            stream,
+            transport: Transport::new(stream),
+            endpoint: endpoint.clone(),
             client_id,
             next_correlation_id: Cell::new(0),
             unsent: RefCell::default(),
             queued: LocalNotify::new(),
             in_flight: RefCell::default(),
+            responded: LocalNotify::new(),
+            login: RefCell::default(),
+            login_response: Cell::default(),
+            security_failure: RefCell::default(),
             is_closed: Cell::new(false),
             is_receiving: Cell::new(false),
         });
-        ring::spawn(shared.clone().run());
-        Ok(BrokerConnection { shared })
+        let connection = BrokerConnection { shared };
+        let started = ring::timer::timeout(timeout, connection.shared.start(&security)).await;
+        started.map_err(|_| BrokerConnectionError::ResponseTimeout(timeout))??;
+        Ok(connection)
     }
 
     /// Sends a request whose body `encode` writes. It is queued for sending when this returns.
@@ -163,7 +196,7 @@ impl BrokerConnection {
     ) -> Result<PendingResponse, BrokerConnectionError> {
         let shared = &self.shared;
         if shared.is_closed.get() {
-            return Err(BrokerConnectionError::Closed);
+            return Err(shared.closed());
         }
         let correlation_id = shared.next_correlation_id.get();
         let mut encoder = Encoder::new();
@@ -208,7 +241,7 @@ impl BrokerConnection {
 
 impl Drop for BrokerConnection {
     fn drop(&mut self) {
-        self.shared.stream.shutdown();
+        self.shared.transport.shutdown();
     }
 }
 
@@ -219,12 +252,14 @@ pub struct VersionedConnection {
 }
 
 impl VersionedConnection {
-    /// Connects to a broker, and requests its API versions. `me` is the client id.
+    /// Connects to a broker, and requests its API versions. The client id is the node's id.
     pub async fn open(
+        node: &Node,
         endpoint: &AdvertisedEndpoint,
-        me: BrokerId,
     ) -> Result<Self, BrokerConnectionError> {
-        let connection = BrokerConnection::open(endpoint, me.to_string(), CONNECT_TIMEOUT).await?;
+        let (listeners, client_id) = (&node.listener_security, node.broker_id.to_string());
+        let connection =
+            BrokerConnection::open(listeners, endpoint, client_id, CONNECT_TIMEOUT).await?;
         let request = ApiVersionsRequest::default();
         let encode = |encoder: &mut _, version| request.encode(encoder, version);
         let pending = connection.send_request(ApiKey::ApiVersions, API_VERSIONS_VERSION, encode)?;
@@ -267,28 +302,85 @@ async fn connect(endpoint: &AdvertisedEndpoint, timeout: Duration) -> io::Result
 }
 
 impl BrokerConnectionState {
+    /// Shakes hands, starts the task of the connection, and logs in.
+    async fn start(
+        self: &Rc<Self>,
+        security: &ListenerSecurity,
+    ) -> Result<(), BrokerConnectionError> {
+        let protocol = security.settings.protocol;
+        if self.endpoint.security_protocol != protocol.wire_id() {
+            return Err(self.fail(format!(
+                "its listener.security.protocol.map differs: here the listener has {}",
+                protocol.name()
+            )));
+        }
+        if protocol != SecurityProtocol::Plaintext && !security.settings.is_between_brokers {
+            return Err(self.fail("a standalone node has no login for other brokers".into()));
+        }
+        if let Some(tls) = &security.tls_client {
+            let connected = self.transport.connect_tls(tls, &self.endpoint.host).await;
+            connected.map_err(|error| match error {
+                TransportError::Io(error) => BrokerConnectionError::Connect(error),
+                other => self.fail(other.to_string()),
+            })?;
+        }
+        ring::spawn(self.clone().run());
+        match &security.sasl_client {
+            Some(client) => self.log_in(client).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Logs a failure of TLS or SASL. Callers report only the first failure of a series, which is often another.
+    fn fail(&self, cause: String) -> BrokerConnectionError {
+        let AdvertisedEndpoint {
+            name, host, port, ..
+        } = &self.endpoint;
+        let endpoint = format!("{name}://{host}:{port}");
+        if let Some(more) = repeated::due(format!("{endpoint} {cause}")) {
+            tracing::error!(
+                endpoint,
+                cause,
+                "could not secure a connection to a broker{more}"
+            );
+        }
+        self.security_failure.replace(Some(cause.clone()));
+        BrokerConnectionError::Security(cause)
+    }
+
+    /// The error of requests after the connection's end.
+    fn closed(&self) -> BrokerConnectionError {
+        let cause = self.security_failure.borrow().clone();
+        cause.map_or(
+            BrokerConnectionError::Closed,
+            BrokerConnectionError::Security,
+        )
+    }
+
     async fn run(self: Rc<Self>) {
         let (FirstFinished::A(ended) | FirstFinished::B(ended)) =
             first_of(self.receive(), self.send_queued()).await;
         if let Err(reason) = ended {
             tracing::debug!(client_id = %self.client_id, %reason, "a connection to a broker ended");
+            if let DisconnectReason::Transport(error @ TransportError::Tls(_)) = reason {
+                self.fail(error.to_string());
+            }
         }
         self.is_closed.set(true);
-        self.stream.shutdown();
+        self.transport.shutdown();
         self.in_flight.borrow_mut().clear();
+        self.login_response.set(None);
     }
 
     async fn receive(&self) -> Result<(), DisconnectReason> {
         let mut reader = FrameReader::of_responses();
         let mut frames = Vec::new();
         loop {
-            let (buffer, limit) = reader.take_buffer();
-            let (received, buffer) = self.stream.recv_at_most(buffer, limit).await;
-            if received? == 0 {
+            if self.transport.receive(&mut reader, &mut frames).await? == 0 {
                 return Err(DisconnectReason::ByPeer);
             }
-            reader.put_buffer(buffer, &mut frames)?;
-            self.is_receiving.set(reader.partial_bytes() > 0);
+            self.is_receiving
+                .set(self.transport.has_partial_frame(&reader));
             for frame in frames.drain(..) {
                 self.on_response(frame)?;
             }
@@ -296,6 +388,11 @@ impl BrokerConnectionState {
     }
 
     fn on_response(&self, frame: Bytes) -> Result<(), DisconnectReason> {
+        if let Some(login) = self.login_response.take() {
+            login.send(frame);
+            return Ok(());
+        }
+        self.responded.notify();
         let found = frame.first_chunk().copied().map(i32::from_be_bytes);
         let first = self.in_flight.borrow_mut().pop_front();
         let first = first.filter(|first| Some(first.correlation_id) == found);
@@ -305,11 +402,13 @@ impl BrokerConnectionState {
 
     async fn send_queued(&self) -> Result<(), DisconnectReason> {
         loop {
-            let pieces = std::mem::take(&mut *self.unsent.borrow_mut());
-            match pieces.is_empty() {
-                true => self.queued.wait().await,
-                false => self.stream.send_pieces(pieces).await.map(drop)?,
+            while self.unsent.borrow().is_empty() {
+                self.queued.wait().await;
             }
+            if self.is_login_due() {
+                self.log_in_again().await?;
+            }
+            self.transport.send_pieces(self.unsent.take()).await?;
         }
     }
 }
@@ -325,6 +424,7 @@ mod tests {
     use ring::net::TcpListener;
 
     use super::*;
+    use crate::config::ServerConfig;
 
     const VERSION: i16 = 0;
     const SOON: Duration = Duration::from_millis(20);
@@ -341,7 +441,8 @@ mod tests {
                 port: listener.local_addr().unwrap().port(),
                 security_protocol: 0,
             };
-            let connection = BrokerConnection::open(&endpoint, "1".into(), LATE)
+            let listeners = ListenerSecurityRegistry::new(&ServerConfig::local([]).unwrap());
+            let connection = BrokerConnection::open(&listeners, &endpoint, "1".into(), LATE)
                 .await
                 .unwrap();
             test(connection, listener.accept().await.unwrap().0).await;

@@ -48,7 +48,7 @@ impl ControllerClient {
     /// Connects to the controller that this node knows, and requests its API versions.
     pub async fn connect(shard: &Shard) -> Result<ControllerClient, ControllerRequestError> {
         let (id, endpoint) = find_controller(shard)?;
-        let peer = VersionedConnection::open(&endpoint, shard.node.broker_id).await?;
+        let peer = VersionedConnection::open(&shard.node, &endpoint).await?;
         Ok(ControllerClient { id, peer })
     }
 

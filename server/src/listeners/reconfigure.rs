@@ -1,5 +1,6 @@
 //! Opens and closes listeners when `listeners` changes at run time (KIP-226). A listener with a new
-//! name is opened; one whose name was removed is closed with its connections.
+//! name is opened; one whose name was removed is closed with its connections. One that was removed and added with
+//! other security settings between two checks is closed and opened again.
 //!
 //! A broker in ZooKeeper mode also registers changed `advertised.listeners`, once they are open. If
 //! the port of an existing name changes, it listens on both until the next start, so that it is reached
@@ -16,6 +17,7 @@ use crate::config::{ListenerEndpoint, ServerConfig};
 use crate::connection::registry::ConnectionRegistry;
 use crate::listeners::accept::{AcceptorHandle, BoundListener};
 use crate::listeners::{accept, advertised};
+use crate::node::listener_security::ListenerSecurity;
 use crate::shard::Shard;
 use crate::zk::update_endpoints;
 
@@ -32,7 +34,13 @@ struct OpenListener {
 
 /// Accepts connections on the bound listeners, and applies later changes.
 pub fn start(shard: &Rc<Shard>, bound: Vec<BoundListener>) {
-    let open = bound.into_iter().map(|bound| accept(shard, bound));
+    // A standalone node binds the listeners of its file before it knows which were removed at run time.
+    let is_loaded = |it: &BoundListener| {
+        let security = &shard.node.listener_security;
+        security.of(&it.listener.name).is_some()
+    };
+    let open = bound.into_iter().filter(is_loaded);
+    let open = open.map(|bound| accept(shard, bound));
     ring::spawn(follow(shard.clone(), open.collect(), shard.live()));
 }
 
@@ -63,7 +71,9 @@ async fn follow(shard: Rc<Shard>, mut open: Vec<OpenListener>, mut advertising: 
     while !shard.is_stopping() {
         let live = shard.live();
         open.retain(|one| {
-            let stays = live.listeners.iter().any(|live| live.name == one.name);
+            let loaded = shard.node.listener_security.of(&one.name);
+            let both = loaded.zip(live.listener_security.get(&one.name));
+            let stays = both.is_some_and(|(it, live)| it.settings.differs_only_in_stores(live));
             if !stays {
                 close(&shard, one);
             }
@@ -74,8 +84,7 @@ async fn follow(shard: Rc<Shard>, mut open: Vec<OpenListener>, mut advertising: 
             if is_open(&open, listener) {
                 continue;
             }
-            let (config, added) = (live.clone(), listener.clone());
-            match on_own_thread(move || accept::bind_one(&added, &config)).await {
+            match load_and_bind(&shard, live.clone(), listener.clone()).await {
                 Ok(bound) => open.push(accept(&shard, bound)),
                 Err(error) if failed.insert(listener.to_string()) => {
                     tracing::error!(%error, "could not open a listener; retrying");
@@ -98,7 +107,27 @@ async fn follow(shard: Rc<Shard>, mut open: Vec<OpenListener>, mut advertising: 
     }
 }
 
-/// Binding and resolving may block for seconds.
+/// A listener that only gets another port keeps its stores and logins.
+async fn load_and_bind(
+    shard: &Shard,
+    config: Arc<ServerConfig>,
+    listener: ListenerEndpoint,
+) -> Result<BoundListener, String> {
+    let is_loaded = shard.node.listener_security.of(&listener.name).is_some();
+    let opened = on_own_thread(move || {
+        let security = (!is_loaded).then(|| ListenerSecurity::load(&config, &listener.name));
+        let security = security.transpose().map_err(|error| error.to_string())?;
+        let bound = accept::bind_one(&listener, &config).map_err(|error| error.to_string())?;
+        Ok::<_, String>((security, bound))
+    });
+    let (security, bound) = opened.await?;
+    if let Some(security) = security {
+        shard.node.listener_security.insert(security);
+    }
+    Ok(bound)
+}
+
+/// Loading, binding and resolving may block for seconds.
 async fn on_own_thread<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'static) -> T {
     let thread = ring::LowPriorityThreadPool::start("binding", 1);
     thread.run(call).await
@@ -107,6 +136,7 @@ async fn on_own_thread<T: Send + 'static>(call: impl FnOnce() -> T + Send + 'sta
 fn close(shard: &Rc<Shard>, closed: &OpenListener) {
     tracing::info!(listener = closed.name, "closed a listener");
     closed.accepting.end();
+    shard.node.listener_security.remove(&closed.name);
     let number = closed.number;
     for to in shard.ids() {
         shard.post_to(to, move |there| {

@@ -22,12 +22,14 @@ pub enum FrameError {
     /// The size is negative.
     #[error("Invalid receive (size = {0})")]
     Negative(i32),
-    /// The size is above `socket.request.max.bytes`.
-    #[error("Invalid receive (size = {size} larger than socket.request.max.bytes = {max})")]
+    /// The size is above the limit.
+    #[error("Invalid receive (size = {size} larger than {key} = {max})")]
     TooLarge {
         /// The announced size.
         size: i32,
-        /// The value of `socket.request.max.bytes`.
+        /// The setting that has the limit.
+        key: &'static str,
+        /// Its value.
         max: usize,
     },
     /// The first bytes are those of a TLS client hello.
@@ -39,6 +41,8 @@ pub enum FrameError {
 pub struct FrameReader {
     buffer: PooledBuffer,
     size_max: usize,
+    /// Replaces `size_max` while the client logs in.
+    login_size_max: Option<usize>,
     /// The size up to which the next frame gets its whole buffer at once: that of the largest frame
     /// so far, up to a limit.
     trusted_bytes: usize,
@@ -67,6 +71,7 @@ impl FrameReader {
         FrameReader {
             buffer,
             size_max,
+            login_size_max: None,
             trusted_bytes: 0,
             trusted_bytes_max: TRUSTED_BYTES_MAX,
             together_bytes: FIRST_BUFFER_BYTES,
@@ -82,6 +87,11 @@ impl FrameReader {
         }
     }
 
+    /// Sets `sasl.server.max.receive.size` as the limit of frames, or with `None` the usual one.
+    pub fn set_login_size_max(&mut self, bytes: Option<usize>) {
+        self.login_size_max = bytes;
+    }
+
     /// Returns the buffer to receive into, and the number of bytes to receive. For a large frame
     /// this ends with the frame, so that nothing has to be moved. The buffer grows here rather than
     /// after a receive, so that a connection which waits for memory allocates none.
@@ -89,7 +99,7 @@ impl FrameReader {
         self.make_room();
         let limit = match self.size_at(&self.buffer) {
             Ok(Some(size)) if SIZE_PREFIX_BYTES + size > TOGETHER_FRAME_BYTES_MAX => {
-                SIZE_PREFIX_BYTES + size - self.buffer.len()
+                (SIZE_PREFIX_BYTES + size).saturating_sub(self.buffer.len())
             }
             _ => usize::MAX,
         };
@@ -104,6 +114,27 @@ impl FrameReader {
         frames: &mut Vec<Bytes>,
     ) -> Result<(), FrameError> {
         self.buffer = buffer;
+        self.split_frames(frames)
+    }
+
+    /// Copies decrypted bytes to where a receive would have put them. Frames are appended to `frames` only
+    /// when a buffer is full, so that small ones share it: [`FrameReader::split_frames`] returns the rest.
+    pub fn append(&mut self, mut bytes: &[u8], frames: &mut Vec<Bytes>) -> Result<(), FrameError> {
+        while !bytes.is_empty() {
+            let (mut buffer, limit) = self.take_buffer();
+            let room = limit.min(buffer.spare_bytes());
+            let (fitting, rest) = bytes.split_at(room.min(bytes.len()));
+            buffer.extend_from_slice(fitting);
+            (self.buffer, bytes) = (buffer, rest);
+            if fitting.len() == room {
+                self.split_frames(frames)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends the complete frames, without their sizes, to `frames`.
+    pub fn split_frames(&mut self, frames: &mut Vec<Bytes>) -> Result<(), FrameError> {
         if self.buffer.spare_bytes() == 0 {
             let filled = self.buffer.capacity().min(TOGETHER_BYTES_MAX / 4);
             self.together_bytes = self.together_bytes.max(4 * filled);
@@ -155,11 +186,12 @@ impl FrameReader {
         if size < 0 {
             return Err(FrameError::Negative(size));
         }
-        if size as usize > self.size_max {
-            return Err(FrameError::TooLarge {
-                size,
-                max: self.size_max,
-            });
+        let (key, max) = match self.login_size_max {
+            Some(max) => ("sasl.server.max.receive.size", max),
+            None => ("socket.request.max.bytes", self.size_max),
+        };
+        if size as usize > max {
+            return Err(FrameError::TooLarge { size, key, max });
         }
         Ok(Some(size as usize))
     }
@@ -224,6 +256,26 @@ mod tests {
     }
 
     #[test]
+    fn appended_bytes_give_the_same_frames() {
+        let sizes = [0, 16_381, 1, 4092, 16_380, 70_000, 16_383, 2_000_000, 10];
+        let numbered = sizes.iter().zip(0..);
+        let bytes: Vec<u8> = numbered.flat_map(|(size, n)| frame(*size, n)).collect();
+        for chunk in [7, 4096, 16_384, 100_000] {
+            let (mut reader, mut frames) = (FrameReader::new(4_000_000), Vec::new());
+            for _ in 0..2 {
+                for chunk in bytes.chunks(chunk) {
+                    reader.append(chunk, &mut frames).unwrap();
+                }
+                reader.split_frames(&mut frames).unwrap();
+                assert_eq!(frames.iter().map(Bytes::len).collect::<Vec<_>>(), sizes);
+                for (frame, n) in frames.drain(..).zip(0..) {
+                    assert!(frame.iter().all(|byte| *byte == n));
+                }
+            }
+        }
+    }
+
+    #[test]
     fn small_frames_are_received_together() {
         let mut reader = FrameReader::new(1_000_000);
         let burst: Vec<u8> = (0..10).flat_map(|n| frame(6_000, n)).collect();
@@ -274,6 +326,7 @@ mod tests {
             rejected(&[0, 0, 4, 0]),
             FrameError::TooLarge {
                 size: 1024,
+                key: "socket.request.max.bytes",
                 max: 1000
             }
         );

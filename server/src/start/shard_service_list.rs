@@ -21,6 +21,7 @@ use crate::shard_requests::delayed_fetches::DelayedFetches;
 use crate::shard_requests::fetch_watchers::FetchWatchers;
 use crate::shard_requests::follower_fetch_sessions::ShardFetchSessions;
 use crate::shard_requests::isr_changes::ProposedIsrChanges;
+use crate::transport::reload_stores::StoreReloader;
 use crate::zk::ZkServices;
 use crate::zk::control_requests::ControlRequestQueue;
 use crate::zk::isr_notification;
@@ -60,6 +61,7 @@ pub fn of_shard(
         RefCell<FollowerSessionCache> = RefCell::new(FollowerSessionCache::new(slots, ids(1)));
         // On the metadata shard.
         Option<AlterPartitionManager> = is_metadata_shard.then(|| AlterPartitionManager::new(notifier));
+        Option<StoreReloader> = is_metadata_shard.then(StoreReloader::default);
         Option<CheckpointWriters> = is_metadata_shard.then(CheckpointWriters::default);
         Option<Rc<MetadataChangeQueue>> = store.map(MetadataChangeQueue::new);
         // On the metadata shard of a broker with ZooKeeper.

@@ -47,6 +47,7 @@ use super::zookeeper::ZooKeeper;
 use super::zookeeper::dedicated_thread::DedicatedThread;
 use crate::config::ServerConfig;
 use crate::node::Node;
+use crate::node::listener_security::ListenerSecurityRegistry;
 use crate::node::metadata_mode::ZkBrokerStatus;
 use controller_election::ControllerCandidate;
 use input::{ControllerCall, REQUESTS_MAX};
@@ -72,7 +73,13 @@ impl ControllerThreadHandle {
             // A mailbox without senders could not be waited for.
             let _sender = sender;
             let member = node.zk_broker().expect("only members have a controller");
-            let serving = serve(&node.config, &*zookeeper, member, received);
+            let serving = serve(
+                &node.config,
+                &node.listener_security,
+                &*zookeeper,
+                member,
+                received,
+            );
             first_of(stopped.recv_batch(&mut Vec::new()), serving).await;
         });
         Ok(ControllerThreadHandle { requests, stop })
@@ -88,6 +95,7 @@ impl ControllerThreadHandle {
 /// Serves one term after another.
 async fn serve(
     config: &Arc<ServerConfig>,
+    listeners: &Arc<ListenerSecurityRegistry>,
     zookeeper: &dyn ZooKeeper,
     member: &ZkBrokerStatus,
     mut requests: Receiver<ControllerCall>,
@@ -102,7 +110,7 @@ async fn serve(
         let epoch = fence.epoch.0;
         tracing::info!(epoch, "this broker was elected as the controller");
         member.begin_term();
-        let serving = event_loop::run(config, fence, &mut requests);
+        let serving = event_loop::run(config, listeners, fence, &mut requests);
         let ended = first_of(candidate.deposed(), serving).await;
         member.end_term();
         match ended {

@@ -24,6 +24,7 @@ use crate::authorizer::{AclOperation, RequestAuthorizer};
 use crate::config::describe::BrokerConfigDescriber;
 use crate::config::dynamic::{self, DynamicConfigScope};
 use crate::handle::change_chunks::MetadataChangeChunks;
+use crate::handle::configs::listener_stores;
 use crate::handle::error_fields::{code_of, invalid_request, message_of};
 use crate::handle::request_fields::config_resource;
 use crate::logging::levels;
@@ -234,6 +235,8 @@ async fn alter(
     let (node, count) = (shard.node.clone(), requested.len());
     let written = requested.iter().filter(|_| !validate_only);
     let entities = written.filter_map(|it| it.entity(&shard.image())).collect();
+    let listeners = check_listeners(shard, &requested).await;
+    let listeners_rejection = listeners.clone().err();
     let change = MetadataChangeShardRequest::new(move |image| {
         let mut times: HashMap<(i8, &str), usize> = HashMap::new();
         for resource in &requested {
@@ -245,7 +248,13 @@ async fn alter(
             if resource.kind == BROKER_LOGGER {
                 return alter_log_levels(&node, resource, validate_only);
             }
-            records.extend(decide(&node, image, resource)?);
+            let decided = decide(&node, image, resource)?;
+            if let Some(rejection) = &listeners_rejection
+                && resource.is_broker(node.broker_id)
+            {
+                return Err(rejection.clone());
+            }
+            records.extend(decided);
             Ok(())
         });
         let outcome = outcome.collect();
@@ -256,7 +265,27 @@ async fn alter(
     });
     let change = change.of_settings(entities);
     let results = shard.send_request(METADATA_SHARD, change).await;
+    if !validate_only {
+        listener_stores::reload(shard, listeners.unwrap_or_default()).await;
+    }
     results.unwrap_or_else(|rejection| vec![Err(rejection); count])
+}
+
+/// Tries the listeners that the changes of this broker concern, and returns their names.
+async fn check_listeners(
+    shard: &Shard,
+    requested: &[ResourceConfigChanges],
+) -> Result<Vec<String>, ApiError> {
+    let mut own = requested.iter();
+    let Some(own) = own.find(|it| it.is_broker(shard.node.broker_id)) else {
+        return Ok(Vec::new());
+    };
+    let records = decide(&shard.node, &shard.image(), own)?;
+    let keys: Vec<&str> = match &own.changes {
+        FullOrIncrementalConfigs::Whole(all) => all.iter().map(|(key, _)| &**key).collect(),
+        FullOrIncrementalConfigs::Single(all) => all.iter().map(|(key, ..)| &**key).collect(),
+    };
+    listener_stores::check(shard, &keys, &records).await
 }
 
 /// Changes the log levels of this process, which are not part of the metadata.
@@ -353,6 +382,10 @@ fn single_changes(
 }
 
 impl ResourceConfigChanges {
+    fn is_broker(&self, id: BrokerId) -> bool {
+        self.kind == ConfigResourceType::Broker as i8 && self.name == id.0.to_string()
+    }
+
     /// The entity whose settings a cluster keeps in ZooKeeper.
     fn entity(&self, image: &MetadataImage) -> Option<ConfigEntity> {
         match ConfigResourceType::from_wire(self.kind)? {

@@ -64,7 +64,9 @@ fn is_last(shard: &Shard) -> bool {
 async fn send_request(shard: &Shard) -> Result<usize, ControllerRequestError> {
     let (_, endpoint) = find_controller(shard)?;
     let client_id = shard.node.broker_id.to_string();
-    let connection = BrokerConnection::open(&endpoint, client_id, CONNECT_TIMEOUT).await?;
+    let listeners = &shard.node.listener_security;
+    let connection =
+        BrokerConnection::open(listeners, &endpoint, client_id, CONNECT_TIMEOUT).await?;
     let request = ControlledShutdownRequest {
         broker_id: shard.node.broker_id.0,
         broker_epoch: shard.node.broker_epoch(&shard.image()).0,

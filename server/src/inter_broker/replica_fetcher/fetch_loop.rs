@@ -153,7 +153,9 @@ impl ReplicaFetcher {
     ) -> Result<(), ReplicaFetchError> {
         let endpoint = endpoint_of(shard, self.leader).ok_or(ReplicaFetchError::NoEndpoint)?;
         let client_id = format!("broker-{}-fetcher-{}", shard.node.broker_id, shard.id.0);
-        let connection = BrokerConnection::open(&endpoint, client_id, CONNECT_TIMEOUT).await?;
+        let listeners = &shard.node.listener_security;
+        let connection =
+            BrokerConnection::open(listeners, &endpoint, client_id, CONNECT_TIMEOUT).await?;
         let mut has_responded = false;
         while !self.replicas.borrow().is_empty() {
             self.end_pauses();

@@ -56,7 +56,8 @@ impl TestNode {
     /// Sends a fetch.
     async fn send_request(&self, consumer: Consumer, offset: i64) -> InFlightFetch {
         let endpoint = endpoint_of(&self.shard, self.shard.node.broker_id).unwrap();
-        let link = Link::open(&endpoint, "consumer".into(), LATE)
+        let listeners = &self.shard.node.listener_security;
+        let link = Link::open(listeners, &endpoint, "consumer".into(), LATE)
             .await
             .unwrap();
         let request = FetchRequest {

@@ -27,6 +27,7 @@ use super::single_reader_queue::SingleReaderQueue;
 use crate::config::ServerConfig;
 use crate::inter_broker::backoff::RetryBackoff;
 use crate::inter_broker::broker_connection::{BrokerConnection, BrokerConnectionError, error_of};
+use crate::node::listener_security::ListenerSecurityRegistry;
 
 /// The length of a broker's queue at which the term ends.
 const QUEUED_MAX: usize = 100_000;
@@ -40,6 +41,7 @@ const OTHERS_WITHIN: Duration = Duration::from_secs(2);
 /// The queues of all registered brokers.
 pub struct ControllerChannelManager {
     config: Arc<ServerConfig>,
+    listeners: Arc<ListenerSecurityRegistry>,
     epoch: ControllerEpoch,
     inbox: ControllerInputQueue,
     by_broker: BTreeMap<(BrokerId, BrokerEpoch), ControllerBrokerChannel>,
@@ -63,11 +65,13 @@ impl ControllerChannelManager {
     /// The channels of a term. The results of requests are put into `inbox`.
     pub fn new(
         config: Arc<ServerConfig>,
+        listeners: Arc<ListenerSecurityRegistry>,
         epoch: ControllerEpoch,
         inbox: ControllerInputQueue,
     ) -> Self {
         ControllerChannelManager {
             config,
+            listeners,
             epoch,
             inbox,
             by_broker: BTreeMap::new(),
@@ -102,6 +106,7 @@ impl ControllerChannelManager {
         let queue = SingleReaderQueue::new();
         let mut sender = RequestSendTask {
             config: self.config.clone(),
+            listeners: self.listeners.clone(),
             epoch: self.epoch,
             inbox: self.inbox.clone(),
             broker: broker.clone(),
@@ -178,6 +183,7 @@ impl ControllerChannelManager {
 /// The connection to one broker.
 struct RequestSendTask {
     config: Arc<ServerConfig>,
+    listeners: Arc<ListenerSecurityRegistry>,
     epoch: ControllerEpoch,
     inbox: ControllerInputQueue,
     broker: Rc<RefCell<LiveBroker>>,
@@ -313,7 +319,8 @@ impl RequestSendTask {
             return Err(BrokerConnectionError::Connect(io::Error::other(text)));
         };
         let client_id = self.config.node_id.to_string();
-        let opened = BrokerConnection::open(endpoint, client_id, CONNECT_TIMEOUT).await?;
+        let opened =
+            BrokerConnection::open(&self.listeners, endpoint, client_id, CONNECT_TIMEOUT).await?;
         Ok(self.connection.insert(opened))
     }
 }

@@ -32,6 +32,7 @@ use super::state_znodes::{PartitionStateWrite, read_states, write_states};
 use super::znode_events::{ControllerWatches, TASKS};
 use super::{report_decisions, topic_removal};
 use crate::config::ServerConfig;
+use crate::node::listener_security::ListenerSecurityRegistry;
 use crate::zk::zookeeper::ZkWriteOp;
 
 /// The time from an election to the first look at the balance of leaders, as in Kafka.
@@ -53,10 +54,11 @@ struct ControllerEventLoop<'a> {
 /// Controls the cluster until that is no longer possible.
 pub async fn run(
     config: &Arc<ServerConfig>,
+    listeners: &Arc<ListenerSecurityRegistry>,
     fence: ControllerEpochFence<'_>,
     mailbox: &mut Receiver<ControllerCall>,
 ) -> ControllerLoopResult<Infallible> {
-    let mut event_loop = ControllerEventLoop::take(config, fence).await?;
+    let mut event_loop = ControllerEventLoop::take(config, listeners, fence).await?;
     let _balancing = ScopedTask::spawn(balance_forever(config.clone(), event_loop.inbox.clone()));
     loop {
         let mut requests = Vec::new();
@@ -86,6 +88,7 @@ impl<'a> ControllerEventLoop<'a> {
     /// Reads the cluster, and continues what the last controller has left.
     async fn take(
         config: &'a Arc<ServerConfig>,
+        listeners: &Arc<ListenerSecurityRegistry>,
         fence: ControllerEpochFence<'a>,
     ) -> ControllerLoopResult<Self> {
         let began = ring::timer::now();
@@ -101,8 +104,12 @@ impl<'a> ControllerEventLoop<'a> {
         };
         let found = read_cluster(&fence, &mut watches).await?;
         let (topics, partitions) = (found.topics.len(), found.states.len());
-        let mut channels =
-            ControllerChannelManager::new(config.clone(), fence.epoch, inbox.clone());
+        let mut channels = ControllerChannelManager::new(
+            config.clone(),
+            listeners.clone(),
+            fence.epoch,
+            inbox.clone(),
+        );
         channels.set_brokers(&found.brokers);
         let (mut term, actions) = ControllerTerm::begin(fence.epoch, rules, found);
         report_decisions::log(term.take_reports());

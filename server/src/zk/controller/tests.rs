@@ -49,7 +49,8 @@ impl Cluster {
         let (zookeeper, member) = (self.zookeeper.clone(), self.member.clone());
         ScopedTask::spawn(async move {
             let (_sender, requests) = channel(1);
-            serve(&config, &zookeeper, &member, requests).await;
+            let listeners = Arc::new(ListenerSecurityRegistry::new(&config));
+            serve(&config, &listeners, &zookeeper, &member, requests).await;
         })
     }
 

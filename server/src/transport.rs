@@ -1,0 +1,113 @@
+//! A connection's bytes, in plain or over TLS. Clients' connections and those to other brokers use it.
+//!
+//! In plain, frames are received into their final buffer and file slices are sent with `sendfile(2)`. With TLS,
+//! `tls_handshake` comes first, on a computing thread (`handshake_queue`). Then `tls_stream` moves the bytes,
+//! and `tls_session` encrypts and decrypts them. `reload_stores` gives listeners new certificates.
+//!
+//! Must not know requests. One task receives and one sends. Invariant: a transport without a receive or send
+//! in progress may move to another thread.
+
+pub(crate) mod handshake_queue;
+pub(crate) mod reload_stores;
+pub(crate) mod tls_handshake;
+mod tls_session;
+mod tls_stream;
+
+use std::cell::OnceCell;
+use std::io;
+
+use bytes::Bytes;
+use ring::net::{OutgoingChunk, TcpStream};
+use security::tls::Peer;
+
+use crate::request::frame::{FrameError, FrameReader};
+use crate::transport::tls_session::TlsFailure;
+use crate::transport::tls_stream::TlsStream;
+
+/// Why a connection cannot continue.
+#[derive(Debug, thiserror::Error)]
+pub enum TransportError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    /// The cause, as a sentence about the peer.
+    #[error("TLS failed: {0}")]
+    Tls(String),
+}
+
+impl TransportError {
+    fn of_tls(failure: TlsFailure, peer: Peer) -> TransportError {
+        TransportError::Tls(failure.explain(peer))
+    }
+}
+
+/// A connected socket, with its TLS state after a handshake.
+pub struct Transport {
+    socket: TcpStream,
+    tls: OnceCell<Box<TlsStream>>,
+}
+
+impl Transport {
+    /// A transport that is plain until a handshake (`tls_handshake`).
+    pub fn new(socket: TcpStream) -> Transport {
+        Transport {
+            socket,
+            tls: OnceCell::new(),
+        }
+    }
+
+    /// Receives once, and appends the frames that are complete to `frames`. Returns the number of received
+    /// bytes: 0 when the peer has closed its side.
+    ///
+    /// Dropping the future can lose bytes, so do that only to close the connection.
+    pub async fn receive(
+        &self,
+        reader: &mut FrameReader,
+        frames: &mut Vec<Bytes>,
+    ) -> Result<usize, TransportError> {
+        if let Some(tls) = self.tls.get() {
+            return tls.receive(&self.socket, reader, frames).await;
+        }
+        let (buffer, limit) = reader.take_buffer();
+        let (received, buffer) = self.socket.recv_at_most(buffer, limit).await;
+        let received = received?;
+        reader.put_buffer(buffer, frames)?;
+        Ok(received)
+    }
+
+    /// Sends all `pieces`, in order. After an error the transport must be closed.
+    pub async fn send_pieces(&self, pieces: Vec<OutgoingChunk>) -> Result<(), TransportError> {
+        match self.tls.get() {
+            Some(tls) => tls.send_pieces(&self.socket, pieces).await,
+            None => Ok(self.socket.send_pieces(pieces).await?),
+        }
+    }
+
+    /// Closes both directions. A TLS peer is notified if that needs no wait.
+    pub fn shutdown(&self) {
+        if let Some(tls) = self.tls.get() {
+            tls.send_last_alert(&self.socket);
+        }
+        self.socket.shutdown();
+    }
+
+    /// Returns the transport that continues on another thread. This one can no longer use TLS.
+    pub fn hand_over(&self) -> Transport {
+        let tls = self.tls.get().map(|tls| Box::new(tls.hand_over()));
+        Transport {
+            socket: self.socket.clone(),
+            tls: tls.map_or_else(OnceCell::new, OnceCell::from),
+        }
+    }
+
+    /// Whether the beginning of a frame has arrived, in `reader` or in a TLS record that is incomplete.
+    pub fn has_partial_frame(&self, reader: &FrameReader) -> bool {
+        reader.partial_bytes() > 0 || self.tls.get().is_some_and(|tls| tls.has_input())
+    }
+
+    /// Whether all bytes that have arrived at the socket were received.
+    pub fn is_drained(&self) -> bool {
+        self.socket.unreceived_bytes().is_ok_and(|bytes| bytes == 0)
+    }
+}

@@ -1,0 +1,145 @@
+//! The TLS handshake of a server or a client. The caller's thread only moves the bytes: signatures and the
+//! checks of certificates run on a computing thread. The caller limits the time.
+
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+use ring::buffer::PooledBuffer;
+use rustls::pki_types::CertificateDer;
+use security::tls::{ClientTls, Peer, ServerTls};
+
+use super::handshake_queue::HandshakeQueue;
+use super::tls_session::{TlsFailure, TlsSession, complete_record_bytes};
+use super::tls_stream::TlsStream;
+use super::{Transport, TransportError};
+
+/// The most that a client may send in a handshake. Java limits each message to 32 KiB.
+pub const CLIENT_HANDSHAKE_BYTES_MAX: usize = 64 * 1024;
+/// The same for a broker, which also names the authorities that it trusts.
+const SERVER_HANDSHAKE_BYTES_MAX: usize = 192 * 1024;
+/// How long a rejected client may take to read the alert. Closing the socket while the client still writes
+/// would reset the connection, and the client would retry instead of reporting the cause.
+const ALERT_READ_WITHIN: Duration = Duration::from_secs(1);
+
+/// A handshake between two of its steps.
+struct TlsHandshake {
+    session: TlsSession,
+    input: PooledBuffer,
+}
+
+impl Transport {
+    /// Completes the handshake with a client. Returns its verified certificates, if it has shown any.
+    /// `on_received` is called with the size of each receive.
+    pub async fn accept_tls(
+        &self,
+        tls: &ServerTls,
+        queue: &Rc<HandshakeQueue>,
+        on_received: impl Fn(usize),
+    ) -> Result<Option<Vec<CertificateDer<'static>>>, TransportError> {
+        let session = TlsSession::of_server(tls.config());
+        let session = session.map_err(|failure| TransportError::of_tls(failure, Peer::Client))?;
+        let done = self.shake_hands(session, queue, on_received).await?;
+        let certificates = done.session.peer_certificates().map(<[_]>::to_vec);
+        self.begin_tls(done);
+        Ok(certificates)
+    }
+
+    /// Completes the handshake with the server that was dialled as `host`. With TLS 1.3 a server rejects the
+    /// client's certificate only afterwards, which fails the first receive.
+    pub async fn connect_tls(&self, tls: &ClientTls, host: &str) -> Result<(), TransportError> {
+        let name = tls.server_name(host);
+        let name = name.map_err(|error| TransportError::Tls(error.to_string()))?;
+        let config = tls.config();
+        let session = ring::compute(move || TlsSession::of_client(config, name)).await;
+        let session = session.map_err(|failure| TransportError::of_tls(failure, Peer::Server))?;
+        let done = self.shake_hands(session, &Rc::default(), |_| ()).await?;
+        self.begin_tls(done);
+        Ok(())
+    }
+
+    async fn shake_hands(
+        &self,
+        session: TlsSession,
+        queue: &Rc<HandshakeQueue>,
+        on_received: impl Fn(usize),
+    ) -> Result<TlsHandshake, TransportError> {
+        let bytes_max = match session.peer() {
+            Peer::Client => CLIENT_HANDSHAKE_BYTES_MAX,
+            Peer::Server => SERVER_HANDSHAKE_BYTES_MAX,
+        };
+        let input = PooledBuffer::new();
+        let mut handshake = TlsHandshake { session, input };
+        let mut received_bytes = 0;
+        loop {
+            let output = handshake.session.take_output();
+            if !output.is_empty() {
+                self.socket.send(output.into()).await?;
+            }
+            if !handshake.session.is_handshaking() {
+                return Ok(handshake);
+            }
+            while let Ok(None) = complete_record_bytes(&handshake.input) {
+                if received_bytes == bytes_max {
+                    let failure = TlsFailure::HandshakeTooLarge(bytes_max);
+                    return Err(self.reject(handshake, failure).await);
+                }
+                let allowed = bytes_max - received_bytes;
+                let received;
+                (received, handshake.input) =
+                    self.socket.recv_at_most(handshake.input, allowed).await;
+                match received? {
+                    0 => return Err(closed_by_peer()),
+                    bytes => {
+                        received_bytes += bytes;
+                        on_received(bytes);
+                    }
+                }
+            }
+            let step = queue.compute(move || {
+                let result = handshake.session.continue_handshake(&mut handshake.input);
+                (handshake, result)
+            });
+            let result;
+            (handshake, result) = step.await;
+            if let Err(failure) = result {
+                return Err(self.reject(handshake, failure).await);
+            }
+            if handshake.session.is_handshaking() && handshake.session.is_closed_by_peer() {
+                return Err(closed_by_peer());
+            }
+        }
+    }
+
+    /// Sends the alert of a failure, and waits until a client has read it.
+    async fn reject(&self, mut handshake: TlsHandshake, failure: TlsFailure) -> TransportError {
+        let (alert, peer) = (handshake.session.take_output(), handshake.session.peer());
+        drop(handshake);
+        let is_sent = !alert.is_empty() && self.socket.send_now(&alert).is_ok();
+        if is_sent && matches!((peer, &failure), (Peer::Client, TlsFailure::Protocol(_))) {
+            // The connection is closed in any case.
+            let _ = ring::timer::timeout(ALERT_READ_WITHIN, self.discard_until_closed()).await;
+        }
+        TransportError::of_tls(failure, peer)
+    }
+
+    async fn discard_until_closed(&self) {
+        let mut discarded = 0;
+        while discarded < CLIENT_HANDSHAKE_BYTES_MAX
+            && let (Ok(bytes @ 1..), _) = self.socket.recv(PooledBuffer::new()).await
+        {
+            discarded += bytes;
+        }
+    }
+
+    fn begin_tls(&self, done: TlsHandshake) {
+        let stream = Box::new(TlsStream::new(done.session, done.input));
+        let is_first = self.tls.set(stream).is_ok();
+        assert!(is_first, "a connection has one handshake");
+    }
+}
+
+fn closed_by_peer() -> TransportError {
+    let text = "it closed the connection during the TLS handshake";
+    io::Error::new(io::ErrorKind::UnexpectedEof, text).into()
+}

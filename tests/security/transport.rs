@@ -1,0 +1,55 @@
+//! Connections over TLS: records, handshakes and their limits, stores and listeners that change at run time,
+//! and connections between brokers.
+
+mod between_brokers;
+mod handshakes;
+mod records;
+mod run_time;
+mod tls_client;
+
+use chiplog_tests::certificates::{key_store, trust_store};
+use chiplog_tests::node::{Node, Setup, Target};
+use chiplog_tests::paths::free_port;
+
+/// A node with a PLAINTEXT listener, and an SSL listener on `port`.
+struct TlsNode {
+    node: Node,
+    port: u16,
+}
+
+impl TlsNode {
+    /// A node with the certificate `broker`, which trusts its authority.
+    fn start(settings: &[(&str, &str)]) -> TlsNode {
+        let port = free_port();
+        let node = Node::start_with(setup(port, settings));
+        TlsNode { node, port }
+    }
+}
+
+fn setup(port: u16, settings: &[(&str, &str)]) -> Setup {
+    let advertised = format!("PLAINTEXT://127.0.0.1:{{port}},SSL://127.0.0.1:{port}");
+    let mut setup = Setup::new()
+        .set("listeners", &advertised)
+        .set("advertised.listeners", &advertised)
+        .set("node.id", "1");
+    if Target::selected() == Target::Kafka {
+        let controller = format!("127.0.0.1:{}", free_port());
+        let map = "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT";
+        setup = setup
+            .set(
+                "listeners",
+                &format!("{advertised},CONTROLLER://{controller}"),
+            )
+            .set("listener.security.protocol.map", map)
+            .set("controller.quorum.voters", &format!("1@{controller}"));
+    }
+    let setup = with_stores(setup, "broker.pem");
+    let settings = settings.iter();
+    settings.fold(setup, |setup, (key, value)| setup.set(key, value))
+}
+
+/// Sets this key store, and a trust store with the authority of most certificates.
+fn with_stores(setup: Setup, identity: &str) -> Setup {
+    let stores = key_store(identity).into_iter().chain(trust_store("ca.pem"));
+    stores.fold(setup, |setup, (key, value)| setup.set(&key, &value))
+}
