@@ -1,0 +1,109 @@
+//! Secures a client's connections as Kafka's client properties say: TLS, SASL, both or neither.
+//!
+//! For programs whose threads may block: the tools and the benchmark. The caller connects the socket, and
+//! chooses its timeouts.
+
+mod error;
+mod partial_frame;
+mod stream;
+#[cfg(test)]
+mod tests;
+mod transport;
+
+use std::io;
+use std::net::TcpStream;
+
+use crate::sasl::{JaasFile, SaslClient, SaslClientSettings};
+use crate::tls::{ClientTls, TlsSettings};
+
+pub use error::{AuthenticationError, ConnectorSettingsError, is_closed};
+pub use stream::{ClientStream, KeepsWaiting};
+use transport::ClientTransport;
+
+const SECURITY_PROTOCOL: &str = "security.protocol";
+
+/// The loaded stores and credentials of a client. The default is the protocol PLAINTEXT. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct ClientConnector {
+    tls: Option<ClientTls>,
+    sasl: Option<SaslClient>,
+}
+
+impl ClientConnector {
+    /// Reads the properties for which [`is_security_key`] is true, and loads the stores and tokens that they name.
+    /// As in Kafka's clients, those of TLS or SASL have no effect unless `security.protocol` selects it.
+    pub fn from_properties(
+        lookup: &dyn Fn(&str) -> Option<String>,
+    ) -> Result<Self, ConnectorSettingsError> {
+        let protocol = lookup(SECURITY_PROTOCOL).unwrap_or("PLAINTEXT".to_owned());
+        let (has_tls, has_sasl) = match protocol.trim().to_ascii_uppercase().as_str() {
+            "PLAINTEXT" => (false, false),
+            "SSL" => (true, false),
+            "SASL_PLAINTEXT" => (false, true),
+            "SASL_SSL" => (true, true),
+            _ => return Err(ConnectorSettingsError::UnknownProtocol(protocol)),
+        };
+        let tls = || ClientTls::load(&TlsSettings::parse(lookup)?);
+        let sasl = || SaslClient::load(&SaslClientSettings::parse(lookup, JaasFile::of_process())?);
+        Ok(Self {
+            tls: has_tls.then(tls).transpose()?,
+            sasl: has_sasl.then(sasl).transpose()?,
+        })
+    }
+
+    /// What the user should know about the settings, such as a certificate that has expired.
+    pub fn warnings(&self) -> &[String] {
+        self.tls.as_ref().map_or(&[], ClientTls::warnings)
+    }
+
+    /// Whether connections log in with SASL.
+    pub fn has_sasl(&self) -> bool {
+        self.sasl.is_some()
+    }
+
+    /// Shakes hands and logs in on a blocking socket. The broker's certificate must have the name or address `host`.
+    ///
+    /// [`AuthenticationError::of`] finds the errors after which another attempt is useless.
+    pub fn establish(
+        &self,
+        socket: TcpStream,
+        host: &str,
+        client_id: &str,
+        keeps_waiting: KeepsWaiting<'_>,
+    ) -> io::Result<ClientStream> {
+        let mut stream = self.begin(socket, host, client_id)?;
+        stream.finish_setup(keeps_waiting)?;
+        Ok(stream)
+    }
+
+    /// Like [`ClientConnector::establish`], but leaves all I/O to [`ClientStream::continue_setup`].
+    pub fn begin(
+        &self,
+        socket: TcpStream,
+        host: &str,
+        client_id: &str,
+    ) -> io::Result<ClientStream> {
+        let transport = match &self.tls {
+            None => ClientTransport::plain(socket),
+            Some(tls) => {
+                let session = tls.connect(host);
+                let session = session.map_err(|error| AuthenticationError::Tls(error.to_string()));
+                ClientTransport::tls(socket, session?)
+            }
+        };
+        Ok(ClientStream::new(transport, self.sasl.as_ref(), client_id))
+    }
+}
+
+/// Whether a client's property is about the security of its connections.
+pub fn is_security_key(key: &str) -> bool {
+    key.starts_with("ssl.")
+        || key.starts_with("sasl.")
+        || [SECURITY_PROTOCOL, "security.providers"].contains(&key)
+}
+
+/// The host of `host:port`, without the brackets of an IPv6 address.
+pub fn host_of(address: &str) -> &str {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    host.trim_start_matches('[').trim_end_matches(']')
+}
