@@ -1,5 +1,8 @@
 //! TLS, SASL, ACLs and quotas, with real clients and with stores that keytool and OpenSSL write.
 
 mod acls;
+mod clients;
 mod quotas;
+mod sasl;
+mod tokens;
 mod transport;

@@ -24,22 +24,12 @@ const NOTES: &[(&[ApiKey], &str)] = &[
         "refused: the node is alone",
     ),
     (
-        &[
-            ApiKey::SaslHandshake,
-            ApiKey::SaslAuthenticate,
-            ApiKey::DescribeAcls,
-            ApiKey::CreateAcls,
-            ApiKey::DeleteAcls,
-            ApiKey::CreateDelegationToken,
-            ApiKey::RenewDelegationToken,
-            ApiKey::ExpireDelegationToken,
-            ApiKey::DescribeDelegationToken,
-        ],
+        &[ApiKey::DescribeAcls, ApiKey::CreateAcls, ApiKey::DeleteAcls],
         "responds as Kafka does where it is turned off",
     ),
     (
-        &[ApiKey::AlterUserScramCredentials],
-        "stored, not enforced yet",
+        &[ApiKey::SaslHandshake, ApiKey::SaslAuthenticate],
+        "on listeners with SASL; elsewhere ILLEGAL_SASL_STATE",
     ),
     (
         &[
