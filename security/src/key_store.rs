@@ -3,8 +3,9 @@
 //! JKS and PKCS12 are detected by content, as in Java: since Java 9 `keytool` writes PKCS12 whatever the
 //! name of the file. Must not open files or know any settings.
 
+mod encrypted_key;
 mod jks;
-mod pem;
+pub(crate) mod pem;
 mod pkcs12;
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -18,16 +19,19 @@ pub enum KeyStoreFormat {
     Pem,
 }
 
+/// The content of a store.
 #[derive(Debug, Default)]
 pub struct KeyStore {
     /// The certificates whose holders, and those to whom they gave certificates, are trusted.
     pub trusted: Vec<CertificateDer<'static>>,
+    /// The private keys.
     pub identities: Vec<PrivateKeyEntry>,
 }
 
 /// A private key with its certificate, which is followed by those of its issuers.
 #[derive(Debug)]
 pub struct PrivateKeyEntry {
+    /// The certificates, the own one first.
     pub chain: Vec<CertificateDer<'static>>,
     /// The private key, decrypted.
     pub key: PrivateKeyDer<'static>,
@@ -39,28 +43,78 @@ pub enum KeyStoreError {
     /// The password is wrong or missing.
     #[error("the password is wrong")]
     Password,
+    /// The password of a private key is wrong or missing.
+    #[error("the password of its private key is wrong")]
+    KeyPassword,
     /// The content is damaged or of another type.
     #[error("{0}")]
     Content(String),
 }
 
+/// What is done with the private keys of a store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum KeyAccess<'p> {
+    /// They are not decrypted, and their certificates are trusted.
+    None,
+    /// They have the password of the store, which in PEM has no other use.
+    StorePassword,
+    /// They have this password, or else that of the store.
+    Password(Option<&'p str>),
+}
+
 impl KeyStore {
-    /// Reads a store. Without a password the certificates of a JKS file are not checked for changes.
+    /// Reads a store that has one password for everything. Without a password the certificates of a JKS file
+    /// are not checked for changes. All certificates of a PEM file are trusted.
     pub fn read(
         bytes: &[u8],
         format: KeyStoreFormat,
         password: Option<&str>,
     ) -> Result<KeyStore, KeyStoreError> {
+        KeyStore::read_with(bytes, format, password, KeyAccess::StorePassword)
+    }
+
+    /// Reads a key store, whose private keys may have a password of their own. A PEM file must have exactly
+    /// one key.
+    pub fn read_keys(
+        bytes: &[u8],
+        format: KeyStoreFormat,
+        password: Option<&str>,
+        key_password: Option<&str>,
+    ) -> Result<KeyStore, KeyStoreError> {
+        KeyStore::read_with(bytes, format, password, KeyAccess::Password(key_password))
+    }
+
+    /// Reads a trust store. Of an entry with a private key Java trusts the certificate, but not its issuers:
+    /// they would let in all their other clients.
+    pub fn read_trusted(
+        bytes: &[u8],
+        format: KeyStoreFormat,
+        password: Option<&str>,
+    ) -> Result<KeyStore, KeyStoreError> {
+        KeyStore::read_with(bytes, format, password, KeyAccess::None)
+    }
+
+    fn read_with(
+        bytes: &[u8],
+        format: KeyStoreFormat,
+        password: Option<&str>,
+        access: KeyAccess<'_>,
+    ) -> Result<KeyStore, KeyStoreError> {
         let other = |is: &str, solution: &str| Err(content(format!("it is {is}: {solution}")));
         let has_pem = bytes.windows(11).any(|bytes| bytes == b"-----BEGIN ");
         match (bytes, format) {
             ([], _) => other("empty", "copy it again"),
-            ([0xfe, 0xed, 0xfe, 0xed, ..] | [0x30, ..], KeyStoreFormat::Pem) if !has_pem => {
-                other("a Java key store", "set its type to JKS or PKCS12")
+            ([0xfe, 0xed, 0xfe, 0xed, ..] | [0x30, ..], KeyStoreFormat::Pem) if !has_pem => other(
+                "a Java key store, or a certificate in DER",
+                "set its type to JKS or PKCS12, or convert it with openssl x509 -inform DER",
+            ),
+            (_, KeyStoreFormat::Pem) => pem::read(bytes, password, access),
+            ([0xfe, 0xed, 0xfe, 0xed, ..], KeyStoreFormat::Java) => {
+                jks::read(bytes, password, access)
             }
-            (_, KeyStoreFormat::Pem) => pem::read(bytes, password),
-            ([0xfe, 0xed, 0xfe, 0xed, ..], KeyStoreFormat::Java) => jks::read(bytes, password),
-            ([0x30, ..], KeyStoreFormat::Java) => pkcs12::read(bytes, password.unwrap_or_default()),
+            ([0x30, ..], KeyStoreFormat::Java) => {
+                pkcs12::read(bytes, password.unwrap_or_default(), access)
+            }
             ([0xce, 0xce, 0xce, 0xce, ..], KeyStoreFormat::Java) => other(
                 "a JCEKS key store",
                 "convert it with keytool -importkeystore -deststoretype PKCS12",
@@ -76,4 +130,4 @@ fn content(fault: impl ToString) -> KeyStoreError {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

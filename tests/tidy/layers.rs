@@ -69,6 +69,7 @@ const FOR_TESTS: &[(&str, &str)] = &[("replication", "controller")];
 const NESTED: &[(&str, &str)] = &[
     ("protocol/fuzz", "protocol"),
     ("engine/fuzz", "engine"),
+    ("security/fuzz", "security"),
     ("benches/runtime", "benches"),
     ("benches/engine", "benches"),
 ];
@@ -81,6 +82,7 @@ const SERVER_PARTS: &[&str] = &[
     "entropy",
     "logging",
     "config",
+    "delegation_tokens",
     "directories",
     "partition",
     "quota",

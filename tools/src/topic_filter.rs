@@ -1,7 +1,8 @@
 //! Selects topics by a regular expression that matches whole names. Commas separate alternatives.
 
+use security::java_pattern::JavaPattern;
+
 use crate::client::ClientTopicMetadata;
-use crate::java_pattern::JavaPattern;
 use crate::tool_error::{ToolError, ToolResult};
 
 /// A pattern for names of topics.

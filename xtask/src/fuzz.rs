@@ -13,7 +13,7 @@ const USAGE: &str = "usage: cargo xtask fuzz [MINUTES [TARGET]]";
 const MINUTES_DEFAULT: u64 = 10;
 
 /// The directories with fuzz targets.
-const FOLDERS: [&str; 2] = ["protocol/fuzz", "engine/fuzz"];
+const FOLDERS: [&str; 3] = ["protocol/fuzz", "engine/fuzz", "security/fuzz"];
 
 /// Runs the targets one by one, until one finds an error.
 pub fn run(arguments: &[&str]) -> Result<(), XtaskError> {

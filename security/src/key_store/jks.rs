@@ -10,7 +10,7 @@ use pkcs8::spki::AlgorithmIdentifierRef;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use sha1::{Digest, Sha1};
 
-use super::{KeyStore, KeyStoreError, PrivateKeyEntry, content};
+use super::{KeyAccess, KeyStore, KeyStoreError, PrivateKeyEntry, content};
 
 const DIGEST_BYTES: usize = 20;
 /// What the digest of a file has after the password.
@@ -20,9 +20,19 @@ const PRIVATE_KEY: u32 = 1;
 const TRUSTED_CERTIFICATE: u32 = 2;
 
 /// Reads a file. Without a password its digest is not checked, and private keys are left out.
-pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyStore, KeyStoreError> {
-    let password = password
-        .map(|text| -> Vec<u8> { text.encode_utf16().flat_map(u16::to_be_bytes).collect() });
+pub(super) fn read(
+    bytes: &[u8],
+    password: Option<&str>,
+    access: KeyAccess<'_>,
+) -> Result<KeyStore, KeyStoreError> {
+    let utf16 =
+        |text: &str| -> Vec<u8> { text.encode_utf16().flat_map(u16::to_be_bytes).collect() };
+    let key_password = match access {
+        KeyAccess::None => None,
+        KeyAccess::StorePassword => password.map(utf16),
+        KeyAccess::Password(own) => own.or(password).map(utf16),
+    };
+    let password = password.map(utf16);
     let parts = bytes.split_last_chunk::<DIGEST_BYTES>();
     let (entries, digest) = parts.ok_or_else(cut_off)?;
     if let Some(password) = &password
@@ -44,9 +54,11 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyStore, Key
                 for _ in 0..rest.number()? {
                     chain.push(rest.certificate(version)?);
                 }
-                if let Some(password) = &password {
+                if let Some(password) = &key_password {
                     let key = decrypted(encrypted, password)?.into();
                     store.identities.push(PrivateKeyEntry { chain, key });
+                } else if access == KeyAccess::None {
+                    store.trusted.extend(chain.into_iter().next());
                 }
             }
             TRUSTED_CERTIFICATE => store.trusted.push(rest.certificate(version)?),
@@ -93,9 +105,7 @@ fn decrypted(
     }
     match digest_of(&[password, &key]) == *digest {
         true => Ok(key.into()),
-        false => Err(content(
-            "the password of its private key differs from that of the file",
-        )),
+        false => Err(KeyStoreError::KeyPassword),
     }
 }
 

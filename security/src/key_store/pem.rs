@@ -1,49 +1,137 @@
 //! Certificates and a private key as text, as OpenSSL writes them. Between them may be other text.
+//!
+//! Line breaks have no meaning: a value in a properties file whose lines end in `\` has none.
 
-use pkcs8::EncryptedPrivateKeyInfoRef;
-use rustls::pki_types::pem::{PemObject, SectionKind};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::{KeyStore, KeyStoreError, PrivateKeyEntry, content};
+use super::{KeyAccess, KeyStore, KeyStoreError, PrivateKeyEntry, content, encrypted_key};
+use crate::der_element::{DerElement, SEQUENCE};
 
-/// Reads a file. All its certificates are trusted, and with a key they are its chain too.
-pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<KeyStore, KeyStoreError> {
+const BEGIN: &str = "--BEGIN";
+const END: &str = "-END";
+
+/// What is between `-----BEGIN label-----` and `-----END label-----`.
+struct PemSection {
+    /// The line of its beginning, from 1.
+    line: usize,
+    label: String,
+    body: String,
+}
+
+/// Reads a file. With a key its certificates are the chain of that key.
+pub(super) fn read(
+    bytes: &[u8],
+    password: Option<&str>,
+    access: KeyAccess<'_>,
+) -> Result<KeyStore, KeyStoreError> {
     let text = text::decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned());
-    // Its content shows whether a key is encrypted.
-    let text = text.replace("ENCRYPTED PRIVATE KEY", "PRIVATE KEY");
-    let lines: Vec<&str> = text.lines().map(str::trim).collect();
-    let text = lines.join("\n");
-    let mut certificates: Vec<CertificateDer<'static>> = Vec::new();
-    let mut key: Option<PrivateKeyDer<'static>> = None;
-    for section in <(SectionKind, Vec<u8>)>::pem_slice_iter(text.as_bytes()) {
-        let (kind, der) = section.map_err(|error| content(format!("it is damaged: {error}")))?;
-        match kind {
-            SectionKind::Certificate => certificates.push(der.into()),
-            SectionKind::PrivateKey => key = Some(decrypted(der, password)?.into()),
-            kind => key = key.or(PrivateKeyDer::from_pem(kind, der)),
+    let chain = certificates(&text)?;
+    let (trusted, key) = match access {
+        KeyAccess::None => (chain.clone(), None),
+        KeyAccess::Password(password) => (Vec::new(), Some(private_key(&text, password)?)),
+        KeyAccess::StorePassword => {
+            let key = key_sections(&text)?.pop().map(|it| it.key(password));
+            let key = key.transpose().map_err(|error| match error {
+                KeyStoreError::KeyPassword => KeyStoreError::Password,
+                other => other,
+            })?;
+            (chain.clone(), key)
         }
-    }
-    if certificates.is_empty() {
-        return Err(content("it has no certificate"));
-    }
-    let identity = key.map(|key| PrivateKeyEntry {
-        chain: certificates.clone(),
-        key,
-    });
+    };
     Ok(KeyStore {
-        trusted: certificates,
-        identities: identity.into_iter().collect(),
+        trusted,
+        identities: Vec::from_iter(key.map(|key| PrivateKeyEntry { chain, key })),
     })
 }
 
-fn decrypted(
-    der: Vec<u8>,
+/// The certificates of a text, of which there must be at least one.
+pub(crate) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, KeyStoreError> {
+    let mut sections = sections(text)?;
+    sections.retain(|section| section.label.ends_with("CERTIFICATE"));
+    if sections.is_empty() {
+        return Err(content("it has no certificate"));
+    }
+    sections.iter().map(|it| Ok(it.der()?.into())).collect()
+}
+
+/// The only private key of a text, decrypted.
+pub(crate) fn private_key(
+    text: &str,
     password: Option<&str>,
-) -> Result<PrivatePkcs8KeyDer<'static>, KeyStoreError> {
-    let Ok(encrypted) = EncryptedPrivateKeyInfoRef::try_from(der.as_slice()) else {
-        return Ok(der.into());
-    };
-    let decrypted = encrypted.decrypt(password.unwrap_or_default());
-    let decrypted = decrypted.map_err(|_| KeyStoreError::Password)?;
-    Ok(decrypted.as_bytes().to_vec().into())
+) -> Result<PrivateKeyDer<'static>, KeyStoreError> {
+    match &key_sections(text)?[..] {
+        [] => Err(content("it has no private key")),
+        [only] => only.key(password),
+        [first, second, ..] => Err(content(format!(
+            "it must have one private key, but has them in lines {} and {}",
+            first.line, second.line
+        ))),
+    }
+}
+
+fn key_sections(text: &str) -> Result<Vec<PemSection>, KeyStoreError> {
+    let mut sections = sections(text)?;
+    sections.retain(|section| section.label.ends_with("PRIVATE KEY"));
+    Ok(sections)
+}
+
+fn sections(text: &str) -> Result<Vec<PemSection>, KeyStoreError> {
+    let is_comment = |line: &str| line.trim_start().starts_with('#');
+    let lines = text.lines().map(|it| if is_comment(it) { "" } else { it });
+    let text = lines.collect::<Vec<_>>().join("\n");
+    let mut parts = text.split(BEGIN);
+    let mut line = 1 + parts.next().unwrap_or_default().matches('\n').count();
+    let mut sections = Vec::new();
+    for part in parts {
+        let unfinished = || damaged(line, "has no END line");
+        let (label, rest) = part.split_once('-').ok_or_else(unfinished)?;
+        let (body, _) = rest.split_once(END).ok_or_else(unfinished)?;
+        sections.push(PemSection {
+            line,
+            label: label.split_whitespace().collect::<Vec<_>>().join(" "),
+            body: body.trim_matches('-').to_owned(),
+        });
+        line += part.matches('\n').count();
+    }
+    Ok(sections)
+}
+
+fn damaged(line: usize, fault: &str) -> KeyStoreError {
+    content(format!(
+        "it is damaged: the block that begins in line {line} {fault}"
+    ))
+}
+
+impl PemSection {
+    /// The decoded content. A `TRUSTED CERTIFICATE` has more after it, which Java ignores too.
+    fn der(&self) -> Result<Vec<u8>, KeyStoreError> {
+        let lines = self.body.lines().filter(|line| !line.contains(':'));
+        let mut base64: Vec<u8> = lines.flat_map(str::bytes).collect();
+        base64.retain(|byte| !byte.is_ascii_whitespace() && *byte != b'=');
+        let decoded = data_encoding::BASE64_NOPAD.decode(&base64);
+        let mut der = decoded.map_err(|_| damaged(self.line, "is not valid Base64"))?;
+        let first = DerElement::first(&der).filter(|first| first.tag == SEQUENCE);
+        let length = first.map(|first| first.encoded.len());
+        der.truncate(length.ok_or_else(|| damaged(self.line, "is incomplete"))?);
+        Ok(der)
+    }
+
+    fn key(&self, password: Option<&str>) -> Result<PrivateKeyDer<'static>, KeyStoreError> {
+        let in_line = |fault: &str| content(format!("the key in line {} {fault}", self.line));
+        if self.body.contains("DEK-Info:") {
+            return Err(in_line(&encrypted_key::unsupported()));
+        }
+        match self.label.as_str() {
+            "RSA PRIVATE KEY" => Ok(PrivateKeyDer::Pkcs1(self.der()?.into())),
+            "EC PRIVATE KEY" => Ok(PrivateKeyDer::Sec1(self.der()?.into())),
+            "PRIVATE KEY" | "ENCRYPTED PRIVATE KEY" => {
+                match encrypted_key::decrypt(self.der()?, password.unwrap_or_default()) {
+                    Ok(der) => Ok(PrivateKeyDer::Pkcs8(der.into())),
+                    Err(KeyStoreError::Content(fault)) => Err(in_line(&fault)),
+                    Err(other) => Err(other),
+                }
+            }
+            _ => Err(in_line("is neither in PKCS8 nor an RSA or EC key")),
+        }
+    }
 }

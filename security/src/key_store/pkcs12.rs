@@ -1,32 +1,138 @@
 //! PKCS12 files, as `keytool` and `openssl pkcs12` write them.
+//!
+//! A file has a checksum (MAC) over some parts, each with keys or certificates. Attributes link a key with
+//! its certificate.
 
 use p12_keystore::error::Error;
-use p12_keystore::{KeyStoreEntry, Pkcs12ImportPolicy};
+use p12_keystore::{CertificateBag, Pkcs12Archive, PrivateKeyBag};
+use pkcs8::der::{Any, Decode, Encode, Tag};
+use pkcs12::AuthenticatedSafe;
+use pkcs12::pfx::Pfx;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
-use super::{KeyStore, KeyStoreError, PrivateKeyEntry, content};
+use super::{KeyAccess, KeyStore, KeyStoreError, PrivateKeyEntry, content};
 
 /// Reads a file. Like Java it trusts only certificates that are marked for it, which OpenSSL does not.
-pub(super) fn read(bytes: &[u8], password: &str) -> Result<KeyStore, KeyStoreError> {
-    let read = p12_keystore::KeyStore::from_pkcs12(bytes, password, Pkcs12ImportPolicy::Strict);
-    let read = read.map_err(|error| match error {
-        Error::MacError(_) | Error::Pkcs5Error(_) | Error::UnpadError => KeyStoreError::Password,
-        error => content(format!("it is damaged, or no PKCS12 file: {error}")),
-    })?;
+pub(super) fn read(
+    bytes: &[u8],
+    password: &str,
+    access: KeyAccess<'_>,
+) -> Result<KeyStore, KeyStoreError> {
+    let key_password = match access {
+        KeyAccess::Password(Some(key_password)) => key_password,
+        KeyAccess::Password(None) | KeyAccess::StorePassword | KeyAccess::None => password,
+    };
+    let archive = match Pkcs12Archive::from_pkcs12(bytes, password) {
+        Ok(archive) if key_password == password || archive.keys.is_empty() => archive,
+        Ok(_) => return Err(KeyStoreError::KeyPassword),
+        // The checksum is right, which is checked first.
+        Err(error) if is_undecryptable(&error) => {
+            read_parts(bytes, password, key_password, access)?
+        }
+        Err(error) => return Err(fault(error)),
+    };
     let mut store = KeyStore::default();
-    for (_, entry) in read.entries() {
-        match entry {
-            KeyStoreEntry::Certificate(certificate) => store.trusted.push(owned(certificate)),
-            KeyStoreEntry::PrivateKeyChain(chain) => store.identities.push(PrivateKeyEntry {
-                chain: chain.certs().iter().map(owned).collect(),
-                key: PrivatePkcs8KeyDer::from(chain.key().as_der().to_vec()).into(),
-            }),
-            KeyStoreEntry::Secret(_) => {}
+    for bag in &archive.certs {
+        // Only the certificate of a key has an id.
+        let has_key = access == KeyAccess::None && bag.local_key_id.is_some();
+        if has_key || (bag.trusted && bag.local_key_id.is_none()) {
+            store.trusted.push(owned(bag));
+        }
+    }
+    for key in archive.keys.iter().filter(|_| access != KeyAccess::None) {
+        if let Some(own) = certificate_of(key, &archive) {
+            store.identities.push(PrivateKeyEntry {
+                chain: chain(own, &archive.certs),
+                key: PrivatePkcs8KeyDer::from(key.key.as_der().to_vec()).into(),
+            });
         }
     }
     Ok(store)
 }
 
-fn owned(certificate: &p12_keystore::Certificate) -> CertificateDer<'static> {
-    certificate.as_der().to_vec().into()
+/// Reads a file whose keys have a password of their own. The library takes one password, so it gets each
+/// part as a file without a checksum.
+fn read_parts(
+    bytes: &[u8],
+    password: &str,
+    key_password: &str,
+    access: KeyAccess<'_>,
+) -> Result<Pkcs12Archive, KeyStoreError> {
+    let malformed = |error: pkcs8::der::Error| fault(error.into());
+    let mut file = Pfx::from_der(bytes).map_err(malformed)?;
+    let has_checksum = file.mac_data.take().is_some();
+    let parts = AuthenticatedSafe::from_der(file.auth_safe.content.value()).map_err(malformed)?;
+    let mut archive = Pkcs12Archive::default();
+    for part in parts {
+        let parts = vec![part].to_der().map_err(malformed)?;
+        file.auth_safe.content = Any::new(Tag::OctetString, parts).map_err(malformed)?;
+        let bytes = file.to_der().map_err(malformed)?;
+        let read = Pkcs12Archive::from_pkcs12(&bytes, password);
+        match read.or_else(|_| Pkcs12Archive::from_pkcs12(&bytes, key_password)) {
+            Ok(read) => {
+                archive.keys.extend(read.keys);
+                archive.certs.extend(read.certs);
+            }
+            Err(error) if !has_checksum => return Err(fault(error)),
+            Err(_) if access == KeyAccess::None => {}
+            Err(Error::Pkcs5Error(_) | Error::UnpadError) => {
+                return Err(KeyStoreError::KeyPassword);
+            }
+            Err(error) => return Err(fault(error)),
+        }
+    }
+    Ok(archive)
+}
+
+/// Whether a wrong password can cause the error. One in 256 gives a valid padding, and then no valid key.
+fn is_undecryptable(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::Pkcs5Error(_) | Error::UnpadError | Error::InvalidPrivateKey
+    )
+}
+
+fn fault(error: Error) -> KeyStoreError {
+    match error {
+        Error::MacError(_) => KeyStoreError::Password,
+        error if is_undecryptable(&error) => KeyStoreError::Password,
+        Error::UnsupportedEncryptionScheme | Error::UnsupportedMacAlgorithm => content(
+            "it is protected in a way that is not supported: convert it with keytool -importkeystore",
+        ),
+        error => content(format!("it is damaged, or no PKCS12 file: {error}")),
+    }
+}
+
+fn certificate_of<'a>(
+    key: &PrivateKeyBag,
+    archive: &'a Pkcs12Archive,
+) -> Option<&'a CertificateBag> {
+    let id: Option<&[u8]> = key.local_key_id.as_ref().map(AsRef::as_ref);
+    let name = &key.friendly_name;
+    let all = || archive.certs.iter();
+    let by_id = all().find(|bag| id.is_some() && bag.local_key_id.as_deref() == id);
+    let by_name = || all().find(|bag| name.is_some() && bag.friendly_name == *name);
+    let first = || all().next().filter(|_| archive.keys.len() == 1);
+    by_id.or_else(by_name).or_else(first)
+}
+
+/// The certificate and its issuers. The copies that were stored as part of a chain are preferred.
+fn chain(own: &CertificateBag, all: &[CertificateBag]) -> Vec<CertificateDer<'static>> {
+    let mut chain = vec![own];
+    let mut last = own;
+    while last.cert.subject() != last.cert.issuer() {
+        let issuers = all.iter().filter(|bag| {
+            bag.cert.subject() == last.cert.issuer() && chain.iter().all(|it| it.cert != bag.cert)
+        });
+        let Some(issuer) = issuers.min_by_key(|bag| bag.trusted) else {
+            break;
+        };
+        chain.push(issuer);
+        last = issuer;
+    }
+    chain.into_iter().map(owned).collect()
+}
+
+fn owned(bag: &CertificateBag) -> CertificateDer<'static> {
+    bag.cert.as_der().to_vec().into()
 }

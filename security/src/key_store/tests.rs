@@ -9,8 +9,15 @@
 //! | `legacy.p12` | the same with `-legacy`, as before OpenSSL 3 and Java 9 |
 //! | `plain.pem` | the key and the certificates in one file |
 //! | `odd.pem` | the same with an encrypted key, byte-order mark, CRLF and other text |
+//! | `java8.p12`, `java25.p12` | `keytool` with `-J-Dkeystore.pkcs12.legacy`, and that of Java 25 |
+//! | `key_password.jks`, `key_password.p12` | `keytool -keypasswd` and Java's `KeyStore`; the key has the password `key-secret` |
+//! | `unprotected.p12` | `openssl pkcs12 -export -nomac -keypbe NONE -certpbe NONE` |
+//! | `only_certificates.p12` | `openssl pkcs12 -export -nokeys` |
+//! | `encrypted_keys.pem` | the commands before each key |
+//! | `three_keys.jks` | `keytool -genkeypair` for DSA, RSA and EC, with certificates of their own |
 
 use rustls::pki_types::pem::PemObject;
+use test_rng::Rng;
 
 use super::*;
 
@@ -28,6 +35,8 @@ macro_rules! sample {
 const JAVA: [(&str, &[u8]); 2] = [sample!("java17.jks"), sample!("old.jks")];
 const OPENSSL: [(&str, &[u8]); 2] = [sample!("openssl.p12"), sample!("legacy.p12")];
 const PEM: [(&str, &[u8]); 2] = [sample!("plain.pem"), sample!("odd.pem")];
+const KEY_PASSWORD: [(&str, &[u8]); 2] = [sample!("key_password.jks"), sample!("key_password.p12")];
+const ENCRYPTED_KEYS: &str = include_str!("../../samples/key_stores/encrypted_keys.pem");
 
 /// The certificates of the broker and of the authority.
 fn expected() -> Vec<CertificateDer<'static>> {
@@ -135,5 +144,146 @@ fn no_content_causes_a_panic() {
         for length in (0..bytes.len()).step_by(97) {
             assert!(KeyStore::read(&bytes[..length], KeyStoreFormat::Java, PASSWORD).is_err());
         }
+    }
+}
+
+#[test]
+fn stores_of_other_versions_of_java_are_read() {
+    for (name, bytes) in [sample!("java8.p12"), sample!("java25.p12")] {
+        let store = KeyStore::read(bytes, KeyStoreFormat::Java, PASSWORD).unwrap();
+        assert_eq!(store.trusted, expected()[1..], "{name}");
+        assert_eq!(store.identities[0].chain, expected(), "{name}");
+    }
+}
+
+#[test]
+fn keys_may_have_a_password_of_their_own() {
+    let key = PrivateKeyDer::from_pem_slice(PEM[0].1).unwrap();
+    let read = |bytes, key_password| {
+        KeyStore::read_keys(bytes, KeyStoreFormat::Java, PASSWORD, key_password)
+    };
+    for (name, bytes) in KEY_PASSWORD {
+        let store = read(bytes, Some("key-secret")).unwrap();
+        assert_eq!(store.identities[0].key, key, "{name}");
+        assert_eq!(store.identities[0].chain, expected(), "{name}");
+        assert_eq!(read(bytes, None).unwrap_err(), KeyStoreError::KeyPassword);
+    }
+    for (_, bytes) in [JAVA[1], OPENSSL[0]] {
+        let error = read(bytes, Some("key-secret")).unwrap_err();
+        assert_eq!(error, KeyStoreError::KeyPassword);
+    }
+}
+
+#[test]
+fn of_a_key_entry_only_the_first_certificate_is_trusted() {
+    let trusted = |bytes, password| {
+        let store = KeyStore::read_trusted(bytes, KeyStoreFormat::Java, password).unwrap();
+        assert!(store.identities.is_empty());
+        store.trusted
+    };
+    assert_eq!(trusted(OPENSSL[0].1, PASSWORD), expected()[..1]);
+    // These have the authority as an entry of its own.
+    for (bytes, password) in [(KEY_PASSWORD[0].1, None), (KEY_PASSWORD[1].1, PASSWORD)] {
+        let trusted = trusted(bytes, password);
+        assert_eq!(trusted.len(), 2);
+        assert!(expected().iter().all(|it| trusted.contains(it)));
+    }
+}
+
+#[test]
+fn encrypted_pem_keys_are_decrypted_or_name_their_conversion() {
+    let key = PrivateKeyDer::from_pem_slice(PEM[0].1).unwrap();
+    let keys: Vec<&str> = ENCRYPTED_KEYS.split("\n\n").collect();
+    let (supported, others) = keys.split_at(7);
+    for text in supported {
+        assert_eq!(
+            pem::private_key(text, PASSWORD).as_ref(),
+            Ok(&key),
+            "{text}"
+        );
+        for password in [None, Some("other")] {
+            let error = pem::private_key(text, password).unwrap_err();
+            assert_eq!(error, KeyStoreError::KeyPassword, "{text}");
+        }
+    }
+    assert_eq!(others.len(), 2);
+    for text in others {
+        let error = pem::private_key(text, PASSWORD).unwrap_err().to_string();
+        assert!(
+            error.starts_with("the key in line 2 is encrypted"),
+            "{error}"
+        );
+        assert!(error.ends_with("openssl pkcs8 -topk8"), "{error}");
+    }
+}
+
+#[test]
+fn pem_needs_no_line_breaks() {
+    let text = str::from_utf8(PEM[0].1).unwrap();
+    let key = PrivateKeyDer::from_pem_slice(PEM[0].1).unwrap();
+    for line_end in ["", " ", "\r\n", " \n\n\t"] {
+        let text = text.replace('\n', line_end);
+        assert_eq!(pem::certificates(&text), Ok(expected()), "{line_end:?}");
+        assert_eq!(pem::private_key(&text, None).as_ref(), Ok(&key));
+    }
+    let commented = format!("# {}\n{text}", text.replace('\n', "\n# "));
+    assert_eq!(pem::certificates(&commented), Ok(expected()));
+}
+
+#[test]
+fn faults_in_pem_have_their_line() {
+    let text = str::from_utf8(PEM[0].1).unwrap();
+    let (begin, end) = ("-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----");
+    for (block, expected) in [
+        (format!("{begin}\nMII"), "line 28 has no END line"),
+        (
+            format!("{begin}\nM?I=\n{end}"),
+            "line 28 is not valid Base64",
+        ),
+        (format!("{begin}\nMIIB\n{end}"), "line 28 is incomplete"),
+        (text.to_owned(), "has them in lines 1 and 28"),
+    ] {
+        let bytes = format!("{text}{block}").into_bytes();
+        let error = KeyStore::read_keys(&bytes, KeyStoreFormat::Pem, None, None).unwrap_err();
+        assert!(error.to_string().ends_with(expected), "{error}");
+    }
+}
+
+/// The bytes with up to three random changes.
+pub(crate) fn mutated(bytes: &[u8], rng: &mut Rng) -> Vec<u8> {
+    let mut bytes = bytes.to_vec();
+    for _ in 0..=rng.below(3) {
+        let at = rng.below(bytes.len());
+        let Some(&old) = bytes.get(at) else { break };
+        match rng.below(8) {
+            0 => bytes.truncate(at),
+            1 => bytes.insert(at, rng.one_of(&bytes)),
+            2 => _ = bytes.remove(at),
+            3 => bytes[at] = rng.one_of(&bytes),
+            4 => bytes[at] = rng.one_of(&[0, 0x7f, 0x80, 0xff, old.wrapping_sub(1)]),
+            _ => bytes[at] ^= 1 << rng.below(8u8),
+        }
+    }
+    bytes
+}
+
+#[test]
+fn changed_stores_and_keys_cause_no_panic() {
+    let samples = [PEM[0], JAVA[1], sample!("unprotected.p12")];
+    let base64 = |text: &str| -> String {
+        let lines = text.lines().skip(1);
+        lines.filter(|line| !line.contains(['-', ':'])).collect()
+    };
+    let keys = ENCRYPTED_KEYS.split("\n\n").take(6).map(base64);
+    let keys = keys.map(|text| data_encoding::BASE64.decode(text.as_bytes()).unwrap());
+    let keys: Vec<Vec<u8>> = keys.collect();
+    for seed in 0..1000 {
+        let mut rng = Rng::scrambled(seed);
+        let bytes = mutated(rng.of(&samples).1, &mut rng);
+        for format in [KeyStoreFormat::Pem, KeyStoreFormat::Java] {
+            let _ = KeyStore::read_keys(&bytes, format, None, PASSWORD);
+            let _ = KeyStore::read_trusted(&bytes, format, None);
+        }
+        let _ = encrypted_key::decrypt(mutated(rng.of(&keys), &mut rng), "changeit");
     }
 }

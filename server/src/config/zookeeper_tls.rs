@@ -4,12 +4,12 @@
 use std::path::PathBuf;
 
 use rustls::SupportedCipherSuite;
-use rustls::crypto::aws_lc_rs::ALL_CIPHER_SUITES;
 
 use super::load::reject;
 use super::{ConfigError, ValidatedConfigValues};
 use security::key_store::KeyStoreFormat;
 use security::secret::Secret;
+use security::tls::cipher_suites::{NameList, select};
 
 /// How connections to ZooKeeper are encrypted.
 #[derive(Clone, Debug, PartialEq)]
@@ -133,8 +133,7 @@ impl TlsStoreConfigKeys {
     }
 }
 
-/// The cipher suites that all settings allow. Settings may also name suites and versions that only Java
-/// has: they are older.
+/// The cipher suites that all settings allow.
 fn cipher_suites(values: &ValidatedConfigValues) -> Result<Vec<SupportedCipherSuite>, ConfigError> {
     let (versions_key, versions) = match values.words(VERSIONS) {
         versions if versions.is_empty() => {
@@ -143,42 +142,14 @@ fn cipher_suites(values: &ValidatedConfigValues) -> Result<Vec<SupportedCipherSu
         versions => (VERSIONS, versions),
     };
     let names = values.words(SUITES);
-    let mut suites = ALL_CIPHER_SUITES.to_vec();
-    suites.retain(|suite| versions.iter().any(|version| version == version_of(suite)));
-    if suites.is_empty() {
-        let given = versions.join(",");
-        return reject(format!(
-            "{versions_key}={given}: it must have TLSv1.2 or TLSv1.3"
-        ));
-    }
-    let available: Vec<String> = suites.iter().map(name_in_java).collect();
-    if !names.is_empty() {
-        suites.retain(|suite| names.contains(&name_in_java(suite)));
-    }
-    if suites.is_empty() {
-        return reject(format!(
-            "{SUITES}={}: with {versions_key}={} one of these is needed: {}",
-            names.join(","),
-            versions.join(","),
-            available.join(", ")
-        ));
-    }
-    Ok(suites)
-}
-
-fn version_of(suite: &SupportedCipherSuite) -> &'static str {
-    match suite {
-        SupportedCipherSuite::Tls12(_) => "TLSv1.2",
-        SupportedCipherSuite::Tls13(_) => "TLSv1.3",
-    }
-}
-
-fn name_in_java(suite: &SupportedCipherSuite) -> String {
-    format!("{:?}", suite.suite()).replace("TLS13_", "TLS_")
+    let list = |key, names| NameList { key, names };
+    select(list(versions_key, &versions), list(SUITES, &names)).or_else(reject)
 }
 
 #[cfg(test)]
 mod tests {
+    use security::tls::cipher_suites::{name_in_java, version_of};
+
     use super::super::ServerConfig;
     use super::*;
 

@@ -1,0 +1,53 @@
+//! Splits DER into its elements, where their exact bytes are needed or their types are not known.
+
+pub(crate) const OBJECT_IDENTIFIER: u8 = 0x06;
+pub(crate) const SEQUENCE: u8 = 0x30;
+pub(crate) const SET: u8 = 0x31;
+
+/// A tag, a length and a content.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DerElement<'d> {
+    pub tag: u8,
+    pub content: &'d [u8],
+    /// The element with its tag and length.
+    pub encoded: &'d [u8],
+}
+
+impl<'d> DerElement<'d> {
+    /// Reads the element at the start of `bytes`. Tags of more than one byte are not supported.
+    pub fn first(bytes: &'d [u8]) -> Option<DerElement<'d>> {
+        let (&[tag, first], mut rest) = bytes.split_first_chunk()?;
+        let length = match first {
+            _ if tag & 0x1f == 0x1f => return None,
+            0..=0x7f => usize::from(first),
+            0x81..=0x83 => {
+                let digits = rest.split_off(..usize::from(first & 0x7f))?.iter();
+                digits.fold(0, |length, digit| (length << 8) | usize::from(*digit))
+            }
+            _ => return None,
+        };
+        Some(DerElement {
+            tag,
+            content: rest.get(..length)?,
+            encoded: &bytes[..bytes.len() - rest.len() + length],
+        })
+    }
+
+    /// The elements inside this one, if it has the tag.
+    pub fn children(self, tag: u8) -> Option<Vec<DerElement<'d>>> {
+        let mut rest = (self.tag == tag).then_some(self.content)?;
+        let mut children = Vec::new();
+        while !rest.is_empty() {
+            let child = DerElement::first(rest)?;
+            rest = &rest[child.encoded.len()..];
+            children.push(child);
+        }
+        Some(children)
+    }
+
+    /// The elements of the sequence that `bytes` consist of.
+    pub fn sequence(bytes: &'d [u8]) -> Option<Vec<DerElement<'d>>> {
+        let whole = DerElement::first(bytes).filter(|it| it.encoded.len() == bytes.len())?;
+        whole.children(SEQUENCE)
+    }
+}

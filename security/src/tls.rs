@@ -1,0 +1,68 @@
+//! TLS with Kafka's settings and stores, and with Java's rules for certificates.
+//!
+//! [`TlsSettings`] are parsed without I/O. [`ServerTls`] and [`ClientTls`] read the stores, which blocks,
+//! and give the configurations for rustls. Must not know sockets.
+//!
+//! Sessions are not resumed. Each connection is therefore checked against the current trust store and the
+//! current time, and handshakes share no lock.
+
+mod certificate;
+pub mod cipher_suites;
+mod client;
+mod diagnosis;
+mod distinguished_name;
+mod host_name;
+mod identities;
+mod principal_mapper;
+mod replacement;
+mod server;
+mod settings;
+mod store_settings;
+mod stores;
+mod trusted;
+mod verifier;
+
+pub use client::ClientTls;
+pub use diagnosis::{explain, explain_io};
+pub use principal_mapper::{PrincipalError, SslPrincipalMapper};
+pub use server::ServerTls;
+pub use settings::{ClientAuth, KEYS, RECONFIGURABLE_KEYS, TlsSettings};
+pub use store_settings::StoreSettings;
+pub use stores::FileDigest;
+pub use trusted::{CertificateRejection, TrustedCertificates};
+
+/// The other end of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Peer {
+    /// It has opened the connection.
+    Client,
+    /// It has accepted the connection.
+    Server,
+}
+
+/// Why settings or stores cannot be used. The text names the setting, without a listener's prefix, and has
+/// no secret.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct TlsConfigError(pub String);
+
+fn reject<T>(reason: impl Into<String>) -> Result<T, TlsConfigError> {
+    Err(TlsConfigError(reason.into()))
+}
+
+/// A peer's text for a message: one line of limited length.
+fn printable(text: &str) -> String {
+    const CHARS_MAX: usize = 300;
+    let mut printed = String::new();
+    for (count, char) in text.chars().enumerate() {
+        match char {
+            _ if count == CHARS_MAX => return printed + "...",
+            char if char.is_control() => printed.extend(char.escape_default()),
+            char => printed.push(char),
+        }
+    }
+    printed
+}
+
+#[cfg(test)]
+mod tests;

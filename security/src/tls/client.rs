@@ -1,0 +1,110 @@
+//! The client's side of TLS: of a tool, or of a broker that connects to another one.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+use rustls::client::Resumption;
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, ClientConnection};
+
+use super::stores::{LoadedStores, system_authorities};
+use super::verifier::ServerVerifier;
+use super::{TlsConfigError, TlsSettings, cipher_suites, printable, reject};
+
+/// A client's settings with the content of its stores.
+#[derive(Clone, Debug)]
+pub struct ClientTls {
+    config: Arc<ClientConfig>,
+    stores: Arc<LoadedStores>,
+    checks_host_names: bool,
+}
+
+impl ClientTls {
+    /// Reads the stores. Without a trust store, the public authorities of the system are trusted. Blocks.
+    pub fn load(settings: &TlsSettings) -> Result<ClientTls, TlsConfigError> {
+        let mut stores = LoadedStores::load(settings)?;
+        if let Some(key_store) = &settings.key_store
+            && stores.identities.usable.is_empty()
+        {
+            let setting = key_store.described();
+            let warning = format!("{setting} has no private key, so no certificate is sent");
+            stores.warnings.push(warning);
+        }
+        ClientTls::new(Arc::new(stores))
+    }
+
+    pub(super) fn new(stores: Arc<LoadedStores>) -> Result<ClientTls, TlsConfigError> {
+        let verifier = verifier(&stores)?;
+        Ok(ClientTls::with_verifier(stores, verifier))
+    }
+
+    /// A client for a handshake in memory, in which the server has no name.
+    pub(super) fn for_any_host(stores: Arc<LoadedStores>) -> Result<ClientTls, TlsConfigError> {
+        let mut verifier = verifier(&stores)?;
+        verifier.checks_host_names = false;
+        Ok(ClientTls::with_verifier(stores, verifier))
+    }
+
+    fn with_verifier(stores: Arc<LoadedStores>, verifier: ServerVerifier) -> ClientTls {
+        let checks_host_names = verifier.checks_host_names;
+        let (provider, versions) = cipher_suites::provider(&stores.settings.client_suites);
+        let mut config = ClientConfig::builder_with_provider(provider)
+            .with_protocol_versions(&versions)
+            .expect("the versions are those of the suites")
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_client_cert_resolver(stores.identities.clone());
+        config.resumption = Resumption::disabled();
+        ClientTls {
+            config: Arc::new(config),
+            stores,
+            checks_host_names,
+        }
+    }
+
+    /// The configuration for a connection.
+    pub fn config(&self) -> Arc<ClientConfig> {
+        self.config.clone()
+    }
+
+    /// The name that the server's certificate is checked against, from the host that is connected to. An
+    /// IPv6 address may have brackets and a zone.
+    pub fn server_name(&self, host: &str) -> Result<ServerName<'static>, TlsConfigError> {
+        let bare = match host.contains(':') {
+            true => host.trim_start_matches('[').split(['%', ']']).next(),
+            false => None,
+        };
+        match ServerName::try_from(bare.unwrap_or(host)) {
+            Ok(name) => Ok(name.to_owned()),
+            // An address is not sent to the server.
+            Err(_) if !self.checks_host_names => Ok(Ipv4Addr::UNSPECIFIED.into()),
+            Err(_) => reject(format!(
+                "'{}' is no name that a certificate can have. An empty \
+                 ssl.endpoint.identification.algorithm accepts every name",
+                printable(host)
+            )),
+        }
+    }
+
+    /// Begins a handshake with `host`. The caller moves the bytes.
+    pub fn connect(&self, host: &str) -> Result<ClientConnection, TlsConfigError> {
+        let connection = ClientConnection::new(self.config(), self.server_name(host)?);
+        connection.map_err(|error| TlsConfigError(format!("a handshake cannot begin: {error}")))
+    }
+
+    /// What the operator should know about the settings and the stores, one line of the log each.
+    pub fn warnings(&self) -> &[String] {
+        &self.stores.warnings
+    }
+}
+
+fn verifier(stores: &LoadedStores) -> Result<ServerVerifier, TlsConfigError> {
+    let trusted = match stores.trusted()? {
+        Some(trusted) => trusted,
+        None => Arc::new(system_authorities()?),
+    };
+    Ok(ServerVerifier {
+        trusted,
+        checks_host_names: stores.settings.checks_host_names,
+    })
+}

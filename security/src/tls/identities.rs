@@ -1,0 +1,164 @@
+//! The own certificates with their keys, and the choice of one for a peer.
+
+use std::sync::Arc;
+
+use rustls::client::ResolvesClientCert;
+use rustls::crypto::aws_lc_rs::sign::any_supported_type;
+use rustls::pki_types::UnixTime;
+use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
+use rustls::{SignatureAlgorithm, SignatureScheme, SupportedCipherSuite};
+
+use super::certificate::Certificate;
+use super::distinguished_name::X500Name;
+use super::{TlsConfigError, reject};
+use crate::key_store::{KeyStore, PrivateKeyEntry};
+
+/// The content of a key store.
+#[derive(Debug, Default)]
+pub(super) struct Identities {
+    /// RSA keys come last: their signatures cost the most.
+    pub usable: Vec<Identity>,
+    /// The certificates that the store has as entries of their own, usually those of authorities.
+    pub other_certificates: Vec<Certificate>,
+}
+
+#[derive(Debug)]
+pub(super) struct Identity {
+    /// The own certificate, followed by those of its issuers.
+    pub chain: Vec<Certificate>,
+    certified: Arc<CertifiedKey>,
+}
+
+/// Chooses a server's certificate.
+#[derive(Debug)]
+pub(super) struct ServerIdentities {
+    pub identities: Arc<Identities>,
+    pub suites: Vec<SupportedCipherSuite>,
+}
+
+impl Identities {
+    /// Prepares the keys of a store, which messages call `setting`. One that cannot be used is an error
+    /// unless another one can.
+    pub fn new(
+        store: KeyStore,
+        setting: &str,
+        warnings: &mut Vec<String>,
+    ) -> Result<Identities, TlsConfigError> {
+        let (mut usable, mut faults) = (Vec::new(), Vec::new());
+        for entry in store.identities {
+            match Identity::new(entry) {
+                Ok(identity) => usable.push(identity),
+                Err(cause) => faults.push(format!("{setting}: {cause}")),
+            }
+        }
+        if usable.is_empty() && !faults.is_empty() {
+            return reject(faults.swap_remove(0));
+        }
+        warnings.extend(
+            faults
+                .iter()
+                .map(|it| format!("{it}. Its other keys are used")),
+        );
+        let now = UnixTime::now();
+        for certificate in usable.iter().flat_map(|identity| &identity.chain) {
+            if let Err(cause) = certificate.check_dates(now) {
+                let name = certificate.name();
+                warnings.push(format!("{setting}: the certificate of {name} {cause}"));
+            }
+        }
+        // A store may keep an expired certificate beside its successor.
+        usable.sort_by_key(|identity| {
+            let is_rsa = identity.certified.key.algorithm() == SignatureAlgorithm::RSA;
+            (identity.chain[0].check_dates(now).is_err(), is_rsa)
+        });
+        let others = store.trusted.iter().filter_map(|it| Certificate::parse(it));
+        Ok(Identities {
+            usable,
+            other_certificates: others.collect(),
+        })
+    }
+}
+
+impl Identity {
+    fn new(PrivateKeyEntry { chain, key }: PrivateKeyEntry) -> Result<Identity, String> {
+        let parsed: Option<Vec<_>> = chain.iter().map(|it| Certificate::parse(it)).collect();
+        let parsed = parsed.ok_or("one of its certificates is malformed")?;
+        let own = parsed.first().ok_or("a private key has no certificate")?;
+        let name = own.name();
+        if let Some(kind) = &own.public_key.unsupported {
+            return Err(format!("the certificate of {name} has {kind}"));
+        }
+        let key = any_supported_type(&key).map_err(|_| {
+            format!("the private key of {name} is damaged, or of another type than its certificate")
+        })?;
+        if key
+            .public_key()
+            .is_some_and(|it| *it != *own.public_key.der)
+        {
+            return Err(format!(
+                "the private key does not belong to the first certificate, that of {name}"
+            ));
+        }
+        Ok(Identity {
+            chain: parsed,
+            certified: Arc::new(CertifiedKey::new(chain, key)),
+        })
+    }
+
+    /// The cipher suites of TLS 1.2 are each for one type of key.
+    fn can_use(&self, suite: &SupportedCipherSuite) -> bool {
+        suite.usable_for_signature_algorithm(self.certified.key.algorithm())
+    }
+
+    fn can_sign(&self, schemes: &[SignatureScheme]) -> bool {
+        self.certified.key.choose_scheme(schemes).is_some()
+    }
+}
+
+impl ServerIdentities {
+    /// Whether any of the cipher suites can be used with any of the keys.
+    pub fn has_cipher_suite(&self) -> bool {
+        let mut usable = self.identities.usable.iter();
+        usable.any(|identity| self.suites.iter().any(|suite| identity.can_use(suite)))
+    }
+}
+
+impl ResolvesServerCert for ServerIdentities {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let has_suite = |identity: &Identity| {
+            let mut suites = self.suites.iter().filter(|suite| identity.can_use(suite));
+            suites.any(|suite| hello.cipher_suites().contains(&suite.suite()))
+        };
+        let all = &self.identities.usable;
+        let fits = |it: &&Identity| it.can_sign(hello.signature_schemes()) && has_suite(it);
+        // With a key that does not fit, rustls reports what is missing.
+        let chosen = all.iter().find(fits).or(all.first())?;
+        Some(chosen.certified.clone())
+    }
+}
+
+impl ResolvesClientCert for Identities {
+    /// As Java does, sends no certificate if the server has named its authorities and none has issued the chain.
+    fn resolve(
+        &self,
+        authorities: &[&[u8]],
+        schemes: &[SignatureScheme],
+    ) -> Option<Arc<CertifiedKey>> {
+        let names: Vec<X500Name> = authorities
+            .iter()
+            .filter_map(|it| X500Name::parse(it))
+            .collect();
+        let is_named = |certificate: &Certificate| {
+            let mut names = names.iter();
+            names.any(|name| name.is_same(&certificate.issuer))
+        };
+        let mut usable = self.usable.iter().filter(|it| it.can_sign(schemes));
+        let chosen = usable.find(|it| authorities.is_empty() || it.chain.iter().any(is_named))?;
+        Some(chosen.certified.clone())
+    }
+
+    fn has_certs(&self) -> bool {
+        !self.usable.is_empty()
+    }
+}

@@ -1,0 +1,162 @@
+//! Checks that other stores can replace those of a running listener without locking out its peers.
+
+use rustls::{Connection, Error, ServerConnection};
+
+use super::certificate::{AlternativeName, Certificate};
+use super::identities::Identities;
+use super::settings::{ALLOW_DN_CHANGES, ALLOW_SAN_CHANGES};
+use super::{ClientTls, Peer, ServerTls, TlsConfigError, TlsSettings, explain, reject};
+
+impl ServerTls {
+    /// Checks Kafka's conditions for a reload: no trust store is added, and each entry of the key store has a
+    /// successor with the same subject and at least the same alternative names, unless the settings allow
+    /// such changes. The order of the entries does not matter.
+    pub fn check_replacement(&self, new: &ServerTls) -> Result<(), TlsConfigError> {
+        let settings = new.settings();
+        if self.settings().trust_store.is_none() && settings.trust_store.is_some() {
+            return reject("a trust store cannot be added to a running listener that has none");
+        }
+        if settings.allows_dn_changes && settings.allows_san_changes {
+            return Ok(());
+        }
+        let (old, new) = (&self.stores.identities, &new.stores.identities);
+        for ((kind, old), (_, new)) in entries(old).into_iter().zip(entries(new)) {
+            if old.len() != new.len() {
+                return reject(format!(
+                    "the key store in use has {} {kind}, and the new one {}. {ALLOW_DN_CHANGES} and \
+                     {ALLOW_SAN_CHANGES} together allow that",
+                    old.len(),
+                    new.len()
+                ));
+            }
+            check_successors(old, new, settings)?;
+        }
+        Ok(())
+    }
+
+    /// Checks that a broker with these stores and one with the other's can connect to each other, by
+    /// handshakes in memory. Host names are not checked. Blocks.
+    pub fn check_inter_broker(&self, other: &ServerTls) -> Result<(), TlsConfigError> {
+        let is_same = std::sync::Arc::ptr_eq(&self.stores, &other.stores);
+        let directions: &[_] = match is_same {
+            true => &[(
+                self,
+                self,
+                "these stores cannot connect to another one with them",
+            )],
+            false => &[
+                (
+                    other,
+                    self,
+                    "the new stores cannot connect to one with the present ones",
+                ),
+                (
+                    self,
+                    other,
+                    "the present stores cannot connect to one with the new ones",
+                ),
+            ],
+        };
+        for (client, server, failure) in directions {
+            let client = ClientTls::for_any_host(client.stores.clone())?.connect("127.0.0.1")?;
+            let server = ServerConnection::new(server.config());
+            let server = server.map_err(|error| TlsConfigError(error.to_string()))?;
+            if let Err((peer, error)) = shake_hands(&mut client.into(), &mut server.into()) {
+                let rejection = match peer {
+                    Peer::Client => "the server rejects the client",
+                    Peer::Server => "the client rejects the server",
+                };
+                let cause = explain(&error, peer);
+                return reject(format!(
+                    "a broker with {failure}, because {rejection}: {cause}"
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The certificates of a key store by their kind.
+fn entries(store: &Identities) -> [(&'static str, Vec<&Certificate>); 2] {
+    let own = store.usable.iter().map(|identity| &identity.chain[0]);
+    [
+        ("private keys", own.collect()),
+        (
+            "trusted certificates",
+            store.other_certificates.iter().collect(),
+        ),
+    ]
+}
+
+fn check_successors(
+    mut old: Vec<&Certificate>,
+    mut new: Vec<&Certificate>,
+    settings: &TlsSettings,
+) -> Result<(), TlsConfigError> {
+    // An entry with few names must not take the only successor of one with many.
+    old.sort_by_key(|it| std::cmp::Reverse(it.extensions.alternative_names.len()));
+    for old in old {
+        let check = |candidate: &Certificate| check_successor(old, candidate, settings);
+        let best = (0..new.len()).min_by_key(|at| {
+            let candidate = new[*at];
+            (
+                check(candidate).is_err(),
+                !candidate.subject.is_same(&old.subject),
+            )
+        });
+        check(new.remove(best.expect("both have the same number of entries")))?;
+    }
+    Ok(())
+}
+
+fn check_successor(
+    old: &Certificate,
+    new: &Certificate,
+    settings: &TlsSettings,
+) -> Result<(), TlsConfigError> {
+    if !settings.allows_dn_changes && !new.subject.is_same(&old.subject) {
+        return reject(format!(
+            "the new key store has the subject {} instead of {}. {ALLOW_DN_CHANGES} allows that",
+            new.name(),
+            old.name()
+        ));
+    }
+    let mut missing = old.extensions.alternative_names.clone();
+    missing.retain(|name| !new.extensions.alternative_names.contains(name));
+    if !settings.allows_san_changes && !missing.is_empty() {
+        return reject(format!(
+            "the new certificate of {} lacks the subject alternative names {}. {ALLOW_SAN_CHANGES} allows that",
+            new.name(),
+            AlternativeName::list(&missing)
+        ));
+    }
+    Ok(())
+}
+
+/// Moves bytes between both ends until neither has any. The error has the peer that was rejected.
+pub(super) fn shake_hands(
+    client: &mut Connection,
+    server: &mut Connection,
+) -> Result<(), (Peer, Error)> {
+    while client.wants_write() || server.wants_write() {
+        transfer(client, server).map_err(|error| (Peer::Client, error))?;
+        transfer(server, client).map_err(|error| (Peer::Server, error))?;
+    }
+    match client.is_handshaking() || server.is_handshaking() {
+        true => Err((Peer::Server, Error::HandshakeNotComplete)),
+        false => Ok(()),
+    }
+}
+
+pub(super) fn transfer(from: &mut Connection, to: &mut Connection) -> Result<(), Error> {
+    let failed = |error: std::io::Error| Error::General(error.to_string());
+    let mut bytes = Vec::new();
+    while from.wants_write() {
+        from.write_tls(&mut bytes).map_err(failed)?;
+    }
+    let mut rest = bytes.as_slice();
+    while !rest.is_empty() && to.read_tls(&mut rest).map_err(failed)? > 0 {
+        to.process_new_packets()?;
+    }
+    Ok(())
+}

@@ -1,0 +1,122 @@
+//! The server's side of TLS on one listener.
+
+use std::sync::Arc;
+
+use rustls::ServerConfig;
+use rustls::pki_types::CertificateDer;
+use rustls::server::NoServerSessionStorage;
+
+use super::certificate::Certificate;
+use super::identities::ServerIdentities;
+use super::stores::LoadedStores;
+use super::verifier::ClientVerifier;
+use super::{
+    ClientAuth, ClientTls, PrincipalError, TlsConfigError, TlsSettings, cipher_suites, reject,
+};
+use crate::principal::KafkaPrincipal;
+
+/// A listener's settings with the content of its stores. Immutable: a reload creates another one.
+#[derive(Clone, Debug)]
+pub struct ServerTls {
+    config: Arc<ServerConfig>,
+    pub(super) stores: Arc<LoadedStores>,
+}
+
+impl ServerTls {
+    /// Reads the stores. Blocks.
+    pub fn load(settings: &TlsSettings) -> Result<ServerTls, TlsConfigError> {
+        let Some(key_store) = &settings.key_store else {
+            return reject(
+                "a listener with TLS needs a key store: set ssl.keystore.location, or ssl.keystore.key \
+                 and ssl.keystore.certificate.chain",
+            );
+        };
+        let stores = LoadedStores::load(settings)?;
+        if stores.identities.usable.is_empty() {
+            let setting = key_store.described();
+            return reject(format!("{setting} has no private key with a certificate"));
+        }
+        let (provider, versions) = cipher_suites::provider(&settings.server_suites);
+        let identities = ServerIdentities {
+            identities: stores.identities.clone(),
+            suites: provider.cipher_suites.clone(),
+        };
+        if !identities.has_cipher_suite() {
+            return reject(format!(
+                "ssl.cipher.suites has no suite for the type of the key in {}",
+                key_store.described()
+            ));
+        }
+        let builder = ServerConfig::builder_with_provider(provider);
+        let builder = builder.with_protocol_versions(&versions);
+        let builder = builder.expect("the versions are those of the suites");
+        let builder = match client_verifier(&stores)? {
+            Some(verifier) => builder.with_client_cert_verifier(Arc::new(verifier)),
+            None => builder.with_no_client_auth(),
+        };
+        let mut config = builder.with_cert_resolver(Arc::new(identities));
+        config.ignore_client_order = true;
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+        Ok(ServerTls {
+            config: Arc::new(config),
+            stores: Arc::new(stores),
+        })
+    }
+
+    /// The configuration for a connection.
+    pub fn config(&self) -> Arc<ServerConfig> {
+        self.config.clone()
+    }
+
+    /// The settings that this was loaded with.
+    pub fn settings(&self) -> &TlsSettings {
+        &self.stores.settings
+    }
+
+    /// What the operator should know about the settings and the stores, one line of the log each.
+    pub fn warnings(&self) -> &[String] {
+        &self.stores.warnings
+    }
+
+    /// The principal of a client by the certificates of its completed handshake; `User:ANONYMOUS` without any.
+    pub fn principal(
+        &self,
+        chain: Option<&[CertificateDer<'_>]>,
+    ) -> Result<KafkaPrincipal, PrincipalError> {
+        let Some([own, ..]) = chain else {
+            return Ok(KafkaPrincipal::anonymous());
+        };
+        let own = Certificate::parse(own).ok_or(PrincipalError::MalformedCertificate)?;
+        let name = self.settings().principal_mapper.name(&own.subject.text)?;
+        Ok(KafkaPrincipal::user(&name))
+    }
+
+    /// The same settings and stores for connections to other brokers. Blocks if no trust store is set.
+    pub fn client(&self) -> Result<ClientTls, TlsConfigError> {
+        ClientTls::new(self.stores.clone())
+    }
+
+    /// Whether the content of a store's file is no longer the one that was loaded. Blocks.
+    pub fn files_changed(&self) -> bool {
+        self.settings().file_digest() != self.stores.digest
+    }
+}
+
+fn client_verifier(stores: &LoadedStores) -> Result<Option<ClientVerifier>, TlsConfigError> {
+    if stores.settings.client_auth == ClientAuth::None {
+        return Ok(None);
+    }
+    // Kafka takes the authorities of its JVM, which may be others than the system's.
+    let Some(trusted) = stores.trusted()? else {
+        return reject(
+            "ssl.client.auth needs the authorities of the clients: set ssl.truststore.location or \
+             ssl.truststore.certificates",
+        );
+    };
+    Ok(Some(ClientVerifier {
+        subjects: trusted.subjects(),
+        trusted,
+        requires_certificate: stores.settings.client_auth == ClientAuth::Required,
+    }))
+}

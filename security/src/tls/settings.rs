@@ -1,0 +1,245 @@
+//! The settings `ssl.*` of a listener or a client, with Kafka's defaults.
+
+use rustls::{CipherSuite, SupportedCipherSuite};
+
+use super::cipher_suites::{self, NameList};
+use super::{SslPrincipalMapper, StoreSettings, TlsConfigError, reject};
+
+const CLIENT_AUTH: &str = "ssl.client.auth";
+const VERSION: &str = "ssl.protocol";
+const VERSIONS: &str = "ssl.enabled.protocols";
+const SUITES: &str = "ssl.cipher.suites";
+const IDENTIFICATION: &str = "ssl.endpoint.identification.algorithm";
+const RANDOM: &str = "ssl.secure.random.implementation";
+const RULES: &str = "ssl.principal.mapping.rules";
+pub(super) const ALLOW_DN_CHANGES: &str = "ssl.allow.dn.changes";
+pub(super) const ALLOW_SAN_CHANGES: &str = "ssl.allow.san.changes";
+
+/// The keys `ssl.*` that [`TlsSettings::parse`] reads.
+pub const KEYS: &[&str] = &[
+    "ssl.keystore.type",
+    "ssl.keystore.location",
+    "ssl.keystore.password",
+    "ssl.keystore.key",
+    "ssl.keystore.certificate.chain",
+    "ssl.key.password",
+    "ssl.truststore.type",
+    "ssl.truststore.location",
+    "ssl.truststore.password",
+    "ssl.truststore.certificates",
+    CLIENT_AUTH,
+    VERSION,
+    VERSIONS,
+    SUITES,
+    IDENTIFICATION,
+    RANDOM,
+    RULES,
+    ALLOW_DN_CHANGES,
+    ALLOW_SAN_CHANGES,
+    "ssl.provider",
+    "ssl.engine.factory.class",
+    "ssl.keymanager.algorithm",
+    "ssl.trustmanager.algorithm",
+];
+
+/// The keys that may change while a listener runs: those of the stores.
+pub const RECONFIGURABLE_KEYS: &[&str] = KEYS.split_at(10).0;
+
+/// Settings that select Java code, with the values that mean the built-in behaviour.
+const JAVA_CODE: [(&str, &[&str]); 6] = [
+    ("ssl.provider", &["SunJSSE"]),
+    (
+        "ssl.engine.factory.class",
+        &["org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"],
+    ),
+    (
+        "ssl.keymanager.algorithm",
+        &["SunX509", "NewSunX509", "PKIX"],
+    ),
+    (
+        "ssl.trustmanager.algorithm",
+        &["PKIX", "SunPKIX", "X509", "X.509", "SunX509"],
+    ),
+    ("security.providers", &[]),
+    (
+        "principal.builder.class",
+        &["org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"],
+    ),
+];
+
+/// Whether a server asks clients for a certificate: `ssl.client.auth`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientAuth {
+    /// It does not.
+    None,
+    /// A client may have none, but one that it sends must be valid.
+    Requested,
+    /// Each client must have a valid certificate.
+    Required,
+}
+
+/// How connections are encrypted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TlsSettings {
+    /// The own certificates and their private keys.
+    pub key_store: Option<StoreSettings>,
+    /// The certificates that peers are checked against.
+    pub trust_store: Option<StoreSettings>,
+    /// Whether a server asks for a certificate.
+    pub client_auth: ClientAuth,
+    /// Whether a client requires the host name that it has connected to in the server's certificate.
+    pub checks_host_names: bool,
+    /// In the order of preference. They also determine the versions of TLS.
+    pub(super) server_suites: Vec<CipherSuite>,
+    pub(super) client_suites: Vec<CipherSuite>,
+    pub(super) principal_mapper: SslPrincipalMapper,
+    pub(super) allows_dn_changes: bool,
+    pub(super) allows_san_changes: bool,
+    /// Parts of values that have no effect.
+    pub(super) warnings: Vec<String>,
+}
+
+/// The values of a listener or a client, by the key without a listener's prefix.
+#[derive(Clone, Copy)]
+pub(super) struct TlsValues<'v>(&'v dyn Fn(&str) -> Option<String>);
+
+impl TlsSettings {
+    /// Parses the settings. `lookup` returns an empty text for a key that is set to nothing. No file is read.
+    pub fn parse(lookup: &dyn Fn(&str) -> Option<String>) -> Result<TlsSettings, TlsConfigError> {
+        let values = TlsValues(lookup);
+        reject_java_code(values)?;
+        let mut warnings = Vec::new();
+        let suites = suites(values, &mut warnings)?;
+        if let Some(name) = values.text(RANDOM) {
+            warnings.push(format!(
+                "{RANDOM}={name} names a generator of Java: that of the TLS library is used"
+            ));
+        }
+        let rules = values.exact(RULES).unwrap_or_else(|| "DEFAULT".to_owned());
+        let principal_mapper = SslPrincipalMapper::parse(&rules)
+            .map_err(|cause| TlsConfigError(format!("{RULES}: {cause}")))?;
+        Ok(TlsSettings {
+            key_store: StoreSettings::key_store(values)?,
+            trust_store: StoreSettings::trust_store(values)?,
+            client_auth: client_auth(values)?,
+            checks_host_names: checks_host_names(values)?,
+            server_suites: suites.iter().map(SupportedCipherSuite::suite).collect(),
+            client_suites: client_suites(values, suites)?,
+            principal_mapper,
+            allows_dn_changes: values.flag(ALLOW_DN_CHANGES)?,
+            allows_san_changes: values.flag(ALLOW_SAN_CHANGES)?,
+            warnings,
+        })
+    }
+}
+
+impl TlsValues<'_> {
+    /// The value without spaces around it, as Kafka reads it. It may be empty.
+    pub fn exact(self, key: &str) -> Option<String> {
+        let value = (self.0)(key)?;
+        Some(value.trim_matches(|char| char <= ' ').to_owned())
+    }
+
+    /// The value unless it is empty.
+    pub fn text(self, key: &str) -> Option<String> {
+        self.exact(key).filter(|value| !value.is_empty())
+    }
+
+    fn list(self, key: &str) -> Vec<String> {
+        let text = self.text(key).unwrap_or_default();
+        let names = text.split(',').map(str::trim).filter(|it| !it.is_empty());
+        names.map(str::to_owned).collect()
+    }
+
+    fn flag(self, key: &str) -> Result<bool, TlsConfigError> {
+        match self.text(key).map(|value| value.to_lowercase()).as_deref() {
+            None | Some("false") => Ok(false),
+            Some("true") => Ok(true),
+            Some(other) => reject(format!("{key}={other}: it must be true or false")),
+        }
+    }
+}
+
+fn reject_java_code(values: TlsValues<'_>) -> Result<(), TlsConfigError> {
+    for (key, built_in) in JAVA_CODE {
+        if let Some(value) = values.text(key)
+            && !built_in.iter().any(|it| it.eq_ignore_ascii_case(&value))
+        {
+            return reject(format!(
+                "{key}={value}: it selects Java code, which chiplog cannot run. Remove the setting"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn client_auth(values: TlsValues<'_>) -> Result<ClientAuth, TlsConfigError> {
+    let value = values.text(CLIENT_AUTH).map(|value| value.to_lowercase());
+    match value.as_deref() {
+        None | Some("none") => Ok(ClientAuth::None),
+        Some("requested") => Ok(ClientAuth::Requested),
+        Some("required") => Ok(ClientAuth::Required),
+        Some(other) => reject(format!(
+            "{CLIENT_AUTH}={other}: it must be required, requested or none"
+        )),
+    }
+}
+
+fn checks_host_names(values: TlsValues<'_>) -> Result<bool, TlsConfigError> {
+    match values.exact(IDENTIFICATION).as_deref() {
+        None => Ok(true),
+        Some("") => Ok(false),
+        Some(name) if name.eq_ignore_ascii_case("https") => Ok(true),
+        Some(other) => reject(format!(
+            "{IDENTIFICATION}={other}: it must be https, or empty if host names are not checked"
+        )),
+    }
+}
+
+fn suites(
+    values: TlsValues<'_>,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<SupportedCipherSuite>, TlsConfigError> {
+    let supported = ["TLSv1.2", "TLSv1.3"];
+    let (mut versions, names) = (values.list(VERSIONS), values.list(SUITES));
+    if versions.is_empty() {
+        versions = supported.map(str::to_owned).to_vec();
+    }
+    let mut warn = |key: &str, names: &[String], is_supported: &dyn Fn(&str) -> bool| {
+        let mut others = names.to_vec();
+        others.retain(|name| !is_supported(name));
+        if !others.is_empty() {
+            let others = others.join(", ");
+            warnings.push(format!(
+                "{key} has names that are not supported and not offered: {others}"
+            ));
+        }
+    };
+    warn(VERSIONS, &versions, &|name| supported.contains(&name));
+    warn(SUITES, &names, &cipher_suites::is_supported);
+    let list = |key, names| NameList { key, names };
+    cipher_suites::select(list(VERSIONS, &versions), list(SUITES, &names)).map_err(TlsConfigError)
+}
+
+/// In Java an `ssl.protocol` below TLSv1.3 only takes TLS 1.3 out of a client's default cipher suites.
+fn client_suites(
+    values: TlsValues<'_>,
+    mut suites: Vec<SupportedCipherSuite>,
+) -> Result<Vec<CipherSuite>, TlsConfigError> {
+    let is_tls12 = |suite: &SupportedCipherSuite| suite.tls13().is_none();
+    let version = values.text(VERSION).unwrap_or_else(|| "TLS".to_owned());
+    match version.to_uppercase().as_str() {
+        "TLS" | "SSL" | "TLSV1.3" => {}
+        "TLSV1.2" | "TLSV1.1" | "TLSV1" | "SSLV3" => {
+            if values.list(SUITES).is_empty() && suites.iter().any(is_tls12) {
+                suites.retain(is_tls12);
+            }
+        }
+        _ => {
+            return reject(format!(
+                "{VERSION}={version}: it must be TLSv1.2 or TLSv1.3"
+            ));
+        }
+    }
+    Ok(suites.iter().map(SupportedCipherSuite::suite).collect())
+}

@@ -1,0 +1,149 @@
+//! The settings of a key store and a trust store, in the combinations that Kafka accepts.
+
+use std::path::{Path, PathBuf};
+
+use super::settings::TlsValues;
+use super::{TlsConfigError, reject};
+use crate::key_store::KeyStoreFormat;
+use crate::secret::Secret;
+
+pub(super) const KEY: &str = "ssl.keystore.key";
+pub(super) const CHAIN: &str = "ssl.keystore.certificate.chain";
+pub(super) const KEY_PASSWORD: &str = "ssl.key.password";
+pub(super) const CERTIFICATES: &str = "ssl.truststore.certificates";
+
+/// Where a store is, and how it is opened.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoreSettings {
+    /// `ssl.keystore` or `ssl.truststore`.
+    pub(super) prefix: &'static str,
+    pub(super) source: StoreSource,
+    /// `ssl.key.password`.
+    pub(super) key_password: Option<Secret>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum StoreSource {
+    File {
+        path: PathBuf,
+        format: KeyStoreFormat,
+        password: Option<Secret>,
+    },
+    /// PEM text in the settings. A trust store has no key.
+    Inline {
+        certificates: Secret,
+        key: Option<Secret>,
+    },
+}
+
+impl StoreSettings {
+    pub(super) fn key_store(values: TlsValues<'_>) -> Result<Option<Self>, TlsConfigError> {
+        let prefix = "ssl.keystore";
+        let source = match (values.text(KEY), values.text(CHAIN)) {
+            (Some(key), Some(chain)) => {
+                check_inline(values, prefix, KEY)?;
+                Some(StoreSource::Inline {
+                    certificates: Secret(chain),
+                    key: Some(Secret(key)),
+                })
+            }
+            (Some(_), None) => return reject(format!("{KEY} is set without {CHAIN}")),
+            (None, Some(_)) => return reject(format!("{CHAIN} is set without {KEY}")),
+            (None, None) => file(values, prefix)?,
+        };
+        if let Some(StoreSource::File {
+            format: KeyStoreFormat::Java,
+            password: None,
+            ..
+        }) = source
+        {
+            return reject(format!(
+                "{prefix}.location is set without {prefix}.password. A PEM file has none, but needs \
+                 {prefix}.type=PEM"
+            ));
+        }
+        Ok(source.map(|source| StoreSettings {
+            prefix,
+            source,
+            key_password: values.text(KEY_PASSWORD).map(Secret),
+        }))
+    }
+
+    pub(super) fn trust_store(values: TlsValues<'_>) -> Result<Option<Self>, TlsConfigError> {
+        let prefix = "ssl.truststore";
+        let source = match values.text(CERTIFICATES) {
+            Some(certificates) => {
+                check_inline(values, prefix, CERTIFICATES)?;
+                Some(StoreSource::Inline {
+                    certificates: Secret(certificates),
+                    key: None,
+                })
+            }
+            None => file(values, prefix)?,
+        };
+        Ok(source.map(|source| StoreSettings {
+            prefix,
+            source,
+            key_password: None,
+        }))
+    }
+
+    /// The store's file; `None` if the settings have its content.
+    pub fn path(&self) -> Option<&Path> {
+        match &self.source {
+            StoreSource::File { path, .. } => Some(path),
+            StoreSource::Inline { .. } => None,
+        }
+    }
+
+    /// The setting that names the store, for messages.
+    pub(super) fn described(&self) -> String {
+        match &self.source {
+            StoreSource::File { path, .. } => {
+                format!("{}.location={}", self.prefix, path.display())
+            }
+            StoreSource::Inline { key: Some(_), .. } => CHAIN.to_owned(),
+            StoreSource::Inline { key: None, .. } => CERTIFICATES.to_owned(),
+        }
+    }
+}
+
+fn format(values: TlsValues<'_>, prefix: &str) -> Result<KeyStoreFormat, TlsConfigError> {
+    let kind = values.text(&format!("{prefix}.type"));
+    let kind = kind.unwrap_or_else(|| "JKS".to_owned());
+    match kind.to_uppercase().as_str() {
+        "JKS" | "PKCS12" => Ok(KeyStoreFormat::Java),
+        "PEM" if values.text(&format!("{prefix}.password")).is_some() => reject(format!(
+            "{prefix}.password cannot be set with {prefix}.type=PEM. An encrypted key has {KEY_PASSWORD}"
+        )),
+        "PEM" => Ok(KeyStoreFormat::Pem),
+        _ => reject(format!(
+            "{prefix}.type={kind}: it must be JKS, PKCS12 or PEM"
+        )),
+    }
+}
+
+fn check_inline(values: TlsValues<'_>, prefix: &str, key: &str) -> Result<(), TlsConfigError> {
+    if format(values, prefix)? != KeyStoreFormat::Pem {
+        return reject(format!("{key} needs {prefix}.type=PEM"));
+    }
+    match values.text(&format!("{prefix}.location")) {
+        Some(_) => reject(format!("{key} and {prefix}.location cannot both be set")),
+        None => Ok(()),
+    }
+}
+
+fn file(values: TlsValues<'_>, prefix: &str) -> Result<Option<StoreSource>, TlsConfigError> {
+    let password = values.exact(&format!("{prefix}.password"));
+    match values.text(&format!("{prefix}.location")) {
+        Some(path) => Ok(Some(StoreSource::File {
+            path: path.into(),
+            format: format(values, prefix)?,
+            password: password.map(Secret),
+        })),
+        None if password.is_some_and(|password| !password.is_empty()) => reject(format!(
+            "{prefix}.password is set without {prefix}.location"
+        )),
+        None => Ok(None),
+    }
+}

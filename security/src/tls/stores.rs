@@ -1,0 +1,212 @@
+//! Reads the stores that settings name. Everything here blocks.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use sha2::{Digest, Sha256};
+
+use super::identities::Identities;
+use super::store_settings::{CERTIFICATES, CHAIN, KEY, KEY_PASSWORD, StoreSource};
+use super::{StoreSettings, TlsConfigError, TlsSettings, TrustedCertificates, reject};
+use crate::key_store::{KeyStore, KeyStoreError, KeyStoreFormat, PrivateKeyEntry, pem};
+use crate::secret::Secret;
+
+/// The public authorities of a distribution take 0.25 MiB.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+
+/// Where Debian, Red Hat, SUSE and Alpine keep the public authorities.
+const SYSTEM_AUTHORITIES: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
+
+/// Identifies the contents of the files of a key store and a trust store.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FileDigest {
+    /// `None` without a file, and for one that cannot be read.
+    key_store: Option<[u8; 32]>,
+    trust_store: Option<[u8; 32]>,
+}
+
+/// The stores of one set of settings, as they were when they were read.
+#[derive(Debug)]
+pub(super) struct LoadedStores {
+    pub settings: TlsSettings,
+    pub identities: Arc<Identities>,
+    trusted: Option<Arc<TrustedCertificates>>,
+    pub digest: FileDigest,
+    pub warnings: Vec<String>,
+}
+
+impl TlsSettings {
+    /// Reads the files of the stores, and returns what identifies their present contents. Blocks.
+    pub fn file_digest(&self) -> FileDigest {
+        let of = |store: &Option<StoreSettings>| {
+            let bytes = read_file(store.as_ref()?.path()?).ok()?;
+            Some(Sha256::digest(bytes).into())
+        };
+        FileDigest {
+            key_store: of(&self.key_store),
+            trust_store: of(&self.trust_store),
+        }
+    }
+}
+
+impl LoadedStores {
+    pub fn load(settings: &TlsSettings) -> Result<LoadedStores, TlsConfigError> {
+        let mut loaded = LoadedStores {
+            settings: settings.clone(),
+            identities: Arc::default(),
+            trusted: None,
+            digest: FileDigest::default(),
+            warnings: settings.warnings.clone(),
+        };
+        if let Some(store) = &settings.key_store {
+            let content = read_key_store(store, &mut loaded.digest.key_store)?;
+            let identities = Identities::new(content, &store.described(), &mut loaded.warnings)?;
+            loaded.identities = Arc::new(identities);
+        }
+        if let Some(store) = &settings.trust_store {
+            let certificates = read_trust_store(store, &mut loaded.digest.trust_store)?.trusted;
+            let trusted = TrustedCertificates::new(&certificates);
+            let unreadable = certificates.len() - trusted.certificates().len();
+            if unreadable > 0 {
+                loaded.warnings.push(format!(
+                    "{}: {unreadable} of its certificates cannot be parsed, and are not trusted",
+                    store.described()
+                ));
+            }
+            loaded.trusted = Some(Arc::new(trusted));
+        }
+        Ok(loaded)
+    }
+
+    /// The content of the trust store, if one is set. As in Kafka, an empty one is an error only when it is used.
+    pub fn trusted(&self) -> Result<Option<Arc<TrustedCertificates>>, TlsConfigError> {
+        match (&self.trusted, &self.settings.trust_store) {
+            (Some(trusted), Some(store)) if trusted.certificates().is_empty() => reject(format!(
+                "{} has no trusted certificate. In a store of OpenSSL they are not marked as trusted: \
+                 import them with keytool -importcert, or name a PEM file",
+                store.described()
+            )),
+            (trusted, _) => Ok(trusted.clone()),
+        }
+    }
+}
+
+/// Reads the public authorities of the operating system, which replace those that come with Java.
+pub(super) fn system_authorities() -> Result<TrustedCertificates, TlsConfigError> {
+    let named = std::env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty());
+    let mut usual = SYSTEM_AUTHORITIES.into_iter().map(PathBuf::from);
+    let path = named.map(PathBuf::from);
+    let Some(path) = path.or_else(|| usual.find(|path| path.exists())) else {
+        return reject(
+            "ssl.truststore.location is not set, and the system has no file of public authorities",
+        );
+    };
+    let fault = |cause: &dyn std::fmt::Display| {
+        TlsConfigError(format!(
+            "ssl.truststore.location is not set, and the system's authorities in {} cannot be read: {cause}",
+            path.display()
+        ))
+    };
+    let bytes = read_file(&path).map_err(|error| fault(&error))?;
+    let store = KeyStore::read_trusted(&bytes, KeyStoreFormat::Pem, None);
+    let store = store.map_err(|error| fault(&error))?;
+    Ok(TrustedCertificates::public(&store.trusted))
+}
+
+fn read_key_store(
+    store: &StoreSettings,
+    digest: &mut Option<[u8; 32]>,
+) -> Result<KeyStore, TlsConfigError> {
+    let key_password = exposed(&store.key_password);
+    match &store.source {
+        StoreSource::File {
+            path,
+            format,
+            password,
+        } => {
+            let bytes = read_store_file(store, path, digest)?;
+            let read = KeyStore::read_keys(&bytes, *format, exposed(password), key_password);
+            read.map_err(|error| fault(store, &store.described(), error))
+        }
+        StoreSource::Inline { certificates, key } => {
+            let chain = pem::certificates(&certificates.0);
+            let chain = chain.map_err(|error| fault(store, CHAIN, error))?;
+            let key = pem::private_key(exposed(key).unwrap_or_default(), key_password);
+            let key = key.map_err(|error| fault(store, KEY, error))?;
+            Ok(KeyStore {
+                trusted: Vec::new(),
+                identities: vec![PrivateKeyEntry { chain, key }],
+            })
+        }
+    }
+}
+
+fn read_trust_store(
+    store: &StoreSettings,
+    digest: &mut Option<[u8; 32]>,
+) -> Result<KeyStore, TlsConfigError> {
+    match &store.source {
+        StoreSource::File {
+            path,
+            format,
+            password,
+        } => {
+            let bytes = read_store_file(store, path, digest)?;
+            let read = KeyStore::read_trusted(&bytes, *format, exposed(password));
+            read.map_err(|error| fault(store, &store.described(), error))
+        }
+        StoreSource::Inline { certificates, .. } => {
+            let trusted = pem::certificates(&certificates.0);
+            Ok(KeyStore {
+                trusted: trusted.map_err(|error| fault(store, CERTIFICATES, error))?,
+                identities: Vec::new(),
+            })
+        }
+    }
+}
+
+fn exposed(secret: &Option<Secret>) -> Option<&str> {
+    secret.as_ref().map(|secret| secret.0.as_str())
+}
+
+fn fault(store: &StoreSettings, setting: &str, error: KeyStoreError) -> TlsConfigError {
+    let solution = match error {
+        KeyStoreError::Password => format!(": check {}.password", store.prefix),
+        KeyStoreError::KeyPassword => format!(": check {KEY_PASSWORD}"),
+        KeyStoreError::Content(_) => String::new(),
+    };
+    TlsConfigError(format!("{setting}: {error}{solution}"))
+}
+
+fn read_store_file(
+    store: &StoreSettings,
+    path: &Path,
+    digest: &mut Option<[u8; 32]>,
+) -> Result<Vec<u8>, TlsConfigError> {
+    let bytes = read_file(path).map_err(|error| {
+        TlsConfigError(format!("{}: it cannot be read: {error}", store.described()))
+    })?;
+    *digest = Some(Sha256::digest(&bytes).into());
+    Ok(bytes)
+}
+
+fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    // Opening a pipe would wait without end.
+    if !fs::metadata(path)?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    let mut bytes = Vec::new();
+    let mut file = File::open(path)?.take(FILE_BYTES_MAX + 1);
+    if file.read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
+        let limit = FILE_BYTES_MAX >> 20;
+        return Err(io::Error::other(format!("it is larger than {limit} MiB")));
+    }
+    Ok(bytes)
+}

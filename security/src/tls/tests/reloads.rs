@@ -1,0 +1,98 @@
+//! The checks before other stores replace those of a listener.
+
+use super::*;
+
+#[test]
+fn subjects_and_alternative_names_must_be_kept_unless_changes_are_allowed() {
+    let (dn, san) = ("ssl.allow.dn.changes", "ssl.allow.san.changes");
+    let old = Given::stores("plain", "root").server().unwrap();
+    let check = |new: &Given| old.check_replacement(&new.server().unwrap());
+    check(&Given::stores("renewed,root", "other-root")).unwrap();
+    for (name, expected, allowing, other) in [
+        (
+            "other-subject",
+            "the subject CN=other instead of CN=broker",
+            dn,
+            san,
+        ),
+        (
+            "fewer-names",
+            "lacks the subject alternative names IP:127.0.0.1, IP:::1",
+            san,
+            dn,
+        ),
+    ] {
+        let new = Given::stores(name, "root");
+        assert_fails(check(&new), expected);
+        assert_fails(check(&new.clone().set(other, "true")), expected);
+        check(&new.set(allowing, "true")).unwrap();
+    }
+    let several = Given::default().sample_file("ssl.keystore", "three_keys.jks");
+    let several = several.set(dn, "true");
+    assert_fails(check(&several), "has 1 private keys, and the new one 2");
+    check(&several.set(san, "true")).unwrap();
+}
+
+#[test]
+fn a_trust_store_cannot_be_added() {
+    let with = Given::stores("plain", "root");
+    let without = with.clone().set("ssl.truststore.certificates", "");
+    let (with, without) = (with.server().unwrap(), without.server().unwrap());
+    assert_fails(without.check_replacement(&with), "cannot be added");
+    with.check_replacement(&without).unwrap();
+}
+
+#[test]
+fn brokers_with_old_and_new_stores_must_accept_each_other() {
+    let broker = |chain, trusted| {
+        let given = Given::stores(chain, trusted).set("ssl.client.auth", "required");
+        given.server().unwrap()
+    };
+    let alone = |tls: ServerTls| tls.check_inter_broker(&tls);
+    alone(broker("fewer-names", "root")).unwrap();
+    assert_fails(
+        alone(broker("plain", "other-root")),
+        "the client rejects the server",
+    );
+    assert_fails(
+        alone(broker("server-only", "root")),
+        "the server rejects the client",
+    );
+    // An authority is replaced in three steps.
+    let steps = [
+        broker("plain", "root"),
+        broker("plain", "root,other-root"),
+        broker("of-other-root", "root,other-root"),
+        broker("of-other-root", "other-root"),
+    ];
+    for pair in steps.windows(2) {
+        pair[0].check_inter_broker(&pair[1]).unwrap();
+    }
+    assert_fails(
+        steps[0].check_inter_broker(&steps[2]),
+        "the new stores cannot connect",
+    );
+    assert_fails(
+        steps[1].check_inter_broker(&steps[3]),
+        "CN=root, which is not in the trust store",
+    );
+}
+
+#[test]
+fn files_have_changed_if_their_content_has() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("broker.pem");
+    let write = |name| std::fs::write(&path, key_pem(name) + &pem(name)).unwrap();
+    write("plain");
+    let given = Given::default()
+        .set("ssl.keystore.type", "PEM")
+        .set("ssl.keystore.location", path.to_str().unwrap());
+    let loaded = given.server().unwrap();
+    write("plain");
+    assert!(!loaded.files_changed());
+    write("renewed");
+    assert!(loaded.files_changed());
+    assert!(!given.server().unwrap().files_changed());
+    std::fs::remove_file(&path).unwrap();
+    assert!(loaded.files_changed());
+}
