@@ -1,18 +1,14 @@
-//! Metadata that this node stores but does not use: quotas, SCRAM credentials, delegation
-//! tokens.
+//! The quotas and SCRAM credentials of an image.
 //!
-//! It is stored as the records that set it, each under the key by which a later record replaces or
+//! They are stored as the records that set them, each under the key by which a later record replaces or
 //! removes it. A snapshot writes these records again.
 
 use std::collections::BTreeMap;
 
-use protocol::ids::Uuid;
 use protocol::scram_formatter::ScramMechanism;
 
 use super::MetadataImage;
-use crate::record::{
-    ClientQuotaRecord, DelegationTokenRecord, MetadataRecord, UserScramCredentialRecord,
-};
+use crate::record::{ClientQuotaRecord, MetadataRecord, UserScramCredentialRecord};
 
 /// The entity of a quota (types and names; a missing name is the default), and the quota's key.
 type QuotaKey = (Vec<(String, Option<String>)>, String);
@@ -22,7 +18,6 @@ type QuotaKey = (Vec<(String, Option<String>)>, String);
 pub(super) struct SecurityAndQuotaRecords {
     quotas: BTreeMap<QuotaKey, ClientQuotaRecord<'static>>,
     scram: BTreeMap<(String, i8), UserScramCredentialRecord<'static>>,
-    tokens: BTreeMap<String, DelegationTokenRecord<'static>>,
 }
 
 impl SecurityAndQuotaRecords {
@@ -44,13 +39,6 @@ impl SecurityAndQuotaRecords {
                 self.scram
                     .remove(&(record.name.to_string(), record.mechanism));
             }
-            MetadataRecord::DelegationToken(record) => {
-                self.tokens
-                    .insert(record.token_id.to_string(), record.clone());
-            }
-            MetadataRecord::RemoveDelegationToken(record) => {
-                self.tokens.remove(&*record.token_id);
-            }
             _ => {}
         }
     }
@@ -61,13 +49,10 @@ impl SecurityAndQuotaRecords {
         quotas.map(MetadataRecord::ClientQuota)
     }
 
-    /// The records of SCRAM credentials and delegation tokens.
+    /// The records of SCRAM credentials.
     pub(super) fn security(&self) -> impl Iterator<Item = MetadataRecord> {
         let scram = self.scram.values().cloned();
-        let tokens = self.tokens.values().cloned();
-        scram
-            .map(MetadataRecord::UserScramCredential)
-            .chain(tokens.map(MetadataRecord::DelegationToken))
+        scram.map(MetadataRecord::UserScramCredential)
     }
 }
 
