@@ -1,13 +1,13 @@
 //! Administrative requests before and after a run: finding leaders, creating and deleting topics,
 //! offsets, producer ids. It uses one blocking connection with one request at a time.
 
+mod access;
 mod leaders;
 mod topics;
 
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::ops::RangeInclusive;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
@@ -19,15 +19,20 @@ use protocol::messages::list_offsets::{
 };
 use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use protocol::wire::{EncodeError, Encoder};
+use security::connector::{ClientConnector, ClientStream};
 
 use crate::clock::Nanos;
+use crate::endpoint::{BrokerEndpoint, SOCKET_TIMEOUT};
 use crate::frames::{self, DecodeFn, VersionedApi};
 use crate::{BenchError, IoContext, Result};
+pub use access::TopicAcl;
 pub use leaders::{LiveBrokersView, PartitionLeaderStatus, PartitionName};
 pub use topics::BenchTopicSpec;
 
 /// The timeout of a response.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = SOCKET_TIMEOUT;
+/// The maximum size of a response.
+const RESPONSE_BYTES_MAX: usize = 1 << 30;
 /// The timeout for the leaders of a new topic.
 const LEADERS_WITHIN: Nanos = Nanos(30_000_000_000);
 /// The delay between attempts.
@@ -37,8 +42,8 @@ const API_VERSIONS_VERSION: i16 = 3;
 
 /// A connection to a broker of the cluster.
 pub struct BenchAdminClient {
-    stream: TcpStream,
-    address: SocketAddr,
+    stream: ClientStream,
+    broker: BrokerEndpoint,
     versions: Vec<ApiVersion>,
     correlation: i32,
 }
@@ -50,8 +55,8 @@ pub struct BenchTopic {
     pub name: String,
     /// The id; zero if the broker has none.
     pub id: Uuid,
-    /// The address of each partition's leader.
-    pub leaders: Vec<SocketAddr>,
+    /// The leader of each partition.
+    pub leaders: Vec<BrokerEndpoint>,
 }
 
 /// An end of a partition's log.
@@ -65,10 +70,13 @@ pub enum BenchOffsetSpec {
 
 impl BenchTopic {
     /// The leaders with their partitions.
-    pub fn by_leader(&self) -> Vec<(SocketAddr, Vec<usize>)> {
-        let mut groups: Vec<(SocketAddr, Vec<usize>)> = Vec::new();
-        for (partition, &leader) in self.leaders.iter().enumerate() {
-            match groups.iter_mut().find(|(address, _)| *address == leader) {
+    pub fn by_leader(&self) -> Vec<(&BrokerEndpoint, Vec<usize>)> {
+        let mut groups: Vec<(&BrokerEndpoint, Vec<usize>)> = Vec::new();
+        for (partition, leader) in self.leaders.iter().enumerate() {
+            match groups
+                .iter_mut()
+                .find(|(it, _)| it.address == leader.address)
+            {
                 Some((_, partitions)) => partitions.push(partition),
                 None => groups.push((leader, vec![partition])),
             }
@@ -79,11 +87,11 @@ impl BenchTopic {
 
 impl BenchAdminClient {
     /// Connects to the first reachable broker of a comma-separated list of `host:port`.
-    pub fn connect(bootstrap: &str) -> Result<Self> {
+    pub fn connect(bootstrap: &str, connector: &ClientConnector) -> Result<Self> {
         let mut last = BenchError::Unusable(format!("'{bootstrap}' names no broker"));
         let names = bootstrap.split(',').map(str::trim);
         for name in names.filter(|name| !name.is_empty()) {
-            match resolve(name).and_then(Self::connect_to) {
+            match BrokerEndpoint::resolve(name, connector).and_then(Self::connect_to) {
                 Ok(cluster) => return Ok(cluster),
                 Err(error) => last = error,
             }
@@ -92,17 +100,13 @@ impl BenchAdminClient {
     }
 
     /// Connects to a broker and requests its API versions.
-    pub fn connect_to(address: SocketAddr) -> Result<Self> {
-        let connecting = || format!("connecting to {address}");
-        let stream = TcpStream::connect_timeout(&address, RESPONSE_TIMEOUT);
-        let stream = stream.context(connecting())?;
-        stream.set_nodelay(true).context(connecting())?;
-        stream
-            .set_read_timeout(Some(RESPONSE_TIMEOUT))
-            .context(connecting())?;
+    pub fn connect_to(broker: impl Into<BrokerEndpoint>) -> Result<Self> {
+        let broker = broker.into();
         let mut cluster = Self {
-            stream,
-            address,
+            stream: broker
+                .connect()
+                .context(format!("connecting to {broker}"))?,
+            broker,
             versions: Vec::new(),
             correlation: 0,
         };
@@ -130,7 +134,7 @@ impl BenchAdminClient {
         }
         Err(BenchError::Unusable(format!(
             "{} offers no version of {key:?} between {oldest} and {newest}",
-            self.address
+            self.broker
         )))
     }
 
@@ -165,12 +169,12 @@ impl BenchAdminClient {
                 let (doing, code) = (doing(), ErrorCode::LeaderNotAvailable.code());
                 return Err(BenchError::Rejected { doing, code });
             };
-            let address = resolve(&format!("{}:{}", leader.host, leader.port))?;
+            let leader = self.broker.peer(&leader.host, leader.port)?;
             let hole = || BenchError::Broken(format!("{name} has a hole in its partitions"));
             let place = leaders.get_mut(partition.partition_index as usize);
-            *place.ok_or_else(hole)? = Some(address);
+            *place.ok_or_else(hole)? = Some(leader);
         }
-        let leaders = leaders.into_iter().collect::<Option<Vec<SocketAddr>>>();
+        let leaders = leaders.into_iter().collect::<Option<Vec<BrokerEndpoint>>>();
         let leaders = leaders
             .ok_or_else(|| BenchError::Broken(format!("a partition of {name} is named twice")))?;
         Ok(BenchTopic {
@@ -185,7 +189,7 @@ impl BenchAdminClient {
         let begun = Nanos::now();
         let mut offsets = vec![-1; topic.leaders.len()];
         for (leader, partitions) in topic.by_leader() {
-            let mut leader = Self::connect_to(leader)?;
+            let mut leader = Self::connect_to(leader.clone())?;
             retry(begun, || {
                 leader.offsets_now(topic, &partitions, end, &mut offsets)
             })?;
@@ -269,19 +273,19 @@ impl BenchAdminClient {
         body: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>,
     ) -> Result<ResponseFrame> {
         self.correlation += 1;
-        let (address, correlation) = (self.address, self.correlation);
+        let (address, correlation) = (self.broker.address, self.correlation);
         let request = api.write_request(correlation, body)?;
         let doing = || format!("asking {address} for {:?}", api.key);
-        let mut stream = &self.stream;
-        stream.write_all(&request.bytes).context(doing())?;
-        let mut length = [0; 4];
-        stream.read_exact(&mut length).context(doing())?;
-        let mut bytes = Vec::new();
-        let length = u64::from(u32::from_be_bytes(length));
-        let read = stream.take(length).read_to_end(&mut bytes);
-        if read.context(doing())? as u64 != length {
-            return Err(BenchError::closed(address));
+        let stream = &mut self.stream;
+        if stream
+            .reauthenticate_at()
+            .is_some_and(|due| due <= Instant::now())
+        {
+            stream.reauthenticate(&|_| false).context(doing())?;
         }
+        stream.send_frame(&request.bytes).context(doing())?;
+        let bytes = stream.receive_frame(RESPONSE_BYTES_MAX, &|_| false);
+        let bytes = bytes.context(doing())?;
         Ok(ResponseFrame {
             bytes,
             api,
@@ -329,13 +333,4 @@ fn is_temporary(code: i16) -> bool {
                 | ErrorCode::CoordinatorNotAvailable
         )
     )
-}
-
-fn resolve(name: &str) -> Result<SocketAddr> {
-    let addresses = name
-        .to_socket_addrs()
-        .context(format!("resolving {name}"))?;
-    // Brokers that advertise "localhost" usually listen on 127.0.0.1.
-    let first = addresses.min_by_key(SocketAddr::is_ipv6);
-    first.ok_or_else(|| BenchError::Unusable(format!("{name} has no address")))
 }

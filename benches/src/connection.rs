@@ -1,20 +1,24 @@
-//! A non-blocking connection that sends queued pieces without copying, and splits received bytes
-//! into frames (a length of four bytes, then the frame).
+//! A non-blocking connection that sends queued pieces, without TLS with no copy, and splits received
+//! bytes into frames (a length of four bytes, then the frame).
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::TcpStream;
 use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::Instant;
+
+use security::connector::ClientStream;
+
+use crate::clock::Nanos;
+use crate::endpoint::BrokerEndpoint;
 
 /// The maximum number of pieces in a system call.
 const PIECES_PER_WRITE_MAX: usize = 64;
 /// The minimum size of a read.
 const RECEIVE_BYTES: usize = 64 * 1024;
 const FRAME_BYTES_MAX: usize = 256 * 1024 * 1024;
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Bytes in a connection's send queue.
 pub enum BenchSendChunk {
@@ -51,7 +55,9 @@ pub enum SocketReadStatus {
 
 /// A connection to a broker, or of a bare loop to its client.
 pub struct BenchConnection {
-    stream: TcpStream,
+    stream: ClientStream,
+    /// When the SASL session must be renewed; never without one.
+    reauthenticate_at: Nanos,
     unsent: VecDeque<BenchSendChunk>,
     unsent_at: usize,
     inbox: Vec<u8>,
@@ -59,20 +65,38 @@ pub struct BenchConnection {
 }
 
 impl BenchConnection {
-    pub fn open(address: SocketAddr) -> io::Result<Self> {
-        Self::over(TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?)
+    pub fn open(broker: &BrokerEndpoint) -> io::Result<Self> {
+        Self::new(broker.connect()?)
     }
 
-    pub fn over(stream: TcpStream) -> io::Result<Self> {
-        stream.set_nodelay(true)?;
-        stream.set_nonblocking(true)?;
+    pub fn over(socket: TcpStream) -> io::Result<Self> {
+        socket.set_nodelay(true)?;
+        Self::new(ClientStream::plain(socket))
+    }
+
+    fn new(stream: ClientStream) -> io::Result<Self> {
+        stream.socket().set_nonblocking(true)?;
         Ok(Self {
+            reauthenticate_at: reauthenticate_at(&stream),
             stream,
             unsent: VecDeque::new(),
             unsent_at: 0,
             inbox: vec![0; RECEIVE_BYTES],
             inbox_used: 0..0,
         })
+    }
+
+    /// Whether further requests must wait for [`BenchConnection::reauthenticate`].
+    pub fn must_reauthenticate(&self, now: Nanos) -> bool {
+        now >= self.reauthenticate_at
+    }
+
+    /// Renews the SASL session, and blocks meanwhile. No request may be queued or in flight.
+    pub fn reauthenticate(&mut self) -> io::Result<()> {
+        self.stream.socket().set_nonblocking(false)?;
+        self.stream.reauthenticate(&|_| false)?;
+        self.reauthenticate_at = reauthenticate_at(&self.stream);
+        self.stream.socket().set_nonblocking(true)
     }
 
     /// Queues a piece, which `flush` sends.
@@ -102,11 +126,24 @@ impl BenchConnection {
                 Err(error) => return Err(error),
             }
         }
-        Ok(SocketFlushStatus::All)
+        match self.stream.flush() {
+            Ok(()) => Ok(SocketFlushStatus::All),
+            Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(SocketFlushStatus::Partly),
+            Err(error) => Err(error),
+        }
     }
 
-    /// Reads from the socket once, without blocking.
+    /// Reads from the socket once, without blocking, and takes all that TLS has buffered: epoll does not report that.
     pub fn receive(&mut self) -> io::Result<SocketReadStatus> {
+        let first = self.read_once()?;
+        let mut last = first;
+        while last == SocketReadStatus::Some && self.stream.has_buffered_input() {
+            last = self.read_once()?;
+        }
+        Ok(first)
+    }
+
+    fn read_once(&mut self) -> io::Result<SocketReadStatus> {
         self.make_room();
         loop {
             match self.stream.read(&mut self.inbox[self.inbox_used.end..]) {
@@ -191,8 +228,15 @@ impl BenchConnection {
 
 impl AsFd for BenchConnection {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.stream.as_fd()
+        self.stream.socket().as_fd()
     }
+}
+
+fn reauthenticate_at(stream: &ClientStream) -> Nanos {
+    stream.reauthenticate_at().map_or(Nanos(u64::MAX), |due| {
+        let left = due.saturating_duration_since(Instant::now());
+        Nanos::now().plus(Nanos::from_seconds(left.as_secs_f64()))
+    })
 }
 
 #[cfg(test)]
@@ -202,7 +246,8 @@ mod tests {
 
     fn pair() -> (BenchConnection, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("bind");
-        let near = BenchConnection::open(listener.local_addr().expect("address")).expect("connect");
+        let address = listener.local_addr().expect("address");
+        let near = BenchConnection::open(&address.into()).expect("connect");
         (near, listener.accept().expect("accept").0)
     }
 

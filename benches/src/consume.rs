@@ -20,14 +20,15 @@ pub use report::ConsumeReport;
 use crate::admin_client::{BenchAdminClient, BenchOffsetSpec};
 use crate::clock::Nanos;
 use crate::measurement_window::MeasurementWindow;
-use crate::{BenchError, Result};
+use crate::{BenchError, Result, client_properties};
 use load::{ConsumeRunContext, ConsumeThreadStats, ConsumerThread};
 use request::{BenchFetchSettings, ConsumerFetchSession, ConsumerPosition};
 
 /// Runs `bench consume`.
 pub fn run(options: ConsumeBenchOptions) -> Result<ConsumeReport> {
     options.check()?;
-    let mut cluster = BenchAdminClient::connect(&options.bootstrap_server)?;
+    let connector = client_properties::connector(options.command_config.as_deref())?;
+    let mut cluster = BenchAdminClient::connect(&options.bootstrap_server, &connector)?;
     let topic = cluster.topic(&options.topic)?;
     let mut api = cluster.negotiate(ApiKey::Fetch, 4..=17)?;
     // Requests contain topic ids from version 13 on, but not all brokers have ids.

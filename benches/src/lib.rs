@@ -8,13 +8,16 @@
 mod acknowledged_offsets;
 pub mod admin_client;
 pub mod batch_template;
+pub mod client_properties;
 pub mod clock;
 mod connection;
 pub mod consume;
+pub mod endpoint;
 mod error;
 pub mod floor;
 mod frames;
 pub mod latency;
+pub mod login_burst;
 mod measurement_window;
 mod payload;
 mod poller;

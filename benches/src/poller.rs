@@ -49,6 +49,10 @@ impl EpollPoller {
         Ok(epoll::modify(&self.epoll, socket, data, flags(interest))?)
     }
 
+    pub fn remove(&self, socket: impl AsFd) -> io::Result<()> {
+        Ok(epoll::delete(&self.epoll, socket)?)
+    }
+
     /// Waits until a socket is ready or `timeout` has passed, and writes the events to `ready`.
     /// Without a timeout it waits forever.
     pub fn wait(&self, timeout: Option<Nanos>, ready: &mut Vec<ReadySocket>) -> io::Result<()> {

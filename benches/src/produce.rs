@@ -9,7 +9,6 @@ mod options;
 mod report;
 mod request;
 
-use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
 use std::thread;
@@ -26,10 +25,11 @@ use crate::batch_template::{BatchTemplate, BatchTemplateSpec, ProducerSequencer}
 use crate::clock::Nanos;
 use crate::connection::BenchConnection;
 use crate::consume::tail;
+use crate::endpoint::BrokerEndpoint;
 use crate::latency::LatencyHistogram;
 use crate::measurement_window::MeasurementWindow;
 use crate::schedule::{OpenLoopSchedule, share_of};
-use crate::{BenchError, IoContext, Result};
+use crate::{BenchError, IoContext, Result, client_properties};
 use feed::{LeaderPartitionCursor, PacedFeed, ProduceRequestLimits, RecordFeed, UnthrottledFeed};
 use load::{BenchProducer, ProduceRunContext, ProduceThreadStats, ProducerThread};
 use request::BenchProduceSettings;
@@ -40,7 +40,8 @@ const START_AFTER: Nanos = Nanos(20_000_000);
 /// Runs `bench produce`.
 pub fn run(options: ProduceBenchOptions) -> Result<ProduceReport> {
     options.check()?;
-    let mut cluster = BenchAdminClient::connect(&options.bootstrap_server)?;
+    let connector = client_properties::connector(options.command_config.as_deref())?;
+    let mut cluster = BenchAdminClient::connect(&options.bootstrap_server, &connector)?;
     let topic = find_topic(&mut cluster, &options)?;
     let first_offsets = match options.raw_target {
         true => vec![0; topic.leaders.len()],
@@ -164,8 +165,8 @@ fn connections(
     topic: &BenchTopic,
 ) -> Result<Vec<Vec<BenchConnection>>> {
     let leaders = topic.by_leader();
-    let open = |&(address, _): &(SocketAddr, _)| {
-        BenchConnection::open(address).context(format!("connecting to {address}"))
+    let open = |(leader, _): &(&BrokerEndpoint, _)| {
+        BenchConnection::open(leader).context(format!("connecting to {leader}"))
     };
     (0..options.connections)
         .map(|_| leaders.iter().map(open).collect())
@@ -187,9 +188,9 @@ fn loads<'a>(
     for (at, (sender, connections)) in producers.enumerate() {
         let feed = feed(options, at, topic.leaders.len(), plan.begin);
         let leaders = partitions_by_leader.iter().zip(connections);
-        let own_leaders = leaders.map(|((address, partitions), connection)| {
+        let own_leaders = leaders.map(|((leader, partitions), connection)| {
             let partitions = LeaderPartitionCursor::new(partitions.clone(), at);
-            (*address, connection, partitions)
+            (leader.address, connection, partitions)
         });
         loads[at % threads].add(BenchProducer { feed, sender }, own_leaders)?;
     }

@@ -54,8 +54,8 @@ impl BenchAdminClient {
         let response = self.brokers()?;
         let mut brokers = response.brokers.iter();
         match brokers.find(|it| it.node_id == response.controller_id) {
-            Some(it) => Self::connect(&format!("{}:{}", it.host, it.port)),
-            None => Self::connect_to(self.address),
+            Some(it) => Self::connect_to(self.broker.peer(&it.host, it.port)?),
+            None => Self::connect_to(self.broker.clone()),
         }
     }
 

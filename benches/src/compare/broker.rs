@@ -46,6 +46,15 @@ pub struct BenchZkBrokerConfig {
     pub id: i32,
     /// The address of ZooKeeper.
     pub zookeeper: SocketAddr,
+}
+
+/// What a broker has beyond a standalone one with a plain listener.
+#[derive(Default)]
+pub struct BrokerAdditions {
+    /// The cluster that it joins.
+    pub cluster: Option<BenchZkBrokerConfig>,
+    /// More listeners, which are named as their protocols.
+    pub listeners: Vec<(&'static str, SocketAddr)>,
     /// More lines of its configuration.
     pub settings: String,
 }
@@ -66,13 +75,13 @@ impl BenchBroker {
     /// Starts a broker with all data in `dir`, which must not exist, and waits for its first
     /// response.
     pub fn start(make: &BrokerImplementation, dir: &Path, placement: CpuAffinity) -> Result<Self> {
-        Self::start_as(make, None, dir, placement)
+        Self::start_with(make, &BrokerAdditions::default(), dir, placement)
     }
 
-    /// Like [`BenchBroker::start`]; with a `zk_placement` the broker joins a cluster.
-    pub fn start_as(
+    /// Like [`BenchBroker::start`], with `additions`.
+    pub fn start_with(
         make: &BrokerImplementation,
-        zk_placement: Option<&BenchZkBrokerConfig>,
+        additions: &BrokerAdditions,
         dir: &Path,
         placement: CpuAffinity,
     ) -> Result<Self> {
@@ -80,10 +89,10 @@ impl BenchBroker {
         let address = free_address()?;
         let mut command = match make {
             BrokerImplementation::Chiplog { binary, settings } => {
-                chiplog(binary, settings, zk_placement, dir, address)?
+                chiplog(binary, settings, additions, dir, address)?
             }
             BrokerImplementation::Kafka { libs, settings } => {
-                kafka(libs, settings, zk_placement, dir, address)?
+                kafka(libs, settings, additions, dir, address)?
             }
         };
         let (name, begun) = (make.name(), Nanos::now());
@@ -183,7 +192,7 @@ fn has_entry(dir: &Path, prefix: &str) -> Result<bool> {
 }
 
 /// The settings of both brokers.
-fn common_settings(dir: &Path, address: SocketAddr) -> String {
+fn common_settings(dir: &Path, listeners: &str, additions: &BrokerAdditions) -> String {
     format!(
         "log.dirs={}\n\
          num.partitions=1\n\
@@ -191,27 +200,35 @@ fn common_settings(dir: &Path, address: SocketAddr) -> String {
          log.segment.bytes=1073741824\n\
          log.segment.delete.delay.ms=1000\n\
          offsets.topic.replication.factor=1\n\
-         advertised.listeners=PLAINTEXT://{address}\n",
+         advertised.listeners={listeners}\n",
         data_of(dir).display()
-    )
+    ) + &additions.settings
+}
+
+/// The listeners for clients, of which the plain one is at `address`.
+fn listeners(address: SocketAddr, additions: &BrokerAdditions) -> String {
+    let all = [&[("PLAINTEXT", address)], additions.listeners.as_slice()].concat();
+    let all = all.iter().map(|(name, at)| format!("{name}://{at}"));
+    all.collect::<Vec<_>>().join(",")
 }
 
 /// The settings of a broker in ZooKeeper mode.
 fn zk_settings(zk_placement: &BenchZkBrokerConfig) -> String {
     let (id, zookeeper) = (zk_placement.id, zk_placement.zookeeper);
-    format!("broker.id={id}\nzookeeper.connect={zookeeper}\n") + &zk_placement.settings
+    format!("broker.id={id}\nzookeeper.connect={zookeeper}\n")
 }
 
 fn chiplog(
     binary: &Path,
     settings: &[String],
-    zk_placement: Option<&BenchZkBrokerConfig>,
+    additions: &BrokerAdditions,
     dir: &Path,
     address: SocketAddr,
 ) -> Result<Command> {
-    let listener = format!("listeners=PLAINTEXT://{address}\n");
-    let own = listener + &zk_placement.map(zk_settings).unwrap_or_default();
-    let config = write_settings(dir, common_settings(dir, address) + &own)?;
+    let listeners = listeners(address, additions);
+    let cluster = additions.cluster.as_ref().map(zk_settings);
+    let own = format!("listeners={listeners}\n") + &cluster.unwrap_or_default();
+    let config = write_settings(dir, common_settings(dir, &listeners, additions) + &own)?;
     let mut command = Command::new(binary);
     command.arg("serve").arg("--config").arg(config);
     for setting in settings {
@@ -223,12 +240,13 @@ fn chiplog(
 fn kafka(
     libs: &Path,
     overrides: &[String],
-    zk_placement: Option<&BenchZkBrokerConfig>,
+    additions: &BrokerAdditions,
     dir: &Path,
     address: SocketAddr,
 ) -> Result<Command> {
-    let settings = match zk_placement {
-        Some(zk) => format!("{}listeners=PLAINTEXT://{address}\n", zk_settings(zk)),
+    let listeners = listeners(address, additions);
+    let settings = match &additions.cluster {
+        Some(zk) => format!("{}listeners={listeners}\n", zk_settings(zk)),
         None => {
             let controller = free_address()?;
             format!(
@@ -237,8 +255,9 @@ fn kafka(
                  controller.quorum.voters=1@{controller}\n\
                  controller.listener.names=CONTROLLER\n\
                  inter.broker.listener.name=PLAINTEXT\n\
-                 listeners=PLAINTEXT://{address},CONTROLLER://{controller}\n\
-                 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n"
+                 listeners={listeners},CONTROLLER://{controller}\n\
+                 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
+                 SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL\n"
             )
         }
     };
@@ -251,9 +270,9 @@ fn kafka(
            transaction.state.log.min.isr=1\n";
     // The last value of a duplicate key is used.
     let settings = settings + &overrides.join("\n") + "\n";
-    let config = write_settings(dir, common_settings(dir, address) + &settings)?;
+    let config = write_settings(dir, common_settings(dir, &listeners, additions) + &settings)?;
     let log4j = write_logging(dir)?;
-    if zk_placement.is_none() {
+    if additions.cluster.is_none() {
         format_storage(libs, dir, &config)?;
     }
     let mut command = java(libs, &log4j);

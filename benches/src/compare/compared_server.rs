@@ -9,7 +9,7 @@ use benches::admin_client::BenchAdminClient;
 use benches::consume::{self, ConsumeBenchOptions, ConsumeReport};
 use benches::produce::{self, ProduceBenchOptions, ProduceReport};
 
-use crate::broker::BenchBroker;
+use crate::broker::{BenchBroker, BrokerAdditions};
 use crate::child_process::CpuAffinity;
 use crate::floor_process::{BareLoopKind, BareLoopProcess};
 use crate::options::{ComparisonOptions, ComparisonSide};
@@ -24,11 +24,29 @@ pub struct ComparedServer {
     placement: CpuAffinity,
 }
 
+/// How a client reaches a listener.
+pub struct ListenerAccess {
+    pub address: SocketAddr,
+    /// The file with the client's properties; `None` for a plain listener.
+    pub properties: Option<PathBuf>,
+}
+
 impl ComparedServer {
     /// Starts the broker of a side, if it has one, with its data in `dir`.
     pub fn start(side: ComparisonSide, options: &ComparisonOptions, dir: &Path) -> Result<Self> {
+        Self::start_with(side, options, dir, &BrokerAdditions::default())
+    }
+
+    /// Like [`ComparedServer::start`], with `additions`.
+    pub fn start_with(
+        side: ComparisonSide,
+        options: &ComparisonOptions,
+        dir: &Path,
+        additions: &BrokerAdditions,
+    ) -> Result<Self> {
         let placement = options.server_placement();
-        let start = |make| BenchBroker::start(&make, &dir.join(side.name()), placement);
+        let own_dir = dir.join(side.name());
+        let start = |make| BenchBroker::start_with(&make, additions, &own_dir, placement);
         Ok(Self {
             side,
             broker: options.make(side)?.map(start).transpose()?,
@@ -45,15 +63,7 @@ impl ComparedServer {
     /// Produces to a new topic. The files of a bare loop are deleted afterwards.
     pub fn produce(&self, topic: &str, load: ProduceBenchOptions) -> Result<ProduceReport> {
         if let Some(broker) = &self.broker {
-            return produce::run(ProduceBenchOptions {
-                bootstrap_server: broker.address.to_string(),
-                broker_pid: vec![broker.pid()],
-                topic: topic.to_owned(),
-                create_topic: true,
-                partitions: PARTITIONS,
-                verify_offsets: true,
-                ..load
-            });
+            return self.produce_by(&broker.address.into(), topic, load);
         }
         let dir = self.dir.join("floor-receive");
         let floor = BareLoopProcess::start(BareLoopKind::Receive, &dir, self.placement)?;
@@ -67,23 +77,46 @@ impl ComparedServer {
         Ok(report)
     }
 
+    /// Produces to a new topic of the broker through one of its listeners.
+    pub fn produce_by(
+        &self,
+        access: &ListenerAccess,
+        topic: &str,
+        load: ProduceBenchOptions,
+    ) -> Result<ProduceReport> {
+        produce::run(ProduceBenchOptions {
+            bootstrap_server: access.address.to_string(),
+            command_config: access.properties.clone(),
+            broker_pid: self.pid().into_iter().collect(),
+            topic: topic.to_owned(),
+            create_topic: true,
+            partitions: PARTITIONS,
+            verify_offsets: true,
+            ..load
+        })
+    }
+
     /// Consumes a topic, or the prepared files of the bare loop.
     pub fn consume(&self, topic: &str) -> Result<ConsumeReport> {
-        let load = |address: SocketAddr, pid| ConsumeBenchOptions {
-            bootstrap_server: address.to_string(),
-            broker_pid: vec![pid],
-            topic: topic.to_owned(),
-            passes: CONSUME_PASSES,
-            ..ConsumeBenchOptions::default()
-        };
         if let Some(broker) = &self.broker {
-            return consume::run(load(broker.address, broker.pid()));
+            return self.consume_by(&broker.address.into(), topic);
         }
         let dir = self.dir.join("floor-sendfile");
         let floor = BareLoopProcess::start(BareLoopKind::Sendfile, &dir, self.placement)?;
-        let report = consume::run(load(floor.address, floor.pid()))?;
+        let report = consume(&floor.address.into(), Some(floor.pid()), topic)?;
         floor.remove()?;
         Ok(report)
+    }
+
+    /// Consumes a topic of the broker through one of its listeners.
+    pub fn consume_by(&self, access: &ListenerAccess, topic: &str) -> Result<ConsumeReport> {
+        consume(access, self.pid(), topic)
+    }
+
+    /// Connects to the plain listener. Panics for the bare loops.
+    pub fn admin(&self) -> Result<BenchAdminClient> {
+        let broker = self.broker.as_ref().expect("the server is a broker");
+        BenchAdminClient::connect_to(broker.address)
     }
 
     /// Changes the configuration of a topic; has no effect on bare loops.
@@ -107,4 +140,24 @@ impl ComparedServer {
     pub fn remove(self) -> Result<()> {
         self.broker.map_or(Ok(()), BenchBroker::remove)
     }
+}
+
+impl From<SocketAddr> for ListenerAccess {
+    fn from(address: SocketAddr) -> Self {
+        Self {
+            address,
+            properties: None,
+        }
+    }
+}
+
+fn consume(access: &ListenerAccess, pid: Option<u32>, topic: &str) -> Result<ConsumeReport> {
+    consume::run(ConsumeBenchOptions {
+        bootstrap_server: access.address.to_string(),
+        command_config: access.properties.clone(),
+        broker_pid: pid.into_iter().collect(),
+        topic: topic.to_owned(),
+        passes: CONSUME_PASSES,
+        ..ConsumeBenchOptions::default()
+    })
 }

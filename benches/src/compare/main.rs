@@ -20,6 +20,7 @@ mod memory_warm_up;
 mod options;
 mod replicated_workloads;
 mod scenario_runner;
+mod secured_server;
 mod summary;
 mod workloads;
 mod zk_cluster;

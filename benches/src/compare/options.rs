@@ -82,6 +82,12 @@ pub struct ComparisonOptions {
     /// Number of producers in group-commit runs.
     #[arg(long, default_value_t = 64)]
     pub waiting_producers: usize,
+    /// Measured seconds of each quota run.
+    #[arg(long, default_value_t = 30.0)]
+    pub quota_seconds: f64,
+    /// Number of clients that connect at once in login-burst runs.
+    #[arg(long, default_value_t = 1_000)]
+    pub burst_clients: usize,
     /// Run servers only on core 0, and the load generator only on core 1.
     #[arg(long)]
     pub pin: bool,
@@ -127,6 +133,14 @@ pub enum BenchScenario {
     FailOver,
     /// A restart of such a cluster with very many partitions, and kill -9 of its controller; not run by default.
     LargeCluster,
+    /// Like produce-max and consume, over TLS; needs openssl and is not run by default.
+    Tls,
+    /// Like small, without an authorizer and with 10,000 ACLs; not run by default.
+    Acls,
+    /// Three clients of a user with a quota of 10 MB/s, beside another user; needs openssl and is not run by default.
+    Quota,
+    /// Many clients that connect at once over TLS and SCRAM, beside another client; needs openssl and is not run by default.
+    LoginBurst,
 }
 
 /// The participants, in the order in which they run.
@@ -153,6 +167,14 @@ impl BenchScenario {
         )
     }
 
+    /// Whether it needs brokers with TLS, SASL or an authorizer.
+    pub fn is_of_security(self) -> bool {
+        matches!(
+            self,
+            Self::Tls | Self::Acls | Self::Quota | Self::LoginBurst
+        )
+    }
+
     /// The name in tables.
     pub fn name(self) -> &'static str {
         match self {
@@ -170,6 +192,10 @@ impl BenchScenario {
             Self::ManyPartitions => "many-partitions",
             Self::FailOver => "fail-over",
             Self::LargeCluster => "large-cluster",
+            Self::Tls => "tls",
+            Self::Acls => "acls",
+            Self::Quota => "quota",
+            Self::LoginBurst => "login-burst",
         }
     }
 }

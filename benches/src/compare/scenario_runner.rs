@@ -1,5 +1,7 @@
 //! Runs the scenarios, alternating between the participants.
 
+mod security;
+
 use std::fs;
 use std::path::PathBuf;
 
@@ -106,8 +108,11 @@ impl ScenarioRunner<'_> {
         }
         self.replicated()?;
         self.fail_over()?;
+        self.security()?;
         let measured = [Startup, FailOver, LargeCluster];
-        let starts_brokers = |it: BenchScenario| !measured.contains(&it) && !it.is_replicated();
+        let starts_brokers = |it: BenchScenario| {
+            !measured.contains(&it) && !it.is_replicated() && !it.is_of_security()
+        };
         if !self.options.wants_any(starts_brokers) {
             return Ok(());
         }

@@ -238,6 +238,7 @@ fn from_intended(summary: &Option<LatencyPercentiles>) -> NamedMetrics {
     ]
 }
 
-fn cost(cost: &Option<WorkCost>) -> &WorkCost {
+/// The broker's cost in a report.
+pub fn cost(cost: &Option<WorkCost>) -> &WorkCost {
     cost.as_ref().expect("the process id was given")
 }

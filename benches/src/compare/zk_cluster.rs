@@ -7,7 +7,7 @@ use benches::clock::Nanos;
 use benches::{BenchError, IoContext, Result};
 use rustix::process::Signal;
 
-use crate::broker::{BenchBroker, BenchZkBrokerConfig};
+use crate::broker::{BenchBroker, BenchZkBrokerConfig, BrokerAdditions};
 use crate::options::{ComparisonOptions, ComparisonSide};
 use crate::zookeeper::BenchZooKeeper;
 
@@ -51,14 +51,15 @@ impl ZkBenchCluster {
             dir,
         };
         for id in BROKERS {
-            let zk_placement = BenchZkBrokerConfig {
-                id,
-                zookeeper: cluster.zookeeper.address,
+            let zookeeper = cluster.zookeeper.address;
+            let additions = BrokerAdditions {
+                cluster: Some(BenchZkBrokerConfig { id, zookeeper }),
+                listeners: Vec::new(),
                 settings: settings.to_owned(),
             };
             let dir = cluster.dir.join(id.to_string());
             let placement = options.server_placement();
-            let broker = BenchBroker::start_as(&make, Some(&zk_placement), &dir, placement)?;
+            let broker = BenchBroker::start_with(&make, &additions, &dir, placement)?;
             cluster.brokers.push(broker);
             cluster.controller()?;
         }

@@ -11,6 +11,7 @@ use crate::connection::{BenchConnection, BenchSendChunk, SocketReadStatus};
 use crate::consume::request::{
     self, BenchFetchSettings, ConsumerFetchSession, ConsumerPosition, FetchedRecordTotals,
 };
+use crate::endpoint::BrokerEndpoint;
 use crate::latency::LatencyHistogram;
 use crate::measurement_window::MeasurementWindow;
 use crate::poller::{EpollPoller, PollInterest};
@@ -90,19 +91,19 @@ impl<'a> ConsumerThread<'a> {
     /// Adds a consumer's connection to a leader.
     pub fn add(
         &mut self,
-        address: SocketAddr,
+        leader: &BrokerEndpoint,
         cursors: Vec<ConsumerPosition>,
         session: Option<ConsumerFetchSession>,
     ) -> Result<()> {
-        let connecting = || format!("connecting to {address}");
-        let connection = BenchConnection::open(address).context(connecting())?;
+        let connecting = || format!("connecting to {leader}");
+        let connection = BenchConnection::open(leader).context(connecting())?;
         let token = self.links.len() as u64;
         self.poller
             .add(&connection, token, PollInterest::Read)
             .context(connecting())?;
         self.links.push(ConsumerConnection {
             connection,
-            address,
+            address: leader.address,
             cursors,
             session,
             correlation: 0,
@@ -143,6 +144,10 @@ impl<'a> ConsumerThread<'a> {
         let link = &mut self.links[at];
         if link.cursors.iter().all(|cursor| cursor.next >= cursor.end) {
             return Ok(());
+        }
+        if link.connection.must_reauthenticate(Nanos::now()) {
+            let renewed = link.connection.reauthenticate();
+            renewed.context(format!("logging in at {} again", link.address))?;
         }
         link.correlation = (link.correlation + 1) & i32::MAX;
         let wire = &self.plan.wire;

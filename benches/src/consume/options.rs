@@ -1,5 +1,7 @@
 //! The options of `bench consume`.
 
+use std::path::PathBuf;
+
 use clap::{Args, Parser};
 
 use crate::{BenchError, Result};
@@ -13,6 +15,9 @@ pub struct ConsumeBenchOptions {
     /// Brokers to connect to first, as host:port,host:port.
     #[arg(long, default_value = "127.0.0.1:9092")]
     pub bootstrap_server: String,
+    /// File with Kafka's client properties for TLS and SASL: security.protocol, ssl.* and sasl.*.
+    #[arg(long, visible_alias = "consumer.config", value_name = "FILE")]
+    pub command_config: Option<PathBuf>,
     /// Topic to consume.
     #[arg(long, default_value = "bench")]
     pub topic: String,

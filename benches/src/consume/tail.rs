@@ -24,12 +24,12 @@ pub fn follow(
     timeout: Nanos,
 ) -> Result<LatencyHistogram> {
     let partitions_by_leader = topic.by_leader();
-    let any = partitions_by_leader.first().map(|(address, _)| *address);
+    let any = partitions_by_leader.first().map(|(leader, _)| *leader);
     let any =
         any.ok_or_else(|| BenchError::Unusable(format!("{} has no partition", topic.name)))?;
     let wire = BenchFetchSettings {
         topic: topic.clone(),
-        api: BenchAdminClient::connect_to(any)?.negotiate(ApiKey::Fetch, 4..=17)?,
+        api: BenchAdminClient::connect_to(any.clone())?.negotiate(ApiKey::Fetch, 4..=17)?,
         max_bytes: 52_428_800,
         partition_max_bytes: 1_048_576,
         max_wait_ms: 500,

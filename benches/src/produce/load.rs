@@ -200,6 +200,13 @@ impl<'a> ProducerThread<'a> {
         let plan = self.plan;
         let link = &mut self.links[at];
         let producer = &mut self.producers[link.producer];
+        if link.connection.must_reauthenticate(now) {
+            if !link.in_flight.is_empty() {
+                return Ok(false);
+            }
+            let renewed = link.connection.reauthenticate();
+            renewed.context(format!("logging in at {} again", link.address))?;
+        }
         let mut any = false;
         while link.flushed == SocketFlushStatus::All && link.in_flight.len() < plan.in_flight_max {
             let mut batches = Vec::new();
@@ -352,6 +359,7 @@ impl<'a> ProducerThread<'a> {
             }
             if link.flushed == SocketFlushStatus::All
                 && link.in_flight.len() < self.plan.in_flight_max
+                && (link.in_flight.is_empty() || !link.connection.must_reauthenticate(now))
             {
                 let feed = &self.producers[link.producer].feed;
                 let ready_at = feed.ready_at(&link.leader, &self.plan.limits);

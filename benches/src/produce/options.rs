@@ -1,5 +1,7 @@
 //! The options of `bench produce`.
 
+use std::path::PathBuf;
+
 use clap::{Args, Parser};
 use protocol::batch::Compression;
 
@@ -20,6 +22,9 @@ pub struct ProduceBenchOptions {
     /// Brokers to connect to first, as host:port,host:port.
     #[arg(long, default_value = "127.0.0.1:9092")]
     pub bootstrap_server: String,
+    /// File with Kafka's client properties for TLS and SASL: security.protocol, ssl.* and sasl.*.
+    #[arg(long, visible_alias = "producer.config", value_name = "FILE")]
+    pub command_config: Option<PathBuf>,
     /// Topic to produce to.
     #[arg(long, default_value = "bench")]
     pub topic: String,

@@ -1,0 +1,30 @@
+//! Reads a file with Kafka's client properties, of which the benchmark uses those about security.
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::Path;
+
+use security::connector::{ClientConnector, is_security_key};
+
+use crate::{BenchError, IoContext, Result};
+
+/// Loads the stores and credentials that the file names, and warns about its other properties on standard error.
+/// Without a file connections are plain.
+pub fn connector(path: Option<&Path>) -> Result<ClientConnector> {
+    let Some(path) = path else {
+        return Ok(ClientConnector::default());
+    };
+    let name = path.display();
+    let unusable = |cause: String| BenchError::Unusable(format!("{name}: {cause}"));
+    let bytes = fs::read(path).context(format!("reading {name}"))?;
+    let properties = text::properties::parse(&bytes).map_err(unusable)?;
+    let connector = ClientConnector::from_properties(&|key| properties.get(key).cloned());
+    let connector = connector.map_err(|error| unusable(error.to_string()))?;
+    let unused = properties.keys().filter(|key| !is_security_key(key));
+    let unused = unused.map(|key| format!("{key} has no effect: options describe the load"));
+    for warning in unused.chain(connector.warnings().iter().cloned()) {
+        // If standard error is closed, there is no way to warn.
+        let _ = writeln!(io::stderr(), "WARN {name}: {warning}");
+    }
+    Ok(connector)
+}

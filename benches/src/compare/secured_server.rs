@@ -1,0 +1,159 @@
+//! A broker with listeners for TLS and SASL beside its plain one, with its certificate, users and their properties.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use benches::admin_client::BenchAdminClient;
+use benches::clock::Nanos;
+use benches::endpoint::BrokerEndpoint;
+use benches::{BenchError, IoContext, Result, client_properties};
+use protocol::scram_formatter::ScramMechanism;
+
+use crate::broker::{BrokerAdditions, free_address};
+use crate::compared_server::{ComparedServer, ListenerAccess};
+use crate::options::{ComparisonOptions, ComparisonSide};
+
+/// The user who gets a quota.
+pub const LIMITED_USER: &str = "limited";
+const OTHER_USER: &str = "other";
+/// Of both users. The broker listens on the loopback interface only, and its data is deleted.
+const PASSWORD: &str = "bench-compare";
+const MECHANISM: ScramMechanism = ScramMechanism::Sha256;
+/// The timeout for a new user to be able to log in.
+const KNOWN_WITHIN: Nanos = Nanos(30_000_000_000);
+const POLL_INTERVAL: Nanos = Nanos(100_000_000);
+
+/// A running broker, and the ways to reach it.
+pub struct SecuredServer {
+    pub server: ComparedServer,
+    /// SSL, without a client's certificate.
+    pub tls: ListenerAccess,
+    /// SASL_SSL.
+    pub tls_and_scram: ListenerAccess,
+    /// SASL_PLAINTEXT as [`LIMITED_USER`].
+    pub limited_user: ListenerAccess,
+    /// SASL_PLAINTEXT as a user without a quota.
+    pub other_user: ListenerAccess,
+}
+
+impl SecuredServer {
+    /// Starts the broker of a side, with its data and files in a new folder of `dir`.
+    pub fn start(side: ComparisonSide, options: &ComparisonOptions, dir: &Path) -> Result<Self> {
+        let dir = dir.join(format!("{}-secured", side.name()));
+        fs::create_dir_all(&dir).context(format!("creating {}", dir.display()))?;
+        let (key_store, certificate) = create_certificate(&dir)?;
+        let (ssl, sasl_ssl, sasl) = (free_address()?, free_address()?, free_address()?);
+        let additions = BrokerAdditions {
+            listeners: vec![
+                ("SSL", ssl),
+                ("SASL_SSL", sasl_ssl),
+                ("SASL_PLAINTEXT", sasl),
+            ],
+            settings: broker_settings(&key_store),
+            ..BrokerAdditions::default()
+        };
+        let access = |address: SocketAddr, protocol: &str, user: &str| {
+            let path = dir.join(format!("{protocol}-{user}.properties"));
+            let text = client_settings(protocol, user, &certificate);
+            fs::write(&path, text).context(format!("writing {}", path.display()))?;
+            let properties = Some(path);
+            Ok::<_, BenchError>(ListenerAccess {
+                address,
+                properties,
+            })
+        };
+        let secured = Self {
+            tls: access(ssl, "SSL", OTHER_USER)?,
+            tls_and_scram: access(sasl_ssl, "SASL_SSL", OTHER_USER)?,
+            limited_user: access(sasl, "SASL_PLAINTEXT", LIMITED_USER)?,
+            other_user: access(sasl, "SASL_PLAINTEXT", OTHER_USER)?,
+            server: ComparedServer::start_with(side, options, &dir, &additions)?,
+        };
+        let mut admin = secured.server.admin()?;
+        for (user, access) in [
+            (LIMITED_USER, &secured.limited_user),
+            (OTHER_USER, &secured.other_user),
+        ] {
+            admin.create_user(user, MECHANISM, PASSWORD)?;
+            wait_for_login(&endpoint(access)?)?;
+        }
+        Ok(secured)
+    }
+}
+
+/// Loads the client's properties for a listener.
+pub fn endpoint(access: &ListenerAccess) -> Result<BrokerEndpoint> {
+    let connector = client_properties::connector(access.properties.as_deref())?;
+    BrokerEndpoint::resolve(&access.address.to_string(), &connector)
+}
+
+/// Returns the paths of a key store and of its certificate. RSA is what most installations have, and its
+/// handshakes cost a broker more than those with elliptic curves.
+fn create_certificate(dir: &Path) -> Result<(PathBuf, PathBuf)> {
+    let (key, certificate) = (dir.join("broker.key"), dir.join("broker.crt"));
+    let mut openssl = Command::new("openssl");
+    openssl
+        .args([
+            "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2",
+        ])
+        .args([
+            "-subj",
+            "/CN=broker",
+            "-addext",
+            "subjectAltName=IP:127.0.0.1",
+        ])
+        .arg("-keyout")
+        .arg(&key)
+        .arg("-out")
+        .arg(&certificate);
+    let output = openssl.output().context("running openssl")?;
+    if !output.status.success() {
+        let said = String::from_utf8_lossy(&output.stderr);
+        return Err(BenchError::Unusable(format!("openssl failed: {said}")));
+    }
+    let read = |path: &Path| fs::read(path).context(format!("reading {}", path.display()));
+    let key_store = dir.join("broker.pem");
+    let both = [read(&key)?, read(&certificate)?].concat();
+    fs::write(&key_store, both).context(format!("writing {}", key_store.display()))?;
+    Ok((key_store, certificate))
+}
+
+fn broker_settings(key_store: &Path) -> String {
+    let (name, path) = (MECHANISM.name(), key_store.display());
+    let jaas = format!(
+        "{}.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
+        name.to_lowercase()
+    );
+    format!(
+        "ssl.keystore.type=PEM\n\
+         ssl.keystore.location={path}\n\
+         sasl.enabled.mechanisms={name}\n\
+         listener.name.sasl_ssl.{jaas}\n\
+         listener.name.sasl_plaintext.{jaas}\n"
+    )
+}
+
+fn client_settings(protocol: &str, user: &str, certificate: &Path) -> String {
+    let (mechanism, certificate) = (MECHANISM.name(), certificate.display());
+    format!(
+        "security.protocol={protocol}\n\
+         ssl.truststore.type=PEM\n\
+         ssl.truststore.location={certificate}\n\
+         sasl.mechanism={mechanism}\n\
+         sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
+         username=\"{user}\" password=\"{PASSWORD}\";\n"
+    )
+}
+
+/// Kafka's broker learns of a user after its controller has responded.
+fn wait_for_login(broker: &BrokerEndpoint) -> Result<()> {
+    let begun = Nanos::now();
+    loop {
+        match BenchAdminClient::connect_to(broker.clone()) {
+            Err(_) if begun.elapsed() < KNOWN_WITHIN => POLL_INTERVAL.pause(),
+            result => return result.map(drop),
+        }
+    }
+}

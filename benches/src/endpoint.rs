@@ -1,0 +1,84 @@
+//! Where a broker listens, and how connections to it are secured.
+
+use std::fmt;
+use std::io;
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::sync::Arc;
+use std::time::Duration;
+
+use security::connector::{ClientConnector, ClientStream, host_of};
+
+use crate::frames::CLIENT_ID;
+use crate::{BenchError, IoContext, Result};
+
+/// The timeout of connecting, and of each read and write while a socket is blocking.
+pub(crate) const SOCKET_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A listener of a broker. One that is created from an address has no TLS and no SASL.
+#[derive(Clone, Debug)]
+pub struct BrokerEndpoint {
+    /// The resolved address.
+    pub address: SocketAddr,
+    /// The name that the broker's certificate must have.
+    host: Arc<str>,
+    connector: ClientConnector,
+}
+
+impl BrokerEndpoint {
+    /// Resolves `host:port`.
+    pub fn resolve(name: &str, connector: &ClientConnector) -> Result<Self> {
+        let addresses = name
+            .to_socket_addrs()
+            .context(format!("resolving {name}"))?;
+        // Brokers that advertise "localhost" usually listen on 127.0.0.1.
+        let first = addresses.min_by_key(SocketAddr::is_ipv6);
+        Ok(Self {
+            address: first.ok_or_else(|| BenchError::Unusable(format!("{name} has no address")))?,
+            host: host_of(name).into(),
+            connector: connector.clone(),
+        })
+    }
+
+    /// Another broker of the cluster, as this one advertises it.
+    pub(crate) fn peer(&self, host: &str, port: i32) -> Result<Self> {
+        Self::resolve(&format!("{host}:{port}"), &self.connector)
+    }
+
+    /// Connects, shakes hands and logs in. The socket is blocking.
+    pub(crate) fn connect(&self) -> io::Result<ClientStream> {
+        let socket = self.socket()?;
+        self.connector
+            .establish(socket, &self.host, CLIENT_ID, &|_| false)
+    }
+
+    /// Connects, and leaves handshake and login to the caller. The socket is not blocking.
+    pub(crate) fn begin_connection(&self) -> io::Result<ClientStream> {
+        let socket = self.socket()?;
+        socket.set_nonblocking(true)?;
+        self.connector.begin(socket, &self.host, CLIENT_ID)
+    }
+
+    fn socket(&self) -> io::Result<TcpStream> {
+        let socket = TcpStream::connect_timeout(&self.address, SOCKET_TIMEOUT)?;
+        socket.set_nodelay(true)?;
+        socket.set_read_timeout(Some(SOCKET_TIMEOUT))?;
+        socket.set_write_timeout(Some(SOCKET_TIMEOUT))?;
+        Ok(socket)
+    }
+}
+
+impl From<SocketAddr> for BrokerEndpoint {
+    fn from(address: SocketAddr) -> Self {
+        Self {
+            address,
+            host: address.ip().to_string().into(),
+            connector: ClientConnector::default(),
+        }
+    }
+}
+
+impl fmt::Display for BrokerEndpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.address.fmt(f)
+    }
+}
