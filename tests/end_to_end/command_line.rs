@@ -183,12 +183,9 @@ fn unsupported_settings_fail_and_unknown_ones_warn() {
             "--list",
         ])
     };
-    let rejected = list("security.protocol=SSL\n", "127.0.0.1:1");
+    let rejected = list("security.protocol=SASL_PLAINTEXT\n", "127.0.0.1:1");
     assert_eq!(rejected.exit, 1);
-    assert!(
-        rejected.output.contains("security.protocol=SSL"),
-        "{rejected:?}"
-    );
+    assert!(rejected.output.contains("sasl.mechanism"), "{rejected:?}");
 
     let unreachable = list("default.api.timeout.ms=300\n", "127.0.0.1:1");
     assert_eq!(unreachable.exit, 1);

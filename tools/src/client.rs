@@ -323,7 +323,9 @@ impl ClusterClient {
         request: &E,
         oldest: i16,
     ) -> ClientResult<E::Response> {
-        let timeout = self.limited_timeout(self.settings.request_timeout);
+        let known = self.connections.get(address);
+        let throttle_time = known.map_or(Duration::ZERO, ToolBrokerConnection::throttle_time_left);
+        let timeout = self.limited_timeout(self.settings.request_timeout + throttle_time);
         let grace = self.grace;
         let connection = self.connection(address)?;
         let response = connection.send_within(ResponseTimeouts { timeout, grace }, request, oldest);
@@ -359,6 +361,8 @@ impl ClusterClient {
         for address in known.into_iter().chain(self.bootstrap.clone()) {
             match self.connection(&address) {
                 Ok(_) => return Ok(address),
+                // Waiting for the other brokers would hide a wrong password until the timeout.
+                Err(_) if matches!(last, Some(ClientError::Authentication { .. })) => {}
                 Err(error) => last = Some(error),
             }
         }

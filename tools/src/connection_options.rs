@@ -22,7 +22,7 @@ pub struct ConnectionOptions {
     /// REQUIRED: The server(s) to connect to in the form HOST1:PORT1,HOST2:PORT2.
     #[arg(long, value_name = "server(s) to connect to")]
     bootstrap_server: Option<String>,
-    /// Property file containing configs of the client.
+    /// Property file containing configs of the client, such as security.protocol, ssl.* and sasl.*.
     #[arg(long, value_name = "property file")]
     command_config: Option<PathBuf>,
 }
@@ -83,11 +83,14 @@ pub fn given_names<const N: usize>(options: [(&str, bool); N]) -> impl Iterator<
     given.map(|(name, _)| name)
 }
 
-/// Reads the settings of a client, and warns about unknown properties.
+/// Reads the settings of a client, and warns about unknown and doubtful properties.
 pub fn settings(values: &ValidatedConfigValues, client_id: &str) -> ToolResult<ClientSettings> {
     let settings = ClientSettings::new(values, client_id)?;
     for key in unknown(values) {
         note!("WARN The configuration '{key}' was supplied but isn't a known config.");
+    }
+    for warning in settings.connector.warnings() {
+        note!("WARN {warning}");
     }
     Ok(settings)
 }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use controller::config_values::ValidatedConfigValues;
+use security::connector::{ClientConnector, is_security_key};
 
 use super::{ClientError, ClientResult};
 
@@ -14,6 +15,8 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug)]
 pub struct ClientSettings {
     pub client_id: String,
+    /// `security.protocol`, `ssl.*` and `sasl.*`.
+    pub connector: ClientConnector,
     /// `request.timeout.ms`: the timeout of a single request.
     pub request_timeout: Duration,
     /// `default.api.timeout.ms`: the timeout of a call with all its retries.
@@ -29,16 +32,12 @@ pub struct ClientSettings {
 }
 
 impl ClientSettings {
-    /// Reads the settings from `values`. `client_id` is the default of `client.id`.
+    /// Reads the settings from `values`, and loads the stores that they name. `client_id` is the default of `client.id`.
     pub fn new(values: &ValidatedConfigValues, client_id: &str) -> ClientResult<ClientSettings> {
-        let protocol = values.text("security.protocol").unwrap_or_default();
-        if !protocol.eq_ignore_ascii_case("PLAINTEXT") {
-            return Err(ClientError::Settings(format!(
-                "security.protocol={protocol} is not supported by this tool: only PLAINTEXT is"
-            )));
-        }
+        let connector = ClientConnector::from_properties(&|key| values.given().get(key).cloned());
         Ok(ClientSettings {
             client_id: values.text("client.id").unwrap_or(client_id.to_owned()),
+            connector: connector.map_err(|error| ClientError::Settings(error.to_string()))?,
             request_timeout: values.millis("request.timeout.ms"),
             api_timeout: values.millis("default.api.timeout.ms"),
             election_timeout: match values.is_given("default.api.timeout.ms") {
@@ -52,12 +51,9 @@ impl ClientSettings {
     }
 }
 
-/// Returns the unknown keys, except those that only matter for secure connections.
+/// Returns the unknown keys, except those that the connector reads.
 pub fn unknown(values: &ValidatedConfigValues) -> impl Iterator<Item = &str> {
-    values.unknown().filter(|key| {
-        let is_security = key.starts_with("ssl.") || key.starts_with("sasl.");
-        !is_security && *key != "security.providers"
-    })
+    values.unknown().filter(|key| !is_security_key(key))
 }
 
 #[cfg(test)]
@@ -72,12 +68,12 @@ mod tests {
     }
 
     #[test]
-    fn unsupported_security_protocols_are_refused() {
+    fn unusable_security_settings_are_refused() {
         let of = |protocol| {
             ClientSettings::new(&values(&[("security.protocol", protocol)]).unwrap(), "")
         };
-        let rejection = of("SSL").unwrap_err().to_string();
-        assert!(rejection.contains("security.protocol=SSL"), "{rejection}");
+        let rejection = of("SASL_PLAINTEXT").unwrap_err().to_string();
+        assert!(rejection.contains("sasl.mechanism"), "{rejection}");
         assert!(of(" plaintext ").is_ok());
         assert!(values(&[("security.protocol", "TLS")]).is_err());
     }

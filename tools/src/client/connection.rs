@@ -1,6 +1,6 @@
 //! A connection to a broker. Requests use the newest version that both sides support.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use protocol::messages::api_versions::{ApiVersion, ApiVersionsRequest};
 use protocol::messages::header::{RequestHeader, ResponseHeader};
 use protocol::wire::{Decoder, Encoder};
+use security::connector::{AuthenticationError, ClientStream, host_of, is_closed};
 
 use super::{ClientError, ClientRequest, ClientResult, ClientSettings};
 use crate::interrupt::{self, CHECK_INTERVAL};
@@ -17,7 +18,7 @@ use crate::interrupt::{self, CHECK_INTERVAL};
 /// The version of ApiVersions requests. Every broker since 2.4 supports it.
 const API_VERSIONS_VERSION: i16 = 3;
 /// The maximum size of a response.
-const RESPONSE_BYTES_MAX: u64 = 1 << 30;
+const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
 /// When a wait for a broker ends.
 #[derive(Clone, Copy, Debug)]
@@ -28,24 +29,28 @@ pub struct ResponseTimeouts {
     pub grace: Duration,
 }
 
-/// Reads a socket whose own timeout is [`CHECK_INTERVAL`].
-struct InterruptibleSocketReader<'a> {
-    stream: &'a TcpStream,
-    limits: ResponseTimeouts,
+impl ResponseTimeouts {
+    /// Whether to go on after `waited` without data. Sockets ask every [`CHECK_INTERVAL`].
+    fn keeps_waiting(self, waited: Duration) -> bool {
+        waited < self.timeout && !interrupt::is_due(self.grace)
+    }
 }
 
 /// A connection to a broker whose supported versions are known.
 pub struct ToolBrokerConnection {
-    stream: TcpStream,
+    stream: ClientStream,
+    has_sasl: bool,
     address: String,
     client_id: String,
     versions: Vec<ApiVersion>,
     correlation: i32,
+    /// Until when the broker reads no request, because the client has exceeded a quota.
+    throttled_until: Instant,
 }
 
 impl ToolBrokerConnection {
-    /// Connects to `host:port` and requests the supported versions. A broker that accepts the
-    /// connection but does not respond gets no more time than one that does not accept it.
+    /// Connects to `host:port`, logs in, and requests the supported versions. A broker that accepts
+    /// the connection but does not respond gets no more time than one that does not accept it.
     pub fn open(
         address: &str,
         settings: &ClientSettings,
@@ -53,13 +58,15 @@ impl ToolBrokerConnection {
     ) -> ClientResult<ToolBrokerConnection> {
         let timeout = settings.connect_timeout.min(settings.request_timeout);
         let limits = ResponseTimeouts { timeout, grace };
-        let stream = connect_unless_interrupted(address, settings, grace);
+        let stream = connect_unless_interrupted(address, settings, limits);
         let mut connection = ToolBrokerConnection {
             stream: stream.map_err(|error| failed(address, error, grace))?,
+            has_sasl: settings.connector.has_sasl(),
             address: address.to_owned(),
             client_id: settings.client_id.clone(),
             versions: Vec::new(),
             correlation: 0,
+            throttled_until: Instant::now(),
         };
         let request = ApiVersionsRequest {
             client_software_name: "chiplog".into(),
@@ -88,6 +95,12 @@ impl ToolBrokerConnection {
         })
     }
 
+    /// How much later than usual the next response will come because of a quota.
+    pub fn throttle_time_left(&self) -> Duration {
+        self.throttled_until
+            .saturating_duration_since(Instant::now())
+    }
+
     /// Sends a request and waits for its response.
     pub fn send_within<E: ClientRequest>(
         &mut self,
@@ -107,12 +120,15 @@ impl ToolBrokerConnection {
     ) -> ClientResult<E::Response> {
         self.correlation += 1;
         let frame = self.frame(request, version)?;
-        let failed = |error| failed(&self.address, error, limits.grace);
-        (&self.stream).write_all(&frame).map_err(failed)?;
+        let sent = self.renew_session(limits);
+        let sent = sent.and_then(|()| self.stream.send_frame(&frame));
+        sent.map_err(|error| failed(&self.address, error, limits.grace))?;
         if !request.expects_response() {
             return Ok(E::Response::default());
         }
-        let response = self.receive(limits).map_err(failed)?;
+        let response = self.receive(limits);
+        let failed = |error| failed(&self.address, error, limits.grace);
+        let response = response.map_err(failed)?;
         let unreadable = |source| ClientError::Decode {
             address: self.address.clone(),
             key: E::KEY,
@@ -125,7 +141,10 @@ impl ToolBrokerConnection {
             let text = "received the response to another request";
             return Err(failed(io::Error::new(ErrorKind::InvalidData, text)));
         }
-        E::decode(&mut decoder, version).map_err(unreadable)
+        let response = E::decode(&mut decoder, version).map_err(unreadable)?;
+        let throttle_time_ms = u64::try_from(E::throttle_time_ms(&response)).unwrap_or(0);
+        self.throttled_until = Instant::now() + Duration::from_millis(throttle_time_ms);
+        Ok(response)
     }
 
     fn frame<E: ClientRequest>(&self, request: &E, version: i16) -> ClientResult<Vec<u8>> {
@@ -147,41 +166,40 @@ impl ToolBrokerConnection {
         Ok(encoder.finish().bytes)
     }
 
-    fn receive(&self, limits: ResponseTimeouts) -> io::Result<Vec<u8>> {
-        let stream = &self.stream;
-        let mut reader = InterruptibleSocketReader { stream, limits };
-        let mut length = [0; 4];
-        reader.read_exact(&mut length)?;
-        let length = u64::from(u32::from_be_bytes(length));
-        if length > RESPONSE_BYTES_MAX {
-            let text = format!("the response is too large: {length} bytes");
-            return Err(io::Error::new(ErrorKind::InvalidData, text));
+    /// Logs in again if the SASL session is about to end.
+    fn renew_session(&mut self, limits: ResponseTimeouts) -> io::Result<()> {
+        let due = self.stream.reauthenticate_at();
+        if due.is_none_or(|due| Instant::now() < due) {
+            return Ok(());
         }
-        let mut response = Vec::new();
-        let read = reader.take(length).read_to_end(&mut response)?;
-        match read as u64 == length {
-            true => Ok(response),
-            false => Err(ErrorKind::UnexpectedEof.into()),
-        }
+        self.stream
+            .reauthenticate(&|waited| limits.keeps_waiting(waited))
     }
-}
 
-impl Read for InterruptibleSocketReader<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let begin = Instant::now();
-        loop {
-            match self.stream.read(buffer) {
-                Err(error)
-                    if error.kind() == ErrorKind::WouldBlock
-                        && begin.elapsed() < self.limits.timeout
-                        && !interrupt::is_due(self.limits.grace) => {}
-                read => return read,
+    fn receive(&mut self, limits: ResponseTimeouts) -> io::Result<Vec<u8>> {
+        let keeps_waiting = |waited| limits.keeps_waiting(waited);
+        match self
+            .stream
+            .receive_frame(RESPONSE_BYTES_MAX, &keeps_waiting)
+        {
+            // A listener with SASL responds to ApiVersions, and to nothing else before a login.
+            Err(error) if is_closed(&error) && !self.has_sasl && self.correlation == 2 => {
+                let text = "the broker closed it after ApiVersions; if its listener uses SASL, \
+                            set security.protocol to SASL_PLAINTEXT or SASL_SSL";
+                Err(io::Error::new(error.kind(), text))
             }
+            response => response,
         }
     }
 }
 
 fn failed(address: &str, source: io::Error, grace: Duration) -> ClientError {
+    if let Some(cause) = AuthenticationError::of(&source) {
+        return ClientError::Authentication {
+            address: address.to_owned(),
+            source: cause.clone(),
+        };
+    }
     let source = match source.kind() {
         ErrorKind::WouldBlock if interrupt::is_due(grace) => return ClientError::Interrupted,
         ErrorKind::WouldBlock => {
@@ -199,15 +217,21 @@ fn failed(address: &str, source: io::Error, grace: Duration) -> ClientError {
 fn connect_unless_interrupted(
     address: &str,
     settings: &ClientSettings,
-    grace: Duration,
-) -> io::Result<TcpStream> {
+    limits: ResponseTimeouts,
+) -> io::Result<ClientStream> {
     let (address, settings) = (address.to_owned(), settings.clone());
     let (sender, receiver) = channel();
-    thread::Builder::new().spawn(move || drop(sender.send(connect(&address, &settings))))?;
+    let establish = move || {
+        let socket = connect(&address, &settings)?;
+        let (host, keeps_waiting) = (host_of(&address), |waited| limits.keeps_waiting(waited));
+        let connector = &settings.connector;
+        connector.establish(socket, host, &settings.client_id, &keeps_waiting)
+    };
+    thread::Builder::new().spawn(move || drop(sender.send(establish())))?;
     loop {
         match receiver.recv_timeout(CHECK_INTERVAL) {
             Ok(stream) => return stream,
-            Err(RecvTimeoutError::Timeout) if !interrupt::is_due(grace) => {}
+            Err(RecvTimeoutError::Timeout) if !interrupt::is_due(limits.grace) => {}
             Err(_) => return Err(ErrorKind::WouldBlock.into()),
         }
     }

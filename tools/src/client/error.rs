@@ -8,6 +8,8 @@ use std::time::Duration;
 use protocol::api::ApiKey;
 use protocol::error::ErrorCode;
 use protocol::wire::{DecodeError, EncodeError};
+use security::connector::AuthenticationError;
+use security::sasl::LoginError;
 
 pub type ClientResult<T = ()> = Result<T, ClientError>;
 
@@ -22,6 +24,12 @@ pub enum ClientError {
     Connection {
         address: String,
         source: Arc<io::Error>,
+    },
+    /// The broker and this client do not accept each other.
+    #[error("Connection to {address} failed authentication: {source}")]
+    Authentication {
+        address: String,
+        source: AuthenticationError,
     },
     /// The broker returned an error.
     #[error("{}", message_of(*code, message.as_deref()))]
@@ -114,7 +122,10 @@ impl ClientError {
     pub fn is_connection_error(&self) -> bool {
         matches!(
             self,
-            ClientError::Connection { .. } | ClientError::Decode { .. } | ClientError::Interrupted
+            ClientError::Connection { .. }
+                | ClientError::Authentication { .. }
+                | ClientError::Decode { .. }
+                | ClientError::Interrupted
         )
     }
 
@@ -136,10 +147,11 @@ impl ClientError {
         self.is_retriable() || matches!(self, ClientError::TimedOut { .. })
     }
 
-    /// Returns whether the cluster could not serve the request, as opposed to rejecting it. Clients
-    /// retry an unknown topic too, but that is the cluster's response.
+    /// Returns whether the request did not reach a broker that could serve it, as opposed to being rejected.
+    /// Clients retry an unknown topic too, but that is the cluster's response.
     pub fn is_unavailable(&self) -> bool {
-        self.is_temporary() && self.code() != Some(ErrorCode::UnknownTopicOrPartition)
+        matches!(self, ClientError::Authentication { .. })
+            || (self.is_temporary() && self.code() != Some(ErrorCode::UnknownTopicOrPartition))
     }
 
     fn is_wrong_broker(&self) -> bool {
@@ -164,6 +176,7 @@ impl ClientError {
                 "UnsupportedVersion"
             }
             (_, ClientError::Connection { .. }) => "Disconnect",
+            (_, ClientError::Authentication { source, .. }) => &java_name_of_refusal(source),
             (_, ClientError::Interrupted) => "Interrupt",
             _ => return "org.apache.kafka.common.KafkaException".to_owned(),
         };
@@ -196,15 +209,35 @@ fn java_name(code: ErrorCode) -> String {
         ErrorCode::MessageTooLarge => return "RecordTooLarge".to_owned(),
         ErrorCode::RecordListTooLarge => return "RecordBatchTooLarge".to_owned(),
         ErrorCode::KafkaStorageError => return "KafkaStorage".to_owned(),
+        ErrorCode::SaslAuthenticationFailed => return "SaslAuthentication".to_owned(),
         _ => {}
     }
-    let words = code.name().split('_').filter(|word| *word != "EXCEPTION");
+    let name = code.name();
+    let name = match name.ends_with("_AUTHORIZATION_FAILED") {
+        true => name.trim_end_matches("_FAILED"),
+        false => name,
+    };
+    let words = name.split('_').filter(|word| *word != "EXCEPTION");
     words
         .map(|word| {
             let (first, rest) = word.split_at(1);
             format!("{first}{}", rest.to_ascii_lowercase())
         })
         .collect()
+}
+
+fn java_name_of_refusal(refusal: &AuthenticationError) -> String {
+    java_name(match refusal {
+        AuthenticationError::Tls(_) | AuthenticationError::TlsRequired => {
+            return "SslAuthentication".to_owned();
+        }
+        AuthenticationError::Sasl(error) => match error {
+            LoginError::Rejected { error, .. } => *error,
+            LoginError::MechanismNotEnabled { .. } => ErrorCode::UnsupportedSaslMechanism,
+            LoginError::NotASaslListener => ErrorCode::IllegalSaslState,
+            _ => ErrorCode::SaslAuthenticationFailed,
+        },
+    })
 }
 
 /// Returns whether Kafka's clients retry after this error.
@@ -251,6 +284,8 @@ mod tests {
             (ErrorCode::InvalidTopicException, "InvalidTopic"),
             (ErrorCode::OffsetOutOfRange, "OffsetOutOfRange"),
             (ErrorCode::TopicAlreadyExists, "TopicExists"),
+            (ErrorCode::TopicAuthorizationFailed, "TopicAuthorization"),
+            (ErrorCode::SaslAuthenticationFailed, "SaslAuthentication"),
         ] {
             assert_eq!(class(code), format!("{start}{name}Exception"));
         }

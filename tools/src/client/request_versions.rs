@@ -21,11 +21,17 @@ pub trait ClientRequest {
     fn expects_response(&self) -> bool {
         true
     }
+    /// For how long the broker will not read the next request. Only quotas of bytes hold a connection for longer
+    /// than the timeout of a request.
+    fn throttle_time_ms(_: &Self::Response) -> i32 {
+        0
+    }
 }
 
 macro_rules! exchanges {
     ($($module:ident::$request:ident$(<$life:lifetime>)? => $response:ident$(<$response_life:lifetime>)?,
-       $key:ident, $oldest:literal..=$newest:literal $(, has_response $has_response:expr)?;)*) => {
+       $key:ident, $oldest:literal..=$newest:literal $(, has_response $has_response:expr)?
+       $(, throttled_by $throttle:ident)?;)*) => {
         $(impl ClientRequest for m::$module::$request$(<$life>)? {
             const KEY: ApiKey = ApiKey::$key;
             const OLDEST: i16 = $oldest;
@@ -43,6 +49,10 @@ macro_rules! exchanges {
             $(fn expects_response(&self) -> bool {
                 let has_response: fn(&Self) -> bool = $has_response;
                 has_response(self)
+            })?
+
+            $(fn throttle_time_ms(response: &Self::Response) -> i32 {
+                response.$throttle
             })?
         })*
     };
@@ -74,7 +84,7 @@ exchanges! {
     describe_topic_partitions::DescribeTopicPartitionsRequest<'_> => DescribeTopicPartitionsResponse<'static>, DescribeTopicPartitions, 0..=0;
     describe_transactions::DescribeTransactionsRequest<'_> => DescribeTransactionsResponse<'static>, DescribeTransactions, 0..=0;
     describe_user_scram_credentials::DescribeUserScramCredentialsRequest<'_> => DescribeUserScramCredentialsResponse<'static>, DescribeUserScramCredentials, 0..=0;
-    fetch::FetchRequest<'_> => FetchResponse<'static>, Fetch, 4..=12;
+    fetch::FetchRequest<'_> => FetchResponse<'static>, Fetch, 4..=12, throttled_by throttle_time_ms;
     find_coordinator::FindCoordinatorRequest<'_> => FindCoordinatorResponse<'static>, FindCoordinator, 0..=3;
     heartbeat::HeartbeatRequest<'_> => HeartbeatResponse, Heartbeat, 0..=4;
     incremental_alter_configs::IncrementalAlterConfigsRequest<'_> => IncrementalAlterConfigsResponse<'static>, IncrementalAlterConfigs, 0..=1;
@@ -90,7 +100,7 @@ exchanges! {
     offset_commit::OffsetCommitRequest<'_> => OffsetCommitResponse<'static>, OffsetCommit, 2..=9;
     offset_delete::OffsetDeleteRequest<'_> => OffsetDeleteResponse<'static>, OffsetDelete, 0..=0;
     offset_fetch::OffsetFetchRequest<'_> => OffsetFetchResponse<'static>, OffsetFetch, 2..=7;
-    produce::ProduceRequest<'_> => ProduceResponse<'static>, Produce, 3..=11, has_response |request| request.acks != 0;
+    produce::ProduceRequest<'_> => ProduceResponse<'static>, Produce, 3..=11, has_response |request| request.acks != 0, throttled_by throttle_time_ms;
     sync_group::SyncGroupRequest<'_> => SyncGroupResponse<'static>, SyncGroup, 0..=5;
     write_txn_markers::WriteTxnMarkersRequest<'_> => WriteTxnMarkersResponse<'static>, WriteTxnMarkers, 0..=1;
 }
