@@ -1,0 +1,157 @@
+//! Keeps the keys of an identity provider up to date, on a thread of its own.
+//!
+//! They are fetched at an interval, and early when a token names an unknown key. After a failure
+//! the last keys stay in use.
+
+use std::collections::BTreeMap;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use super::endpoint::{self, ProviderEndpoint};
+use super::http::{self, HttpClient, HttpTimeouts};
+use super::key_set::KeySet;
+use super::retry::{self, FetchError, OwnerDropped, RetryBackoff};
+use super::setting_lookup::SettingLookup;
+
+pub const URL_KEY: &str = "sasl.oauthbearer.jwks.endpoint.url";
+/// The least time between two fetches that tokens cause: anybody can send one with an unknown key.
+const EARLY_FETCH_INTERVAL: Duration = Duration::from_secs(10);
+/// The longest time until a failed fetch is repeated.
+const INTERVAL_AFTER_FAILURE: Duration = Duration::from_secs(60);
+
+/// The settings `sasl.oauthbearer.jwks.endpoint.*`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyEndpointSettings {
+    endpoint: ProviderEndpoint,
+    interval: Duration,
+    backoff: RetryBackoff,
+}
+
+/// The newest keys. Dropping this ends the thread.
+pub struct RefreshedKeys {
+    newest: Arc<Mutex<Arc<KeySet>>>,
+    fetch_early: SyncSender<()>,
+}
+
+type FetchDocument = Box<dyn Fn() -> Result<Vec<u8>, FetchError> + Send>;
+
+struct KeyRefreshThread {
+    settings: KeyEndpointSettings,
+    fetch: FetchDocument,
+    newest: Arc<Mutex<Arc<KeySet>>>,
+    owner: Receiver<()>,
+}
+
+impl KeyEndpointSettings {
+    pub fn parse(
+        settings: SettingLookup<'_>,
+        options: &BTreeMap<String, String>,
+    ) -> Result<KeyEndpointSettings, String> {
+        const INTERVAL_KEY: &str = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
+        let interval = settings.millis(INTERVAL_KEY, 3_600_000)?;
+        if interval.is_zero() {
+            return Err(format!("{INTERVAL_KEY} must be at least 1"));
+        }
+        Ok(KeyEndpointSettings {
+            endpoint: ProviderEndpoint::parse(settings, URL_KEY, options)?,
+            interval,
+            backoff: RetryBackoff::parse(settings, "sasl.oauthbearer.jwks.endpoint")?,
+        })
+    }
+}
+
+impl RefreshedKeys {
+    /// Fetches the keys, and starts the thread.
+    pub fn load(settings: &KeyEndpointSettings) -> Result<RefreshedKeys, String> {
+        let fetch: FetchDocument = match settings.endpoint.clone() {
+            ProviderEndpoint::File(path) => Box::new(move || endpoint::read_file(&path)),
+            ProviderEndpoint::Http(url, tls) => {
+                let timeout = Duration::from_millis(http::TIMEOUT_MS);
+                let timeouts = HttpTimeouts {
+                    connect: timeout,
+                    response: timeout,
+                };
+                let client = HttpClient::load(&url, tls.as_deref(), timeouts)?;
+                Box::new(move || client.get())
+            }
+        };
+        let keys = fetch_keys(&fetch).map_err(|error| {
+            let (endpoint, reason) = (&settings.endpoint, error.reason);
+            format!("{URL_KEY}: cannot get the keys from {endpoint}: {reason}")
+        })?;
+        let newest = Arc::new(Mutex::new(Arc::new(keys)));
+        let (fetch_early, owner) = sync_channel(1);
+        let thread = KeyRefreshThread {
+            settings: settings.clone(),
+            fetch,
+            newest: newest.clone(),
+            owner,
+        };
+        let builder = std::thread::Builder::new().name("oauth-keys".into());
+        let started = builder.spawn(move || drop(thread.run()));
+        started.map_err(|error| format!("{URL_KEY}: cannot start a thread: {error}"))?;
+        Ok(RefreshedKeys {
+            newest,
+            fetch_early,
+        })
+    }
+
+    pub fn newest(&self) -> Arc<KeySet> {
+        self.newest.lock().expect("lock poisoned").clone()
+    }
+
+    /// Has the keys fetched soon. Does not wait.
+    pub fn on_unknown_key(&self) {
+        // If the channel is full, a fetch is requested already.
+        let _ = self.fetch_early.try_send(());
+    }
+}
+
+impl KeyRefreshThread {
+    fn run(&self) -> Result<(), OwnerDropped> {
+        let mut interval = self.settings.interval;
+        let mut last_early_fetch: Option<Instant> = None;
+        loop {
+            match self.owner.recv_timeout(interval) {
+                Err(RecvTimeoutError::Disconnected) => return Err(OwnerDropped),
+                Err(RecvTimeoutError::Timeout) => {}
+                Ok(()) => {
+                    if let Some(last) = last_early_fetch {
+                        let left = EARLY_FETCH_INTERVAL.saturating_sub(last.elapsed());
+                        retry::pause(&self.owner, left.min(interval))?;
+                    }
+                    last_early_fetch = Some(Instant::now());
+                }
+            }
+            interval = self.refresh();
+        }
+    }
+
+    /// Returns the time until the next fetch.
+    fn refresh(&self) -> Duration {
+        let settings = &self.settings;
+        match settings
+            .backoff
+            .run(&self.owner, || fetch_keys(&self.fetch))
+        {
+            Ok(keys) => {
+                *self.newest.lock().expect("lock poisoned") = Arc::new(keys);
+                tracing::debug!(endpoint = %settings.endpoint, "fetched the keys for OAUTHBEARER");
+                settings.interval
+            }
+            Err(reason) => {
+                tracing::warn!(
+                    endpoint = %settings.endpoint,
+                    reason,
+                    "could not get the keys for OAUTHBEARER; the last ones stay in use"
+                );
+                settings.interval.min(INTERVAL_AFTER_FAILURE)
+            }
+        }
+    }
+}
+
+fn fetch_keys(fetch: &FetchDocument) -> Result<KeySet, FetchError> {
+    KeySet::parse(&fetch()?).map_err(FetchError::permanent)
+}

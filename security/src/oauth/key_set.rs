@@ -1,0 +1,173 @@
+//! The keys of an identity provider (JWKS, RFC 7517), and the verification of signatures (RFC 7518).
+//!
+//! A token names its algorithm, but a key is only used with the algorithms of its own type. Keys and
+//! URLs in a token's header are never used.
+
+use aws_lc_rs::hmac;
+use aws_lc_rs::signature::{
+    self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
+};
+use serde_json::Value;
+
+use super::jwt::{JsonObject, Jwt, decode_base64};
+
+/// The number of keys that are tried for a token without a key id.
+const CANDIDATES_MAX: usize = 4;
+const RSA_MODULUS_BYTES_MIN: usize = 256;
+
+/// The keys that verify signatures; at least one.
+pub struct KeySet(Vec<VerificationKey>);
+
+/// Why a signature is not accepted.
+#[derive(Debug, PartialEq, Eq)]
+pub enum SignatureError {
+    /// The algorithm is `none`, or is not known.
+    Algorithm,
+    /// No key has the token's key id and fits its algorithm.
+    UnknownKey,
+    Invalid,
+}
+
+struct VerificationKey {
+    id: Option<String>,
+    /// The only algorithm that the key may be used with.
+    algorithm: Option<String>,
+    material: KeyMaterial,
+}
+
+enum KeyMaterial {
+    Rsa(RsaPublicKeyComponents<Vec<u8>>),
+    /// The name of a curve, and the encoded point.
+    Point(String, Vec<u8>),
+    Shared(Vec<u8>),
+}
+
+enum SignatureAlgorithm {
+    Rsa(&'static RsaParameters),
+    Curve(&'static str, &'static dyn VerificationAlgorithm),
+    Hmac(hmac::Algorithm),
+}
+
+impl KeySet {
+    /// Skips the keys for encryption, and those of unknown types.
+    pub fn parse(json: &[u8]) -> Result<KeySet, String> {
+        let set = serde_json::from_slice::<Value>(json);
+        let set = set.map_err(|error| format!("it is not JSON: {error}"))?;
+        let keys = set.get("keys").and_then(Value::as_array);
+        let keys = keys.ok_or("it is not a JSON Web Key Set: it has no list \"keys\"")?;
+        let keys = keys.iter().filter_map(Value::as_object);
+        let keys: Vec<_> = keys.filter_map(VerificationKey::parse).collect();
+        match keys.is_empty() {
+            true => {
+                Err("it has no key for signatures (RSA of at least 2048 bits, EC, Ed25519)".into())
+            }
+            false => Ok(KeySet(keys)),
+        }
+    }
+
+    pub fn verify(&self, token: &Jwt<'_>) -> Result<(), SignatureError> {
+        let name = token.header_text("alg").unwrap_or_default();
+        let algorithm = SignatureAlgorithm::of(name).ok_or(SignatureError::Algorithm)?;
+        let id = token.header_text("kid");
+        let named = self.0.iter().filter(|key| {
+            (id.is_none() || key.id.as_deref() == id)
+                && key.algorithm.as_deref().is_none_or(|only| only == name)
+        });
+        let results = named.filter_map(|key| algorithm.verify(&key.material, token));
+        let mut error = SignatureError::UnknownKey;
+        for is_valid in results.take(CANDIDATES_MAX) {
+            if is_valid {
+                return Ok(());
+            }
+            error = SignatureError::Invalid;
+        }
+        Err(error)
+    }
+}
+
+impl VerificationKey {
+    fn parse(key: &JsonObject) -> Option<VerificationKey> {
+        let text = |name: &str| key.get(name).and_then(Value::as_str);
+        let bytes = |name: &str| decode_base64(text(name)?);
+        // Some providers write Java's sign byte, or omit the leading zeroes of a coordinate.
+        let number = |name: &str| -> Option<Vec<u8>> {
+            let digits = bytes(name)?.into_iter();
+            Some(digits.skip_while(|byte| *byte == 0).collect())
+        };
+        let coordinate = |name: &str, size: usize| {
+            let digits = number(name)?;
+            Some([vec![0; size.checked_sub(digits.len())?], digits].concat())
+        };
+        let operations = key.get("key_ops").and_then(Value::as_array);
+        let may_verify = operations.is_none_or(|all| all.iter().any(|it| it == "verify"));
+        if !may_verify || text("use").is_some_and(|purpose| purpose != "sig") {
+            return None;
+        }
+        let material = match (text("kty")?, text("crv")) {
+            ("RSA", _) => KeyMaterial::Rsa(RsaPublicKeyComponents {
+                n: number("n").filter(|modulus| modulus.len() >= RSA_MODULUS_BYTES_MIN)?,
+                e: number("e")?,
+            }),
+            ("EC", Some(curve)) => {
+                let size = match curve {
+                    "P-256" | "secp256k1" => 32,
+                    "P-384" => 48,
+                    "P-521" => 66,
+                    _ => return None,
+                };
+                let uncompressed = [vec![4], coordinate("x", size)?, coordinate("y", size)?];
+                KeyMaterial::Point(curve.to_owned(), uncompressed.concat())
+            }
+            ("OKP", Some(curve @ "Ed25519")) => KeyMaterial::Point(curve.to_owned(), bytes("x")?),
+            ("oct", _) => KeyMaterial::Shared(bytes("k")?),
+            _ => return None,
+        };
+        Some(VerificationKey {
+            id: text("kid").map(str::to_owned),
+            algorithm: text("alg").map(str::to_owned),
+            material,
+        })
+    }
+}
+
+impl SignatureAlgorithm {
+    fn of(name: &str) -> Option<SignatureAlgorithm> {
+        Some(match name {
+            "RS256" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
+            "RS384" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA384),
+            "RS512" => Self::Rsa(&signature::RSA_PKCS1_2048_8192_SHA512),
+            "PS256" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA256),
+            "PS384" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA384),
+            "PS512" => Self::Rsa(&signature::RSA_PSS_2048_8192_SHA512),
+            "ES256" => Self::Curve("P-256", &signature::ECDSA_P256_SHA256_FIXED),
+            "ES256K" => Self::Curve("secp256k1", &signature::ECDSA_P256K1_SHA256_FIXED),
+            "ES384" => Self::Curve("P-384", &signature::ECDSA_P384_SHA384_FIXED),
+            "ES512" => Self::Curve("P-521", &signature::ECDSA_P521_SHA512_FIXED),
+            "EdDSA" => Self::Curve("Ed25519", &signature::ED25519),
+            "HS256" => Self::Hmac(hmac::HMAC_SHA256),
+            "HS384" => Self::Hmac(hmac::HMAC_SHA384),
+            "HS512" => Self::Hmac(hmac::HMAC_SHA512),
+            _ => return None,
+        })
+    }
+
+    /// Whether the signature is valid; `None` if the key is not one for this algorithm.
+    fn verify(&self, key: &KeyMaterial, token: &Jwt<'_>) -> Option<bool> {
+        let (message, signature) = (token.signed.as_bytes(), &*token.signature);
+        let verified = match (self, key) {
+            (Self::Rsa(parameters), KeyMaterial::Rsa(key)) => {
+                key.verify(parameters, message, signature)
+            }
+            (Self::Curve(name, algorithm), KeyMaterial::Point(curve, point)) if name == curve => {
+                UnparsedPublicKey::new(*algorithm, point).verify(message, signature)
+            }
+            (Self::Hmac(algorithm), KeyMaterial::Shared(key))
+                if key.len() >= algorithm.tag_len() =>
+            {
+                hmac::verify(&hmac::Key::new(*algorithm, key), message, signature)
+            }
+            _ => return None,
+        };
+        Some(verified.is_ok())
+    }
+}

@@ -1,0 +1,173 @@
+//! Gets a client's token, and renews it on a thread of its own before it expires.
+
+use std::fmt;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use serde_json::Value;
+
+use super::endpoint::{self, ProviderEndpoint};
+use super::first_message;
+use super::http::{HttpClient, HttpResponse};
+use super::jwt::{self, JsonObject, Jwt};
+use super::login_settings::{LoginSettings, TokenOrigin, URL_KEY};
+use super::retry::{self, FetchError, OwnerDropped};
+
+/// The pause after a renewal that failed or gave an expired token.
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(10);
+const PAUSE_MS_MIN: i64 = 500;
+
+/// The newest token of a client. Clones share it, and the thread ends with the last one.
+#[derive(Clone)]
+pub struct TokenSource {
+    first_message: Arc<Mutex<Vec<u8>>>,
+    _keeps_thread: SyncSender<()>,
+}
+
+type FetchToken = Box<dyn Fn() -> Result<String, FetchError> + Send>;
+
+struct TokenRenewal {
+    settings: LoginSettings,
+    fetch: FetchToken,
+    first_message: Arc<Mutex<Vec<u8>>>,
+    owner: Receiver<()>,
+}
+
+impl TokenSource {
+    /// Gets the first token, which blocks, and starts the thread.
+    pub fn load(settings: &LoginSettings) -> Result<TokenSource, String> {
+        let (keeps_thread, owner) = sync_channel(0);
+        let renewal = TokenRenewal {
+            settings: settings.clone(),
+            fetch: fetcher(settings.origin.clone())?,
+            first_message: Arc::default(),
+            owner,
+        };
+        let pause = renewal.renew()?;
+        let source = TokenSource {
+            first_message: renewal.first_message.clone(),
+            _keeps_thread: keeps_thread,
+        };
+        let builder = std::thread::Builder::new().name("oauth-login".into());
+        let started = builder.spawn(move || drop(renewal.run(pause)));
+        started.map_err(|error| format!("cannot start the thread for OAUTHBEARER: {error}"))?;
+        Ok(source)
+    }
+
+    /// The first message of a login. If the server's response is not empty, it has rejected the
+    /// token, and expects [`FAILURE_ACKNOWLEDGEMENT`](super::FAILURE_ACKNOWLEDGEMENT).
+    pub fn first_message(&self) -> Vec<u8> {
+        self.first_message.lock().expect("lock poisoned").clone()
+    }
+}
+
+impl fmt::Debug for TokenSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TokenSource").finish_non_exhaustive()
+    }
+}
+
+impl TokenRenewal {
+    fn run(&self, mut pause: Duration) -> Result<(), OwnerDropped> {
+        loop {
+            retry::pause(&self.owner, pause)?;
+            pause = self.renew().unwrap_or_else(|error| {
+                tracing::warn!(
+                    error,
+                    "could not renew the token for OAUTHBEARER; logins fail once the last one has expired"
+                );
+                PAUSE_AFTER_FAILURE
+            });
+        }
+    }
+
+    /// Replaces the token. Returns the time until its renewal.
+    fn renew(&self) -> Result<Duration, String> {
+        let fetched = self.settings.backoff.run(&self.owner, &self.fetch);
+        let installed = fetched.and_then(|token| self.install(&token));
+        installed.map_err(|reason| match &self.settings.origin {
+            TokenOrigin::Unsigned { .. } => reason,
+            TokenOrigin::Provider { endpoint, .. } => {
+                format!("{URL_KEY}: cannot get a token from {endpoint}: {reason}")
+            }
+        })
+    }
+
+    fn install(&self, token: &str) -> Result<Duration, String> {
+        let parsed = Jwt::parse(token)?;
+        if !first_message::is_token(token) {
+            return Err("the token has characters that are not allowed".to_owned());
+        }
+        parsed.subject(&self.settings.subject_claim)?;
+        let now_ms = now_ms();
+        let left_ms = parsed.required_time_ms("exp")? - now_ms;
+        let age_ms = now_ms - parsed.time_ms("iat")?.unwrap_or(now_ms).min(now_ms);
+        let extensions = self.settings.extensions.iter();
+        let extensions = extensions.map(|(key, value)| (key.clone(), value.0.clone()));
+        let message = first_message::write(token, &extensions.collect());
+        *self.first_message.lock().expect("lock poisoned") = message;
+        // The server decides whether it has expired: this clock may be wrong.
+        if left_ms <= 0 {
+            tracing::warn!("the new token for OAUTHBEARER has expired: compare the clocks");
+            return Ok(PAUSE_AFTER_FAILURE);
+        }
+        let mut random = [0];
+        aws_lc_rs::rand::fill(&mut random).expect("the operating system gives random bytes");
+        let delay_ms = self.settings.refresh.delay_ms(age_ms, left_ms, random[0]);
+        Ok(Duration::from_millis(delay_ms.max(PAUSE_MS_MIN) as u64))
+    }
+}
+
+fn fetcher(origin: TokenOrigin) -> Result<FetchToken, String> {
+    Ok(match origin {
+        TokenOrigin::Unsigned {
+            claims,
+            lifetime_seconds,
+        } => Box::new(move || Ok(unsigned_token(claims.clone(), lifetime_seconds))),
+        TokenOrigin::Provider {
+            endpoint: ProviderEndpoint::File(path),
+            ..
+        } => Box::new(move || {
+            let content = endpoint::read_file(&path)?;
+            Ok(String::from_utf8_lossy(content.trim_ascii()).into_owned())
+        }),
+        TokenOrigin::Provider {
+            endpoint: ProviderEndpoint::Http(url, tls),
+            authorization,
+            form,
+            timeouts,
+        } => {
+            let client = HttpClient::load(&url, tls.as_deref(), timeouts)?;
+            Box::new(move || access_token(&client.post_form(&authorization.0, &form)?))
+        }
+    })
+}
+
+fn unsigned_token(mut claims: JsonObject, lifetime_seconds: u32) -> String {
+    // Whole seconds: the validator allows no skew by default, and a rounded time may be in the future.
+    let now_ms = now_ms();
+    let expires_at = now_ms as f64 / 1000.0 + f64::from(lifetime_seconds);
+    claims.insert("iat".to_owned(), (now_ms / 1000).into());
+    claims.insert("exp".to_owned(), expires_at.into());
+    jwt::unsigned(claims)
+}
+
+/// Of an error only the standard fields are shown: other text may repeat the request.
+fn access_token(response: &HttpResponse) -> Result<String, FetchError> {
+    let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    let field = |name: &str| body.get(name).and_then(Value::as_str);
+    if !matches!(response.status, 200 | 201) {
+        let names = ["error", "error_description", "errorCode", "errorSummary"];
+        let texts = names.into_iter().filter_map(field);
+        let texts = texts.map(|text| format!(": {:?}", text.chars().take(300).collect::<String>()));
+        return Err(response.error(&texts.collect::<String>()));
+    }
+    let token = field("access_token").map(|token| token.trim().to_owned());
+    token.ok_or_else(|| FetchError::permanent("its response has no access_token"))
+}
+
+fn now_ms() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.unwrap_or_default().as_millis() as i64
+}

@@ -1,0 +1,257 @@
+//! Decides whether a token is valid, as Kafka's two validator callback handlers do.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use super::jwt::{Jwt, java_trim};
+use super::key_refresh::{self, KeyEndpointSettings, RefreshedKeys};
+use super::key_set::SignatureError;
+use super::setting_lookup::{HandlerKind, HandlerRole, SettingLookup};
+
+/// How a listener validates tokens.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ValidatorSettings {
+    /// `None` accepts only unsigned tokens.
+    keys: Option<KeyEndpointSettings>,
+    rules: ClaimRules,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct ClaimRules {
+    subject_claim: String,
+    clock_skew_ms: i64,
+    /// Of signed tokens.
+    audiences: Vec<String>,
+    /// Of signed tokens.
+    issuer: Option<String>,
+    /// Of unsigned tokens.
+    scope_claim: String,
+    /// Of unsigned tokens.
+    required_scopes: Vec<String>,
+}
+
+/// Validates the tokens of a listener. Clones share the keys.
+#[derive(Clone)]
+pub struct TokenValidator {
+    keys: Option<Arc<RefreshedKeys>>,
+    rules: Arc<ClaimRules>,
+}
+
+/// What a valid token proves.
+pub struct ValidToken {
+    pub user: String,
+    pub expires_at_ms: i64,
+}
+
+/// Why a token is not valid.
+pub struct TokenRejection {
+    /// For the log. The client is not told.
+    pub reason: String,
+    /// The scopes that a token needs, if one is missing.
+    pub required_scopes: Option<Vec<String>>,
+}
+
+impl From<String> for TokenRejection {
+    fn from(reason: String) -> TokenRejection {
+        TokenRejection {
+            reason,
+            required_scopes: None,
+        }
+    }
+}
+
+impl ValidatorSettings {
+    /// Parses the settings of a listener's mechanism, and the options of its JAAS entry.
+    pub fn parse(
+        lookup: &dyn Fn(&str) -> Option<String>,
+        options: &BTreeMap<String, String>,
+    ) -> Result<ValidatorSettings, String> {
+        let settings = SettingLookup(lookup);
+        settings.handler(HandlerRole::Login)?;
+        let role = HandlerRole::Validator;
+        match settings.handler(role)? {
+            HandlerKind::Signed => Ok(ValidatorSettings {
+                keys: Some(KeyEndpointSettings::parse(settings, options)?),
+                rules: ClaimRules::of_signed(settings)?,
+            }),
+            // Kafka ignores the keys then, and lets everybody in.
+            HandlerKind::Default if settings.text(key_refresh::URL_KEY).is_some() => Err(format!(
+                "{} is set, but signatures are only verified with \
+                 listener.name.<listener>.oauthbearer.{}={}. For unsigned tokens set that to {}",
+                key_refresh::URL_KEY,
+                role.key(),
+                role.signed_class(),
+                role.unsigned_class()
+            )),
+            HandlerKind::Default | HandlerKind::Unsigned => Ok(ValidatorSettings {
+                keys: None,
+                rules: ClaimRules::of_unsigned(SettingLookup(&|name| options.get(name).cloned()))?,
+            }),
+        }
+    }
+}
+
+impl TokenValidator {
+    /// Fetches the keys, which blocks. Warns if tokens are not signed.
+    pub fn load(settings: &ValidatorSettings) -> Result<TokenValidator, String> {
+        let keys = settings
+            .keys
+            .as_ref()
+            .map(RefreshedKeys::load)
+            .transpose()?;
+        if keys.is_none() {
+            let role = HandlerRole::Validator;
+            tracing::warn!(
+                "OAUTHBEARER accepts unsigned tokens: ANYBODY CAN LOG IN AS ANY USER. Outside of tests set \
+                 listener.name.<listener>.oauthbearer.{}={} and {}",
+                role.key(),
+                role.signed_class(),
+                key_refresh::URL_KEY
+            );
+        }
+        Ok(TokenValidator {
+            keys: keys.map(Arc::new),
+            rules: Arc::new(settings.rules.clone()),
+        })
+    }
+
+    pub(super) fn validate(&self, token: &str, now_ms: i64) -> Result<ValidToken, TokenRejection> {
+        let token = Jwt::parse(token)?;
+        match &self.keys {
+            Some(keys) => {
+                check_signature(keys, &token)?;
+                Ok(self.rules.check_signed(&token, now_ms)?)
+            }
+            None => self.rules.check_unsigned(&token, now_ms),
+        }
+    }
+}
+
+impl fmt::Debug for TokenValidator {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut shown = f.debug_struct("TokenValidator");
+        shown.field("rules", &self.rules).finish_non_exhaustive()
+    }
+}
+
+fn check_signature(keys: &RefreshedKeys, token: &Jwt<'_>) -> Result<(), String> {
+    if token.header.contains_key("crit") {
+        return Err("the token's header has critical extensions, which are not supported".into());
+    }
+    let [algorithm, id] = ["alg", "kid"].map(|name| token.header_text(name).unwrap_or_default());
+    keys.newest().verify(token).map_err(|error| match error {
+        SignatureError::Algorithm => format!("the token's algorithm {algorithm} is not accepted"),
+        SignatureError::Invalid => "the token's signature is not valid".to_owned(),
+        SignatureError::UnknownKey => {
+            keys.on_unknown_key();
+            format!("the provider has no key for the token's algorithm {algorithm} and key id {id}")
+        }
+    })
+}
+
+impl ClaimRules {
+    fn of_signed(settings: SettingLookup<'_>) -> Result<ClaimRules, String> {
+        let audiences = settings.text_or("sasl.oauthbearer.expected.audience", "");
+        let audiences = audiences
+            .split(',')
+            .map(str::trim)
+            .filter(|it| !it.is_empty());
+        let skew_seconds: u32 = settings.number("sasl.oauthbearer.clock.skew.seconds", 30)?;
+        Ok(ClaimRules {
+            subject_claim: settings.text_or("sasl.oauthbearer.sub.claim.name", "sub"),
+            clock_skew_ms: i64::from(skew_seconds) * 1000,
+            audiences: audiences.map(str::to_owned).collect(),
+            issuer: settings.text("sasl.oauthbearer.expected.issuer"),
+            ..ClaimRules::default()
+        })
+    }
+
+    fn of_unsigned(options: SettingLookup<'_>) -> Result<ClaimRules, String> {
+        let scopes = options.text_or("unsecuredValidatorRequiredScope", "");
+        let skew_ms: u32 = options.number("unsecuredValidatorAllowableClockSkewMs", 0)?;
+        Ok(ClaimRules {
+            subject_claim: options.text_or("unsecuredValidatorPrincipalClaimName", "sub"),
+            scope_claim: options.text_or("unsecuredValidatorScopeClaimName", "scope"),
+            clock_skew_ms: skew_ms.into(),
+            required_scopes: scopes.split_whitespace().map(str::to_owned).collect(),
+            ..ClaimRules::default()
+        })
+    }
+
+    /// Checks the claims of a token whose signature is valid. As in Kafka, its scope grants nothing.
+    fn check_signed(&self, token: &Jwt<'_>, now_ms: i64) -> Result<ValidToken, String> {
+        token.required_time_ms("iat")?;
+        let expires_at_ms = self.check_expiry(token, now_ms)?;
+        self.check_has_begun(token, "nbf", now_ms)?;
+        let issuer = token.text("iss")?;
+        if self.issuer.is_some() && issuer != self.issuer.as_deref() {
+            return Err(format!(
+                "the token's issuer ({}) is not sasl.oauthbearer.expected.issuer",
+                issuer.unwrap_or("none")
+            ));
+        }
+        // A token for a named audience is for nobody else, also if none is expected (RFC 7519).
+        let audiences = token.texts("aud")?;
+        let is_expected = |audience: &&str| self.audiences.iter().any(|it| it == audience);
+        let is_for_this = match &audiences {
+            Some(audiences) => audiences.iter().any(is_expected),
+            None => self.audiences.is_empty(),
+        };
+        if !is_for_this {
+            return Err(format!(
+                "the token's audience ({}) is not in sasl.oauthbearer.expected.audience",
+                audiences.map_or("none".to_owned(), |all| all.join(", "))
+            ));
+        }
+        Ok(ValidToken {
+            user: java_trim(token.subject(&self.subject_claim)?).to_owned(),
+            expires_at_ms,
+        })
+    }
+
+    fn check_unsigned(&self, token: &Jwt<'_>, now_ms: i64) -> Result<ValidToken, TokenRejection> {
+        if token.header_text("alg") != Some("none") || !token.signature.is_empty() {
+            let key = HandlerRole::Validator.key();
+            return Err(format!("the token is signed, but {key} selects unsigned tokens").into());
+        }
+        let user = token.subject(&self.subject_claim)?.to_owned();
+        let expires_at_ms = self.check_expiry(token, now_ms)?;
+        self.check_has_begun(token, "iat", now_ms)?;
+        let scopes = token.texts(&self.scope_claim)?.unwrap_or_default();
+        let is_granted = |scope: &String| scopes.iter().any(|it| java_trim(it) == scope);
+        match self.required_scopes.iter().find(|it| !is_granted(it)) {
+            Some(missing) => Err(TokenRejection {
+                reason: format!("the token lacks the scope {missing}"),
+                required_scopes: Some(self.required_scopes.clone()),
+            }),
+            None => Ok(ValidToken {
+                user,
+                expires_at_ms,
+            }),
+        }
+    }
+
+    /// Returns the time at which the token expires.
+    fn check_expiry(&self, token: &Jwt<'_>, now_ms: i64) -> Result<i64, String> {
+        let expires_at_ms = token.required_time_ms("exp")?;
+        if now_ms - self.clock_skew_ms >= expires_at_ms {
+            let seconds = (now_ms - expires_at_ms) / 1000;
+            return Err(format!("the token expired {seconds} s ago"));
+        }
+        match token.time_ms("iat")? > Some(expires_at_ms) {
+            true => Err("the token expires before it was issued".to_owned()),
+            false => Ok(expires_at_ms),
+        }
+    }
+
+    fn check_has_begun(&self, token: &Jwt<'_>, claim: &str, now_ms: i64) -> Result<(), String> {
+        match token.time_ms(claim)? {
+            Some(begins_ms) if begins_ms > now_ms + self.clock_skew_ms => Err(format!(
+                "the token's claim {claim} is {} ms in the future: compare the clocks",
+                begins_ms - now_ms
+            )),
+            _ => Ok(()),
+        }
+    }
+}
