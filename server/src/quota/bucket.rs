@@ -137,7 +137,7 @@ impl Quota {
     ) -> Result<Duration, Duration> {
         let (cost, burst) = (self.cost(units), self.limit.burst);
         let kept_max = burst.saturating_add(self.limit.excess_max);
-        let add = |debt| (debt <= debt_max).then(|| (cost + debt).min(kept_max));
+        let add = |debt: Duration| (debt <= debt_max).then(|| (cost + debt).min(kept_max));
         match self.bucket.update(now, add) {
             before if before <= debt_max => Ok((before + cost).saturating_sub(burst)),
             before => Err(before - debt_max),

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use chiplog_tests::fetched::FetchedBatch;
+use chiplog_tests::batch::FetchedBatch;
 use chiplog_tests::node::{Node, Target};
 use chiplog_tests::raw::{API_VERSIONS, Body, FETCH, PRODUCE, end_offset};
 
