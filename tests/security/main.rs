@@ -1,6 +1,8 @@
 //! TLS, SASL, ACLs and quotas, with real clients and with stores that keytool and OpenSSL write.
 
 mod acls;
+mod authorization;
+mod certificates;
 mod clients;
 mod quotas;
 mod sasl;
