@@ -1,5 +1,8 @@
 //! The request handlers, one in each file, and the table that assigns them to APIs.
 
+// A handler that ignores its `RequestAuthorizer` must not compile.
+#![deny(unused_variables)]
+
 mod apis;
 pub(crate) mod authorized_operations;
 mod change_chunks;

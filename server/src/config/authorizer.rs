@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use controller::acls::{AuthorizerKind, DefaultResult};
+use controller::image::ConfigOverrides;
 use security::principal::KafkaPrincipal;
 
 use super::load::reject;
@@ -56,6 +57,21 @@ impl AuthorizerSettings {
 /// Whether a key that is in no table is read here.
 pub(super) fn is_authorizer_key(name: &str) -> bool {
     name == SUPER_USERS || name == ALLOW_EVERYONE || name.starts_with(ZOOKEEPER_PREFIX)
+}
+
+/// Rejects a new dynamic value of a key of the authorizer. Kafka stores it without effect, so that a super
+/// user who seems to be removed remains one.
+pub(super) fn check_dynamic(
+    settings: &ConfigOverrides,
+    stored: &ConfigOverrides,
+) -> Result<(), String> {
+    let mut all = settings.iter();
+    match all.find(|(name, text)| is_authorizer_key(name) && stored.get(*name) != Some(text)) {
+        Some((name, _)) => Err(format!(
+            "{name} cannot be set at run time: set it in the broker's file"
+        )),
+        None => Ok(()),
+    }
 }
 
 /// The warnings about settings that have no effect, or more than is probably meant.
@@ -183,6 +199,7 @@ fn check_same_zookeeper(values: &ValidatedConfigValues) -> Result<(), ConfigErro
 #[cfg(test)]
 mod tests {
     use super::super::ServerConfig;
+    use super::super::dynamic::DynamicConfigScope;
     use super::*;
 
     const STANDARD: (&str, &str) = (
@@ -262,6 +279,15 @@ mod tests {
         let settings = config.unwrap().authorizer.unwrap();
         assert_eq!(settings.kind, AuthorizerKind::ZooKeeper);
         assert_eq!(settings.default_result, DefaultResult::Allow);
+    }
+
+    #[test]
+    fn super_users_cannot_be_changed_at_run_time() {
+        let config = load(&[STANDARD, (SUPER_USERS, "User:a")]).unwrap();
+        let image = controller::MetadataImage::new("cluster");
+        let settings = [(SUPER_USERS.to_owned(), "User:b".to_owned())].into();
+        let checked = config.check_dynamic(&image, DynamicConfigScope::Broker, &settings);
+        assert!(checked.unwrap_err().contains("cannot be set at run time"));
     }
 
     #[test]

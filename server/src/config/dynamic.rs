@@ -13,7 +13,7 @@ use controller::config_source::{broker_synonyms, dynamic_overrides};
 use controller::image::ConfigOverrides;
 use protocol::ids::BrokerId;
 
-use super::{ConfigError, ListenerEndpoint, ServerConfig, keys, warnings};
+use super::{ConfigError, ListenerEndpoint, ServerConfig, authorizer, keys, warnings};
 
 /// The TLS settings that can only be changed for a single listener.
 const PER_LISTENER_ONLY: [&str; 10] = [
@@ -27,6 +27,12 @@ const PER_LISTENER_ONLY: [&str; 10] = [
     "ssl.truststore.location",
     "ssl.truststore.password",
     "ssl.truststore.type",
+];
+
+/// The settings that make the broker fetch a URL.
+const PROVIDER_URLS: [&str; 2] = [
+    "sasl.oauthbearer.jwks.endpoint.url",
+    "sasl.oauthbearer.token.endpoint.url",
 ];
 
 /// The settings of single listeners that all brokers can share.
@@ -103,6 +109,9 @@ impl ServerConfig {
                 }
             }
         }
+        for (name, reason) in self.undecodable_passwords(image) {
+            tracing::error!(name, reason, "ignoring a password that cannot be decrypted");
+        }
         if let Err(error) = self.try_with_dynamic(image) {
             tracing::error!(%error, "the dynamic settings of this broker cannot be applied");
         }
@@ -116,9 +125,16 @@ impl ServerConfig {
         settings: &ConfigOverrides,
     ) -> Result<(), String> {
         check_keys(settings, level)?;
-        let (own, _) = dynamic_overrides(image, self.node_id);
-        if self.zookeeper.is_some() {
-            check_passwords(settings, &own)?;
+        let stored = match (level, dynamic_overrides(image, self.node_id)) {
+            (DynamicConfigScope::Broker, (own, _)) => own,
+            (DynamicConfigScope::ClusterDefault, (_, all)) => all,
+        };
+        check_urls(settings, &stored)?;
+        if self.authorizer.is_some() {
+            authorizer::check_dynamic(settings, &stored)?;
+        }
+        if let Some(codec) = &self.password_codec {
+            codec.check(settings, &stored, level)?;
         }
         let (own, all) = usable_overrides(image, self.node_id);
         let layers: [&ConfigOverrides; 2] = match level {
@@ -140,12 +156,15 @@ impl ServerConfig {
     /// Applies layers of settings above those of the file; later layers take precedence.
     fn merged(&self, layers: &[&ConfigOverrides]) -> Result<ServerConfig, ConfigError> {
         let mut given: BTreeMap<String, String> = self.values.given().clone();
-        for (name, text) in layers.iter().copied().flatten() {
+        for (name, text) in layers.iter().flat_map(|layer| self.clear_passwords(layer)) {
+            if authorizer::is_authorizer_key(&name) {
+                continue;
+            }
             // A synonym with another unit would take precedence over this setting.
-            for synonym in broker_synonyms(name) {
+            for synonym in broker_synonyms(&name) {
                 given.remove(synonym);
             }
-            given.insert(name.clone(), text.clone());
+            given.insert(name, text);
         }
         Self::from_given(given)
     }
@@ -181,13 +200,14 @@ fn check_key(name: &str, text: &str, level: DynamicConfigScope) -> Result<(), St
     check_keys(&[(name.to_owned(), text.to_owned())].into(), level)
 }
 
-/// Rejects a new password. Kafka stores it encrypted, since any client may read ZooKeeper.
-fn check_passwords(settings: &ConfigOverrides, stored: &ConfigOverrides) -> Result<(), String> {
-    let is_password = |name: &str| find(name).is_some_and(ConfigKey::is_sensitive);
+/// Rejects a new URL of an identity provider: a client must not make the broker send requests, or its
+/// credentials, to an address of the client's choice (CVE-2025-27817).
+fn check_urls(settings: &ConfigOverrides, stored: &ConfigOverrides) -> Result<(), String> {
+    let is_url = |name: &str| find(name).is_some_and(|key| PROVIDER_URLS.contains(&key.name));
     let mut all = settings.iter();
-    match all.find(|(name, text)| stored.get(*name) != Some(text) && is_password(name)) {
+    match all.find(|(name, text)| stored.get(*name) != Some(text) && is_url(name)) {
         Some((name, _)) => Err(format!(
-            "{name} cannot be set at run time: this broker cannot encrypt passwords for ZooKeeper"
+            "{name} cannot be set at run time: set it in the broker's file"
         )),
         None => Ok(()),
     }
@@ -205,8 +225,10 @@ fn check_keys(settings: &ConfigOverrides, level: DynamicConfigScope) -> Result<(
         }
     };
     let update = |name: &str| find(name).map(|key| key.update);
+    // As in Kafka, a listener that is added at run time may have any setting. Without its callback handler
+    // or its mapping rules it would let in other users.
     reject("Cannot update these configs dynamically", "Set", &|name| {
-        update(name) == Some(ConfigUpdateMode::ReadOnly)
+        update(name) == Some(ConfigUpdateMode::ReadOnly) && !name.starts_with("listener.name.")
     })?;
     reject(
         "These security configs can be dynamically updated only per-listener using the listener prefix",
@@ -383,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn members_change_their_addresses_and_store_no_new_password() {
+    fn members_change_their_addresses_and_need_a_secret_for_passwords() {
         let member = ServerConfig::local([("zookeeper.connect", "a:1"), ("broker.id", "0")]);
         let member = member.unwrap();
         let password = "listener.name.plaintext.ssl.key.password";
@@ -395,6 +417,21 @@ mod tests {
         assert_eq!(check("advertised.listeners", "PLAINTEXT://b:1"), Ok(()));
         assert_eq!(check(password, "encrypted"), Ok(()));
         assert!(check(password, "new").unwrap_err().contains("encrypt"));
+    }
+
+    #[test]
+    fn stored_settings_of_listeners_apply_but_clients_set_no_urls() {
+        let url = "listener.name.a.oauthbearer.sasl.oauthbearer.jwks.endpoint.url";
+        let class = "listener.name.a.oauthbearer.sasl.server.callback.handler.class";
+        let stored = image(&[("0", url, "file:/a"), ("0", class, "Handler")]);
+        let live = config().with_dynamic(&stored);
+        assert!(live.values.is_given(url) && live.values.is_given(class));
+        let check = |value: &str| {
+            let settings = ConfigOverrides::from([(url.to_owned(), value.to_owned())]);
+            config().check_dynamic(&stored, DynamicConfigScope::Broker, &settings)
+        };
+        assert_eq!(check("file:/a"), Ok(()));
+        assert!(check("file:/b").unwrap_err().contains("the broker's file"));
     }
 
     #[test]
