@@ -68,6 +68,9 @@ certificate netscape-server /CN=broker root "$HOST nsCertType=server"
 certificate critical-policy /CN=broker root "$HOST certificatePolicies=critical,1.2.3.4"
 certificate odd /CN=broker root "$HOST 1.2.3.4=critical,ASN1:NULL"
 certificate outside-constraints /CN=broker constrained "subjectAltName=DNS:other.test"
+certificate name-inside-constraints /CN=a.kafka.test constrained "basicConstraints=CA:FALSE"
+certificate name-beside-constraints /CN=akafka.test constrained "basicConstraints=CA:FALSE"
+certificate person-under-constraints "/CN=Ann Lee" constrained "basicConstraints=CA:FALSE"
 certificate name-outside-constraints /CN=other.test constrained "basicConstraints=CA:FALSE"
 
 for issuer in other-root same-name-root v1-root expired-root small-root unsigning-root middle lower \

@@ -22,20 +22,27 @@ pub(super) fn read(
         KeyAccess::Password(Some(key_password)) => key_password,
         KeyAccess::Password(None) | KeyAccess::StorePassword | KeyAccess::None => password,
     };
-    let archive = match Pkcs12Archive::from_pkcs12(bytes, password) {
-        Ok(archive) if key_password == password || archive.keys.is_empty() => archive,
+    let (archive, has_all_keys) = match Pkcs12Archive::from_pkcs12(bytes, password) {
+        Ok(archive) if key_password == password || archive.keys.is_empty() => (archive, true),
         Ok(_) => return Err(KeyStoreError::KeyPassword),
         // The checksum is right, which is checked first.
         Err(error) if is_undecryptable(&error) => {
-            read_parts(bytes, password, key_password, access)?
+            (read_parts(bytes, password, key_password, access)?, false)
         }
         Err(error) => return Err(fault(error)),
     };
+    // Without the keys, their certificates are recognised by having an id.
+    let has_key = |bag: &CertificateBag| match has_all_keys {
+        true => archive
+            .keys
+            .iter()
+            .any(|key| certificate_of(key, &archive) == Some(bag)),
+        false => bag.local_key_id.is_some(),
+    };
     let mut store = KeyStore::default();
     for bag in &archive.certs {
-        // Only the certificate of a key has an id.
-        let has_key = access == KeyAccess::None && bag.local_key_id.is_some();
-        if has_key || (bag.trusted && bag.local_key_id.is_none()) {
+        let is_marked = bag.trusted && bag.local_key_id.is_none();
+        if is_marked || (access == KeyAccess::None && has_key(bag)) {
             store.trusted.push(owned(bag));
         }
     }

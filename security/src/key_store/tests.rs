@@ -193,7 +193,7 @@ fn of_a_key_entry_only_the_first_certificate_is_trusted() {
 #[test]
 fn encrypted_pem_keys_are_decrypted_or_name_their_conversion() {
     let key = PrivateKeyDer::from_pem_slice(PEM[0].1).unwrap();
-    let keys: Vec<&str> = ENCRYPTED_KEYS.split("\n\n").collect();
+    let keys: Vec<&str> = ENCRYPTED_KEYS.split("openssl ").skip(1).collect();
     let (supported, others) = keys.split_at(7);
     for text in supported {
         assert_eq!(
@@ -284,6 +284,6 @@ fn changed_stores_and_keys_cause_no_panic() {
             let _ = KeyStore::read_keys(&bytes, format, None, PASSWORD);
             let _ = KeyStore::read_trusted(&bytes, format, None);
         }
-        let _ = encrypted_key::decrypt(mutated(rng.of(&keys), &mut rng), "changeit");
+        let _ = encrypted_key::decrypt(mutated(rng.of(&keys).as_slice(), &mut rng), "changeit");
     }
 }

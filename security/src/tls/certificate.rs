@@ -8,7 +8,7 @@ use aws_lc_rs::signature::{RSA_PKCS1_2048_8192_SHA1_FOR_LEGACY_USE_ONLY, Unparse
 use data_encoding::HEXLOWER;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime, alg_id};
-use x509_parser::extensions::{GeneralName, ParsedExtension, X509Extension};
+use x509_parser::extensions::{GeneralName, GeneralSubtree, ParsedExtension, X509Extension};
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 use x509_parser::public_key::PublicKey as ParsedPublicKey;
 use x509_parser::x509::SubjectPublicKeyInfo;
@@ -74,9 +74,18 @@ pub(super) struct Extensions {
     pub forbids_client: Option<&'static str>,
     pub forbids_server: Option<&'static str>,
     pub alternative_names: Vec<AlternativeName>,
-    pub has_name_constraints: bool,
+    /// Present if there are name constraints of any type.
+    pub name_constraints: Option<DnsConstraints>,
     /// The number of an extension that must be obeyed and is not supported.
     pub unsupported: Option<String>,
+}
+
+/// The name constraints of type DNS, in lower case.
+#[derive(Debug)]
+pub(super) struct DnsConstraints {
+    /// Empty if all are permitted.
+    pub permitted: Vec<String>,
+    pub excluded: Vec<String>,
 }
 
 /// A subject alternative name.
@@ -261,7 +270,12 @@ impl Extensions {
                 let names = names.general_names.iter();
                 self.alternative_names = names.map(AlternativeName::of).collect();
             }
-            ParsedExtension::NameConstraints(_) => self.has_name_constraints = true,
+            ParsedExtension::NameConstraints(constraints) => {
+                self.name_constraints = Some(DnsConstraints {
+                    permitted: domains(&constraints.permitted_subtrees),
+                    excluded: domains(&constraints.excluded_subtrees),
+                });
+            }
             ParsedExtension::PolicyConstraints(it) if it.require_explicit_policy.is_some() => {
                 self.unsupported = Some(number());
             }
@@ -324,6 +338,14 @@ impl fmt::Display for AlternativeName {
             AlternativeName::Other(name) => f.write_str(name),
         }
     }
+}
+
+fn domains(subtrees: &Option<Vec<GeneralSubtree<'_>>>) -> Vec<String> {
+    let domain = |subtree: &GeneralSubtree<'_>| match subtree.base {
+        GeneralName::DNSName(domain) => Some(domain.to_ascii_lowercase()),
+        _ => None,
+    };
+    subtrees.iter().flatten().filter_map(domain).collect()
 }
 
 /// A time as `2021-01-01 00:00:00 UTC`, which is the zone of certificates.

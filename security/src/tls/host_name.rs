@@ -2,22 +2,11 @@
 
 use std::net::IpAddr;
 
-use super::certificate::{AlternativeName, Certificate};
+use super::certificate::{AlternativeName, Certificate, DnsConstraints};
 use super::printable;
 
-/// What a host name is compared with if the certificate has no alternative name of type DNS.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fallback {
-    CommonName,
-    None,
-}
-
 /// The error continues a sentence about the certificate.
-pub(super) fn check(
-    certificate: &Certificate,
-    host: &str,
-    fallback: Fallback,
-) -> Result<(), String> {
+pub(super) fn check(certificate: &Certificate, host: &str) -> Result<(), String> {
     let names = &certificate.extensions.alternative_names;
     let has_host = match host.parse::<IpAddr>() {
         Ok(address) => names.iter().any(|name| match name {
@@ -25,15 +14,8 @@ pub(super) fn check(
             AlternativeName::Dns(_) | AlternativeName::Other(_) => false,
         }),
         Err(_) => {
-            let patterns = names.iter().filter_map(|name| match name {
-                AlternativeName::Dns(pattern) => Some(pattern),
-                AlternativeName::Ip(_) | AlternativeName::Other(_) => None,
-            });
-            let mut patterns: Vec<&String> = patterns.collect();
-            if patterns.is_empty() && fallback == Fallback::CommonName {
-                patterns.extend(&certificate.subject.common_name);
-            }
-            patterns.iter().any(|pattern| matches(pattern, host))
+            let mut patterns = dns_names(certificate).chain(common_name(certificate));
+            patterns.any(|pattern| matches(pattern, host))
         }
     };
     if has_host {
@@ -50,6 +32,42 @@ pub(super) fn check(
         "is not for {}: {names}. An empty ssl.endpoint.identification.algorithm accepts every name",
         printable(host)
     ))
+}
+
+/// Whether the CN obeys an issuer's name constraints, if it stands for a host name.
+pub(super) fn is_common_name_allowed(
+    certificate: &Certificate,
+    constraints: &DnsConstraints,
+) -> bool {
+    let Some(name) = common_name(certificate).map(str::to_ascii_lowercase) else {
+        return true;
+    };
+    let is_in = |domain: &String| {
+        let below = name.strip_suffix(domain.as_str());
+        let has_dot = domain.is_empty() || domain.starts_with('.');
+        below.is_some_and(|below| has_dot || below.is_empty() || below.ends_with('.'))
+    };
+    let may_be_in = |domain: &String| is_in(domain) || matches(&name, domain);
+    let DnsConstraints {
+        permitted,
+        excluded,
+    } = constraints;
+    (permitted.is_empty() || permitted.iter().any(is_in)) && !excluded.iter().any(may_be_in)
+}
+
+fn dns_names(certificate: &Certificate) -> impl Iterator<Item = &str> {
+    let names = certificate.extensions.alternative_names.iter();
+    names.filter_map(|name| match name {
+        AlternativeName::Dns(name) => Some(name.as_str()),
+        AlternativeName::Ip(_) | AlternativeName::Other(_) => None,
+    })
+}
+
+/// The CN if it has the form of a host name, and the certificate has no alternative name of type DNS.
+fn common_name(certificate: &Certificate) -> Option<&str> {
+    let name = certificate.subject.common_name.as_deref()?;
+    let is_of_a_host = |char: char| char.is_ascii_alphanumeric() || "-_.*".contains(char);
+    (dns_names(certificate).next().is_none() && name.chars().all(is_of_a_host)).then_some(name)
 }
 
 /// Whether a name of a certificate is for the host. Its first label may have `*` for any characters of one

@@ -85,8 +85,8 @@ impl TrustedCertificates {
             return rejected("it sends a malformed certificate".to_owned());
         };
         let checked = self.check(&own, &others, peer, now);
-        let checked = checked.and_then(|fallback| match host {
-            Some(host) => host_name::check(&own, host, fallback),
+        let checked = checked.and_then(|()| match host {
+            Some(host) => host_name::check(&own, host),
             None => Ok(()),
         });
         checked.or_else(|cause| rejected(format!("its certificate ({}) {cause}", own.name())))
@@ -115,14 +115,14 @@ impl TrustedCertificates {
         sent: &[Certificate],
         peer: Peer,
         now: UnixTime,
-    ) -> Result<host_name::Fallback, String> {
+    ) -> Result<(), String> {
         // Java does not check the dates of a certificate that is in the trust store.
         own.check_dates(now)?;
         if let Some(kind) = &own.public_key.unsupported {
             return Err(format!("has {kind}"));
         }
         if self.certificates.iter().any(|it| it.der == own.der) {
-            return Ok(host_name::Fallback::CommonName);
+            return Ok(());
         }
         let mut search = PathSearch {
             trusted: self,
@@ -146,12 +146,21 @@ impl TrustedCertificates {
             ));
         }
         let issuers = &search.path[1..];
-        if issuers.iter().any(|it| it.extensions.has_name_constraints) {
+        let constraints = issuers
+            .iter()
+            .flat_map(|it| &it.extensions.name_constraints);
+        let constraints: Vec<_> = constraints.collect();
+        if !constraints.is_empty() {
             check_name_constraints(&search.path, anchor, peer, now)?;
-            // webpki has checked the alternative names only.
-            return Ok(host_name::Fallback::None);
         }
-        Ok(host_name::Fallback::CommonName)
+        // webpki checks only the alternative names.
+        match constraints
+            .iter()
+            .all(|it| host_name::is_common_name_allowed(own, it))
+        {
+            true => Ok(()),
+            false => Err("has a CN that the name constraints of its issuers forbid".to_owned()),
+        }
     }
 }
 
