@@ -105,11 +105,6 @@ impl Authentication {
         self.session.is_open()
     }
 
-    /// Whether the client has logged in at least once.
-    pub fn has_logged_in(&self) -> bool {
-        self.session.has_logged_in()
-    }
-
     /// The largest frame, during a login.
     pub fn frame_bytes_max(&self) -> Option<usize> {
         let settings = self.session.server().settings();
