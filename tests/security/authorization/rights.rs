@@ -172,9 +172,15 @@ fn librdkafka_needs_only_the_documented_rights() {
     let denied = Some(RDKafkaErrorCode::TopicAuthorizationFailed);
     for (topic, expected) in [("t", None), ("secret", denied)] {
         let record = BaseRecord::<(), _>::to(topic).payload("value");
-        producer.send(record).unwrap();
-        producer.flush(SOON).unwrap();
-        assert_eq!(deliveries.recv_timeout(SOON), Ok(expected), "{topic}");
+        // If the topic's error is already known, the record is not queued.
+        let error = match producer.send(record) {
+            Err((error, _)) => error.rdkafka_error_code(),
+            Ok(()) => {
+                producer.flush(SOON).unwrap();
+                deliveries.recv_timeout(SOON).unwrap()
+            }
+        };
+        assert_eq!(error, expected, "{topic}");
     }
     let first_of = |group| {
         let consumer: BaseConsumer = config("bob")
