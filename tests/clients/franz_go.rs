@@ -5,7 +5,7 @@ use std::process::Command;
 use crate::program::fetched;
 use crate::scenarios;
 
-fn franz_go(scenario: &str, words: &[String]) -> Command {
+pub fn franz_go(scenario: &str, words: &[String]) -> Command {
     let mut command = Command::new(fetched("go/franz-go"));
     command.arg(scenario).args(words);
     command

@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::program::{Program, fetched};
 use crate::scenarios;
 
-fn java_4_1(class: &str, words: &[String]) -> Command {
+pub fn java_4_1(class: &str, words: &[String]) -> Command {
     let java = fetched("java");
     let mut command = Command::new("java");
     command

@@ -12,4 +12,5 @@ mod kafkajs;
 mod program;
 mod python;
 mod scenarios;
+mod secured;
 mod streams;

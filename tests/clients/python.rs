@@ -9,7 +9,7 @@ use chiplog_tests::uneven;
 use crate::program::{Program, fetched};
 use crate::scenarios;
 
-fn python(script: &str, words: &[String]) -> Command {
+pub fn python(script: &str, words: &[String]) -> Command {
     let mut command = Command::new("python3");
     command
         .arg(tests_directory().join("clients/python").join(script))

@@ -24,6 +24,7 @@ pub mod own_network;
 pub mod paths;
 pub mod raw;
 pub mod sandbox;
+pub mod secured_node;
 pub mod session_reader;
 pub mod state;
 pub mod transactional;

@@ -103,6 +103,15 @@ struct LoadContext {
 impl Load {
     /// Creates the topics, starts the clients, and waits until each has succeeded. The cluster has three brokers.
     pub fn start(cluster: &Cluster, options: LoadOptions) -> Load {
+        Load::start_with_copier_settings(cluster, options, &[])
+    }
+
+    /// Like [`Load::start`], with properties of the copiers' clients that replace their own.
+    pub fn start_with_copier_settings(
+        cluster: &Cluster,
+        options: LoadOptions,
+        settings: &[(String, String)],
+    ) -> Load {
         for topic in TOPICS {
             cluster.create_topic(topic, PARTITIONS);
         }
@@ -137,7 +146,9 @@ impl Load {
             writers: Vec::new(),
             readers: Vec::new(),
             members: Vec::new(),
-            copier: options.copiers.then(|| Copier::start(cluster, &context)),
+            copier: options
+                .copiers
+                .then(|| Copier::start(cluster, &context, settings)),
             word_count: options.streams.then(|| WordCount::start(cluster, &context)),
             context: Arc::clone(&context),
         };

@@ -1,8 +1,9 @@
-// franz-go against one broker: a cooperative group, and transactions from topic to topic.
+// franz-go against one broker: a cooperative group, transactions from topic to topic, and TLS and SASL.
 //
 // usage: franz-go group BOOTSTRAP TOPIC GROUP FIRST COUNT
 //
 //	franz-go transactions BOOTSTRAP FROM TO GROUP COUNT
+//	franz-go secured BOOTSTRAP TOPIC TIMEOUT_MS KEY=VALUE...
 //
 // Ends with status 1 and says why if any check fails.
 package main
@@ -24,6 +25,10 @@ const (
 
 func main() {
 	words := os.Args[1:]
+	if len(words) >= 4 && words[0] == "secured" {
+		secured(words[1], words[2], number(words[3]), words[4:])
+		return
+	}
 	if len(words) != 6 {
 		fail("six arguments, not %d", len(words))
 	}

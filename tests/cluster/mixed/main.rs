@@ -16,6 +16,7 @@ mod older_copies;
 mod operations;
 mod records;
 mod rolling;
+mod secured_rolling;
 
 use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, Network};
 use chiplog_tests::load::{Acks, Load, LoadOptions};

@@ -18,20 +18,21 @@ import org.slf4j.LoggerFactory;
 
 /**
  * Copies the partitions of a topic in transactions until the process is killed:
- * {@code <bootstrap> <from> <to> <partitions> <id>...}. Each id is that of a group and of its transactions,
- * which copy everything; the copies begin with the id and a slash. Prints "ID committed" after each
- * transaction, and "ID EXCEPTION" for each one that failed. The details are logged.
+ * {@code <bootstrap> <from> <to> <partitions> <id>... <key=value>...}. Each id is that of a group and of its
+ * transactions, which copy everything; the copies begin with the id and a slash. The pairs are settings of all
+ * clients. Prints "ID committed" after each transaction, and "ID EXCEPTION" for each one that failed. The details
+ * are logged.
  */
 public final class Copier {
     private static final Logger LOG = LoggerFactory.getLogger(Copier.class);
 
-    private final String bootstrap;
+    private final Properties given;
     private final String from;
     private final String to;
     private final String id;
 
-    private Copier(String bootstrap, String from, String to, String id) {
-        this.bootstrap = bootstrap;
+    private Copier(Properties given, String from, String to, String id) {
+        this.given = given;
         this.from = from;
         this.to = to;
         this.id = id;
@@ -39,8 +40,19 @@ public final class Copier {
 
     public static void main(String[] arguments) {
         int partitions = Integer.parseInt(arguments[3]);
-        for (String id : List.of(arguments).subList(4, arguments.length)) {
-            Copier copier = new Copier(arguments[0], arguments[1], arguments[2], id);
+        Properties given = new Properties();
+        given.put("bootstrap.servers", arguments[0]);
+        List<String> ids = new ArrayList<>();
+        for (String word : List.of(arguments).subList(4, arguments.length)) {
+            String[] pair = word.split("=", 2);
+            if (pair.length == 2) {
+                given.put(pair[0], pair[1]);
+            } else {
+                ids.add(word);
+            }
+        }
+        for (String id : ids) {
+            Copier copier = new Copier(given, arguments[1], arguments[2], id);
             new Thread(() -> copier.run(partitions), id).start();
         }
     }
@@ -73,7 +85,6 @@ public final class Copier {
 
     private Properties settings() {
         Properties settings = new Properties();
-        settings.put("bootstrap.servers", bootstrap);
         settings.put("group.id", id);
         settings.put("transactional.id", id);
         settings.put("isolation.level", "read_committed");
@@ -88,6 +99,7 @@ public final class Copier {
             settings.put(side + ".serializer", type + "Serializer");
             settings.put(side + ".deserializer", type + "Deserializer");
         }
+        settings.putAll(given);
         return settings;
     }
 

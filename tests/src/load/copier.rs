@@ -35,7 +35,11 @@ pub struct Copier {
 
 impl Copier {
     /// Creates the topic and starts the process.
-    pub fn start(cluster: &Cluster, context: &Arc<LoadContext>) -> Copier {
+    pub fn start(
+        cluster: &Cluster,
+        context: &Arc<LoadContext>,
+        settings: &[(String, String)],
+    ) -> Copier {
         cluster.create_topic(COPIED, PARTITIONS);
         let bootstrap = &*context.bootstrap;
         let partitions = PARTITIONS.to_string();
@@ -43,6 +47,7 @@ impl Copier {
         let mut process = client_command("Copier")
             .args([bootstrap, PLAIN, COPIED, &partitions])
             .args(COPIERS)
+            .args(settings.iter().map(|(key, value)| format!("{key}={value}")))
             .stdout(Stdio::piped())
             .stderr(log.reopen().expect("the file exists"))
             .spawn()

@@ -1,0 +1,254 @@
+//! Shows: the brokers of a Kafka cluster with SASL_SSL between them, ACLs and quotas become chiplog one after another
+//! with unchanged files, and become Kafka again, and clients lose no record. At each step, every broker obeys an ACL,
+//! a password and a quota that were written through the broker that is new, and their changes through the next one.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use chiplog_tests::certificates::path;
+use chiplog_tests::cluster::{BrokerKind, Cluster, ClusterOptions, MetadataService};
+use chiplog_tests::command_line::chiplog;
+use chiplog_tests::java::{self, Tool, ToolOutput};
+use chiplog_tests::load::{Acks, Load, LoadOptions};
+use chiplog_tests::paths::free_port;
+use chiplog_tests::raw::{PRODUCE, batch, produce};
+use chiplog_tests::secured_node::SecuredClient;
+use chiplog_tests::state::{SOON, reach_in_steps};
+use chiplog_tests::zookeeper::ZooKeeper;
+use tempfile::TempDir;
+
+const BROKERS: [i32; 3] = [1, 2, 3];
+const MECHANISM: &str = "SCRAM-SHA-512";
+const PASSWORD: &str = "first";
+const NEW_PASSWORD: &str = "second";
+/// The client id of raw requests. It is the only one whose quota is small.
+const RAW_CLIENT: &str = "--entity-type clients --entity-name chiplog-tests";
+/// The topic whose visibility shows an ACL.
+const PROBED_TOPIC: &str = "probed-1";
+/// Each look starts a process, and most log in.
+const PAUSE: Duration = Duration::from_millis(200);
+
+struct SecuredCluster {
+    cluster: Cluster,
+    /// The ports of the listener CLIENTS.
+    client_ports: BTreeMap<i32, u16>,
+    /// The properties of clients.
+    files: TempDir,
+}
+
+impl SecuredCluster {
+    /// Starts three Kafka brokers, and sets them up with Kafka's tools.
+    fn start() -> SecuredCluster {
+        let zookeeper = ZooKeeper::start();
+        let connect = zookeeper.connect();
+        for user in ["kafka", "admin", "copier"] {
+            let command = format!("--zookeeper {connect} {}", set_password(user, PASSWORD));
+            java::run(Tool::Configs, &words(&command)).succeeded();
+        }
+        let client_ports = BTreeMap::from(BROKERS.map(|id| (id, free_port())));
+        let properties = |id: i32| {
+            let both = [
+                include_str!("server.properties"),
+                include_str!("secured.properties"),
+            ];
+            let values = [
+                ("{id}", id.to_string()),
+                ("{zookeeper}", connect.clone()),
+                ("{brokers_port}", free_port().to_string()),
+                ("{clients_port}", client_ports[&id].to_string()),
+                ("{key_store}", path("broker.jks")),
+                ("{trust_store}", path("trust.p12")),
+                ("{password}", PASSWORD.to_owned()),
+            ];
+            let fill = |text: String, (name, value): &(&str, String)| text.replace(name, value);
+            values.iter().fold(both.concat(), fill)
+        };
+        let cluster = Cluster::start(ClusterOptions {
+            brokers: BrokerKind::Kafka.with_ids(BROKERS),
+            adapt: &|id, setup| setup.properties(&properties(id)),
+            metadata: MetadataService::ZooKeeper(zookeeper),
+            ..ClusterOptions::default()
+        });
+        let secured = SecuredCluster {
+            cluster,
+            client_ports,
+            files: TempDir::new().expect("a temporary directory can be created"),
+        };
+        secured.create_rights_and_topics();
+        secured
+    }
+
+    fn create_rights_and_topics(&self) {
+        let as_admin = |tool: Tool, command: &str| {
+            let file = self.properties("admin", PASSWORD);
+            let (bootstrap, file) = (self.bootstrap(1), file.display());
+            let all = format!("--bootstrap-server {bootstrap} --command-config {file} {command}");
+            java::run(tool, &words(&all)).succeeded();
+        };
+        let (acls, configs) = (Tool::Acls, Tool::Configs);
+        let both = "--add --allow-principal User:ANONYMOUS --allow-principal User:copier";
+        as_admin(
+            acls,
+            &format!("{both} --operation All --topic * --group * --transactional-id *"),
+        );
+        as_admin(
+            configs,
+            "--alter --user-defaults --client-defaults --add-config request_percentage=200",
+        );
+        as_admin(
+            configs,
+            "--alter --user copier --add-config producer_byte_rate=1000000,consumer_byte_rate=1000000",
+        );
+        // The test's own requests are anonymous. A broker shows that it has the ACLs by listing a topic.
+        for id in BROKERS {
+            let create = format!("topics --create --topic probed-{id} --replica-assignment {id}");
+            self.administer(1, &format!("{create}:{}:{}", id % 3 + 1, (id + 1) % 3 + 1));
+        }
+        self.cluster
+            .wait_until_all_say("the topics are visible", |it| {
+                it.partitions.len() == BROKERS.len()
+            });
+    }
+
+    /// Creates a password, an ACL and a quota through the first broker, and changes them through the second. Passwords
+    /// are always written by the controller.
+    fn assert_changes_are_obeyed(&self, user: &str, [first, second]: [i32; 2]) {
+        let acl =
+            format!("--allow-principal User:{user} --operation Describe --topic {PROBED_TOPIC}");
+        let topics = |id, password| self.run(id, user, password, "topics --list");
+        self.administer(first, &format!("configs {}", set_password(user, PASSWORD)));
+        self.administer(first, &format!("acls --add {acl}"));
+        self.administer(
+            first,
+            &format!("configs --alter {RAW_CLIENT} --add-config producer_byte_rate=100"),
+        );
+        reach_at_all("the password and the ACL count", |id| {
+            topics(id, PASSWORD).output.trim() == PROBED_TOPIC
+        });
+        reach_at_all("the quota counts", |id| self.throttle_time_ms(id) > Some(0));
+
+        self.administer(
+            second,
+            &format!("configs {}", set_password(user, NEW_PASSWORD)),
+        );
+        self.administer(second, &format!("acls --remove --force {acl}"));
+        self.administer(
+            second,
+            &format!("configs --alter {RAW_CLIENT} --delete-config producer_byte_rate"),
+        );
+        reach_at_all("the new password counts, and the ACL does not", |id| {
+            let listed = topics(id, NEW_PASSWORD);
+            listed.exit == 0 && listed.output.trim().is_empty()
+        });
+        for id in BROKERS {
+            let refused = topics(id, PASSWORD);
+            assert!(
+                refused.output.contains("failed authentication"),
+                "{id}: {refused:?}"
+            );
+        }
+        reach_at_all("the quota is gone", |id| {
+            self.throttle_time_ms(id) == Some(0)
+        });
+    }
+
+    /// Writes more than ten seconds of the small quota to the topic that a broker leads. `None` while it does not lead.
+    fn throttle_time_ms(&self, id: i32) -> Option<i32> {
+        let request = produce(&format!("probed-{id}"), 1, &batch(&[&[0; 1500]]));
+        let mut response = self.cluster[id].connect().ask(PRODUCE, 3, &request);
+        response.i32(); // topics
+        response.string(); // name
+        response.i64(); // partitions, index
+        let error = response.i16();
+        response.i64(); // offset
+        response.i64(); // time of the append
+        (error == 0).then(|| response.i32())
+    }
+
+    fn administer(&self, id: i32, command: &str) {
+        self.run(id, "admin", PASSWORD, command).succeeded();
+    }
+
+    /// Runs a tool of chiplog. Unlike Kafka's, they send what any broker can serve to their bootstrap server.
+    fn run(&self, id: i32, user: &str, password: &str, command: &str) -> ToolOutput {
+        let (bootstrap, file) = (self.bootstrap(id), self.properties(user, password));
+        let file = file.display();
+        chiplog(&words(&format!(
+            "{command} --bootstrap-server {bootstrap} --command-config {file}"
+        )))
+    }
+
+    fn bootstrap(&self, id: i32) -> String {
+        format!("127.0.0.1:{}", self.client_ports[&id])
+    }
+
+    /// Writes the properties of a client, and returns their path.
+    fn properties(&self, user: &str, password: &str) -> PathBuf {
+        let path = self.files.path().join(format!("{user}-{password}"));
+        let client = SecuredClient::with_login(MECHANISM, user, password);
+        fs::write(&path, client.java_properties()).expect("it can be written");
+        path
+    }
+}
+
+/// The Java clients that copy records in transactions use SASL_SSL.
+fn start_load(secured: &SecuredCluster) -> Load {
+    let options = LoadOptions {
+        acks: Acks::All,
+        short_timeouts: false,
+        consumer_group: true,
+        copiers: true,
+        streams: false,
+    };
+    let mut settings = SecuredClient::with_login(MECHANISM, "copier", PASSWORD).java_settings();
+    let bootstrap = BROKERS.map(|id| secured.bootstrap(id)).join(",");
+    settings.push(("bootstrap.servers".to_owned(), bootstrap));
+    Load::start_with_copier_settings(&secured.cluster, options, &settings)
+}
+
+fn set_password(user: &str, password: &str) -> String {
+    format!(
+        "--alter --entity-type users --entity-name {user} --add-config {MECHANISM}=[password={password}]"
+    )
+}
+
+fn reach_at_all(what: &str, is_met: impl Fn(i32) -> bool) {
+    for id in BROKERS {
+        let what = format!("at broker {id} {what}");
+        reach_in_steps(PAUSE, &what, SOON, || is_met(id).then_some(()));
+    }
+}
+
+fn words(command: &str) -> Vec<&str> {
+    command.split_whitespace().collect()
+}
+
+mod long {
+    use chiplog_tests::cluster::BrokerKind::{self, Kafka};
+
+    use super::{SecuredCluster, start_load};
+
+    #[test]
+    fn secured_kafka_brokers_become_chiplog_and_return() {
+        let mut secured = SecuredCluster::start();
+        let mut load = start_load(&secured);
+        let ids = [BrokerKind::selected(), Kafka].map(|kind| [1, 2, 3].map(|id| (id, kind)));
+        for (step, (id, next)) in ids.concat().into_iter().enumerate() {
+            let cluster = &mut secured.cluster;
+            let figures = load.measure(|| {
+                match id {
+                    2 => cluster[id].kill(),
+                    _ => _ = cluster[id].stop(),
+                }
+                cluster.replace(id, next);
+                cluster.wait_until_settled();
+            });
+            let controller = cluster.kind(cluster.controller());
+            println!("broker {id} became {next:?}, under {controller:?}: {figures}");
+            secured.assert_changes_are_obeyed(&format!("user-{step}"), [id, id % 3 + 1]);
+        }
+        load.finish(&secured.cluster);
+    }
+}

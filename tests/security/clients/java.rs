@@ -1,0 +1,32 @@
+//! Java's producer and consumer at a secured node.
+
+use chiplog_tests::java::run_client;
+use chiplog_tests::node::Setup;
+use chiplog_tests::secured_node::{ClientCase, ClientOutcome, SecuredClient, SecuredNode};
+
+fn assert_outcomes(is_selected: fn(ClientOutcome) -> bool) {
+    let cases = ClientCase::all().into_iter();
+    let cases = cases.filter(|case| is_selected(case.outcome));
+    SecuredNode::start(Setup::new()).assert_outcomes(
+        cases,
+        SecuredClient::java_settings,
+        |words| {
+            let words: Vec<&str> = words.iter().map(String::as_str).collect();
+            run_client("SecuredRoundTrip", &words).succeeded()
+        },
+    );
+}
+
+#[test]
+fn java_clients_are_accepted_or_learn_why_not() {
+    assert_outcomes(|outcome| outcome != ClientOutcome::NotConnected);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn java_clients_with_another_protocol_than_the_listener_time_out() {
+        assert_outcomes(|outcome| outcome == ClientOutcome::NotConnected);
+    }
+}

@@ -1,0 +1,170 @@
+//! A node with a listener of each security protocol, for tests of clients. `cases` has the clients that every
+//! library is tried as, and how each must end.
+
+mod cases;
+
+use std::collections::BTreeMap;
+
+use crate::certificates::{key_store, trust_store};
+use crate::command_line::chiplog;
+use crate::node::{Node, Setup, Target};
+use crate::paths::free_port;
+use crate::raw::{Body, try_end_offset};
+use crate::state::{SOON, reach};
+
+pub use cases::{ClientCase, ClientOutcome, SecuredClient};
+
+/// The topic that only alice may use, with her password or her certificate. It has one partition.
+pub const TOPIC: &str = "alices";
+/// The password of all users.
+pub const USER_PASSWORD: &str = "a secret of the tests";
+
+/// Names and protocols. SSL requires a client's certificate. The last two have certificates that clients refuse.
+const LISTENERS: [(&str, &str); 5] = [
+    ("SSL", "SSL"),
+    ("SASL_SSL", "SASL_SSL"),
+    ("SASL_PLAINTEXT", "SASL_PLAINTEXT"),
+    ("EXPIRED", "SSL"),
+    ("ELSEWHERE", "SSL"),
+];
+const MECHANISMS: [&str; 4] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
+const CREATE_ACLS: i16 = 30;
+
+/// A running node with the user alice in all mechanisms, and bob in PLAIN. What has no ACL is open to everyone.
+#[derive(Debug)]
+pub struct SecuredNode {
+    /// The node, whose own port is that of the listener PLAINTEXT.
+    pub node: Node,
+    ports: BTreeMap<&'static str, u16>,
+}
+
+impl SecuredNode {
+    /// Starts a node with these settings too, and creates users, [`TOPIC`] and its ACLs.
+    pub fn start(setup: Setup) -> SecuredNode {
+        let ports = BTreeMap::from(LISTENERS.map(|(name, _)| (name, free_port())));
+        let node = Node::start_with(with_security(with_listeners(setup, &ports)));
+        node.create_topic(TOPIC, 1);
+        let bootstrap = node.bootstrap();
+        for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"] {
+            let credential = format!("{mechanism}=[password={USER_PASSWORD}]");
+            let user = ["--alter", "--user", "alice", "--add-config", &credential];
+            chiplog(&[&["configs", "--bootstrap-server", &bootstrap], &user[..]].concat())
+                .succeeded();
+        }
+        reserve_topic_for_alice(&node);
+        let mut secured = SecuredNode { node, ports };
+        secured.ports.insert("PLAINTEXT", secured.node.port());
+        secured
+    }
+
+    /// The value of `bootstrap.servers` for a listener.
+    pub fn bootstrap(&self, listener: &str) -> String {
+        format!("127.0.0.1:{}", self.ports[listener])
+    }
+
+    /// Runs a client program for each case, and checks that its output has a line that begins with the expected outcome.
+    /// Its arguments are the bootstrap server, the topic, a timeout in milliseconds, and `settings` as `key=value`.
+    pub fn assert_outcomes(
+        &self,
+        cases: impl IntoIterator<Item = ClientCase>,
+        settings: fn(&SecuredClient<'static>) -> Vec<(String, String)>,
+        run: impl Fn(&[String]) -> String,
+    ) {
+        let mut wrong = String::new();
+        for case in cases {
+            let timeout_ms = case.outcome.timeout().as_millis().to_string();
+            let mut words = vec![self.bootstrap(case.listener), TOPIC.to_owned(), timeout_ms];
+            let settings = settings(&case.client).into_iter();
+            words.extend(settings.map(|(key, value)| format!("{key}={value}")));
+            let (output, wanted) = (run(&words), format!("{:?}:", case.outcome));
+            println!("{}: {}", case.name, output.trim_end());
+            if !output.lines().any(|line| line.starts_with(&wanted)) {
+                wrong += &format!("{}: wanted {wanted} found {output}\n", case.name);
+            }
+        }
+        assert!(wrong.is_empty(), "{wrong}");
+    }
+}
+
+/// The login module of a SASL mechanism.
+pub fn login_module(mechanism: &str) -> &'static str {
+    match mechanism {
+        "PLAIN" => "org.apache.kafka.common.security.plain.PlainLoginModule",
+        "OAUTHBEARER" => "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
+        _ => "org.apache.kafka.common.security.scram.ScramLoginModule",
+    }
+}
+
+fn with_listeners(mut setup: Setup, ports: &BTreeMap<&str, u16>) -> Setup {
+    let mut advertised = "PLAINTEXT://127.0.0.1:{port}".to_owned();
+    let mut protocols = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT".to_owned();
+    for (name, protocol) in LISTENERS {
+        advertised += &format!(",{name}://127.0.0.1:{}", ports[name]);
+        protocols += &format!(",{name}:{protocol}");
+    }
+    let mut listeners = advertised.clone();
+    if Target::selected() == Target::Kafka {
+        let controller = format!("127.0.0.1:{}", free_port());
+        listeners += &format!(",CONTROLLER://{controller}");
+        setup = setup.set("controller.quorum.voters", &format!("1@{controller}"));
+    }
+    setup
+        .set("listeners", &listeners)
+        .set("advertised.listeners", &advertised)
+        .set("listener.security.protocol.map", &protocols)
+}
+
+fn with_security(mut setup: Setup) -> Setup {
+    for (prefix, store) in [
+        ("", key_store("broker.jks")),
+        ("", trust_store("trust.p12")),
+        ("listener.name.expired.", key_store("broker-expired.p12")),
+        (
+            "listener.name.elsewhere.",
+            key_store("broker-other-host.p12"),
+        ),
+    ] {
+        for (key, value) in store {
+            setup = setup.set(&format!("{prefix}{key}"), &value);
+        }
+    }
+    for listener in ["sasl_ssl", "sasl_plaintext"] {
+        for mechanism in MECHANISMS {
+            let options = match mechanism {
+                "PLAIN" => format!(r#"user_alice="{USER_PASSWORD}" user_bob="{USER_PASSWORD}""#),
+                "OAUTHBEARER" => r#"unsecuredLoginStringClaim_sub="broker""#.to_owned(),
+                _ => String::new(),
+            };
+            let (module, name) = (login_module(mechanism), mechanism.to_lowercase());
+            let key = format!("listener.name.{listener}.{name}.sasl.jaas.config");
+            setup = setup.set(&key, &format!("{module} required {options};"));
+        }
+    }
+    let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    setup
+        .set("listener.name.ssl.ssl.client.auth", "required")
+        .set("sasl.enabled.mechanisms", &MECHANISMS.join(","))
+        .set("authorizer.class.name", authorizer)
+        .set("allow.everyone.if.no.acl.found", "true")
+}
+
+/// Returns when the broker obeys the ACLs, and so knows the users too, which were created before.
+fn reserve_topic_for_alice(node: &Node) {
+    const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
+    let (topic, literal, all, allow) = (2, 3, 2, 3);
+    let mut body = Body::new().i32(2);
+    for principal in ["User:alice", "User:CN=alice"] {
+        let resource = body.i8(topic).string(TOPIC).i8(literal);
+        body = resource.string(principal).string("*").i8(all).i8(allow);
+    }
+    let mut client = node.connect();
+    let mut response = client.ask(CREATE_ACLS, 1, &body);
+    response.i32(); // throttle time
+    for _ in 0..response.i32() {
+        let (error, message) = (response.i16(), response.string());
+        assert_eq!(error, 0, "{message:?}");
+    }
+    reach("the ACLs are obeyed", SOON, || {
+        (try_end_offset(&mut client, TOPIC, 0) == Err(TOPIC_AUTHORIZATION_FAILED)).then_some(())
+    });
+}
