@@ -3,6 +3,7 @@
 //! Invariant: every value of a known key can be parsed.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
 
 use crate::config_key::{ConfigKey, ConfigValue, InvalidConfig};
@@ -11,10 +12,17 @@ use crate::config_key::{ConfigKey, ConfigValue, InvalidConfig};
 pub type ConfigKeyLookup = fn(&str) -> Option<&'static ConfigKey>;
 
 /// The checked values of a configuration.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct ValidatedConfigValues {
     given: BTreeMap<String, String>,
     find: ConfigKeyLookup,
+}
+
+/// Shows only the keys: values may be passwords.
+impl fmt::Debug for ValidatedConfigValues {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.given.keys()).finish()
+    }
 }
 
 impl ValidatedConfigValues {

@@ -35,6 +35,7 @@ pub(crate) use snapshot::{broker_record, partition_record};
 pub use topics::{LeaderRecoveryState, PartitionEpoch, PartitionImage, TopicImage};
 
 use crate::acls::AclIndex;
+use crate::delegation_tokens::DelegationToken;
 use crate::record::RegisterControllerRecord;
 use crate::topic_name;
 
@@ -83,6 +84,7 @@ pub struct MetadataImage {
     next_producer_id: Option<ProducerId>,
     migration_state: i8,
     acls: AclIndex,
+    delegation_tokens: Arc<SharedMap<String, Arc<DelegationToken>>>,
     preserved: Arc<preserved_records::SecurityAndQuotaRecords>,
     hashed_partitions: Arc<BTreeMap<String, usize>>,
 }
@@ -189,6 +191,16 @@ impl MetadataImage {
         let all = self.configs.iter_from(&(kind, String::new()));
         let own = all.take_while(move |((other, _), _)| *other == kind);
         own.map(|((_, name), _)| name.as_str())
+    }
+
+    /// A delegation token by id. It may have expired.
+    pub fn delegation_token(&self, id: &str) -> Option<&DelegationToken> {
+        self.delegation_tokens.get(id).map(|token| &**token)
+    }
+
+    /// All delegation tokens, sorted by id.
+    pub fn delegation_tokens(&self) -> impl ExactSizeIterator<Item = &DelegationToken> {
+        self.delegation_tokens.values().map(|token| &**token)
     }
 
     /// All ACLs.

@@ -1,7 +1,7 @@
 //! Decisions about cluster metadata, and the image on which they are made.
 //!
 //! A decision turns a request into records and a response (`topics`, `producer_ids`, [`acls`],
-//! `alter_configs`, `quotas`, `scram`, `features`, [`replica_directories`]; in standalone mode also
+//! `alter_configs`, `quotas`, `scram`, [`delegation_tokens`], `features`, [`replica_directories`]; in standalone mode also
 //! [`standalone_elect_leaders`], [`standalone_reassignments`] and [`standalone_unregister_broker`]).
 //! The caller commits the records to the metadata log, applies them to the image, and then sends the
 //! response. A broker in ZooKeeper mode applies what its controller publishes ([`zk_broker`]).
@@ -20,6 +20,7 @@ pub mod config_key;
 pub mod config_source;
 pub mod config_values;
 pub mod decision;
+pub mod delegation_tokens;
 pub mod features;
 pub mod image;
 pub mod metadata_version;

@@ -10,8 +10,7 @@
 //! [`setting_records`] and its siblings turn contents into records for an image, and [`ZkMetadataWrites`] turns
 //! decisions into contents.
 //!
-//! Delegation tokens (`/delegation_token`) and the state of a migration to KRaft
-//! (`/migration`) have no type here, and must be kept as they are.
+//! The state of a migration to KRaft (`/migration`) has no type here, and must be kept as it is.
 
 mod acl_znodes;
 mod admin_znodes;
@@ -33,6 +32,7 @@ mod partition_state;
 pub mod recover_from_logs;
 #[cfg(test)]
 mod tests;
+mod token_znode;
 mod topic_assignment;
 mod writes;
 mod znode;

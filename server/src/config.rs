@@ -3,6 +3,7 @@
 //! `file` reads it, `keys` is the table of its keys, `listeners` parses addresses, and `load` creates the
 //! typed [`ServerConfig`], with `connections`, `coordinators` and `metadata_log` for parts of it.
 //! `listener_security` has the TLS and SASL settings of each listener.
+//! `stored_passwords` decrypts those of dynamic settings, and `delegation_tokens` has the key of tokens.
 //! `unsupported_features` rejects what chiplog lacks, `warnings` and `misspelled_keys` name what is ignored,
 //! `zk_mode_hints` detects a forgotten `zookeeper.connect`, `dynamic` applies settings that are changed at
 //! run time, `zookeeper` has the settings of ZooKeeper mode and `zookeeper_tls` those of its connections,
@@ -14,6 +15,7 @@
 pub(crate) mod authorizer;
 pub(crate) mod connections;
 pub(crate) mod coordinators;
+pub(crate) mod delegation_tokens;
 pub(crate) mod describe;
 pub(crate) mod dynamic;
 mod file;
@@ -26,6 +28,7 @@ mod misspelled_keys;
 mod quota_windows;
 pub(crate) mod replication;
 pub(crate) mod request_versions;
+pub(crate) mod stored_passwords;
 pub(crate) mod throttled_replicas;
 pub(crate) mod topic_log;
 mod unsupported_features;
@@ -36,6 +39,7 @@ pub(crate) mod zookeeper;
 pub(crate) mod zookeeper_tls;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use controller::config_values::ValidatedConfigValues;
@@ -68,6 +72,10 @@ pub struct ServerConfig {
     pub(crate) node_id: BrokerId,
     /// The ZooKeeper cluster that the node belongs to; `None` if it is standalone.
     pub(crate) zookeeper: Option<ZooKeeperSettings>,
+    /// Encrypts dynamic passwords for ZooKeeper; `None` on a standalone node.
+    pub(crate) password_codec: Option<Arc<stored_passwords::PasswordCodec>>,
+    /// `None` without `delegation.token.secret.key`.
+    pub(crate) delegation_tokens: Option<delegation_tokens::DelegationTokenSettings>,
     pub(crate) rack: Option<String>,
     /// `None` if there is no authorizer: then every client may do everything.
     pub(crate) authorizer: Option<AuthorizerSettings>,

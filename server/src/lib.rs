@@ -14,6 +14,7 @@ mod clock;
 pub mod config;
 mod connection;
 mod coordination;
+mod delegation_tokens;
 mod directories;
 mod entropy;
 mod handle;

@@ -1,5 +1,5 @@
 //! Periodic work on all logs: retention, compaction, checkpoints, expiry of producers, failed log
-//! directories.
+//! directories; and the expiry of delegation tokens.
 
 pub(crate) mod checkpoints;
 pub(crate) mod cleaner;
@@ -8,3 +8,4 @@ pub(crate) mod failed_directories;
 pub(crate) mod producer_expiry;
 pub(crate) mod reopen_logs;
 pub(crate) mod retention;
+pub(crate) mod token_expiry;

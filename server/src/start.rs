@@ -35,6 +35,7 @@ use crate::log_dir_moves;
 use crate::log_dir_moves::LogDirMoveCanceller;
 use crate::maintenance::{
     checkpoints, cleaner, expire_delayed_operations, producer_expiry, reopen_logs, retention,
+    token_expiry,
 };
 use crate::metadata::first_credentials::FirstCredentials;
 use crate::metadata::store::{MetadataStore, MetadataStoreStartupError};
@@ -86,6 +87,9 @@ pub enum ServeError {
         /// Why the dynamic listener settings are refused.
         error: crate::config::ConfigError,
     },
+    /// A password in ZooKeeper that a listener needs cannot be decrypted.
+    #[error(transparent)]
+    StoredPassword(crate::config::ConfigError),
     /// A log directory cannot be used.
     #[error(transparent)]
     Directories(#[from] LogDirectoriesError),
@@ -272,6 +276,7 @@ fn run_shard(
             if let Some(joined) = joined {
                 ring::spawn(reregister_and_reload::watch_cluster(shard.clone(), joined));
             }
+            ring::spawn(token_expiry::remove_tokens_forever(shard.clone()));
             run_node(&shard, listeners, began).await;
             for to in shard.ids() {
                 shard.post_to(to, |there| there.ended.notify());

@@ -121,10 +121,15 @@ impl MetadataImage {
             }
             MetadataRecord::ClientQuota(_)
             | MetadataRecord::UserScramCredential(_)
-            | MetadataRecord::RemoveUserScramCredential(_)
-            | MetadataRecord::DelegationToken(_)
-            | MetadataRecord::RemoveDelegationToken(_) => {
+            | MetadataRecord::RemoveUserScramCredential(_) => {
                 Arc::make_mut(&mut self.preserved).apply(record)
+            }
+            MetadataRecord::DelegationToken(token) => {
+                let tokens = Arc::make_mut(&mut self.delegation_tokens);
+                tokens.insert(token.token_id.to_string(), Arc::new(token.clone()));
+            }
+            MetadataRecord::RemoveDelegationToken(removed) => {
+                Arc::make_mut(&mut self.delegation_tokens).remove(&*removed.token_id);
             }
             MetadataRecord::NoOp(_)
             | MetadataRecord::BeginTransaction(_)

@@ -33,6 +33,8 @@ impl MetadataImage {
         records.extend(next_id.map(|id| next_producer_id_record(id.0)));
         records.extend(self.acls.records());
         records.extend(self.preserved.security());
+        let tokens = self.delegation_tokens().cloned();
+        records.extend(tokens.map(MetadataRecord::DelegationToken));
         records
     }
 

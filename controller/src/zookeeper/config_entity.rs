@@ -117,7 +117,7 @@ impl fmt::Display for ConfigEntityGroup {
 }
 
 /// URL-encodes a name as `Sanitizer` in Kafka does.
-fn encoded(name: &Option<String>) -> String {
+pub(super) fn encoded(name: &Option<String>) -> String {
     let Some(name) = name else {
         return DEFAULT.into();
     };
@@ -134,7 +134,7 @@ fn encoded(name: &Option<String>) -> String {
 }
 
 /// The reverse of [`encoded`]; `None` if the name is not encoded correctly.
-fn name(encoded: &str) -> Option<Option<String>> {
+pub(super) fn name(encoded: &str) -> Option<Option<String>> {
     if encoded == DEFAULT {
         return Some(None);
     }

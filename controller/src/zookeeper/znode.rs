@@ -55,6 +55,10 @@ pub enum Znode {
     AclPatterns(PatternType, ResourceType),
     /// The [`ResourceAcls`](super::ResourceAcls) of a pattern.
     Acls(ResourcePattern),
+    /// The parent of all delegation tokens.
+    DelegationTokens,
+    /// The [`DelegationToken`](crate::delegation_tokens::DelegationToken) with this id.
+    DelegationToken(String),
     /// The parent of notifications.
     Notifications(NotificationKind),
     /// A notification, with the number that ZooKeeper appended to its name.
@@ -88,6 +92,8 @@ pub enum NotificationKind {
     LiteralAclChanges,
     /// The same of a prefixed pattern.
     PrefixedAclChanges,
+    /// The id of a delegation token, for all brokers. The parent exists only in a cluster with tokens.
+    TokenChanges,
     /// An [`IsrChangeNotification`](super::IsrChangeNotification), for the controller.
     IsrChanges,
     /// A [`LogDirFailureNotification`](super::LogDirFailureNotification), for the controller.
@@ -105,6 +111,7 @@ impl NotificationKind {
             Self::ConfigChanges => "/config/changes/config_change_",
             Self::LiteralAclChanges => "/kafka-acl-changes/acl_changes_",
             Self::PrefixedAclChanges => "/kafka-acl-extended-changes/acl_changes_",
+            Self::TokenChanges => "/delegation_token/token_changes/token_change_",
             Self::IsrChanges => "/isr_change_notification/isr_change_",
             Self::LogDirFailures => "/log_dir_event_notification/log_dir_event_",
         }
@@ -185,6 +192,10 @@ impl Znode {
             ["kafka-acl-extended", "prefixed", ref rest @ ..] => {
                 acl_znode(PatternType::Prefixed, rest)?
             }
+            ["delegation_token", "tokens"] => Self::DelegationTokens,
+            ["delegation_token", "tokens", id] if !id.is_empty() => {
+                Self::DelegationToken(id.into())
+            }
             ["controller"] => Self::Controller,
             ["controller_epoch"] => Self::ControllerEpoch,
             ["admin", "delete_topics"] => Self::DeletedTopics,
@@ -202,6 +213,7 @@ impl Znode {
 
     fn from_notification(path: &str) -> Option<Self> {
         let kinds = NotificationKind::ALL.into_iter();
+        let kinds = kinds.chain([NotificationKind::TokenChanges]);
         kinds.chain(NotificationKind::OF_ACLS).find_map(|kind| {
             if path == kind.parent() {
                 return Some(Self::Notifications(kind));
@@ -245,6 +257,8 @@ impl fmt::Display for Znode {
                 let parent = Self::AclPatterns(pattern.pattern_type, pattern.resource_type);
                 write!(f, "{parent}/{}", pattern.name)
             }
+            Self::DelegationTokens => f.write_str("/delegation_token/tokens"),
+            Self::DelegationToken(id) => write!(f, "/delegation_token/tokens/{id}"),
             Self::Notifications(kind) => f.write_str(kind.parent()),
             Self::Notification(kind, number) => write!(f, "{}{number:010}", kind.path_prefix()),
             Self::DeletedTopics => f.write_str("/admin/delete_topics"),

@@ -14,6 +14,7 @@ mod network;
 mod quota;
 mod replication;
 mod sasl;
+mod secrets;
 mod ssl;
 mod tiered;
 mod transaction;
@@ -45,7 +46,7 @@ const fn row(
     }
 }
 
-const GROUPS: [&[ConfigKey]; 13] = [
+const GROUPS: [&[ConfigKey]; 14] = [
     group::KEYS,
     identity::KEYS,
     log::KEYS,
@@ -55,6 +56,7 @@ const GROUPS: [&[ConfigKey]; 13] = [
     quota::KEYS,
     replication::KEYS,
     sasl::KEYS,
+    secrets::KEYS,
     ssl::KEYS,
     tiered::KEYS,
     transaction::KEYS,

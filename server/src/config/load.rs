@@ -15,9 +15,11 @@ use protocol::ids::{BrokerId, Uuid};
 
 use super::connections::ConnectionLimitSettings;
 use super::coordinators::{self, GroupSettings, TransactionSettings};
+use super::delegation_tokens::DelegationTokenSettings;
 use super::file::{self, ServerProperties};
 use super::listener_security;
 use super::listeners::{self, ListenerEndpoint, SecurityProtocol, comma_separated};
+use super::stored_passwords::PasswordCodec;
 use super::{
     AuthorizerSettings, BatchValidationLevel, ControllerSettings, MetadataLogSettings,
     QuotaWindows, ReplicationSettings, ServerConfig, ValidatedConfigValues, ZooKeeperSettings,
@@ -390,6 +392,8 @@ fn build(
         listener_security: listener_security::read(v, &listeners, inter_broker)?,
         node_id: configured_id(v).unwrap_or(BrokerId(0)),
         zookeeper: ZooKeeperSettings::of(v, &replication.inter_broker_listener)?,
+        password_codec: PasswordCodec::of(v)?,
+        delegation_tokens: DelegationTokenSettings::of(v),
         rack: v.text("broker.rack"),
         authorizer: AuthorizerSettings::of(v)?,
         listeners,

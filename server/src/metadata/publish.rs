@@ -31,6 +31,7 @@ pub async fn publish(shard: &Rc<Shard>) {
     change_logging::log_acls(before.acls(), image.acls());
     let live = match differences.broker_configs_changed() {
         true => {
+            shard.config.decode_passwords(&image).await;
             shard.config.report_ignored(&image);
             // As in Kafka, settings that cannot be applied leave the last ones in effect.
             let live = shard.config.try_with_dynamic(&image);

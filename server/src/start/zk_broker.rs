@@ -29,6 +29,7 @@ use crate::listeners::advertised;
 use crate::metadata::first_credentials::FirstCredentials;
 use crate::node::Node;
 use crate::node::metadata_mode::{MetadataMode, ZkBrokerStatus};
+use crate::zk::encode_passwords::outdated_passwords;
 use crate::zk::lost_topic_ids::with_other_id;
 use crate::zk::startup_session::StartupZkSession;
 
@@ -53,6 +54,9 @@ pub fn prepare(
     let own_metadata = opener.standalone_metadata_log(&cluster_id);
     let directories = opener.finish(&cluster_id, id)?;
     let live = session.read_metadata()?;
+    let passwords = config.check_stored_passwords(&live.newest());
+    passwords.map_err(ServeError::StoredPassword)?;
+    session.read_delegation_tokens(&config, &live)?;
     session.add_first_credentials(&live, credentials)?;
     let (listeners, endpoints) = bind(&config, &live.newest())?;
     let security = load_listener_security::load(&config, &live.newest(), &listeners)?;
@@ -68,8 +72,12 @@ pub fn prepare(
     };
     let older_copies = directories.older_copies(&cluster_id, id, session.stored_count(id)?);
     let with_other_id = with_other_id(&live.newest(), directories.topic_ids(&older_copies));
-    if own_metadata.is_some() || !with_other_id.is_empty() {
+    let passwords = outdated_passwords(&config, &live.newest());
+    if own_metadata.is_some() || !with_other_id.is_empty() || !passwords.is_empty() {
         session.check_registration(id, registration.clone())?;
+    }
+    if !passwords.is_empty() {
+        session.encode_passwords(id, passwords)?;
     }
     session.restore_topic_ids(id, &live, with_other_id)?;
     let image = live.newest();

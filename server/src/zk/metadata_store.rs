@@ -5,6 +5,7 @@
 //! first, the live image is brought up to date, and the decision is made again.
 
 mod plan;
+mod write_tokens;
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use super::metadata_reader::ZkMetadataReader;
 use super::zookeeper::{RETRY_AFTER, ZkWriteOp, ZooKeeper, ZooKeeperError, retry_until_response};
 use crate::metadata::store::{MetadataStore, MetadataStoreFuture, MetadataWriteOutcome};
 use plan::plan_writes;
+use write_tokens::token_changes;
 
 /// How long a client waits for ZooKeeper. If it has been unavailable for longer, changes are rejected at once.
 const WITHIN: Duration = Duration::from_secs(15);
@@ -164,6 +166,10 @@ impl MetadataStore for ZooKeeperStore {
                 return Err(ApiError::standard(ErrorCode::BrokerNotAvailable));
             }
             let image = self.live.newest();
+            if let Some(changes) = token_changes(records) {
+                let write = async || self.write_tokens(&image, &changes).await;
+                return with_retries(&*self.zookeeper, write).await;
+            }
             let writes = ZkMetadataWrites::of(&image, records)?;
             let write = async || self.write_all(&image, &writes).await;
             if writes != ZkMetadataWrites::default()

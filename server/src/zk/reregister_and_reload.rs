@@ -72,6 +72,10 @@ pub async fn watch_cluster(shard: Rc<Shard>, joined: RegisteredZkBroker) {
     ring::spawn(watch_cluster_id(watcher.session.clone()));
     let of_ids = watcher.clone();
     ring::spawn(async move { follow_producer_ids(of_ids.reader()).await });
+    let (of_tokens, on) = (watcher.clone(), shard.clone());
+    ring::spawn(
+        async move { super::delegation_tokens::follow_forever(&on, of_tokens.reader()).await },
+    );
     // Topics may have been deleted since the start read them.
     let mut before = watcher.live.newest();
     while !shard.is_stopping() {
@@ -260,6 +264,6 @@ pub(super) fn number(notification: &Znode) -> Option<i32> {
     }
 }
 
-fn newest(notifications: &[Znode]) -> Option<i32> {
+pub(super) fn newest(notifications: &[Znode]) -> Option<i32> {
     notifications.iter().filter_map(number).max()
 }

@@ -10,11 +10,12 @@ use super::*;
 use crate::tests::assert_current;
 
 /// The node's settings by subject, in the order of the document.
-const SUBJECTS: [(&str, &[&[ConfigKey]]); 11] = [
+const SUBJECTS: [(&str, &[&[ConfigKey]]); 12] = [
     ("Only in chiplog", &[chiplog_only::KEYS]),
     ("Node and metadata", &[identity::KEYS]),
     ("Members of a ZooKeeper cluster", &[zookeeper::KEYS]),
     ("Listeners and connections", &[network::KEYS]),
+    ("Delegation tokens and stored passwords", &[secrets::KEYS]),
     ("Quotas", &[client_quota::KEYS]),
     ("Logs and defaults of topics", &[log::KEYS]),
     ("Groups and offsets", &[group::KEYS]),

@@ -1,9 +1,7 @@
-//! Broker keys for the throttles of replicas, metrics, tokens and plug-ins.
+//! Broker keys for the throttles of replicas, metrics and plug-ins.
 
 use controller::config_key::ConfigKey;
-use controller::config_key::ConfigType::{
-    Boolean, Class, Int, List, Long, Password, String as Text,
-};
+use controller::config_key::ConfigType::{Boolean, Class, Int, List, Long, String as Text};
 use controller::config_key::ConfigValidator::{Any, AtLeast, ClassOf};
 
 use super::{CLUSTER_WIDE, PER_BROKER, READ_ONLY, row};
@@ -35,28 +33,6 @@ pub(super) const KEYS: &[ConfigKey] = &[
         "Accepted without effect. How often metrics are polled for the reporters."),
     row("kafka.metrics.reporters", List, Some(""), Any, READ_ONLY,
         "Accepted without effect. Java classes that report older metrics; not supported."),
-    row("delegation.token.master.key", Password, None, Any, READ_ONLY,
-        "Accepted without effect. Deprecated: delegation.token.secret.key."),
-    row("delegation.token.secret.key", Password, None, Any, READ_ONLY,
-        "Accepted without effect. The key that delegation tokens are signed with, the same on all brokers."),
-    row("delegation.token.max.lifetime.ms", Long, Some("604800000"), AtLeast(1), READ_ONLY,
-        "Accepted without effect. How long a token may be renewed."),
-    row("delegation.token.expiry.time.ms", Long, Some("86400000"), AtLeast(1), READ_ONLY,
-        "Accepted without effect. How long a token is valid without renewal."),
-    row("delegation.token.expiry.check.interval.ms", Long, Some("3600000"), AtLeast(1), READ_ONLY,
-        "Accepted without effect. How often tokens are checked for being out of time."),
-    row("password.encoder.secret", Password, None, Any, READ_ONLY,
-        "Accepted without effect. The key that passwords in dynamic configs are encrypted with."),
-    row("password.encoder.old.secret", Password, None, Any, READ_ONLY,
-        "Accepted without effect. The former key, while it is being replaced."),
-    row("password.encoder.keyfactory.algorithm", Text, None, Any, READ_ONLY,
-        "Accepted without effect. The algorithm that makes keys for that."),
-    row("password.encoder.cipher.algorithm", Text, Some("AES/CBC/PKCS5Padding"), Any, READ_ONLY,
-        "Accepted without effect. The cipher for that."),
-    row("password.encoder.key.length", Int, Some("128"), AtLeast(8), READ_ONLY,
-        "Accepted without effect. The key length for that."),
-    row("password.encoder.iterations", Int, Some("4096"), AtLeast(1024), READ_ONLY,
-        "Accepted without effect. The iterations for that."),
     row("authorizer.class.name", Text, Some(""), Any, READ_ONLY,
         "Enables ACLs: `org.apache.kafka.metadata.authorizer.StandardAuthorizer` on a standalone node, `kafka.security.authorizer.AclAuthorizer` with zookeeper.connect. It reads super.users and allow.everyone.if.no.acl.found."),
     row("principal.builder.class", Class, Some(PRINCIPAL_BUILDER), ClassOf(&[PRINCIPAL_BUILDER]), PER_BROKER,

@@ -226,13 +226,24 @@ impl<'a> AlterableConfigResource<'a> for whole::in_frame::AlterConfigsResource<'
 /// set.
 async fn alter(
     shard: &Rc<Shard>,
-    requested: Vec<ResourceConfigChanges>,
+    mut requested: Vec<ResourceConfigChanges>,
     validate_only: bool,
 ) -> Vec<Result<(), ApiError>> {
     if requested.is_empty() {
         return Vec::new();
     }
     let (node, count) = (shard.node.clone(), requested.len());
+    if let Some(own) = requested.iter_mut().find(|it| it.is_broker(node.broker_id)) {
+        let settings = match &mut own.changes {
+            FullOrIncrementalConfigs::Whole(all) => {
+                all.iter_mut().map(|it| (&it.0, &mut it.1)).collect()
+            }
+            FullOrIncrementalConfigs::Single(all) => {
+                all.iter_mut().map(|it| (&it.0, &mut it.2)).collect()
+            }
+        };
+        super::encode_passwords::encode(&node.config, settings).await;
+    }
     let written = requested.iter().filter(|_| !validate_only);
     let entities = written.filter_map(|it| it.entity(&shard.image())).collect();
     let listeners = check_listeners(shard, &requested).await;

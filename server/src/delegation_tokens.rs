@@ -1,0 +1,62 @@
+//! Finds delegation tokens by what clients present: by id for a SCRAM login, by HMAC for a request.
+//! Both compute on a helper thread.
+
+use std::sync::Arc;
+
+use controller::MetadataImage;
+use controller::delegation_tokens::{expires_at, is_expired};
+use protocol::scram_formatter::{ScramKeys, ScramMechanism};
+use security::principal::KafkaPrincipal;
+
+use crate::clock;
+use crate::config::ServerConfig;
+use crate::config::delegation_tokens::DelegationTokenSettings;
+
+/// The SCRAM credential of a token, and the session that it opens.
+pub struct TokenLogin {
+    pub owner: KafkaPrincipal,
+    pub expires_at_ms: i64,
+    pub salt: Vec<u8>,
+    pub iterations: u32,
+    pub keys: ScramKeys,
+}
+
+/// `None` if tokens are not enabled, or if the token is unknown or has expired. Kafka accepts an expired
+/// token until it is removed.
+pub async fn login(
+    config: &ServerConfig,
+    image: &MetadataImage,
+    token_id: &str,
+    mechanism: ScramMechanism,
+) -> Option<TokenLogin> {
+    let signer = config.delegation_tokens.as_ref()?.signer.clone();
+    let token = image.delegation_token(token_id);
+    let token = token.filter(|token| !is_expired(token, clock::now_ms()))?;
+    // An owner of another type must not become the user of the same name.
+    let owner = KafkaPrincipal::token_owner(token.owner.strip_prefix("User:")?);
+    let token_id = token_id.to_owned();
+    let credential = ring::compute(move || signer.credential(&token_id, mechanism)).await;
+    Some(TokenLogin {
+        owner,
+        expires_at_ms: expires_at(token).0,
+        salt: credential.salt,
+        iterations: credential.iterations,
+        keys: credential.keys,
+    })
+}
+
+/// Returns the id of the token with this HMAC. HMACs are not stored, so each token is tried.
+pub async fn find_by_hmac(
+    settings: &DelegationTokenSettings,
+    image: Arc<MetadataImage>,
+    hmac: &[u8],
+) -> Option<String> {
+    let hmac = <[u8; 64]>::try_from(hmac).ok()?;
+    let signer = settings.signer.clone();
+    let find = move || {
+        let mut ids = image.delegation_tokens().map(|token| &token.token_id);
+        let found = ids.find(|id| signer.verify(id, &hmac));
+        found.map(|id| id.to_string())
+    };
+    ring::compute(find).await
+}
